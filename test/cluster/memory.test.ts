@@ -42,6 +42,16 @@ describe.skipIf(!hasCluster)("with PostgreSQL and NATS, a fleet's memory", { tim
     return Object.assign(one, { store, memory: await store.open() });
   }
 
+  it('lists a request that never committed when its text is erased, and deletes it when its partition opens', async () => {
+    const cluster = await servers.create({ partitions: 1 });
+    const { node, store, memory } = await replica(cluster, 'a');
+    await store.pending.put('c'.repeat(64), { text: 'the xylophone code' });
+    const id = await memory.learn({ text: 'the xylophone code' });
+    expect((await memory.forget([id])).kept).toEqual([{ id, reason: 'pending', message: expect.stringContaining('skein.memory_pending') }]);
+    await cluster.open(notes);
+    await until(async () => (await count(node.database, 'memory_pending')) === 0);
+  });
+
   it('outlives its only node, and a handler that is taken over recalls the same', async () => {
     const cluster = await servers.create({ partitions: 1 });
     const seen = [];

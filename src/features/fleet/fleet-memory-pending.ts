@@ -7,12 +7,14 @@ import { mkdir, open, readFile, rename, rm, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import type { memory } from '../../contracts/index.ts';
 import { NonRetryableError } from '../flow/index.ts';
+import { pendingDirectory, pendingFiles } from '../memory/unlearned.ts';
+import type { RequestStore, StoredRequest } from './uncommitted-learns.ts';
 
-export class PendingLearns {
+export class PendingLearns implements RequestStore {
   readonly #directory: string;
 
   constructor(home: string, host: string) {
-    this.#directory = join(home, 'memory', `${host}.pending`);
+    this.#directory = pendingDirectory(home, host);
   }
 
   /** Durable when it resolves. */
@@ -43,6 +45,15 @@ export class PendingLearns {
 
   remove(key: string): Promise<void> {
     return rm(join(this.#directory, key), { force: true });
+  }
+
+  /** Includes the files that an interrupted `put` has left. */
+  async list(): Promise<StoredRequest[]> {
+    return (await pendingFiles(this.#directory)).map((name) => ({ key: name.split('.')[0]!, version: name }));
+  }
+
+  discard({ version }: StoredRequest): Promise<void> {
+    return this.remove(version);
   }
 }
 

@@ -11,13 +11,14 @@ import { MEMORY_REALM } from '../memory/location.ts';
 import { PendingLearns } from './fleet-memory-pending.ts';
 import { memoryHost } from './names.ts';
 import type { Caller, RecallStore } from './recall.ts';
+import { SweptRequests } from './uncommitted-learns.ts';
 
 const KEY_KEPT_MS = 12 * 3_600_000; // half of the time for which a memory deduplicates by key
 /** The memory belongs to one fleet, so `universal` means all of its agents. */
 const SHARED = { instant: 'instance', episodic: 'universal', semantic: 'universal', procedural: 'universal' } as const;
 
 export class FleetMemory implements RecallStore {
-  readonly pending: PendingLearns;
+  readonly pending: SweptRequests;
   readonly #home: string;
   readonly #host: string;
   readonly #options: Partial<MemoryOptions>;
@@ -30,7 +31,7 @@ export class FleetMemory implements RecallStore {
     this.#options = embeddings === undefined ? options : { ...options, embeddings };
     this.#home = home;
     this.#host = memoryHost(fleet);
-    this.pending = new PendingLearns(home, this.#host);
+    this.pending = new SweptRequests(new PendingLearns(home, this.#host));
   }
 
   /** Call it before any handler runs: `read` needs an existing memory to be open. */

@@ -29,11 +29,14 @@ export interface RecallStore {
   of?(agent: string): RecallStore;
   /** Holds requests until they are learned, so that their text is not in the fleet's history. */
   readonly pending: {
-    put(key: string, request: memory.LearnRequest): Promise<void>;
+    /** `item` is the key of the flow's item whose handler is about to commit it. */
+    put(key: string, request: memory.LearnRequest, item: string): Promise<void>;
     get(key: string): Promise<memory.LearnRequest>;
     remove(key: string): Promise<void>;
   };
 }
+
+export const MEMORY_AGENT = 'skein-memory';
 
 /** What `ctx.learn` emits. The memory has a store of its own, so this message is the outbox between the two. */
 export const Learn: Contract<{ author: string; key: string }> = defineContract(
@@ -62,13 +65,14 @@ export function memoryMethods(
       // The same in a replay, and different for an attempt that learns something else.
       const key = sha256Hex(canonicalJson([ctx.idempotencyKey, learned++, request]));
       ctx.emit(Learn, { author: address, key });
-      beforeCommit(() => (all.of?.(address) ?? all).pending.put(key, request));
+      const item = `${address.slice(address.indexOf('/') + 1)}/${ctx.message.id}`;
+      beforeCommit(() => (all.of?.(address) ?? all).pending.put(key, request, item));
     },
   };
 }
 
 export function memoryAgent(all: RecallStore): Agent {
-  return agent('skein-memory', { inputs: [Learn], concurrency: 64, maxAttempts: 20 }, async ({ author, key }, ctx) => {
+  return agent(MEMORY_AGENT, { inputs: [Learn], concurrency: 64, maxAttempts: 20 }, async ({ author, key }, ctx) => {
     const store = all.of?.(author) ?? all;
     await ctx.step('learn', () => store.learn(store.pending.get(key), callerOf(ctx, author), ctx.message.time), { ledger: true });
     await ctx.busy(store.pending.remove(key));

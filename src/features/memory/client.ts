@@ -49,6 +49,7 @@ import type { MemoryEntry } from './transfer/entries.ts';
 import { type ExportOptions, type ExportResult, exportMemories, exportedEntries } from './transfer/export.ts';
 import { type ImportOptions, type ImportResult, type ImportSource, importMemories } from './transfer/import.ts';
 import { TransferStore } from './transfer/store.ts';
+import { pendingDirectory, readUnlearned, type Unlearned } from './unlearned.ts';
 
 const ANSWER_MS = 30_000;
 const SETTLING_MS = 5;
@@ -110,6 +111,7 @@ export class Memory {
   readonly #onResolved: (resolved: memory.Resolved) => void;
   readonly #settled: () => Promise<void>;
   readonly #scrubbed: () => Promise<void>;
+  readonly #unlearned: () => Promise<readonly Unlearned[]>;
   readonly #transfers: TransferStore;
   /** The calls of other processes that are in progress. */
   readonly #served = new Set<Promise<unknown>>();
@@ -134,6 +136,7 @@ export class Memory {
   ) {
     this.#settled = opened.settled;
     this.#scrubbed = opened.scrubbed;
+    this.#unlearned = opened.plan.unlearned ?? (() => readUnlearned(pendingDirectory(opened.plan.home, identity.name)));
     this.identity = identity;
     this.agent = agent;
     this.#host = opened.host;
@@ -259,7 +262,8 @@ export class Memory {
   /** Erases several memories as `erase` does. An id that is unknown or cannot be erased is reported and does not stop the others. */
   forget(ids: readonly string[], reason?: string): Promise<Erasure> {
     const finished = (): Promise<void> => this.settled().then(this.#scrubbed);
-    return forgetMemories({ records: this.#records, say: (data) => this.say(memory.EraseIntent, data), finished }, ids, reason);
+    const say = (data: Asked<typeof memory.EraseIntent>): Promise<memory.MemoryAnswer> => this.say(memory.EraseIntent, data);
+    return forgetMemories({ records: this.#records, say, finished, unlearned: this.#unlearned }, ids, reason);
   }
 
   /** Resolves an open conflict on every replica. */

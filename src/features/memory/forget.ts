@@ -1,11 +1,14 @@
 /** Erases several memories and reports what was reached and what was not. */
+import { setTimeout as sleep } from 'node:timers/promises';
 import type { memory } from '../../contracts/index.ts';
 import { checkArgument, is } from '../../kernel/index.ts';
 import { ERASURE_TABLE, type ErasureReport, type KeptMemory } from './core/index.ts';
 import type { MemoryRecords } from './records.ts';
+import type { Unlearned } from './unlearned.ts';
 
 const ID = /^[0-9a-f]{16}\.[0-9a-z]{1,7}$/;
 const QUOTE_CHARS_MIN = 20; // a shorter text occurs in other memories by chance
+const [PENDING_MS, PENDING_POLLS] = [100, 20]; // a running fleet deletes a request a moment after it is stored or abandoned
 
 /** The result of `Memory.forget`. Everything that was asked for is erased on this replica if `missing` and `kept` are empty. */
 export interface Erasure {
@@ -28,6 +31,7 @@ interface Eraser {
   readonly say: (request: { id: string; reason?: string }) => Promise<memory.MemoryAnswer>;
   /** Resolves when the copies are erased and the files are scrubbed. */
   readonly finished: () => Promise<void>;
+  readonly unlearned: () => Promise<readonly Unlearned[]>;
 }
 
 export async function forgetMemories(eraser: Eraser, given: readonly string[], reason: string | undefined): Promise<Erasure> {
@@ -50,15 +54,14 @@ export async function forgetMemories(eraser: Eraser, given: readonly string[], r
   const reports = erased.map((id) => erasureReport(records, id));
   const isLeft = ({ id, reason: why }: KeptMemory): boolean => why === 'refused' || records.engram(id) !== null;
   const kept = new Map([...reports.flatMap((each) => each.kept), ...refused].filter(isLeft).map((each) => [each.id, each]));
-  const repeated = withText(
-    records,
-    erased.flatMap((id) => texts.get(id) ?? []),
-  );
+  const gone = new Map(erased.flatMap((id) => (texts.get(id) == null ? [] : [[id, texts.get(id)!] as const])));
+  const pending = await pendingWithText(eraser, gone);
+  const repeated = withText(records, [...gone.values()]);
   return {
     erased,
     copies: reports.reduce((sum, { copies }) => sum + copies, 0),
     missing,
-    kept: [...kept.values()],
+    kept: [...kept.values(), ...pending],
     recipients: [...new Set(reports.flatMap(({ recipients }) => recipients))],
     sameText: repeated.filter((id) => !kept.has(id)),
   };
@@ -69,16 +72,38 @@ export function erasureReport(records: MemoryRecords, id: string): ErasureReport
   return (records.get(ERASURE_TABLE, id) as ErasureReport | null | undefined) ?? { copies: 0, kept: [], recipients: [] };
 }
 
+/** `texts`: by the id of the erased memory. */
+async function pendingWithText({ unlearned }: Eraser, texts: ReadonlyMap<string, string>): Promise<readonly KeptMemory[]> {
+  for (let polls = 0; texts.size > 0; polls++) {
+    const requests = await unlearned();
+    const kept = [...texts].flatMap(([id, text]): KeptMemory[] => {
+      const repeats = repeating([text]);
+      const places = [...new Set(requests.flatMap((one) => (repeats(one.text) ? [one.place] : [])))].join(', ');
+      const message = `its text is also in a ctx.learn that is not stored (${places}); the running fleet stores or deletes that, unless it is a dead letter`;
+      return places === '' ? [] : [{ id, reason: 'pending', message }];
+    });
+    if (kept.length === 0 || polls === PENDING_POLLS) return kept;
+    await sleep(PENDING_MS);
+  }
+  return [];
+}
+
 function withText(records: MemoryRecords, texts: readonly string[]): readonly string[] {
   if (texts.length === 0) return [];
+  const repeats = repeating(texts);
+  const ids: string[] = [];
+  for (const { id, text } of records.engrams()) if (repeats(text)) ids.push(id);
+  return ids;
+}
+
+/** Returns the test of whether a text is one of these, or quotes one. */
+function repeating(texts: readonly string[]): (text: string) => boolean {
   const whole = new Set(texts.map(comparable));
   const quotes = [...whole].filter(({ length }) => length >= QUOTE_CHARS_MIN);
-  const ids: string[] = [];
-  for (const { id, text } of records.engrams()) {
+  return (text) => {
     const said = comparable(text);
-    if (whole.has(said) || quotes.some((quote) => said.includes(quote))) ids.push(id);
-  }
-  return ids;
+    return whole.has(said) || quotes.some((quote) => said.includes(quote));
+  };
 }
 
 function comparable(text: string): string {

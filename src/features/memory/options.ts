@@ -10,6 +10,7 @@ import { anEmbeddings, type Embeddings } from './embeddings.ts';
 import type { Similar } from './io/index.ts';
 import { checkedRules, guardedMerge, type MergeFunction } from './merge-functions.ts';
 import type { Sharing } from './shared/link.ts';
+import type { Unlearned } from './unlearned.ts';
 
 /** The options of `openMemory`. */
 export interface MemoryOptions {
@@ -36,6 +37,8 @@ export interface MemoryOptions {
   readonly redis?: string;
   /** @internal Shared stores other than `redis`. */
   readonly shared?: Sharing;
+  /** @internal The requests of a fleet that are not learned yet. Default: those in the state directory. */
+  readonly unlearned?: () => Promise<readonly Unlearned[]>;
   readonly bus?: Bus & Membership & { verify(envelope: Envelope, again: boolean): Refusal | null };
   /** Turns on semantic recall: an OpenAI-compatible endpoint or an AI SDK model. Default: the `SKEIN_EMBEDDINGS_*` variables, else off. */
   readonly embeddings?: Embeddings;
@@ -110,6 +113,7 @@ const RULES: OptionRules<MemoryOptions> = {
   consistency: is.shape<Consistency>({ read: aLevel, write: aLevel, timeoutMs: is.integer(1, 30_000) }),
   redis: (value, name) => (isRedisUrl(value) ? null : `"${name}" must be a redis:// or rediss:// URL`), // it may hold a password
   shared: is.object,
+  unlearned: is.function,
   bus: is.object,
   embeddings: anEmbeddings,
   similar: is.rule('an object with a method near()', (value) => typeof (value as Partial<Similar>).near === 'function'),

@@ -1,51 +1,83 @@
 /** Holds the request of a `ctx.learn` in PostgreSQL until the memory has it, so that any node can store it. */
-import { existsSync, readdirSync } from 'node:fs';
-import { join } from 'node:path';
+import { randomUUID } from 'node:crypto';
 import type { memory } from '../../../contracts/index.ts';
 import { type Database, despiteOutage } from '../../../runtime/postgres/index.ts';
 import { NonRetryableError } from '../../flow/index.ts';
 import { type Cipher, openValue, sealValue } from '../../memory/shared/cipher.ts';
+import type { Unlearned } from '../../memory/unlearned.ts';
 import { PendingLearns } from '../fleet-memory-pending.ts';
 import { memoryHost } from '../names.ts';
+import type { RequestStore, StoredRequest } from '../uncommitted-learns.ts';
 
-export class PendingRows {
+const PUT = `INSERT INTO skein.memory_pending VALUES ($1, $2, $3, $4, $5)
+  ON CONFLICT (fleet, key) DO UPDATE SET partition = excluded.partition, version = excluded.version`;
+
+interface Row extends StoredRequest {
+  readonly request: Buffer;
+}
+
+export class PendingRows implements RequestStore {
   readonly #database: Database;
   readonly #fleet: string;
   readonly #cipher: Cipher | null;
   readonly #giveUp: AbortSignal;
+  readonly #partition: string;
 
   /** Calls wait out an outage of the database until `giveUp` is aborted. */
-  constructor(database: Database, fleet: string, cipher: Cipher | null, giveUp: AbortSignal) {
+  constructor(database: Database, fleet: string, cipher: Cipher | null, giveUp: AbortSignal, partition: string = fleet) {
+    this.#partition = partition;
     [this.#database, this.#fleet, this.#cipher, this.#giveUp] = [database, fleet, cipher, giveUp];
+  }
+
+  of(partition: string): PendingRows {
+    return new PendingRows(this.#database, this.#fleet, this.#cipher, this.#giveUp, partition);
   }
 
   async put(key: string, request: memory.LearnRequest): Promise<void> {
     const bytes = await sealValue(this.#cipher, Buffer.from(JSON.stringify(request)), key);
-    await this.#query('INSERT INTO skein.memory_pending VALUES ($1, $2, $3) ON CONFLICT DO NOTHING', key, bytes);
+    await this.#query(PUT, key, bytes, this.#partition, randomUUID());
   }
 
   async get(key: string): Promise<memory.LearnRequest> {
     const [row] = await this.#query('SELECT request FROM skein.memory_pending WHERE fleet = $1 AND key = $2', key);
     if (row === undefined) throw new NonRetryableError(`the text to learn is gone: ${key} was deleted from skein.memory_pending`);
-    const bytes = await openValue(this.#cipher, row.request, key, `PostgreSQL at ${this.#database.name}`);
-    return JSON.parse(new TextDecoder().decode(bytes)) as memory.LearnRequest;
+    return this.#open(key, row.request);
   }
 
   async remove(key: string): Promise<void> {
     await this.#query('DELETE FROM skein.memory_pending WHERE fleet = $1 AND key = $2', key);
   }
 
+  list(): Promise<StoredRequest[]> {
+    return this.#query('SELECT key, version FROM skein.memory_pending WHERE fleet = $1 AND partition = $2', this.#partition);
+  }
+
+  async discard({ key, version }: StoredRequest): Promise<void> {
+    await this.#query('DELETE FROM skein.memory_pending WHERE fleet = $1 AND key = $2 AND version = $3', key, version);
+  }
+
+  /** Of all partitions. */
+  async unlearned(): Promise<Unlearned[]> {
+    const rows = await this.#query('SELECT key, request FROM skein.memory_pending WHERE fleet = $1');
+    const place = `skein.memory_pending in PostgreSQL at ${this.#database.name}`;
+    return Promise.all(rows.map(async ({ key, request }) => ({ place, text: (await this.#open(key, request)).text })));
+  }
+
   /** Moves the requests that an embedded fleet left in `home` into the database. */
   async adopt(home: string): Promise<void> {
-    const host = memoryHost(this.#fleet);
-    const [files, directory] = [new PendingLearns(home, host), join(home, 'memory', `${host}.pending`)];
-    for (const key of existsSync(directory) ? readdirSync(directory).filter((name) => /^[0-9a-f]{64}$/.test(name)) : []) {
-      // oxlint-disable-next-line no-await-in-loop -- one file at a time
-      await this.put(key, await files.get(key)).then(() => files.remove(key));
+    const files = new PendingLearns(home, memoryHost(this.#fleet));
+    for (const file of await files.list()) {
+      if (file.version === file.key && /^[0-9a-f]{64}$/.test(file.key)) await this.put(file.key, await files.get(file.key));
+      await files.discard(file);
     }
   }
 
-  #query(text: string, ...values: readonly unknown[]): Promise<{ request: Buffer }[]> {
-    return despiteOutage(() => this.#database.query<{ request: Buffer }>(text, [this.#fleet, ...values]), this.#giveUp);
+  async #open(key: string, sealed: Buffer): Promise<memory.LearnRequest> {
+    const bytes = await openValue(this.#cipher, sealed, key, `PostgreSQL at ${this.#database.name}`);
+    return JSON.parse(new TextDecoder().decode(bytes)) as memory.LearnRequest;
+  }
+
+  #query(text: string, ...values: readonly unknown[]): Promise<Row[]> {
+    return despiteOutage(() => this.#database.query<Row>(text, [this.#fleet, ...values]), this.#giveUp);
   }
 }

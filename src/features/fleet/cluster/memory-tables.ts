@@ -10,7 +10,9 @@ const STEPS = [
    CREATE TABLE skein.memory_row (fleet text, key text, version bigint NOT NULL, bytes bytea NOT NULL, PRIMARY KEY (fleet, key));
    CREATE INDEX memory_row_version ON skein.memory_row (fleet, version);
    CREATE TABLE skein.memory_claim (fleet text, key text, memory text NOT NULL, PRIMARY KEY (fleet, key));
-   CREATE TABLE skein.memory_pending (fleet text, key text, request bytea NOT NULL, PRIMARY KEY (fleet, key))`,
+   CREATE TABLE skein.memory_pending (
+     fleet text, key text, request bytea NOT NULL, partition text NOT NULL, version uuid NOT NULL, PRIMARY KEY (fleet, key)
+   )`,
 ];
 
 const READ = `

@@ -8,6 +8,7 @@ import { FleetMemory } from '../fleet-memory.ts';
 import { agentAddress } from '../names.ts';
 import type { RecallStore } from '../recall.ts';
 import type { FleetDefinition } from '../types.ts';
+import { type PartitionMemory, SweptRequests } from '../uncommitted-learns.ts';
 import { PendingRows } from './memory-pending.ts';
 import { PostgresRows } from './memory-tables.ts';
 import { regionalMemory } from './regions/memory.ts';
@@ -18,7 +19,10 @@ export interface ClusterMemory extends RecallStore, NodePlugin {
   /** The fleet's memory, or that of the node's region. */
   open(options?: { readonly region?: string }): Promise<Memory>;
   metrics(): Readonly<Record<string, number>>;
+  ofPartition(name: string): PartitionMemory;
 }
+
+type Replica = Omit<ClusterMemory, 'ofPartition'> & { readonly pending: PendingRows };
 
 /** Resolves once the replicas have everything that the databases hold. `stopping` ends the waits for an unavailable database. */
 export async function startMemory(
@@ -42,15 +46,22 @@ export async function startMemory(
       `the node ${node.name} has no memory of the region ${options.region}: only the nodes of a region with its own database do`,
     );
   };
-  if (own === null) return { ...shared, open };
   const placed = definition.agents.filter(({ plan }) => plan.placement?.['region'] === region?.name);
   const addresses = new Set(placed.map(({ plan }) => agentAddress(node.fleet.name, plan.name)));
-  const regional = regionalMemory(own, shared);
   return {
     ...shared,
     open,
-    of: (agent) => (addresses.has(agent) ? regional : shared),
-    close: async () => void (await Promise.all([shared.close(), own.close()])),
+    ofPartition(name) {
+      const swept = (replica: Replica) => ({ ...replica, pending: new SweptRequests(replica.pending.of(name)) });
+      const [common, local] = [swept(shared), own && swept(own)];
+      const regional = local && regionalMemory(local, common);
+      return {
+        ...common,
+        of: (agent) => (regional !== null && addresses.has(agent) ? regional : common),
+        sweep: (partition) => void Promise.all([common.pending.sweep(partition), local?.pending.sweep(partition)]),
+      };
+    },
+    close: async () => void (await Promise.all([shared.close(), own?.close()])),
   };
 }
 
@@ -59,7 +70,7 @@ async function startReplica(
   embeddings: Embeddings | undefined,
   stopping: AbortSignal,
   region: OwnRegion | null,
-): Promise<ClusterMemory> {
+): Promise<Replica> {
   let problem: string | null = null;
   const onProblem = (now: string | null): void => {
     problem = now === null ? null : `the memory${region === null ? '' : ` of the region ${region.name}`} cannot sync: ${now}`;
@@ -118,7 +129,7 @@ async function replicaOf(parts: {
   const pending = new PendingRows(database, fleet.name, cipher, parts.stopping);
   if (region === undefined) await pending.adopt(home);
   const stores = [{ rows, cipher, selects: (scope: string) => !/^(control|collective)\//.test(scope) }];
-  const options = { shared: { stores, isAuthoritative: true, onProblem } };
+  const options = { shared: { stores, isAuthoritative: true, onProblem }, unlearned: () => pending.unlearned() };
   const name = region === undefined ? fleet.name : `${fleet.name}_${region}`; // no fleet's name has an underscore
   return { replica: new FleetMemory(home, name, parts.embeddings, options), pending };
 }

@@ -14,6 +14,7 @@ import type { RecallStore } from '../recall.ts';
 import { runTimetable } from '../schedule-timer.ts';
 import type { OutputLog } from '../subscriptions.ts';
 import type { ComposedFleet, FleetDefinition, FleetEvent } from '../types.ts';
+import type { PartitionMemory } from '../uncommitted-learns.ts';
 import { FleetCalls } from './fleet-calls.ts';
 import { PartitionLink } from './link.ts';
 import { NodeLimits } from './node-limits.ts';
@@ -28,7 +29,7 @@ const EXPIRE_EVERY_MS = 600_000;
 const RATE_RETRY_MS = 5_000;
 
 export interface PartitionServices {
-  readonly memory: RecallStore;
+  readonly memory: RecallStore & { ofPartition(name: string): PartitionMemory };
   readonly onEvent?: ((event: FleetEvent) => void) | undefined;
   readonly telemetry: Metrics;
   /** Aborted when the node begins to stop. */
@@ -76,7 +77,7 @@ export async function startPartitions(
     onNotice: (detail) => node.report('warn', detail),
   });
   const calls = new FleetCalls((type) => tables.findOfferer(type), services.connect);
-  const compose = (until: AbortSignal): ComposedFleet => definition.compose({ memory, remote: calls.until(until) });
+  const compose = (until: AbortSignal, own: RecallStore = memory): ComposedFleet => definition.compose({ memory: own, remote: calls.until(until) });
   const router = new FleetRouter({
     link,
     layout,
@@ -106,13 +107,14 @@ export async function startPartitions(
     const metrics = new Metrics();
     if (!lease.lost.aborted) measured.set(metrics, number);
     lease.lost.addEventListener('abort', () => measured.delete(metrics), { once: true });
+    const own = memory.ofPartition(partitionHost(fleet, number));
     const partition = await openPartition({
       fleet,
       number,
       layout,
       link,
       limits,
-      compose,
+      compose: (until) => compose(until, own),
       onEvent,
       budgets: services.budgets?.(partitionHost(fleet, number), lease.lost),
       previousHolder: lease.wasAbandoned ? (lease.wasIsolating ? 'isolating' : 'died') : 'survived',
@@ -126,6 +128,7 @@ export async function startPartitions(
       },
     });
     held.add(partition);
+    own.sweep({ host: partition.flow.host, stopping: partition.stopping, isHeld: () => lease.isHeld() });
     if (number === 0) {
       for (const timetable of timetables) void runTimetable(router.methods, timetable, partition.stopping);
       void expireClaims(tables, node, partition.stopping);

@@ -29,9 +29,10 @@ export type KeptMemory = {
   readonly id: string;
   /**
    * `in-use`: a duplicate that is not archived, or that another memory names as a source. `not-owned`: another agent's duplicate.
-   * `refused`: this replica may not write to its scope, or a policy forbids it.
+   * `refused`: this replica may not write to its scope, or a policy forbids it. `pending`: it is erased, but a `ctx.learn` with its
+   * text has not been stored or discarded yet.
    */
-  readonly reason: 'in-use' | 'not-owned' | 'refused';
+  readonly reason: 'in-use' | 'not-owned' | 'refused' | 'pending';
   /** The cause, for people. */
   readonly message: string;
 };

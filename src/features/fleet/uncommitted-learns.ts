@@ -1,0 +1,133 @@
+/**
+ * Deletes the requests of `ctx.learn` that will never be learned. A request is stored before its handler commits, so a crash, a
+ * timeout or a cancellation can leave one behind, and so can dropping its dead letter.
+ */
+import { setTimeout as sleep } from 'node:timers/promises';
+import { DEAD_TABLE, HOST_ROOM } from '../../contracts/host.ts';
+import type { memory } from '../../contracts/index.ts';
+import type { OpenHost } from '../../platform/open-host.ts';
+import { FLOW_ROOM, ITEM_TABLE, PAYLOAD_TABLE } from '../flow/core/index.ts';
+import { MEMORY_AGENT, type RecallStore } from './recall.ts';
+
+const SOON_MS = 1000; // while requests of this process have neither committed nor been deleted
+const FULL_MS = 60_000;
+const PAGE = 500;
+
+type Place = readonly [room: string, table: string, prefix: string];
+const OUTBOX: Place = [HOST_ROOM, 'outbox', ''];
+const QUEUE: Place = [FLOW_ROOM, PAYLOAD_TABLE, `${MEMORY_AGENT}/`];
+/** Where a committed request is named. In this order, a message that moves between two reads is found by a later one. */
+const PLACES: readonly Place[] = [OUTBOX, QUEUE, [HOST_ROOM, DEAD_TABLE, ''], OUTBOX, QUEUE];
+
+export interface StoredRequest {
+  readonly key: string;
+  readonly version: string;
+}
+
+/** The requests of one partition. */
+export interface RequestStore extends Omit<RecallStore['pending'], 'put'> {
+  put(key: string, request: memory.LearnRequest): Promise<void>;
+  list(): Promise<readonly StoredRequest[]>;
+  /** Does nothing if another process has stored the request again since it was listed. */
+  discard(listed: StoredRequest): Promise<void>;
+}
+
+export interface SweptPartition {
+  readonly host: Pick<OpenHost, 'read'>;
+  readonly stopping: AbortSignal;
+  /** False if another process may have opened the partition. */
+  readonly isHeld?: () => boolean;
+}
+
+/** A cluster's memory as one open partition uses it. */
+export interface PartitionMemory extends RecallStore {
+  sweep(partition: SweptPartition): void;
+}
+
+export class SweptRequests {
+  readonly #store: RequestStore;
+  /** By key: the item whose handler has stored it in this process. While that item is open, the request may still commit. */
+  readonly #origins = new Map<string, { readonly item: string; isStored: boolean }>();
+  #discarding: Promise<unknown> = Promise.resolve();
+  #onPut: () => void = () => {};
+
+  constructor(store: RequestStore) {
+    this.#store = store;
+  }
+
+  async put(key: string, request: memory.LearnRequest, item: string): Promise<void> {
+    const origin = { item, isStored: false };
+    this.#origins.set(key, origin);
+    await this.#discarding;
+    try {
+      await this.#store.put(key, request);
+    } finally {
+      origin.isStored = true;
+      this.#onPut();
+    }
+  }
+
+  get(key: string): Promise<memory.LearnRequest> {
+    return this.#store.get(key);
+  }
+
+  remove(key: string): Promise<void> {
+    this.#origins.delete(key);
+    return this.#store.remove(key);
+  }
+
+  /** Sweeps now, and then until the partition stops. What earlier processes stored and did not commit, they never will. */
+  async sweep(partition: SweptPartition): Promise<void> {
+    const { stopping } = partition;
+    const pause = (ms: number, signal: AbortSignal): Promise<void> => sleep(ms, undefined, { signal, ref: false }).catch(() => {});
+    for (let fullAt = 0; !stopping.aborted; ) {
+      const isFull = performance.now() >= fullAt;
+      try {
+        await this.#sweepOnce(partition, isFull);
+        if (isFull) fullAt = performance.now() + FULL_MS;
+      } catch {
+        // The next round tries again, and until then an erasure lists what is left.
+      }
+      if (this.#origins.size === 0) {
+        const put = new AbortController();
+        this.#onPut = () => put.abort();
+        await pause(Math.max(0, fullAt - performance.now()), AbortSignal.any([stopping, put.signal]));
+      }
+      await pause(SOON_MS, stopping);
+    }
+  }
+
+  async #sweepOnce({ host, isHeld }: SweptPartition, isFull: boolean): Promise<void> {
+    const origins = new Map([...this.#origins].filter(([, { isStored }]) => isStored));
+    if (!isFull && origins.size === 0) return;
+    const listed = (await this.#store.list()).filter(({ key }) => isFull || origins.has(key));
+    if (isHeld?.() === false) return;
+    const needed = new Set<string>();
+    const all = [...origins];
+    for (let at = 0; at < all.length; at += PAGE) {
+      const page = all.slice(at, at + PAGE);
+      const open = await host.read(FLOW_ROOM, { table: ITEM_TABLE, keys: page.map(([, { item }]) => item) });
+      const items = new Set(open.map(({ key }) => key));
+      for (const [key, { item }] of page) if (items.has(item)) needed.add(key);
+    }
+    const ended = all.filter(([key]) => !needed.has(key));
+    const doubtful = listed.filter(({ key }) => !needed.has(key));
+    const committed = doubtful.length === 0 ? needed : await committedKeys(host);
+    const unused = doubtful.filter(({ key }) => !committed.has(key) && this.#origins.get(key) === origins.get(key));
+    const discarded = unused.map((one) => this.#store.discard(one));
+    await (this.#discarding = Promise.allSettled(discarded));
+    await Promise.all(discarded);
+    for (const [key, origin] of ended) if (this.#origins.get(key) === origin) this.#origins.delete(key);
+  }
+}
+
+async function committedKeys(host: SweptPartition['host']): Promise<ReadonlySet<string>> {
+  const keys = new Set<string>();
+  for (const [room, table, prefix] of PLACES)
+    for (let after: string | undefined = ''; after !== undefined; ) {
+      const page: Awaited<ReturnType<typeof host.read>> = await host.read(room, { table, prefix, after, limit: PAGE });
+      for (const { value } of page) for (const [key] of JSON.stringify(value).matchAll(/[0-9a-f]{64}/g)) keys.add(key);
+      after = page[PAGE - 1]?.key;
+    }
+  return keys;
+}
