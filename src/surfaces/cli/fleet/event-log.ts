@@ -76,6 +76,8 @@ function lineOf(event: Parameters<EventLog>[0]): Line | null {
       return line('error', `a promise that nothing awaits was rejected: ${event.detail}`);
     case 'crashed':
       return line('error', event.detail);
+    case 'mesh':
+      return line('warn', event.detail);
     case 'cluster': {
       const { level, detail, change, node, host } = event;
       return line(level, detail, { change, node, host });
@@ -119,9 +121,9 @@ function overview({ definition, home, url, watch }: Extract<ProcessEvent, { kind
   const names = (contracts: typeof inputs): string => contracts.map(({ name }) => name).join(', ');
   const first = [...inputs, ...offers][0];
   const rows = [
-    ...agents.map(({ plan: { name, takes, says } }) => [
+    ...agents.map(({ plan: { name, takes, says, actions } }) => [
       'agent',
-      `${name}: ${names(takes)}${says.length > 0 ? ` -> ${names(says)}` : ''}`,
+      `${name}: ${actions === undefined ? names(takes) : `acts on ${names(actions)}`}${says.length > 0 ? ` -> ${names(says)}` : ''}`,
     ]),
     ...timetables.map(({ contract, cron, timeZone }) => ['schedule', `${contract.name}: ${cron} (${timeZone})`]),
     ['state', home],
