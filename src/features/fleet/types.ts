@@ -107,8 +107,6 @@ export interface RunningFleet extends Omit<Flow, 'tell' | 'said'> {
   readonly home: string;
   /** The fleet's members: coordinated actions and scatter-gather. */
   readonly mesh: FleetMesh;
-  /** The memory behind `ctx.recall` and `ctx.learn`, for example to seed or erase it. It is closed with the fleet. */
-  memory(): Promise<Memory>;
   /**
    * The memory behind `ctx.recall` and `ctx.learn`, for example to seed or erase it. It is closed with the fleet. On a node of a region
    * that has its own database, `region` selects the memory of that region.
