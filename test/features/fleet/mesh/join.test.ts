@@ -1,0 +1,119 @@
+import { readFileSync, statSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { expect, test } from 'vitest';
+import { joinMesh } from '../../../../src/features/fleet/index.ts';
+import { LINE_BYTES_MAX } from '../../../../src/features/fleet/mesh/lines.ts';
+import { fleet } from '../../../../src/index.ts';
+import { newHome, opened } from '../running-fleets.ts';
+import { command, idle, joined, lineClient, outcomes, PATIENT, recorder, SAFE, Switch, Vote } from './meshes.ts';
+
+const edge = fleet({ name: 'edge', agents: [idle] });
+const namesOf = async ({ mesh }) => (await mesh.members()).map(({ name }) => name);
+
+test('thousands of members on one connection commit on their own clock, except one that is halted meanwhile', async ({ annotate }) => {
+  await annotate('waits for the target time');
+  const app = await opened(edge);
+  const clock = () => performance.timeOrigin + performance.now() + 3_600_000;
+  const members = Array.from({ length: 2000 }, (_, i) => `sensor-${i}`);
+  const [early, aborted] = [[], []];
+  await joined(app, {
+    members,
+    clock,
+    labels: { zone: 'a' },
+    actions: [Switch],
+    prepare: async (_payload, { member }) => member === 'sensor-0' && command(app.home, 'halt', 'agent:edge/sensor-1'),
+    commit: (_payload, _prepared, { member, at }) => clock() < at && early.push(member),
+    abort: (_payload, _prepared, { member }) => aborted.push(member),
+  });
+  const result = await app.mesh.act(Switch, { version: 1 }, { ...SAFE, labels: { zone: 'a' }, quorum: 1, idempotencyKey: 'k' });
+  expect(result.counts).toMatchObject({ invited: 2000, committed: 1999, aborted: 1 });
+  expect([early, aborted]).toEqual([[], ['sensor-1']]);
+  expect(await app.mesh.act(Switch, { version: 1 }, { idempotencyKey: 'k' })).toEqual(result);
+  const { clockOffsetMs, clockBoundMs, ...listed } = (await app.mesh.members())[1];
+  expect(listed).toMatchObject({ name: 'sensor-0', kind: 'joined', labels: { zone: 'a' } });
+  expect(Math.abs(clockOffsetMs - 3_600_000)).toBeLessThanOrEqual(clockBoundMs + 5);
+});
+
+test('joined members answer gathers, join again after a restart, and leave', async () => {
+  const app = await opened(edge);
+  const errors = [];
+  const answer = (_payload, { member }) => (member === 'wrong' ? 7 : `${member} agrees`);
+  const voters = await joined(app, { members: ['right', 'wrong'], offers: [Vote], answer, onError: ({ code }) => errors.push(code) });
+  await app.close();
+  await expect.poll(() => voters.isConnected, PATIENT).toBe(false);
+  const again = await opened(edge, { home: app.home });
+  await expect.poll(() => voters.isConnected, PATIENT).toBe(true);
+  expect(errors).toEqual(['closed']);
+  expect(await again.mesh.gather(Vote, {})).toMatchObject({ answers: [{ value: 'right agrees' }], failures: [{ member: 'wrong' }] });
+  await voters.leave();
+  await expect.poll(() => namesOf(again), PATIENT).toEqual(['idle']);
+});
+
+test('joinMesh refuses a name that is taken, and says when no fleet runs', async () => {
+  const app = await opened(edge);
+  await joined(app, { members: ['first'] });
+  for (const name of ['first', 'idle', 'idle.2'])
+    await expect(joined(app, { members: ['other', name] })).rejects.toMatchObject({ code: 'name-taken' });
+  await expect.poll(() => namesOf(app), PATIENT).toEqual(['first', 'idle']);
+  await expect(joined(app, { members: ['a', 'a'] })).rejects.toThrow('a twice');
+  await expect(joined(app, { members: ['a'], actions: [Switch] })).rejects.toThrow('actions and commit');
+  await expect(joinMesh({ home: newHome(), fleet: 'edge', members: ['a'], timeoutMs: 0 })).rejects.toMatchObject({ code: 'not-running' });
+});
+
+test('only its user reaches the socket, and a bad line gets an error and harms nobody', async () => {
+  const app = await opened(edge);
+  const path = readFileSync(join(app.home, 'members-edge.path'), 'utf8');
+  expect([path, dirname(path)].map((one) => statSync(one).mode & 0o777)).toEqual([0o600, 0o700]);
+  const [client, other] = [lineClient(app), lineClient(app)];
+  other.send({ type: 'join', members: ['other'] });
+  await other.next('joined');
+  const lines = [
+    ['{"type":', 'invalid-line', 'JSON'],
+    ['null', 'invalid-line', '"type"'],
+    [{ type: 'constructor' }, 'invalid-line', '"type"'],
+    [{ type: 'join', members: ['a b'] }, 'invalid-line', 'members'],
+    [{ type: 'join', members: ['a'], actions: ['switch'] }, 'invalid-line', 'type of a contract'],
+    [{ type: 'frame', frame: {} }, 'invalid-line', 'not expected'],
+    ['x'.repeat(LINE_BYTES_MAX + 1), 'line-too-long', 'bytes'],
+    [{ type: 'join', members: ['other'] }, 'name-taken', 'other'],
+    [{ type: 'join', members: ['idle'] }, 'name-taken', 'idle'],
+  ];
+  for (const [line, code, text] of lines) {
+    client.send(line);
+    expect(await client.next('error')).toMatchObject({ code, message: expect.stringContaining(text) });
+  }
+  client.send({ type: 'committed', run: 'none', member: 'other', at: 1 });
+  client.send({ type: 'join', members: ['voter'], offers: [Vote.type] });
+  await client.next('joined');
+  expect(await namesOf(app)).toEqual(['idle', 'other', 'voter']);
+  const gather = app.mesh.gather(Vote, {});
+  client.send({ type: 'answer', call: (await client.next('ask')).calls[0].call, value: 'yes' });
+  expect((await gather).answers).toMatchObject([{ member: 'voter', value: 'yes' }]);
+});
+
+test('a line client hears the decision early, and its outcomes are counted as it reports them', async ({ annotate }) => {
+  await annotate('waits for the target time');
+  const app = await opened(edge);
+  const [client, dying, steady] = [lineClient(app), lineClient(app), recorder()];
+  const members = ['done', 'halted', 'late', 'thrown'];
+  client.send({ type: 'join', members, actions: [Switch.type] });
+  dying.send({ type: 'join', members: ['dying'], actions: [Switch.type] });
+  await Promise.all([client.next('joined'), dying.next('joined'), joined(app, { members: ['steady'], actions: [Switch], ...steady.handlers })]);
+  const acted = app.mesh.act(Switch, { version: 1 }, SAFE);
+  const { run, payload } = await client.next('prepare');
+  expect(payload).toEqual({ version: 1 });
+  for (const member of members) client.send({ type: 'prepared', run, member });
+  dying.send({ type: 'prepared', run: (await dying.next('prepare')).run, member: 'dying' });
+  const { at } = await client.next('commit');
+  await dying.next('commit');
+  dying.socket.destroy();
+  await command(app.home, 'halt', 'agent:edge/halted');
+  expect((await client.next('abort')).members).toEqual(['halted']);
+  client.send({ type: 'aborted', run, member: 'halted' });
+  client.send({ type: 'committed', run, member: 'done', at: at + 7 });
+  client.send({ type: 'missed', run, member: 'late' });
+  client.send({ type: 'failed', run, member: 'thrown', error: 'broken', at });
+  const result = await acted;
+  expect(outcomes(result)).toEqual({ done: 'committed', dying: 'unknown', halted: 'aborted', late: 'missed', steady: 'committed', thrown: 'failed' });
+  expect(Math.abs(result.members[0].lateMs - 7)).toBeLessThan(3);
+});
