@@ -103,6 +103,7 @@ export async function startFleet(definition: FleetDefinition, how: OpenFleetOpti
       },
     );
     opened.resolve(flow);
+    void memory.pending.sweep({ host: flow.host, stopping: stopping.signal });
     if (definition.offers.length > 0) await shard.open();
     await mesh.open();
   } catch (error) {

@@ -1,7 +1,7 @@
 /** Runs the instances of one acting agent in the process of its fleet. */
 import { randomUUID } from 'node:crypto';
 import type { Acting } from '../../flow/actions.ts';
-import { type HostEffect, type HostInput, MemberHost } from '../../mesh/members/core/index.ts';
+import { type HostEffect, type HostInput, MemberHost } from '../../mesh/core/index.ts';
 import { Driver } from './driver.ts';
 import { AGENT_LABEL } from './member-info.ts';
 import { Runner } from './runner.ts';

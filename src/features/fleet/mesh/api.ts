@@ -4,7 +4,7 @@ import { checkArgument, checkOptions, is, type OptionRules, TIMER_MS_MAX } from 
 import type { Contract } from '../../../protocol/index.ts';
 import { anAction } from '../../flow/agent.ts';
 import { acceptPayload } from '../../flow/payloads.ts';
-import type { ActRequest } from '../../mesh/members/core/index.ts';
+import type { ActRequest } from '../../mesh/core/index.ts';
 import { unlessAborted } from '../abort.ts';
 import type { GatherMethod } from './gather-method.ts';
 import { aContractType, anyLabels } from './member-lines.ts';

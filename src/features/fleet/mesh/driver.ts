@@ -1,5 +1,5 @@
 /** Runs one of the mesh's state machines in real time: it polls once after a burst of inputs, and at the machine's next deadline. */
-import type { Machine } from '../../mesh/members/core/index.ts';
+import type { Machine } from '../../mesh/core/index.ts';
 import { Alarm, type MeshClock } from './alarm.ts';
 
 export class Driver<Input, Effect> {

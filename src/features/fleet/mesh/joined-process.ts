@@ -3,7 +3,7 @@ import { randomUUID } from 'node:crypto';
 import { connect, type Socket } from 'node:net';
 import { messageOf, SkeinError, TIMER_MS_MAX } from '../../../kernel/index.ts';
 import { guarded } from '../../flow/describe.ts';
-import { type HostEffect, type HostInput, MemberHost } from '../../mesh/members/core/index.ts';
+import { type HostEffect, type HostInput, MemberHost } from '../../mesh/core/index.ts';
 import { systemClock } from './alarm.ts';
 import { Driver } from './driver.ts';
 import type { JoinedMesh, JoinMeshOptions } from './join-types.ts';

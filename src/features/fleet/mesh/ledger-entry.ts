@@ -1,6 +1,6 @@
 /** The ledger entry for each stored part of an operation. The outcomes of the members may be many, so it has their hash. */
 import { canonicalJson, copyJson, type Json, sha256Hex } from '../../../kernel/index.ts';
-import type { OperationRecords } from '../../mesh/members/core/index.ts';
+import type { OperationRecords } from '../../mesh/core/index.ts';
 
 export const PARTS = ['begin', 'decision', 'result'] as const;
 

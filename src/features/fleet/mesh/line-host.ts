@@ -1,6 +1,6 @@
 /** The member host of a connection that speaks the plain line protocol. It runs in the node, so that a client needs little logic. */
 import { randomUUID } from 'node:crypto';
-import { type HostEffect, type HostInput, MemberHost } from '../../mesh/members/core/index.ts';
+import { type HostEffect, type HostInput, MemberHost } from '../../mesh/core/index.ts';
 import { wallSkew } from './alarm.ts';
 import { Driver } from './driver.ts';
 import { offerLabels } from './member-info.ts';

@@ -1,5 +1,5 @@
 /** What the mesh of a cluster's node needs of the cluster. An embedded fleet has no link. */
-import type { Frame, OperationRecords } from '../../mesh/members/core/index.ts';
+import type { Frame, OperationRecords } from '../../mesh/core/index.ts';
 
 export interface MeshLink {
   readonly node: string;

@@ -2,7 +2,7 @@
 import { randomUUID } from 'node:crypto';
 import type { Socket } from 'node:net';
 import { InvalidDataError, type Json, messageOf } from '../../../kernel/index.ts';
-import type { Frame, SectorToHost } from '../../mesh/members/core/index.ts';
+import type { Frame, SectorToHost } from '../../mesh/core/index.ts';
 import type { Deed } from './guard.ts';
 import { LineHost } from './line-host.ts';
 import { LINE_BYTES_MAX, readLines, writeLine } from './lines.ts';

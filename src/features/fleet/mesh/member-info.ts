@@ -1,6 +1,6 @@
 /** Members as users see them. The protocol knows only labels, so the rest of a member's declaration travels in labels with a `$`. */
 import type { Agent } from '../../flow/agent.ts';
-import type { MemberInfo } from '../../mesh/members/core/index.ts';
+import type { MemberInfo } from '../../mesh/core/index.ts';
 import type { MeshMember } from './types.ts';
 
 type Labels = Readonly<Record<string, string>>;

@@ -1,7 +1,7 @@
 /** The lines of a node's member socket. docs/reference/member-protocol.md describes all but those that only `joinMesh` uses. */
 import { checkOptions, InvalidDataError, is, isPlainObject, type Json, type OptionRule, type OptionRules } from '../../../kernel/index.ts';
 import { someLabels } from '../../flow/agent.ts';
-import type { Frame } from '../../mesh/members/core/index.ts';
+import type { Frame } from '../../mesh/core/index.ts';
 
 /** The version of what `joinMesh` and a node exchange. */
 export const FRAMES_VERSION = 1;

@@ -1,9 +1,10 @@
 /** The mesh in the process of a fleet or node: its coordinator, the hosts of its acting agents, and the processes that have joined. */
 import { randomUUID } from 'node:crypto';
 import type { Socket } from 'node:net';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { canonicalJson, ClosedError, messageOf, sha256Hex, SkeinError, StorageError, TimeoutError } from '../../../kernel/index.ts';
-import type * as protocol from '../../mesh/members/core/index.ts';
-import { Coordinator } from '../../mesh/members/core/index.ts';
+import type * as protocol from '../../mesh/core/index.ts';
+import { Coordinator } from '../../mesh/core/index.ts';
 import type { FleetDefinition } from '../types.ts';
 import { type AgentHost, hostAgent } from './agent-host.ts';
 import { type MeshClock, systemClock } from './alarm.ts';
@@ -16,6 +17,8 @@ import { AGENT_LABEL, byName, handlingMember, HOST_LABEL, publicMember } from '.
 import { type OperationLog, openOperationLog } from './operation-log.ts';
 import type { AttachedHost, HostLink, Sector } from './sector.ts';
 import type { ActResult, MeshMember } from './types.ts';
+
+const [ROOT_WAIT_MS, ROOT_POLL_MS] = [60_000, 20];
 
 export interface MeshNodeOptions {
   readonly definition: FleetDefinition;
@@ -218,7 +221,18 @@ export class MeshNode implements Sector {
     return act;
   }
 
+  /** Without a root the coordinator would answer for this node alone, so this waits for one. */
   async #survey(selection: protocol.MemberSelection, heal: boolean): Promise<readonly protocol.MemberInfo[]> {
+    const isWhole = (): boolean => this.#options.link === undefined || this.#coordinator.hasRootLink();
+    for (const until = performance.now() + ROOT_WAIT_MS; performance.now() < until; await sleep(ROOT_POLL_MS)) {
+      if (this.#closed !== null) throw this.#closed;
+      const found = isWhole() ? await this.#ask(selection, heal) : null;
+      if (found !== null && isWhole()) return found;
+    }
+    throw new TimeoutError(`the node ${this.#options.link?.node} has not reached the root of the mesh for ${ROOT_WAIT_MS} ms`);
+  }
+
+  async #ask(selection: protocol.MemberSelection, heal: boolean): Promise<readonly protocol.MemberInfo[]> {
     if (this.#closed !== null) throw this.#closed;
     const [query, answer] = [++this.#count, Promise.withResolvers<readonly protocol.MemberInfo[]>()];
     this.#surveys.set(query, answer);

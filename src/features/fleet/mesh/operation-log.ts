@@ -5,7 +5,7 @@ import { hostId } from '../../../platform/host-address.ts';
 import { openHost } from '../../../platform/open-host.ts';
 import { fileBlobs } from '../../../runtime/embedded/index.ts';
 import { loadPayload, storePayload } from '../../flow/payloads.ts';
-import type { OperationRecords } from '../../mesh/members/core/index.ts';
+import type { OperationRecords } from '../../mesh/core/index.ts';
 import type { FleetDefinition } from '../types.ts';
 import { ledgerEntry, PARTS } from './ledger-entry.ts';
 import type { MeshLink } from './link.ts';

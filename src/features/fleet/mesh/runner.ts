@@ -2,7 +2,7 @@
 import { CancelledError, messageOf } from '../../../kernel/index.ts';
 import type { Contract } from '../../../protocol/index.ts';
 import type { ActionContext, ActionHandlers } from '../../flow/actions.ts';
-import type { HostEffect, HostInput, HostOperation } from '../../mesh/members/core/index.ts';
+import type { HostEffect, HostInput, HostOperation } from '../../mesh/core/index.ts';
 import type { MeshClock } from './alarm.ts';
 import { forEachWithin } from './spin-limit.ts';
 

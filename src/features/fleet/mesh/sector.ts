@@ -1,5 +1,5 @@
 /** What the member hosts of a node see of it. */
-import type { Frame } from '../../mesh/members/core/index.ts';
+import type { Frame } from '../../mesh/core/index.ts';
 import type { MeshClock } from './alarm.ts';
 import type { MemberGuard } from './guard.ts';
 
