@@ -3,7 +3,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { messageOf } from '../../../kernel/index.ts';
 import { StoreError } from '../../../ports/index.ts';
 import type { Retention } from '../../../runtime/embedded/store/retention.ts';
-import type { Frame, OperationRecords } from '../../mesh/members/core/index.ts';
+import type { Frame, OperationRecords } from '../../mesh/core/index.ts';
 import type { MeshClock } from '../mesh/alarm.ts';
 import { ledgerEntry, PARTS } from '../mesh/ledger-entry.ts';
 import type { MeshLink } from '../mesh/link.ts';

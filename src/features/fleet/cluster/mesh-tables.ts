@@ -3,7 +3,7 @@ import { createHash } from 'node:crypto';
 import { StoreError } from '../../../ports/index.ts';
 import type { StoreCipher } from '../../../runtime/embedded/crypto/store-cipher.ts';
 import { type Database, migrate } from '../../../runtime/postgres/index.ts';
-import type { OperationRecords } from '../../mesh/members/core/index.ts';
+import type { OperationRecords } from '../../mesh/core/index.ts';
 import { PARTS } from '../mesh/ledger-entry.ts';
 import type { ClusterNode } from './types.ts';
 
