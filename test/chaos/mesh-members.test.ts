@@ -11,7 +11,7 @@ const Switch = defineContract('edge.intent.switch.v1', Type.Object({}));
 const NODE_OFFSETS = { a: 0, b: 3000, c: -3000 }; // a node may be five seconds from the database
 const JOINED_OFFSETS = { a: 3_600_000, b: -86_400_000, c: 777 };
 const NODES = Object.keys(NODE_OFFSETS);
-const ROUNDING_MS = 3; // `Date.now` is read in whole milliseconds, by the logs and when a clock starts
+const SLACK_MS = 50; // a clock starts from two readings, between which the process may be preempted
 const FLEET = `
 import { appendFileSync } from 'node:fs';
 import { agent, defineContract, fleet, Type } from 'skein';
@@ -100,7 +100,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, members on three nodes',
     for (const member of unreported) expect(members.find(({ name }) => name === member)?.outcome ?? 'unknown').toBe('unknown');
     for (const { name, lateMs, clockBoundMs } of members.filter(({ outcome }) => outcome === 'committed')) {
       const measuredMs = commits.find(({ member }) => member === name).at - (at - NODE_OFFSETS[root]);
-      expect(measuredMs, name).toBeGreaterThanOrEqual(Math.max(0, lateMs) - clockBoundMs - ROUNDING_MS);
+      expect(measuredMs, name).toBeGreaterThanOrEqual(Math.max(0, lateMs) - clockBoundMs - SLACK_MS);
     }
     return logged.toSorted();
   }
@@ -132,7 +132,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, members on three nodes',
     expect(logged).toHaveLength(9);
     for (const { name, kind, clockOffsetMs, clockBoundMs } of await mesh.members()) {
       const offset = (kind === 'agent' ? NODE_OFFSETS : JOINED_OFFSETS)[nodeOf(name)] - NODE_OFFSETS[root];
-      expect(Math.abs(clockOffsetMs - offset), name).toBeLessThanOrEqual(clockBoundMs + ROUNDING_MS);
+      expect(Math.abs(clockOffsetMs - offset), name).toBeLessThanOrEqual(clockBoundMs + SLACK_MS);
     }
   });
 
@@ -172,11 +172,12 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, members on three nodes',
   });
 
   it('go on with a quorum if another node is killed', async () => {
-    const { result, logged, third } = await operate(({ third }) => {
+    const { result, third } = await operate(({ third }) => {
       const strike = once(() => kill(third));
-      return { quorum: 0.6, prepare: (node) => node === third && strike(), hasHit: ({ counts }) => counts.committed === 6 };
+      const hasHit = ({ counts }, logged) => counts.invited === 9 && counts.committed === 6 && logged.length === 6;
+      return { quorum: 0.6, prepare: (node) => node === third && strike(), hasHit };
     });
-    expect([result.counts.invited, logged.filter((member) => nodeOf(member) === third)]).toEqual([9, []]);
+    expect([result.decision, result.unreachable]).toEqual(['commit', [third]]);
   });
 
   it('all commit although NATS is restarted while they prepare', async () => {

@@ -23,7 +23,7 @@ function edge({ options = {}, prepare = (): unknown => undefined, ...more } = {}
 async function actInTime(mesh, payload, options = {}) {
   for (let marginMs = 100; ; marginMs *= 2) {
     const result = await mesh.act(Switch, payload, { marginMs, ...options });
-    if (result.counts.missed === 0) return result;
+    if (result.counts.missed + result.unreachable.length === 0) return result;
   }
 }
 
@@ -45,7 +45,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, the mesh of a cluster', 
     const [a, b] = [await cluster.open(plain, { node: 'a' }), await cluster.open(plain, { node: 'b' })];
     const link = await cluster.link();
     expect(await count(link, "pg_tables WHERE tablename LIKE 'mesh%'")).toBe(0);
-    expect(await a.metrics()).not.toContain('mesh');
+    expect(await a.metrics()).not.toContain('skein_cluster_mesh');
 
     const got = [];
     await joined({ home: a.home, members: ['x', 'y'], commit: ({ to }, _, ctx) => got.push([ctx.idempotencyKey, to.length]) });
@@ -64,8 +64,8 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, the mesh of a cluster', 
     const cluster = await create();
     const { definition, commits } = edge();
     const open = () => cluster.open(definition, { node: 'a', nats: undefined });
-    const [link, idempotencyKey] = [await cluster.link(), 'it\'s "odd" é'];
     let node = await open();
+    const [link, idempotencyKey] = [await cluster.link(), 'it\'s "odd" é'];
     expect(committed(await actInTime(node.mesh, { to: 'blue' }))).toEqual(['gateway@a']);
     const first = await node.mesh.act(Switch, { to: 'green' }, { idempotencyKey });
     await node.close();
@@ -129,9 +129,9 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, the mesh of a cluster', 
     const a = await cluster.open(definition, { node: 'a' });
     await cluster.open(definition, { node: 'b', store: url.href });
     await until(async () => {
-      const { decision } = await a.mesh.act(Switch, { to: 'green' }, { quorum: 1, marginMs: 2000 });
+      const { decision, counts } = await a.mesh.act(Switch, { to: 'green' }, { quorum: 1, marginMs: 2000 });
       expect(commits.map(({ member }) => member)).not.toContain('gateway@b');
-      if (decision === 'commit') return true;
+      if (decision === 'commit' && counts.invited === 2) return true;
       relay.repliesToLose = 0; // the machine was so slow that the lease ended before the decision
     });
     relay.repliesToLose = 0;

@@ -71,7 +71,7 @@ export class ClusterMeshLink implements MeshLink {
     this.#closed.abort();
     this.#root?.stop();
     await this.#starting?.catch(() => {});
-    if (this.#started === null) return;
+    if (this.#started === null || !this.hasLease()) return;
     await Promise.all([this.#elect(), this.#record()]);
     await this.#started.tables.resign().catch(() => {}); // then it ends with the node's lease
     await this.#node.setSector(false);
