@@ -12,6 +12,8 @@ const PINGS_KEPT = 8;
 const QUICK_PINGS = 4;
 const RETRANSMIT_MS_MIN = 30;
 const RETRANSMIT_MS_MAX = 2_000;
+/** A peer that is only busy should not get a whole backlog twice. */
+const RETRANSMIT_FRAMES_MAX = 16;
 /** A smaller offset that the bound does not tell from zero is noise, as between two processes of one machine. */
 const SAME_CLOCK_MS = 2;
 const MEMBERS_PER_MESSAGE = 250;
@@ -114,8 +116,10 @@ export class Link<Out> {
     }
     const isRetry = now >= this.#retransmitAt;
     const end = this.#acknowledged + this.#unacknowledged.length;
-    for (let seq = isRetry ? this.#acknowledged : this.#transmitted; seq < end; seq++)
-      frames.push({ ...head, seq, message: this.#unacknowledged[seq - this.#acknowledged] });
+    const frameOf = (seq: number): Frame => ({ ...head, seq, message: this.#unacknowledged[seq - this.#acknowledged] });
+    const repeatTo = isRetry ? Math.min(this.#transmitted, this.#acknowledged + RETRANSMIT_FRAMES_MAX) : 0;
+    for (let seq = this.#acknowledged; seq < repeatTo; seq++) frames.push(frameOf(seq));
+    for (let seq = this.#transmitted; seq < end; seq++) frames.push(frameOf(seq));
     this.#transmitted = end;
     if (isRetry) this.#retries = Math.min(this.#retries + 1, 8);
     if (isRetry || (this.#retransmitAt === Infinity && end > this.#acknowledged)) {
