@@ -141,7 +141,10 @@ export class Link<Out> {
   #measure([sent, received, answered]: readonly [number, number, number], now: number): void {
     // Drift can make the peer's holding time exceed a very short round trip.
     const tripMs = Math.max(0, now - sent - (answered - received));
-    if (this.#clock.hear({ sent: now - tripMs, received: answered, answered, returned: now }) === 'impossible') return;
+    // The clocks also drift during the exchange, which widens its bound.
+    const padMs = driftMs(now - sent);
+    const exchange = { sent: now - tripMs - padMs, received: answered, answered, returned: now + padMs };
+    if (this.#clock.hear(exchange) === 'impossible') return;
     if (this.#trips.push(tripMs) > PINGS_KEPT) this.#trips.shift();
     if (this.#trips.length < QUICK_PINGS) this.#pingAt = -Infinity;
     const sorted = this.#trips.toSorted((a, b) => a - b);
