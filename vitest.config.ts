@@ -75,6 +75,7 @@ const SEEDED = [
   'src/features/memory/core/convergence.test.ts',
   'test/features/flow/{canary,storm,storm-handlers}.test.ts',
   'test/features/memory/model.test.ts',
+  'test/features/mesh/members/simulation.test.ts',
   'test/features/models/storm.test.ts',
   'test/features/run/simulation/work.test.ts',
   'test/features/shards/storm.test.ts',

@@ -192,6 +192,30 @@ export {
 } from './features/shards/index.ts';
 
 // # Mesh
+export type { ActingOptions, ActionContext, ActionHandlers } from './features/flow/index.ts';
+export { joinMesh } from './features/fleet/mesh/join.ts';
+export type { AnswerContext, JoinedMesh, JoinMeshOptions } from './features/fleet/mesh/join-types.ts';
+export type {
+  ActCounts,
+  ActOptions,
+  ActResult,
+  FleetMesh,
+  MemberOutcome,
+  MemberSelector,
+  MeshMember,
+} from './features/fleet/mesh/types.ts';
+export type { GatherMethod } from './features/fleet/mesh/gather-method.ts';
+export type {
+  Gather,
+  GatherAmount,
+  GatherAnswer,
+  GatherFailure,
+  GatherOptions,
+  GatherOutcome,
+  GatherReply,
+  GatherResult,
+  HedgeOptions,
+} from './features/mesh/gather/types.ts';
 export { openMesh, type LiveMesh, type MeshOptions, type AskOptions, type WorkOptions } from './features/mesh/live-mesh.ts';
 export type { AgentProgram, AgentCall } from './features/mesh/io/index.ts';
 
