@@ -127,13 +127,17 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, the mesh of a cluster', 
     const prepare = (_, { member }) => void (member === 'gateway@b' && (relay.repliesToLose = Infinity));
     const { definition, commits } = edge({ prepare });
     const a = await cluster.open(definition, { node: 'a' });
-    await cluster.open(definition, { node: 'b', store: url.href });
-    await until(async () => {
-      const { decision, counts } = await a.mesh.act(Switch, { to: 'green' }, { quorum: 1, marginMs: 2000 });
-      expect(commits.map(({ member }) => member)).not.toContain('gateway@b');
-      if (decision === 'commit' && counts.invited === 2) return true;
-      relay.repliesToLose = 0; // the machine was so slow that the lease ended before the decision
-    });
+    const b = await cluster.open(definition, { node: 'b', store: url.href });
+    await joined({ home: b.home, members: ['process'], commit: (_payload, _prepared, ctx) => commits.push({ id: ctx.idempotencyKey }) });
+    // On a slow machine the lease may end before the decision, or the joined process may hear of that only after T.
+    for (let marginMs = 2000; ; marginMs *= 2) {
+      const { id, decision, counts } = await a.mesh.act(Switch, { to: 'green' }, { marginMs });
+      const members = commits.filter((commit) => commit.id === id).map(({ member }) => member);
+      expect(members).not.toContain('gateway@b');
+      if (decision === 'commit' && counts.invited === 3 && members.length === 1 && members[0] === 'gateway@a') break;
+      relay.repliesToLose = 0;
+      await until(async () => (await a.mesh.members()).length === 3);
+    }
     relay.repliesToLose = 0;
   });
 
