@@ -2,12 +2,12 @@
  * Four gateway processes switch their configuration at the same instant, and then refuse one that a gateway cannot use.
  * It needs no server. With SKEIN_STORE and SKEIN_NATS, the gateways join through the two nodes of a cluster instead.
  */
-import { constants } from 'node:os';
+import { mkdtempSync, rmSync } from 'node:fs';
+import { constants, tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { fileURLToPath } from 'node:url';
 import { type ActResult, connectFleet } from 'skein';
-import { Workspace } from '../cluster/processes.ts';
 import { Switch } from './fleet.ts';
+import { pathOf, start, stopAll } from './processes.ts';
 
 const GATEWAYS = [
   { name: 'gateway-1', warmUpMs: 10, upstreams: ['green', 'canary'] },
@@ -18,7 +18,7 @@ const GATEWAYS = [
 const MARGIN_MS = 500; // for the decision to reach every process, also on a busy machine
 const NODES = process.env['SKEIN_STORE'] && process.env['SKEIN_NATS'] ? 2 : 1;
 
-const workspace = new Workspace();
+const directory = mkdtempSync(join(tmpdir(), 'skein-demo-'));
 const interrupted = new Promise<number>((resolve) => {
   for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const)
     process.on(signal, () => resolve(128 + constants.signals[signal]));
@@ -28,11 +28,12 @@ const code = await Promise.race([demonstrate(), interrupted]).catch((error: Erro
   console.error(`The demo failed: ${error.message}`);
   return 1;
 });
-await workspace.cleanUp();
+await stopAll();
+rmSync(directory, { recursive: true, force: true });
 process.exit(code);
 
 async function demonstrate(): Promise<number> {
-  const homes = Array.from({ length: NODES }, (_, index) => join(workspace.directory, `node-${index + 1}`));
+  const homes = Array.from({ length: NODES }, (_, index) => join(directory, `node-${index + 1}`));
   const nodes = homes.map((home) => start('skein/bin', ['up', pathOf('./fleet.ts'), '--home', home]));
   await Promise.all(nodes.map((node) => node.waitFor(/"event":"started"/)));
   const gateways = GATEWAYS.map(({ name, warmUpMs, upstreams }, index) =>
@@ -63,12 +64,4 @@ function show({ decision, counts, members }: ActResult): void {
   console.log(`Decision: ${decision}. ${counts.committed} of ${counts.invited} members committed.`);
   for (const { name, outcome, lateMs, reason } of members)
     console.log(`  ${name}: ${outcome}${lateMs === undefined ? ` (${reason})` : ` at T ${lateMs < 0 ? '' : '+'}${lateMs.toFixed(2)} ms`}`);
-}
-
-function start(program: string, args: readonly string[]): ReturnType<Workspace['start']> {
-  return workspace.start(process.execPath, [...process.execArgv, pathOf(program), ...args], {}, 'SIGTERM');
-}
-
-function pathOf(specifier: string): string {
-  return fileURLToPath(import.meta.resolve(specifier));
 }

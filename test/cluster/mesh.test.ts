@@ -128,7 +128,11 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, the mesh of a cluster', 
     const { definition, commits } = edge({ prepare });
     const a = await cluster.open(definition, { node: 'a' });
     const b = await cluster.open(definition, { node: 'b', store: url.href });
-    await joined({ home: b.home, members: ['process'], commit: (_payload, _prepared, ctx) => commits.push({ id: ctx.idempotencyKey }) });
+    await joined({
+      home: b.home,
+      members: ['process'],
+      commit: (_payload, _prepared, ctx) => commits.push({ id: ctx.idempotencyKey }),
+    });
     // On a slow machine the lease may end before the decision, or the joined process may hear of that only after T.
     for (let marginMs = 2000; ; marginMs *= 2) {
       const { id, decision, counts } = await a.mesh.act(Switch, { to: 'green' }, { marginMs });
