@@ -93,7 +93,7 @@ export async function startClusterFleet(
       name,
       home,
       mesh: mesh.mesh,
-      memory: (...options) => memory.open(...options),
+      memory: (options) => memory.open(options),
       subscribe: (subscription, subscriber) =>
         subscribe(log, subscription, subscriber).catch((error: unknown) => {
           if (!(error instanceof ClosedError && stopping.signal.aborted)) throw error;
