@@ -14,10 +14,10 @@ const FULL_MS = 60_000;
 const PAGE = 500;
 
 type Place = readonly [room: string, table: string, prefix: string];
-const OUTBOX: Place = [HOST_ROOM, 'outbox', ''];
+const IN_TRANSIT: Place = [HOST_ROOM, 'outbox', ''];
 const QUEUE: Place = [FLOW_ROOM, PAYLOAD_TABLE, `${MEMORY_AGENT}/`];
 /** Where a committed request is named. In this order, a message that moves between two reads is found by a later one. */
-const PLACES: readonly Place[] = [OUTBOX, QUEUE, [HOST_ROOM, DEAD_TABLE, ''], OUTBOX, QUEUE];
+const PLACES: readonly Place[] = [IN_TRANSIT, QUEUE, [HOST_ROOM, DEAD_TABLE, ''], IN_TRANSIT, QUEUE];
 
 export interface StoredRequest {
   readonly key: string;

@@ -1,27 +1,13 @@
 /** The client API of an open memory. Each method sends an intent or a query to the `memory` actor. */
-import { randomBytes } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { host as hosts, memory, memorySync } from '../../contracts/index.ts';
-import {
-  base64,
-  checkArgument,
-  checkOptions,
-  ClosedError,
-  fromBase64,
-  hex,
-  type Id,
-  is,
-  TimeoutError,
-  TIMER_MS_MAX,
-} from '../../kernel/index.ts';
+import { memory, memorySync } from '../../contracts/index.ts';
+import { base64, checkArgument, checkOptions, ClosedError, fromBase64, hex, is } from '../../kernel/index.ts';
 import {
   type FederationView,
   type MemoryConfig,
-  type MemoryQuestion,
   type Offer,
   offerKey,
   type PeerState,
-  type ScopeSettings,
   type SyncHealth,
   syncHealth,
   type SyncMetrics,
@@ -29,14 +15,12 @@ import {
   type Trouble,
 } from './core/index.ts';
 import { LoadIntent } from './core/lazy-load.ts';
-import { eachRecord } from '../../ports/index.ts';
-import type { Contract, Envelope } from '../../protocol/index.ts';
+import type { Contract } from '../../protocol/index.ts';
 import type { Metrics } from '../../runtime/embedded/index.ts';
 import { type Card, cardText } from './card.ts';
-import { guarded } from '../../platform/callbacks.ts';
-import { awaitWrite, type Consistency, consistentRecall } from './consistency.ts';
+import { type Consistency, consistentRecall } from './consistency.ts';
 import type { MemoryHost, StoreLink } from './shared/link.ts';
-import type { CheckedOptions, MemoryOptions } from './options.ts';
+import type { CheckedOptions } from './options.ts';
 import { MemoryRefused } from './errors.ts';
 import type { EmbeddingStatus } from './io/index.ts';
 import { withShortText } from './io/recall/long-query.ts';
@@ -44,16 +28,17 @@ import { type Erasure, erasureReport, forgetMemories } from './forget.ts';
 
 import type { MemoryIdentity } from './keys.ts';
 import type { MemoryRecords } from './records.ts';
+import { membershipArrived, outboxEmptied, SETTLING_MS, withReplica } from './replicas.ts';
+import { ANSWER_MS, type MemoryCaller, MemoryRequests } from './requests.ts';
 import type { Met } from './sharing.ts';
+import { type MemoryStats, readStats } from './stats.ts';
 import type { MemoryEntry } from './transfer/entries.ts';
 import { type ExportOptions, type ExportResult, exportMemories, exportedEntries } from './transfer/export.ts';
 import { type ImportOptions, type ImportResult, type ImportSource, importMemories } from './transfer/import.ts';
 import { TransferStore } from './transfer/store.ts';
 import { pendingDirectory, readUnlearned, type Unlearned } from './unlearned.ts';
 
-const ANSWER_MS = 30_000;
-const SETTLING_MS = 5;
-const DELIVERED_MS = 5000;
+const SYNC_EVERY_MS = 30_000;
 const DRAIN_MS = 5000;
 
 const aReplica = is.rule(
@@ -62,36 +47,9 @@ const aReplica = is.rule(
 );
 
 const aWait = is.number(0);
-const aCaller = is.shape<MemoryCaller>({ agent: is.required(is.text), correlation: is.string, idempotencyKey: is.string });
 
 /** How a scope is replicated: the replication factor, write strategy, partitioning, and the region that it must stay in. */
 export type Placing = memory.Placing & { readonly region?: string };
-
-/** Counts and sync state. `engrams` is the number of memories. */
-export interface MemoryStats {
-  readonly engrams: number;
-  readonly contested: number;
-  readonly archived: number;
-  readonly scopes: readonly { readonly name: string; readonly engrams: number; readonly conflicts: number }[];
-  readonly authors: number;
-  /** The size of the stored operations. */
-  readonly bytes: number;
-  readonly peers: readonly PeerState[];
-  readonly health: SyncHealth;
-  /** Sync totals since the memory was created. */
-  readonly sync: SyncMetrics;
-  readonly troubles: readonly Trouble[];
-}
-
-/** On whose behalf a request is made, when several agents use one open memory. */
-export interface MemoryCaller {
-  /** `agent:<realm>/<name>`: the author of what is learned, the policy principal, and the owner of the scope `agent`. */
-  readonly agent: string;
-  /** The id of the operation that the request belongs to: 32 hexadecimal digits. */
-  readonly correlation?: string;
-  /** A repeated request with this key gets the first answer. */
-  readonly idempotencyKey?: string;
-}
 
 /** An open memory, returned by `openMemory`. Writes resolve once they are durable. A rejected request throws `MemoryRefused`. */
 export class Memory {
@@ -104,11 +62,8 @@ export class Memory {
   readonly #metrics: Metrics;
   readonly #vectors: Pick<Memory, 'embed'>;
   readonly #records: MemoryRecords;
-  readonly #waiting: Map<string, (data: unknown) => void> = new Map();
-  readonly #listening = new Set<string>();
   readonly #config: Partial<MemoryConfig>;
-  readonly #hooks: Pick<MemoryOptions, 'onAsked'>;
-  readonly #onResolved: (resolved: memory.Resolved) => void;
+  readonly #requests: MemoryRequests;
   readonly #settled: () => Promise<void>;
   readonly #scrubbed: () => Promise<void>;
   readonly #unlearned: () => Promise<readonly Unlearned[]>;
@@ -147,16 +102,13 @@ export class Memory {
     this.#vectors = opened.vectors;
     this.#records = opened.stored;
     this.#config = opened.plan.config ?? {};
-    this.#hooks = opened.plan;
-    this.#onResolved = guarded(`onResolved of the memory of ${agent}`, opened.plan.onResolved);
     this.#transfers = new TransferStore(this.#records, this);
-    this.#listenAs(agent);
+    this.#requests = new MemoryRequests(opened.host, agent, opened.plan);
   }
 
   /** Sends any memory intent as this agent and returns the raw answer, which may be a rejection. */
   say<T>(contract: Contract<T>, data: T, agent: string = this.agent, idempotencyKey?: string): Promise<memory.MemoryAnswer> {
-    const headers = { source: agent, ...(idempotencyKey === undefined ? {} : { idempotencyKey }) };
-    return this.#host.say(contract, data, headers) as unknown as Promise<memory.MemoryAnswer>;
+    return this.#requests.say(contract, data, agent, idempotencyKey);
   }
 
   /** Sends an intent as the host's operator. */
@@ -166,11 +118,7 @@ export class Memory {
 
   /** Stores a memory and returns its id. `text` has at most 16,384 characters; `confidence` is 0 to 1000. */
   async learn(said: memory.LearnRequest, caller: MemoryCaller = { agent: this.agent }): Promise<string> {
-    checkArgument('learn', 'caller', caller, aCaller);
-    const answer = (await this.#host.say(memory.LearnIntent, said, headersOf(caller))) as unknown as memory.MemoryAnswer;
-    if (!answer.ok) throw new MemoryRefused(answer.reason, answer.message);
-    await awaitWrite(this.#consistency, answer, (...args) => this.held(...args));
-    return answer.id!;
+    return this.#requests.learn(said, caller);
   }
 
   /** The memory with this id, or null if there is none or it was erased. */
@@ -181,18 +129,18 @@ export class Memory {
 
   /** Records events as a new episode, or appends them to `episode`. Returns the episode's id. */
   async experience(happened: Asked<typeof memory.ExperienceIntent>): Promise<string> {
-    return (await this.#request(memory.ExperienceIntent, happened)).id!;
+    return (await this.#requests.request(memory.ExperienceIntent, happened)).id!;
   }
 
   /** Adds a short-lived note that comes first in every context. It expires after `keep` milliseconds (default: 10 minutes). */
   async attend(to: Asked<typeof memory.AttendIntent>): Promise<string> {
-    return (await this.#request(memory.AttendIntent, to)).id!;
+    return (await this.#requests.request(memory.AttendIntent, to)).id!;
   }
 
   /** Replaces the given fields of a memory. */
   async revise(id: string, said: Omit<Asked<typeof memory.ReviseIntent>, 'id'>): Promise<void> {
     checkArgument('revise', 'said', said, is.object);
-    await this.#request(memory.ReviseIntent, { id, ...said });
+    await this.#requests.request(memory.ReviseIntent, { id, ...said });
   }
 
   /** The memory's shared document as a Yjs V2 update, or null if it has none. */
@@ -216,37 +164,38 @@ export class Memory {
   /** Adds a new version of a procedural memory and returns its id. It is preferred until it does worse than the old one. */
   async refine(skill: string, said: Omit<Asked<typeof memory.RefineIntent>, 'skill'>): Promise<string> {
     checkArgument('refine', 'said', said, is.object);
-    return (await this.#request(memory.RefineIntent, { skill, ...said })).id!;
+    return (await this.#requests.request(memory.RefineIntent, { skill, ...said })).id!;
   }
 
   /** Records whether using a procedural memory succeeded. */
   async tried(skill: string, succeeded: boolean): Promise<void> {
-    await this.#request(memory.TriedIntent, { skill, succeeded });
+    await this.#requests.request(memory.TriedIntent, { skill, succeeded });
   }
 
   /** Records whether another agent's memory is correct, and how that was checked. This affects the author's reputation. */
   async verify(id: string, holds: boolean, check: string): Promise<void> {
-    await this.#request(memory.VerifyIntent, { id, holds, check });
+    await this.#requests.request(memory.VerifyIntent, { id, holds, check });
   }
 
   /** Copies a memory to a wider scope, without what `transform` redacts. Returns the id of the copy, which records its origin. */
   async promote(id: string, scope: string, transform?: memory.Transform): Promise<string> {
-    return (await this.#request(memory.PromoteIntent, { id, scope, ...(transform === undefined ? {} : { transform }) })).id!;
+    return (await this.#requests.request(memory.PromoteIntent, { id, scope, ...(transform === undefined ? {} : { transform }) }))
+      .id!;
   }
 
   /** Hides a memory from `recall`, unless the request has `archived: true`. */
   async archive(id: string, archived = true): Promise<void> {
-    await this.#request(memory.ArchiveIntent, { id, archived });
+    await this.#requests.request(memory.ArchiveIntent, { id, archived });
   }
 
   /** Withdraws a memory on every replica. Its text stays in the log; use `erase` to remove that too. */
   async retract(id: string): Promise<void> {
-    await this.#request(memory.RetractIntent, { id });
+    await this.#requests.request(memory.RetractIntent, { id });
   }
 
   /** Starts merging the repeated memories of a scope. */
   async consolidate(scope = 'agent'): Promise<void> {
-    await this.#request(memory.ConsolidateIntent, { scope });
+    await this.#requests.request(memory.ConsolidateIntent, { scope });
   }
 
   /**
@@ -254,7 +203,7 @@ export class Memory {
    * replicas follow at the next sync, and encryption keys are rotated on `close`. `reason` stays in the ledger.
    */
   async erase(id: string, reason?: string): Promise<readonly string[]> {
-    await this.#request(memory.EraseIntent, { id, ...(reason === undefined ? {} : { reason }) });
+    await this.#requests.request(memory.EraseIntent, { id, ...(reason === undefined ? {} : { reason }) });
     await this.settled().then(this.#scrubbed);
     return erasureReport(this.#records, id).kept.map((each) => each.id);
   }
@@ -268,7 +217,7 @@ export class Memory {
 
   /** Resolves an open conflict on every replica. */
   async resolve(conflict: string, verdict: memory.Verdict): Promise<void> {
-    await this.#request(memory.ResolveIntent, { conflict, verdict });
+    await this.#requests.request(memory.ResolveIntent, { conflict, verdict });
   }
 
   /** Creates a federation that the given agents may join. Returns its id and the scope that its members share. */
@@ -281,7 +230,7 @@ export class Memory {
     checkArgument('federate', 'agents', agents, is.listOf(is.string));
     checkArgument('federate', 'placing', placing, is.object);
     const members = agents.map((agent) => ({ agent, role: 'member', trust: 1000 }) as const);
-    const { id, scope } = await this.#request(memory.FederateIntent, { name, members, trust, ...placing });
+    const { id, scope } = await this.#requests.request(memory.FederateIntent, { name, members, trust, ...placing });
     return { id: id!, scope: scope! };
   }
 
@@ -297,7 +246,12 @@ export class Memory {
     newcomersRead: 'all' | 'later' = 'all',
   ): Promise<{ readonly id: string; readonly scope: string }> {
     const trust = { model: 'uniform', trust: 1000 } as const;
-    const { id, scope } = await this.#request(memory.FederateIntent, { name, members: [], trust, sealed: newcomersRead });
+    const { id, scope } = await this.#requests.request(memory.FederateIntent, {
+      name,
+      members: [],
+      trust,
+      sealed: newcomersRead,
+    });
     return { id: id!, scope: scope! };
   }
 
@@ -310,31 +264,25 @@ export class Memory {
   async admit(federation: string, card: Card, role: memory.FederationRole = 'member'): Promise<void> {
     checkArgument('admit', 'card', card, is.object);
     const admit = { ...card, role, trust: 1000, region: null };
-    await this.#request(memory.GovernIntent, { federation, change: { admit } });
+    await this.#requests.request(memory.GovernIntent, { federation, change: { admit } });
   }
 
   /** Removes an agent or a host from a federation. It cannot read what is written afterwards. */
   async revoke(federation: string, who: string): Promise<void> {
-    await this.#request(memory.GovernIntent, { federation, change: { revoke: who } });
+    await this.#requests.request(memory.GovernIntent, { federation, change: { revoke: who } });
   }
 
   /** Joins a federation, and resolves when its scope can be used. `via` is the address of the founder's host; without it, `config.discovery` is used. */
   async join(federation: string, via?: string): Promise<void> {
     checkArgument('join', 'federation', federation, is.string);
     const asked = { federation, role: 'member', ...(via === undefined ? {} : { via }) } as const;
-    const { accepted, reason } = await this.#requestEvent<memory.Joined>(memory.JoinIntent, asked, () => `join ${federation}`);
+    const { accepted, reason } = await this.#requests.requestEvent<memory.Joined>(
+      memory.JoinIntent,
+      asked,
+      () => `join ${federation}`,
+    );
     if (!accepted) throw new MemoryRefused('denied', reason ?? `federation ${federation} did not admit ${this.agent}`);
-    // The membership itself arrives by sync, and until then the federation's scope can be neither read nor written.
-    for (const until = Date.now() + ANSWER_MS; ;) {
-      const { members } = (this.#records.get('scope', `collective/${federation}`) ?? {}) as unknown as Partial<ScopeSettings>;
-      if (members?.some(({ agent, host }) => agent === this.agent && host === this.identity.address) === true) return;
-      if (Date.now() > until)
-        throw new TimeoutError(
-          `${federation} admitted ${this.agent}, but its membership did not arrive within ${ANSWER_MS / 1000} s`,
-        );
-      // oxlint-disable-next-line no-await-in-loop -- polling
-      await new Promise((resolve) => setTimeout(resolve, SETTLING_MS));
-    }
+    await membershipArrived(this.#records, federation, this.agent, this.identity.address);
   }
 
   /** Offers copies of memories to an agent, without the text that `transform` redacts. The recipient calls `accept`. */
@@ -345,12 +293,12 @@ export class Memory {
   ): Promise<void> {
     checkArgument('share', 'ids', ids, is.listOf(is.string));
     checkArgument('share', 'more', more, is.object);
-    await this.#request(memory.ShareIntent, { ids: [...ids], with: to, permission: 'read', ...more });
+    await this.#requests.request(memory.ShareIntent, { ids: [...ids], with: to, permission: 'read', ...more });
   }
 
   /** The shares that other agents have offered to this one. */
   async offers(): Promise<readonly Offer[]> {
-    const all = await this.#allPages('offers', offerKey);
+    const all = await this.#requests.allPages('offers', offerKey);
     return all.filter((each) => each.with === this.agent);
   }
 
@@ -358,24 +306,29 @@ export class Memory {
   async accept(offer: Pick<Offer, 'share' | 'from'>, trust: number): Promise<void> {
     checkArgument('accept', 'offer', offer, is.object);
     const { share, from } = offer;
-    await this.#request(memory.AcceptShareIntent, { share, from, trust });
+    await this.#requests.request(memory.AcceptShareIntent, { share, from, trust });
   }
 
   /** Sends a message to another agent. */
   async tell(to: string, text: string): Promise<void> {
-    await this.#request(memory.TellIntent, { to, text });
+    await this.#requests.request(memory.TellIntent, { to, text });
   }
 
   /** Sends a message to all members of a federation. */
   async broadcast(federation: string, text: string): Promise<void> {
-    await this.#request(memory.BroadcastIntent, { federation, text });
+    await this.#requests.request(memory.BroadcastIntent, { federation, text });
   }
 
   /** Asks another agent a question. Returns null if there is no answer within `timeout` milliseconds (default: 30,000). */
   async ask(to: string, question: string, timeout: number = ANSWER_MS): Promise<string | null> {
     checkArgument('ask', 'timeout', timeout, aWait);
     const asked = { to, question, timeout };
-    const { text } = await this.#requestEvent<memory.Heard>(memory.AskIntent, asked, ({ id = '' }) => id, timeout + ANSWER_MS);
+    const { text } = await this.#requests.requestEvent<memory.Heard>(
+      memory.AskIntent,
+      asked,
+      ({ id = '' }) => id,
+      timeout + ANSWER_MS,
+    );
     return text;
   }
 
@@ -386,7 +339,7 @@ export class Memory {
     return consistentRecall(this.#consistency, withShortText(request), (asked) => {
       // The actor waits as long for other replicas, and then says how many answered.
       const within = (asked as memory.RecallRequest | null)?.level === undefined ? ANSWER_MS : 2 * ANSWER_MS;
-      return this.#requestEvent(memory.RecallIntent, asked, undefined, within, caller);
+      return this.#requests.requestEvent(memory.RecallIntent, asked, undefined, within, caller);
     });
   }
 
@@ -405,7 +358,7 @@ export class Memory {
     request: { readonly tokens: number; readonly text?: string },
     caller?: MemoryCaller,
   ): Promise<memory.BuiltContext> {
-    return this.#requestEvent(memory.ContextIntent, withShortText(request), undefined, ANSWER_MS, caller);
+    return this.#requests.requestEvent(memory.ContextIntent, withShortText(request), undefined, ANSWER_MS, caller);
   }
 
   /**
@@ -463,12 +416,12 @@ export class Memory {
 
   /** The open conflicts. */
   conflicts(): Promise<readonly memory.Conflict[]> {
-    return this.#allPages('conflicts', ({ id }) => id);
+    return this.#requests.allPages('conflicts', ({ id }) => id);
   }
 
   /** The names of the scopes on this host. */
   scopes(): Promise<readonly string[]> {
-    return this.#allPages('scopes', (name) => name);
+    return this.#requests.allPages('scopes', (name) => name);
   }
 
   /** The federations that this host knows. */
@@ -483,7 +436,7 @@ export class Memory {
 
   /** The sync state of each peer and scope. */
   peers(): Promise<readonly PeerState[]> {
-    return this.#allPages('peers', ({ peer, scope }) => `${peer} ${scope}`);
+    return this.#requests.allPages('peers', ({ peer, scope }) => `${peer} ${scope}`);
   }
 
   /** Sets the other replicas of a scope and how it is replicated. Each replica must make the same call. */
@@ -504,7 +457,7 @@ export class Memory {
    */
   async held(id: string, level: memory.ConsistencyLevel, within: number = ANSWER_MS): Promise<memory.Reached> {
     checkArgument('held', 'within', within, aWait);
-    return this.#requestEvent(memory.AwaitIntent, { token: id, level, within }, undefined, within + ANSWER_MS);
+    return this.#requests.held(id, level, within);
   }
 
   /**
@@ -519,26 +472,15 @@ export class Memory {
     checkArgument('letHold', 'scope', scope, is.string);
     checkArgument('letHold', 'peer', met, is.object);
     checkOptions('letHold', options, { authors: is.listOf(is.string), region: is.nullable(is.string) });
-    const [{ address, key, region }, { authors = [], region: stays = null }] = [met, options];
-    const here = this.#config.region ?? null;
-    if (stays !== null && stays !== here) {
-      throw new MemoryRefused('region', `${scope} is restricted to region ${stays}, but this host is in ${here ?? 'no region'}`);
-    }
-    const settings = (this.#records.get('scope', scope) ?? {}) as unknown as Partial<ScopeSettings>;
-    const { replicas = [], authors: known = [] } = settings;
-    const all = [...new Set([...known, ...authors])];
-    const isPeer = replicas.some(({ host }) => host === address);
-    if (isPeer && all.length === known.length) return;
-    const peer = isPeer ? [] : [{ host: address, key, region }];
-    const more = { replicas: [...replicas, ...peer], authors: all, ...(stays === null ? {} : { region: stays }) };
-    await this.#request(memory.ReplicateIntent, { scope, ...more }, this.#host.address);
+    const added = withReplica(this.#records, this.#config.region ?? null, scope, met, options);
+    if (added !== null) await this.#requests.request(memory.ReplicateIntent, added, this.#host.address);
   }
 
   /** Syncs one scope with a peer and returns the outcome. */
   async sync(scope: string, peer: string): Promise<memorySync.Synced> {
     checkArgument('sync', 'scope', scope, is.string);
     checkArgument('sync', 'peer', peer, is.string);
-    return this.#requestEvent(memorySync.SyncIntent, { scope, peer }, () => `sync ${peer} ${scope}`);
+    return this.#requests.requestEvent(memorySync.SyncIntent, { scope, peer }, () => `sync ${peer} ${scope}`);
   }
 
   /** Syncs with the `redis` server, or with the cluster's database, and rejects if that fails. Without either it does nothing. */
@@ -555,27 +497,20 @@ export class Memory {
   async meet(peer: Pick<Met, 'address' | 'agent'>): Promise<void> {
     checkArgument('meet', 'peer', peer, is.object);
     const { address: host, agent } = peer;
-    if (agent !== this.agent) await this.#request(memory.MeetIntent, { agent, host }, this.#host.address);
+    if (agent !== this.agent) await this.#requests.request(memory.MeetIntent, { agent, host }, this.#host.address);
   }
 
   /** Waits up to 5 seconds for the peer to acknowledge pending messages. The rest are sent on the next connection. */
   async delivered(peer: string): Promise<void> {
     checkArgument('delivered', 'peer', peer, is.string);
-    for (const until = Date.now() + DELIVERED_MS; Date.now() < until;) {
-      const question: hosts.HostQuestion = { kind: 'outbox' };
-      // oxlint-disable-next-line no-await-in-loop -- polling
-      const { peers } = (await this.#host.ask(hosts.HOST_ROOM, question)) as Extract<hosts.HostAnswer, { kind: 'outbox' }>;
-      if (!peers.some(({ audience, pending }) => audience === peer && pending > 0)) return;
-      // oxlint-disable-next-line no-await-in-loop
-      await new Promise((resolve) => setTimeout(resolve, SETTLING_MS));
-    }
+    await outboxEmptied(this.#host, peer);
   }
 
   /** Resolves when all received operations are visible; with `cut`, when log compaction has finished too. */
   async settled(options: { readonly cut?: boolean } = {}): Promise<void> {
     checkOptions('settled', options, { cut: is.boolean });
     const { cut = false } = options;
-    if (cut) await this.#request(LoadIntent, {}, this.#host.address); // only loaded scopes are compacted
+    if (cut) await this.#requests.request(LoadIntent, {}, this.#host.address); // only loaded scopes are compacted
     for (;;) {
       // oxlint-disable-next-line no-await-in-loop -- polling
       const busy = await this.#host.ask(memory.MEMORY_ROOM, { ask: 'busy' });
@@ -587,40 +522,12 @@ export class Memory {
 
   /** Counts of memories, scopes and conflicts, and the sync state. */
   async stats(): Promise<MemoryStats> {
-    const counts = new Map<string, number>();
-    const authors = new Set<string>();
-    let [engrams, archived] = [0, 0];
-    for (const engram of this.#records.engrams()) {
-      counts.set(engram.scope, (counts.get(engram.scope) ?? 0) + 1);
-      authors.add(engram.author);
-      engrams += 1;
-      if (engram.archived) archived += 1;
-    }
-    const [names, conflicts, peers] = [await this.scopes(), await this.conflicts(), await this.peers()];
-    const scopes = names.map((name) => ({
-      name,
-      engrams: counts.get(name) ?? 0,
-      conflicts: conflicts.filter(({ scope }) => scope === name).length,
-    }));
-    let bytes = 0;
-    for (const { value } of eachRecord(this.#records, 'log')) bytes += Math.round(((value as string).length * 3) / 4);
-    return {
-      engrams,
-      contested: conflicts.length,
-      archived,
-      scopes,
-      authors: authors.size,
-      bytes,
-      peers,
-      health: syncHealth(peers, Date.now(), this.#config.syncEvery ?? 30_000),
-      sync: syncMetrics(peers, Date.now()),
-      troubles: await this.troubles(),
-    };
+    return readStats(this, this.#records, this.#config.syncEvery ?? SYNC_EVERY_MS);
   }
 
   /** Whether the other replicas are in sync with this one, and if not, why. */
   async syncHealth(): Promise<SyncHealth> {
-    return syncHealth(await this.peers(), Date.now(), this.#config.syncEvery ?? 30_000);
+    return syncHealth(await this.peers(), Date.now(), this.#config.syncEvery ?? SYNC_EVERY_MS);
   }
 
   /** Sync totals since the memory was created, and the current replication lag. */
@@ -665,113 +572,7 @@ export class Memory {
     this.#index.close();
     await this.#settled();
   }
-
-  async #request<T>(
-    contract: Contract<T>,
-    data: T,
-    by: string = this.agent,
-  ): Promise<Extract<memory.MemoryAnswer, { ok: true }>> {
-    const answer = await this.say(contract, data, by);
-    if (!answer.ok) throw new MemoryRefused(answer.reason, answer.message);
-    await awaitWrite(this.#consistency, answer, (...args) => this.held(...args));
-    return answer;
-  }
-
-  async #allPages<K extends keyof Pages>(ask: K, keyOf: (each: Pages[K]) => string): Promise<readonly Pages[K][]> {
-    const all: Pages[K][] = [];
-    for (let after = ''; ;) {
-      const question: MemoryQuestion = { ask, after };
-      // oxlint-disable-next-line no-await-in-loop -- page after page
-      const page = (await this.#host.ask(memory.MEMORY_ROOM, question)) as readonly Pages[K][];
-      all.push(...page);
-      if (page.length === 0) return all;
-      after = keyOf(page.at(-1)!);
-    }
-  }
-
-  /** Sends a request and waits for the event that answers it. `about` gives the event's key; the default is the request id. */
-  async #requestEvent<T>(
-    contract: Contract,
-    data: unknown,
-    about?: (answer: Extract<memory.MemoryAnswer, { ok: true }>) => string,
-    within: number = ANSWER_MS,
-    caller: MemoryCaller = { agent: this.agent },
-  ): Promise<T> {
-    checkArgument(contract.type, 'caller', caller, aCaller);
-    this.#listenAs(caller.agent);
-    const id = randomBytes(16).toString('hex') as Id;
-    const { promise, resolve, reject } = Promise.withResolvers<unknown>();
-    const expire = (): void => reject(new TimeoutError(`${contract.type} got no answer within ${within / 1000} s`));
-    const late = setTimeout(expire, Math.min(within, TIMER_MS_MAX));
-    let key = about?.({ ok: true }) ?? id;
-    this.#waiting.set(key, resolve);
-    try {
-      const answer = (await this.#host.say(contract, data, { ...headersOf(caller), id })) as unknown as memory.MemoryAnswer;
-      if (!answer.ok) throw new MemoryRefused(answer.reason, answer.message);
-      key = about?.(answer) ?? id;
-      this.#waiting.set(key, resolve);
-      return (await promise) as T;
-    } finally {
-      clearTimeout(late);
-      this.#waiting.delete(key);
-      promise.catch(() => {});
-    }
-  }
-
-  #listenAs(agent: string): void {
-    if (this.#listening.has(agent)) return;
-    this.#listening.add(agent);
-    this.#host.bus.attach(`${this.#host.address}/${agent}`, (envelope) => {
-      this.#receive(envelope);
-      return true;
-    });
-  }
-
-  #receive({ type, data, correlation }: Envelope): void {
-    if (type === memory.ResolvedEvent.type) return this.#onResolved(data as memory.Resolved);
-    if (type === memory.HeardEvent.type) {
-      const { from, text, question, until } = data as memory.Heard;
-      if (until !== null && question !== null && text !== null) {
-        void this.#reply(from, question, text).catch(() => {}); // the caller's `ask` times out
-        return;
-      }
-    }
-    this.#waiting.get(aboutOf(type, data) ?? correlation ?? '')?.(data);
-  }
-
-  async #reply(from: string, question: string, text: string): Promise<void> {
-    const said = await this.#hooks.onAsked?.(from, text);
-    if (said !== undefined) await this.say(memory.TellIntent, { to: from, text: said, question });
-  }
-}
-
-function headersOf({ agent, correlation, idempotencyKey }: MemoryCaller): {
-  source: string;
-  correlation?: Id;
-  idempotencyKey?: string;
-} {
-  return {
-    source: agent,
-    ...(correlation === undefined ? {} : { correlation: correlation as Id }),
-    ...(idempotencyKey === undefined ? {} : { idempotencyKey }),
-  };
 }
 
 /** The payload type of a contract. */
 type Asked<C> = C extends Contract<infer T> ? T : never;
-
-interface Pages {
-  readonly conflicts: memory.Conflict;
-  readonly scopes: string;
-  readonly peers: PeerState;
-  readonly offers: Offer;
-}
-
-/** The key of an event that does not carry its request's id. */
-function aboutOf(type: string, data: unknown): string | null {
-  if (type === memory.AdmittedEvent.type) return `join ${(data as memory.Joined).federation}`;
-  if (type === memory.HeardEvent.type) return (data as memory.Heard).question;
-  if (type !== memorySync.SyncedEvent.type) return null;
-  const { peer, scope } = data as memorySync.Synced;
-  return `sync ${peer} ${scope}`;
-}

@@ -1,6 +1,7 @@
 /** Shared agent memory: learning, recall, sharing and sync. */
 export { AUTHOR, type MemoryIdentity, memoryIdentity } from './keys.ts';
-export { Memory, type MemoryStats, type Placing } from './client.ts';
+export { Memory, type Placing } from './client.ts';
+export type { MemoryStats } from './stats.ts';
 export type { KeptMemory } from './core/index.ts';
 export type { Consistency } from './consistency.ts';
 export type { Erasure } from './forget.ts';

@@ -34,7 +34,8 @@ import { acceptStreams, syncCommands } from './stream-endpoint.ts';
 import { MemoryStore } from './storage/memory-store.ts';
 import { repairs } from './storage/repair.ts';
 
-export type { Memory, MemoryStats, Placing } from './client.ts';
+export type { Memory, Placing } from './client.ts';
+export type { MemoryStats } from './stats.ts';
 export { MemoryRefused } from './errors.ts';
 export { AUTHOR, type MemoryIdentity, memoryIdentity } from './keys.ts';
 export { committedRecords, dropScope, forgetMemory, rekeyMemory } from './maintenance.ts';

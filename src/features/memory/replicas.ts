@@ -1,0 +1,60 @@
+/** What a memory's client works out or waits for when it deals with other replicas. */
+import { host as hosts, type memory } from '../../contracts/index.ts';
+import { TimeoutError } from '../../kernel/index.ts';
+import type { Contract } from '../../protocol/index.ts';
+import type { ScopeSettings } from './core/index.ts';
+import { MemoryRefused } from './errors.ts';
+import type { MemoryRecords } from './records.ts';
+import { ANSWER_MS } from './requests.ts';
+import type { MemoryHost } from './shared/link.ts';
+
+export const SETTLING_MS = 5;
+const DELIVERED_MS = 5000;
+
+type Replicate = typeof memory.ReplicateIntent extends Contract<infer T> ? T : never;
+
+/** The request that adds a peer and authors to a scope; null if it has them. `here` is this host's region. */
+export function withReplica(
+  records: MemoryRecords,
+  here: string | null,
+  scope: string,
+  met: { readonly address: string; readonly key: string; readonly region: string | null },
+  options: { readonly authors?: readonly string[]; readonly region?: string | null },
+): Replicate | null {
+  const [{ address, key, region }, { authors = [], region: stays = null }] = [met, options];
+  if (stays !== null && stays !== here) {
+    throw new MemoryRefused('region', `${scope} is restricted to region ${stays}, but this host is in ${here ?? 'no region'}`);
+  }
+  const settings = (records.get('scope', scope) ?? {}) as unknown as Partial<ScopeSettings>;
+  const { replicas = [], authors: known = [] } = settings;
+  const all = [...new Set([...known, ...authors])];
+  const isPeer = replicas.some(({ host }) => host === address);
+  if (isPeer && all.length === known.length) return null;
+  const peer = isPeer ? [] : [{ host: address, key, region }];
+  const more = { replicas: [...replicas, ...peer], authors: all, ...(stays === null ? {} : { region: stays }) };
+  return { scope, ...more };
+}
+
+export async function membershipArrived(records: MemoryRecords, federation: string, agent: string, host: string): Promise<void> {
+  // The membership itself arrives by sync, and until then the federation's scope can be neither read nor written.
+  for (const until = Date.now() + ANSWER_MS; ;) {
+    const { members } = (records.get('scope', `collective/${federation}`) ?? {}) as unknown as Partial<ScopeSettings>;
+    if (members?.some((one) => one.agent === agent && one.host === host) === true) return;
+    if (Date.now() > until)
+      throw new TimeoutError(`${federation} admitted ${agent}, but its membership did not arrive within ${ANSWER_MS / 1000} s`);
+    // oxlint-disable-next-line no-await-in-loop -- polling
+    await new Promise((resolve) => setTimeout(resolve, SETTLING_MS));
+  }
+}
+
+/** Resolves when the peer has acknowledged all messages, or after five seconds. */
+export async function outboxEmptied(host: MemoryHost, peer: string): Promise<void> {
+  for (const until = Date.now() + DELIVERED_MS; Date.now() < until;) {
+    const question: hosts.HostQuestion = { kind: 'outbox' };
+    // oxlint-disable-next-line no-await-in-loop -- polling
+    const { peers } = (await host.ask(hosts.HOST_ROOM, question)) as Extract<hosts.HostAnswer, { kind: 'outbox' }>;
+    if (!peers.some(({ audience, pending }) => audience === peer && pending > 0)) return;
+    // oxlint-disable-next-line no-await-in-loop
+    await new Promise((resolve) => setTimeout(resolve, SETTLING_MS));
+  }
+}

@@ -1,0 +1,167 @@
+/** Carries the requests of a memory's client to its actor, and matches the events that answer them. */
+import { randomBytes } from 'node:crypto';
+import { memory, memorySync } from '../../contracts/index.ts';
+import { checkArgument, type Id, is, TimeoutError, TIMER_MS_MAX } from '../../kernel/index.ts';
+import { guarded } from '../../platform/callbacks.ts';
+import type { Contract, Envelope } from '../../protocol/index.ts';
+import { awaitWrite, type Consistency } from './consistency.ts';
+import type { MemoryQuestion, Offer, PeerState } from './core/index.ts';
+import { MemoryRefused } from './errors.ts';
+import type { MemoryOptions } from './options.ts';
+import type { MemoryHost } from './shared/link.ts';
+
+export const ANSWER_MS = 30_000;
+
+const aCaller = is.shape<MemoryCaller>({ agent: is.required(is.text), correlation: is.string, idempotencyKey: is.string });
+
+/** On whose behalf a request is made, when several agents use one open memory. */
+export interface MemoryCaller {
+  /** `agent:<realm>/<name>`: the author of what is learned, the policy principal, and the owner of the scope `agent`. */
+  readonly agent: string;
+  /** The id of the operation that the request belongs to: 32 hexadecimal digits. */
+  readonly correlation?: string;
+  /** A repeated request with this key gets the first answer. */
+  readonly idempotencyKey?: string;
+}
+
+export class MemoryRequests {
+  readonly #host: MemoryHost;
+  readonly #agent: string;
+  readonly #consistency: Consistency;
+  readonly #hooks: Pick<MemoryOptions, 'onAsked'>;
+  readonly #onResolved: (resolved: memory.Resolved) => void;
+  readonly #waiting: Map<string, (data: unknown) => void> = new Map();
+  readonly #listening = new Set<string>();
+
+  constructor(host: MemoryHost, agent: string, options: Pick<MemoryOptions, 'consistency' | 'onAsked' | 'onResolved'>) {
+    this.#host = host;
+    this.#agent = agent;
+    this.#consistency = { ...options.consistency };
+    this.#hooks = options;
+    this.#onResolved = guarded(`onResolved of the memory of ${agent}`, options.onResolved);
+    this.#listenAs(agent);
+  }
+
+  say<T>(contract: Contract<T>, data: T, agent: string = this.#agent, idempotencyKey?: string): Promise<memory.MemoryAnswer> {
+    const headers = { source: agent, ...(idempotencyKey === undefined ? {} : { idempotencyKey }) };
+    return this.#host.say(contract, data, headers) as unknown as Promise<memory.MemoryAnswer>;
+  }
+
+  async learn(said: memory.LearnRequest, caller: MemoryCaller): Promise<string> {
+    checkArgument('learn', 'caller', caller, aCaller);
+    const answer = (await this.#host.say(memory.LearnIntent, said, headersOf(caller))) as unknown as memory.MemoryAnswer;
+    if (!answer.ok) throw new MemoryRefused(answer.reason, answer.message);
+    await awaitWrite(this.#consistency, answer, (...args) => this.held(...args));
+    return answer.id!;
+  }
+
+  held(id: string, level: memory.ConsistencyLevel, within: number = ANSWER_MS): Promise<memory.Reached> {
+    return this.requestEvent(memory.AwaitIntent, { token: id, level, within }, undefined, within + ANSWER_MS);
+  }
+
+  async request<T>(
+    contract: Contract<T>,
+    data: T,
+    by: string = this.#agent,
+  ): Promise<Extract<memory.MemoryAnswer, { ok: true }>> {
+    const answer = await this.say(contract, data, by);
+    if (!answer.ok) throw new MemoryRefused(answer.reason, answer.message);
+    await awaitWrite(this.#consistency, answer, (...args) => this.held(...args));
+    return answer;
+  }
+
+  async allPages<K extends keyof Pages>(ask: K, keyOf: (each: Pages[K]) => string): Promise<readonly Pages[K][]> {
+    const all: Pages[K][] = [];
+    for (let after = ''; ;) {
+      const question: MemoryQuestion = { ask, after };
+      // oxlint-disable-next-line no-await-in-loop -- page after page
+      const page = (await this.#host.ask(memory.MEMORY_ROOM, question)) as readonly Pages[K][];
+      all.push(...page);
+      if (page.length === 0) return all;
+      after = keyOf(page.at(-1)!);
+    }
+  }
+
+  /** Sends a request and waits for the event that answers it. `about` gives the event's key; the default is the request id. */
+  async requestEvent<T>(
+    contract: Contract,
+    data: unknown,
+    about?: (answer: Extract<memory.MemoryAnswer, { ok: true }>) => string,
+    within: number = ANSWER_MS,
+    caller: MemoryCaller = { agent: this.#agent },
+  ): Promise<T> {
+    checkArgument(contract.type, 'caller', caller, aCaller);
+    this.#listenAs(caller.agent);
+    const id = randomBytes(16).toString('hex') as Id;
+    const { promise, resolve, reject } = Promise.withResolvers<unknown>();
+    const expire = (): void => reject(new TimeoutError(`${contract.type} got no answer within ${within / 1000} s`));
+    const late = setTimeout(expire, Math.min(within, TIMER_MS_MAX));
+    let key = about?.({ ok: true }) ?? id;
+    this.#waiting.set(key, resolve);
+    try {
+      const answer = (await this.#host.say(contract, data, { ...headersOf(caller), id })) as unknown as memory.MemoryAnswer;
+      if (!answer.ok) throw new MemoryRefused(answer.reason, answer.message);
+      key = about?.(answer) ?? id;
+      this.#waiting.set(key, resolve);
+      return (await promise) as T;
+    } finally {
+      clearTimeout(late);
+      this.#waiting.delete(key);
+      promise.catch(() => {});
+    }
+  }
+
+  #listenAs(agent: string): void {
+    if (this.#listening.has(agent)) return;
+    this.#listening.add(agent);
+    this.#host.bus.attach(`${this.#host.address}/${agent}`, (envelope) => {
+      this.#receive(envelope);
+      return true;
+    });
+  }
+
+  #receive({ type, data, correlation }: Envelope): void {
+    if (type === memory.ResolvedEvent.type) return this.#onResolved(data as memory.Resolved);
+    if (type === memory.HeardEvent.type) {
+      const { from, text, question, until } = data as memory.Heard;
+      if (until !== null && question !== null && text !== null) {
+        void this.#reply(from, question, text).catch(() => {}); // the caller's `ask` times out
+        return;
+      }
+    }
+    this.#waiting.get(aboutOf(type, data) ?? correlation ?? '')?.(data);
+  }
+
+  async #reply(from: string, question: string, text: string): Promise<void> {
+    const said = await this.#hooks.onAsked?.(from, text);
+    if (said !== undefined) await this.say(memory.TellIntent, { to: from, text: said, question });
+  }
+}
+
+function headersOf({ agent, correlation, idempotencyKey }: MemoryCaller): {
+  source: string;
+  correlation?: Id;
+  idempotencyKey?: string;
+} {
+  return {
+    source: agent,
+    ...(correlation === undefined ? {} : { correlation: correlation as Id }),
+    ...(idempotencyKey === undefined ? {} : { idempotencyKey }),
+  };
+}
+
+interface Pages {
+  readonly conflicts: memory.Conflict;
+  readonly scopes: string;
+  readonly peers: PeerState;
+  readonly offers: Offer;
+}
+
+/** The key of an event that does not carry its request's id. */
+function aboutOf(type: string, data: unknown): string | null {
+  if (type === memory.AdmittedEvent.type) return `join ${(data as memory.Joined).federation}`;
+  if (type === memory.HeardEvent.type) return (data as memory.Heard).question;
+  if (type !== memorySync.SyncedEvent.type) return null;
+  const { peer, scope } = data as memorySync.Synced;
+  return `sync ${peer} ${scope}`;
+}

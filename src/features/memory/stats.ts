@@ -1,0 +1,60 @@
+/** Counts what a memory holds. */
+import type { memory } from '../../contracts/index.ts';
+import { eachRecord } from '../../ports/index.ts';
+import { type PeerState, type SyncHealth, syncHealth, type SyncMetrics, syncMetrics, type Trouble } from './core/index.ts';
+import type { MemoryRecords } from './records.ts';
+
+/** Counts and sync state. `engrams` is the number of memories. */
+export interface MemoryStats {
+  readonly engrams: number;
+  readonly contested: number;
+  readonly archived: number;
+  readonly scopes: readonly { readonly name: string; readonly engrams: number; readonly conflicts: number }[];
+  readonly authors: number;
+  /** The size of the stored operations. */
+  readonly bytes: number;
+  readonly peers: readonly PeerState[];
+  readonly health: SyncHealth;
+  /** Sync totals since the memory was created. */
+  readonly sync: SyncMetrics;
+  readonly troubles: readonly Trouble[];
+}
+
+interface StatsSource {
+  scopes(): Promise<readonly string[]>;
+  conflicts(): Promise<readonly memory.Conflict[]>;
+  peers(): Promise<readonly PeerState[]>;
+  troubles(): Promise<readonly Trouble[]>;
+}
+
+export async function readStats(source: StatsSource, records: MemoryRecords, syncEveryMs: number): Promise<MemoryStats> {
+  const counts = new Map<string, number>();
+  const authors = new Set<string>();
+  let [engrams, archived] = [0, 0];
+  for (const engram of records.engrams()) {
+    counts.set(engram.scope, (counts.get(engram.scope) ?? 0) + 1);
+    authors.add(engram.author);
+    engrams += 1;
+    if (engram.archived) archived += 1;
+  }
+  const [names, conflicts, peers] = [await source.scopes(), await source.conflicts(), await source.peers()];
+  const scopes = names.map((name) => ({
+    name,
+    engrams: counts.get(name) ?? 0,
+    conflicts: conflicts.filter(({ scope }) => scope === name).length,
+  }));
+  let bytes = 0;
+  for (const { value } of eachRecord(records, 'log')) bytes += Math.round(((value as string).length * 3) / 4);
+  return {
+    engrams,
+    contested: conflicts.length,
+    archived,
+    scopes,
+    authors: authors.size,
+    bytes,
+    peers,
+    health: syncHealth(peers, Date.now(), syncEveryMs),
+    sync: syncMetrics(peers, Date.now()),
+    troubles: await source.troubles(),
+  };
+}
