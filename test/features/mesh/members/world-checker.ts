@@ -14,7 +14,8 @@ export function violationsIn(world, quorums) {
     const calls = world.calls.filter((call) => call.id === id);
     const byMember = Map.groupBy(calls, ({ node, name }) => `${name}@${node}`);
     const commits = calls.filter(({ call }) => call === 'commit');
-    for (const [member, own] of byMember) {
+    for (const own of byMember.values()) {
+      const member = `${own[0].name}@${own[0].node}`;
       const count = (name) => own.filter(({ call }) => call === name).length;
       const commit = own.find(({ call }) => call === 'commit');
       if (count('prepare') > 1) report(`${member} prepared twice`);

@@ -29,7 +29,7 @@ export interface RootContext {
   extraMs: number;
   /** The nodes that are connected or expected. */
   nodes(): string[];
-  isGone(node: string, now: number): boolean;
+  readonly isGone: (node: string, now: number) => boolean;
   emit(effect: StoreEffect): void;
 }
 

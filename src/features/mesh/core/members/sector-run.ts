@@ -26,7 +26,7 @@ export interface Sector {
   readonly node: string;
   readonly roster: Roster;
   readonly hosts: Downlinks<SectorToHost>;
-  emit(effect: CoordinatorEffect): void;
+  readonly emit: (effect: CoordinatorEffect) => void;
 }
 
 /** The invited members of one host. It is complete when it has a result for each. */
