@@ -23,8 +23,9 @@ const desk = new Desk(mesh);
 async function say(why: string, command: string, request: DeskRequest): Promise<void> {
   if (why !== '') console.log(dim(why));
   console.log(`$ ${strong(`skein ${command}`)}`);
-  const { says } = await desk.answer(request);
+  const { says, synthetic } = await desk.answer(request);
   for (const { text } of says) console.log(`  ${text}`);
+  if (synthetic === true) console.log(dim('  (synthetic agents)'));
   console.log();
 }
 

@@ -1,6 +1,6 @@
 /** Routes each command for a running mesh to its group in `commands/`, and keeps a history for the report. */
 import type { Said } from './report.ts';
-import { incidentLines, refused } from './format.ts';
+import { incidentLines, isSynthetic, refused } from './format.ts';
 import type { LiveMesh } from './live-mesh.ts';
 import { Sentences } from './sentences.ts';
 import type { DeskRequest, DeskAnswer } from './commands/types.ts';
@@ -8,6 +8,8 @@ import { AdminCommands } from './commands/administration.ts';
 import { StatusCommands } from './commands/status.ts';
 import { JobCommands } from './commands/jobs.ts';
 import { MessagingCommands } from './commands/messaging.ts';
+import { lastBroadcast, recentActivity } from './commands/recent.ts';
+import { type SentenceModel, translateSentence } from './sentences/model.ts';
 
 export type { DeskAnswer, DeskRequest, MeshLive, MeshTop } from './commands/types.ts';
 
@@ -18,6 +20,7 @@ const MESH_SUBCOMMANDS = new Set(
 );
 /** Read-only commands, which the report leaves out. */
 const QUIET = new Set(['top', 'live', 'report', 'job', 'jobs', 'conflicts', 'incidents']);
+const OF_JOBS = new Set(['job', 'jobs', 'answer', 'cancel', 'on-call', 'people']);
 const INCIDENTS_SHOWN = 20;
 
 /** Runs the commands of `skein mesh` against a mesh in this process, and returns their text and data. */
@@ -31,13 +34,17 @@ export class Desk {
   /** The most recent commands and their output, for the report. */
   readonly #history: Said[] = [];
 
-  constructor(live: LiveMesh) {
+  readonly #model: SentenceModel | undefined;
+
+  /** With `model`, that model translates sentences instead of the built-in grammar. Changes still need a confirmation. */
+  constructor(live: LiveMesh, model?: SentenceModel) {
     this.#mesh = live;
+    this.#model = model;
     this.#sentences = new Sentences(live, (request) => this.#answer(request));
     this.#admin = new AdminCommands(live);
     this.#jobs = new JobCommands(live);
     this.#messaging = new MessagingCommands(live, this.#jobs);
-    this.#status = new StatusCommands(live, this.#sentences, this.#admin);
+    this.#status = new StatusCommands(live, this.#sentences);
   }
 
   async answer(request: DeskRequest): Promise<DeskAnswer> {
@@ -54,7 +61,9 @@ export class Desk {
       });
       if (this.#history.length > HISTORY_MAX) this.#history.shift();
     }
-    return answer;
+    // External programs and people do real work, whatever the agents that stand for them.
+    const isOfJobs = answer.jobs !== undefined || OF_JOBS.has(request.verb);
+    return { synthetic: isSynthetic(this.#mesh) && !isOfJobs, ...answer };
   }
 
   async #answer(request: DeskRequest): Promise<DeskAnswer> {
@@ -119,10 +128,24 @@ export class Desk {
       case 'report':
         return { ok: true, says: [], data: await this.#mesh.report(this.#history) };
       case 'say':
-        return this.#sentences.say(request.text ?? '', request.tightens);
+        return this.#say(request);
+      case 'people':
+        return this.#jobs.people();
+      case 'recent':
+        return recentActivity(this.#mesh, request.minutes ?? 60);
+      case 'last-broadcast':
+        return lastBroadcast(this.#mesh);
       default:
         return refused(`unknown mesh command "${verb}"`, 'skein help mesh');
     }
+  }
+
+  async #say(request: DeskRequest): Promise<DeskAnswer> {
+    if (this.#model === undefined || request.calls !== undefined) return this.#sentences.say(request);
+    const translated = await translateSentence(request.text ?? '', this.#model, { cwd: process.cwd(), env: process.env });
+    if (translated.ok) return this.#sentences.say({ ...request, ...translated.value });
+    await this.#sentences.say({ calls: [] }); // drops the pending plan, as any refused sentence does
+    return refused(translated.problem.what, translated.problem.next);
   }
 }
 

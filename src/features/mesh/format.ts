@@ -14,6 +14,13 @@ import { formatDuration } from '../../kernel/duration.ts';
 
 export type { Line };
 
+/** Shown with every figure of a mesh whose agents run no module. */
+export const SYNTHETIC = 'synthetic agents: they run none of your code, so these figures measure only Skein';
+
+export function isSynthetic({ work }: { readonly work: string }): boolean {
+  return work === 'none' || work === 'pace';
+}
+
 /** Named one by one; more of them are a number. */
 export const SHOWN = 5;
 

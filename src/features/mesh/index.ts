@@ -2,7 +2,7 @@
 export { STRATEGIES, STRATEGIES as MESH_STRATEGIES } from './cascade.ts';
 export { callMesh, meshIsLive, serveMesh } from './control.ts';
 export { Desk, type DeskAnswer, type DeskRequest, type MeshLive, type MeshTop } from './commands.ts';
-export { escalatedText, type Line, panel } from './format.ts';
+export { escalatedText, isSynthetic, type Line, panel, SYNTHETIC as MESH_SYNTHETIC } from './format.ts';
 export { programsFor, type Programs } from './programs.ts';
 export {
   type AskOptions,
@@ -21,3 +21,5 @@ export { ARRIVAL, AGENT_STATES, type ClassPicture, type OperationPicture, ARRIVA
 export type { MeshReport, Moment, Said } from './report.ts';
 export { restoreBackup } from './backup.ts';
 export type { Calibration } from './core/mesh-room.ts';
+export { type SentenceModel, translateSentence } from './sentences/model.ts';
+export { type SimulatedOperation, simulateMesh } from './simulate.ts';

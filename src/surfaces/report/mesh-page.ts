@@ -8,6 +8,7 @@ import {
   AGENT_STATES,
   type Calibration,
   escalatedText,
+  isSynthetic,
   MESH_ARRIVAL,
   type MeshReport,
   type Moment,
@@ -50,15 +51,16 @@ const clockOf = (at: number): string => new Date(at).toISOString().slice(11, 19)
 export function meshPage(data: MeshReport): string {
   const { status, moments, operations, story, kpis } = data;
   // The page is about the largest thing that was said to everybody; measurements are asked and not told.
-  const told = operations.filter(({ verb, told: agents }) => verb === 'sync' && agents > status.agents / 2);
+  const told = operations.filter(({ verb, told: sent }) => verb === 'sync' && sent > status.agents / 2);
   const main = told[0] ?? operations[0] ?? null;
   // The worst moment and the end tell the story; the others are there for whoever asks.
   const worst = moments.toSorted((a, b) => b.counts[LOST]! - a.counts[LOST]!)[0]!;
   const shown = moments.filter((moment) => moment === moments.at(-1) || (moment === worst && worst.counts[LOST]! > 0));
   const folded = moments.filter((moment) => !shown.includes(moment));
   const invited = main?.invited ?? 0;
+  const agents = isSynthetic(data) ? 'synthetic agents' : 'agents';
   const headline =
-    main === null ? `${count(status.agents)} agents` : `${count(main.inWindow)} agents committed at the same instant`;
+    main === null ? `${count(status.agents)} ${agents}` : `${count(main.inWindow)} ${agents} committed at the same instant`;
   const body = markup`<a class="skip" href="#top">Skip to the report</a>
     <header class="top">
       <div class="brand">skein</div>

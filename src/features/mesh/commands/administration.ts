@@ -82,6 +82,8 @@ export class AdminCommands {
   async freeze(verb: 'freeze' | 'thaw', target: string, plan: boolean): Promise<DeskAnswer> {
     const agents = this.#mesh.agentsOf(target);
     if (agents.length === 0) return unknownTarget(target);
+    if (verb === 'freeze' && /^(class|host)\//.test(target))
+      return refused(`cannot freeze ${target}: pass mesh, sector/N, cluster/N or agent/N`, 'skein help mesh');
     const { underWay, frozen } = await this.#mesh.status();
     const would =
       verb === 'freeze'
@@ -90,6 +92,11 @@ export class AdminCommands {
     const held = verb === 'thaw' ? this.#mesh.heldBy(target) : null;
     if (held !== null)
       return refused(`${target} is stopped by ${held}; end that with: skein resume ${held}`, 'skein halt --list');
+    // A thaw ends the freeze of exactly its target, so agents under another freeze would stay frozen.
+    const others = verb === 'thaw' && target !== 'mesh' ? frozen.filter((each) => each !== target) : [];
+    const covered = frozen.includes(target) || others.length === 0 ? null : this.#mesh.frozenOf(others);
+    if (covered !== null && agents.some((agent) => covered[agent] === 1))
+      return refused(`${target} has no freeze of its own; thaw what is frozen: ${others.join(', ')}`, 'skein mesh thaw TARGET');
     if (plan) return { ok: true, says: [{ text: would }], data: { target, agents: agents.length, underWay, frozen } };
     if (verb === 'thaw' && frozen.length === 0)
       return { ok: true, says: [{ text: 'nothing is frozen', tone: 'dim' }], data: { frozen } };

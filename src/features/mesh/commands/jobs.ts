@@ -1,5 +1,5 @@
 /** Commands for long-running work: jobs of external programs, questions to people, and on-call hours. */
-import { HUMAN, SKILLS } from '../core/index.ts';
+import { HUMAN, type OnCallPerson, SKILLS } from '../core/index.ts';
 import { jobLines, refused, timeText } from '../format.ts';
 import type { LiveMesh } from '../live-mesh.ts';
 import type { Begun } from '../live/types.ts';
@@ -31,7 +31,7 @@ export class JobCommands {
     const job = await this.#mesh.askPerson(text, capability, minutes);
     if (typeof job === 'string') return refused(job, `skein mesh on-call ann "mon-fri 9-17" --capability ${capability}`);
     const next = job.ended_at === null ? `skein mesh answer ${job.job} "yes"` : '';
-    return { ok: true, says: jobLines([job], Date.now()), data: job, next };
+    return { ok: true, says: jobLines([job], Date.now()), data: job, next, synthetic: false };
   }
 
   async list(): Promise<DeskAnswer> {
@@ -42,15 +42,15 @@ export class JobCommands {
     ];
     const ended = recent.filter(({ ended_at: endedAt }) => endedAt !== null);
     const now = Date.now();
-    const says: Line[] = [
-      ...jobLines([...open, ...ended], now),
-      ...people.map(({ name, isOnCall, next, capabilities }) => ({
-        text: `${name} is ${isOnCall ? 'on call' : `on call from ${timeText(next ?? now)}`} for ${capabilities.join(', ')}`,
-        tone: 'dim' as const,
-      })),
-    ];
+    const says: Line[] = [...jobLines([...open, ...ended], now), ...peopleLines(people, now)];
     const none = { text: 'no jobs, and no one is on call', tone: 'dim' } as const;
     return { ok: true, says: says.length === 0 ? [none] : says, data: { open, ended, people } };
+  }
+
+  async people(): Promise<DeskAnswer> {
+    const people = await this.#mesh.people();
+    const none: Line[] = people.some(({ isOnCall }) => isOnCall) ? [] : [{ text: 'no one is on call now', tone: 'strong' }];
+    return { ok: true, says: [...none, ...peopleLines(people, Date.now())], data: people };
   }
 
   async show(number: number): Promise<DeskAnswer> {
@@ -96,4 +96,11 @@ export class JobCommands {
       says.push({ text: `requests for ${consents.join(', ')} are approved automatically`, tone: 'conflict' });
     return { ok: true, says, data: person, next: `skein delegate "may we deploy?" --capability ${capabilities[0]}` };
   }
+}
+
+function peopleLines(people: readonly OnCallPerson[], now: number): readonly Line[] {
+  return people.map(({ name, isOnCall, next, capabilities }) => ({
+    text: `${name} is ${isOnCall ? 'on call' : `on call from ${timeText(next ?? now)}`} for ${capabilities.join(', ')}`,
+    tone: 'dim',
+  }));
 }

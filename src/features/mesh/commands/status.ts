@@ -12,6 +12,7 @@ import {
   busy,
   count,
   incidentText,
+  isSynthetic,
   kpiLines,
   many,
   panel,
@@ -27,7 +28,6 @@ import type { OperationPicture } from '../picture.ts';
 import type { Sentences } from '../sentences.ts';
 import type { Line, DeskRequest, DeskAnswer, MeshTop, MeshLive } from './types.ts';
 import { countLost } from './replies.ts';
-import type { AdminCommands } from './administration.ts';
 
 const CONFLICT_TYPES = Object.keys(STRATEGY) as readonly ConflictType[];
 /** The text of measurement rounds. */
@@ -43,17 +43,15 @@ const DAY_MS = DAY_MINUTES * 60_000;
 export class StatusCommands {
   readonly #mesh: LiveMesh;
   readonly #sentences: Sentences;
-  readonly #admin: AdminCommands;
 
-  constructor(mesh: LiveMesh, sentences: Sentences, admin: AdminCommands) {
+  constructor(mesh: LiveMesh, sentences: Sentences) {
     this.#mesh = mesh;
     this.#sentences = sentences;
-    this.#admin = admin;
   }
 
   async status(): Promise<DeskAnswer> {
     const status = await this.#mesh.status();
-    this.#sentences.about(null);
+    this.#sentences.about(['mesh']);
     const { alerts, context } = this.#mesh;
     const asked = await this.#openQuestions();
     const says = [
@@ -67,6 +65,7 @@ export class StatusCommands {
   }
 
   async sector(target: string): Promise<DeskAnswer> {
+    if (target.startsWith('class/')) return refused('status takes mesh, sector/N, cluster/N or agent/N', 'skein status mesh');
     const number = Number(/^sector\/(\d+)$/.exec(target)?.[1] ?? NaN);
     const sector = Number.isNaN(number) ? null : await this.#mesh.sector(number);
     if (sector === null) return refused(`${target} does not exist in this mesh`, 'skein status mesh');
@@ -77,7 +76,7 @@ export class StatusCommands {
     const isFrozen = frozen.includes('mesh') || frozen.includes(target);
     const slow = slowest.filter(({ impedanceMs }) => impedanceMs > Math.max(SLOW_TIMES * usual, usual + SLOW_MS));
     this.#sentences.about(
-      target,
+      [target],
       slow.map(({ agent }) => agent),
     );
     const open = sector.clusters.filter((cluster) => cluster.breaker !== 'closed');
@@ -103,14 +102,11 @@ export class StatusCommands {
     let next = '';
     if (lost > 0 || open.length > 0) {
       says.push({ text: `${many(lost, 'agent')} offline; heal restarts agents and closes circuit breakers` });
-      this.#sentences.offer({ says: `heal ${target}`, act: () => this.#admin.heal(target, false) });
+      says.push(this.#sentences.suggestHeal(target));
       next = `skein heal ${target}`;
     } else if (slow.length > 0) {
       const named = slow.slice(0, SHOWN).map(({ agent, impedanceMs }) => `agent ${agent} (${formatDuration(impedanceMs)})`);
-      says.push({
-        text: `slow: ${named.join(', ')}. To route around ${slow.length === 1 ? 'it' : 'them'}, run: skein mesh "do it"`,
-      });
-      this.#sentences.offer(this.#sentences.routeAround(slow.map(({ agent }) => agent)));
+      says.push({ text: `slow: ${named.join(', ')}` }, this.#sentences.suggestRouteAround(slow.map(({ agent }) => agent)));
     } else if (isFrozen) next = `skein mesh thaw ${target}`;
     else says.push({ text: 'no problems found', tone: 'dim' });
     return { ok: true, says, data: sector, next };
@@ -121,7 +117,7 @@ export class StatusCommands {
     const of = first === undefined ? null : await this.#mesh.agent(first);
     const found = (await this.#mesh.sector(of?.sector ?? -1))?.clusters.find(({ cluster }) => cluster === of?.cluster);
     if (of === null || found === undefined) return refused(`${target} does not exist in this mesh`, 'skein status mesh');
-    this.#sentences.about(target);
+    this.#sentences.about([target]);
     const { cluster, active, members, lead, p95Ms, breaker, isFrozen } = found;
     const says: Line[] = [
       { text: `cluster ${cluster} of sector ${of.sector}: ${active} of ${many(members, 'agent')} active`, tone: 'strong' },
@@ -142,7 +138,7 @@ export class StatusCommands {
   async agent(target: string): Promise<DeskAnswer> {
     const agent = await this.#mesh.agent(Number(target.slice('agent/'.length)));
     if (agent === null) return refused(`${target} does not exist in this mesh`, 'skein status mesh');
-    this.#sentences.about(target);
+    this.#sentences.about([target]);
     return { ok: true, says: agentLines(agent), data: agent };
   }
 
@@ -168,6 +164,7 @@ export class StatusCommands {
     const top: MeshTop = {
       at: Date.now(),
       startedAt: this.#mesh.startedAt,
+      synthetic: isSynthetic(this.#mesh),
       status,
       figures,
       inHand,
@@ -197,8 +194,17 @@ export class StatusCommands {
 
   async live(): Promise<MeshLive> {
     const [status, incidents, asked] = [await this.#mesh.status(), await this.#mesh.incidents(10), await this.#openQuestions()];
-    const { startedAt } = this.#mesh;
-    return { at: Date.now(), startedAt, status, incidents, asked, moment: this.#mesh.moment(), last: this.#lastOperation() };
+    const [startedAt, synthetic] = [this.#mesh.startedAt, isSynthetic(this.#mesh)];
+    return {
+      at: Date.now(),
+      startedAt,
+      synthetic,
+      status,
+      incidents,
+      asked,
+      moment: this.#mesh.moment(),
+      last: this.#lastOperation(),
+    };
   }
 
   async kpis(): Promise<DeskAnswer> {

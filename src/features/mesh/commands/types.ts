@@ -42,7 +42,10 @@ export interface DeskRequest {
   readonly plan?: boolean;
   /** For a sentence: allow stopping work, but not resuming it. */
   readonly tightens?: boolean;
-  /** Time limit for a program or a person. */
+  /** For a sentence: the tool calls that a model made of it, and its reply if it made none. They replace the grammar. */
+  readonly calls?: readonly unknown[];
+  readonly reason?: string;
+  /** Time limit in minutes. */
   readonly minutes?: number;
   readonly job?: number;
   /** On-call entry: the person, their hours, and the capabilities they approve in advance. */
@@ -59,12 +62,16 @@ export interface DeskAnswer {
   readonly next?: string;
   /** Jobs that are still running; poll them with the `job` command. */
   readonly jobs?: readonly number[];
+  /** The answer describes synthetic agents, which run none of your code. */
+  readonly synthetic?: boolean;
 }
 
 /** The data behind `skein top`. */
 export interface MeshTop {
   readonly at: number;
   readonly startedAt: number;
+  /** The agents run none of your code. */
+  readonly synthetic?: boolean;
   readonly status: MeshStatus;
   readonly figures: MeshFigures;
   /** Work in progress, longest first. */
@@ -88,7 +95,7 @@ export interface MeshTop {
 }
 
 /** The data that the console draws twice a second. */
-export interface MeshLive extends Pick<MeshTop, 'at' | 'startedAt' | 'status' | 'incidents' | 'asked'> {
+export interface MeshLive extends Pick<MeshTop, 'at' | 'startedAt' | 'synthetic' | 'status' | 'incidents' | 'asked'> {
   readonly moment: Moment;
   readonly last: OperationPicture | null;
 }

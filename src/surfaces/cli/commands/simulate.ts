@@ -2,7 +2,7 @@
 import { createHash } from 'node:crypto';
 import type { FaultClass, FleetRequest, SimulatedFailure, SimulatedSeed } from '../../../features/simulate/index.ts';
 import type { Problem } from '../../../platform/index.ts';
-import type { Parsed } from '../../shared/flags.ts';
+import { type Parsed, usage } from '../../shared/flags.ts';
 import { emit, type ExitCode, fail, type Surface, wantsJson } from '../../shared/surface.ts';
 import { plural, type Style, symbol } from '../../shared/terminal.ts';
 
@@ -15,8 +15,11 @@ interface Failed extends SimulatedSeed {
 }
 
 export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
-  if (flags.words.length > 0) return (await import('./simulate-fleet.ts')).simulateUserFleet(flags, surface);
+  if (flags.words[0] === 'mesh') return (await import('./simulate-mesh.ts')).simulateMeshVerb(flags, surface);
   const json = wantsJson(surface, flags.on('json'));
+  const ofMesh = ['operations', 'warm-up', 'protocol'].find((name) => flags.text(name) !== null || flags.on(name));
+  if (ofMesh !== undefined) return fail(surface, json, usage(`--${ofMesh} is for a mesh`, 'skein simulate mesh').problem);
+  if (flags.words.length > 0) return (await import('./simulate-fleet.ts')).simulateUserFleet(flags, surface);
   const { simulateSeed, shrinkSeed, SIMULATION, simulatedCode, simulationCrypto } =
     await import('../../../features/simulate/index.ts');
   const { faultClasses, hostsMax, agentsMax, checkers } = SIMULATION;
@@ -140,10 +143,13 @@ type Wishes =
   | { readonly ok: false; readonly problem: Problem };
 
 function readWishes(flags: Parsed, classes: readonly string[], hostsMax: number, agentsMax: number): Wishes {
-  const no = (what: string): Wishes => ({
-    ok: false,
-    problem: { kind: 'usage', what, details: [], next: 'skein help simulate' },
-  });
+  const no = (what: string): Wishes => usage(what, 'skein help simulate');
+  const many = Number(flags.text('agents'));
+  if (many > agentsMax)
+    return usage(
+      `--agents must be an integer from 1 to ${agentsMax}, got "${flags.text('agents')}"`,
+      'for up to a million agents: skein simulate mesh --agents N',
+    );
   const misplaced = ['input', 'messages'].find((name) => flags.text(name) !== null);
   if (misplaced !== undefined) return no(`--${misplaced} needs a fleet file, as in skein simulate fleet.ts`);
   const numbers: Record<string, number | undefined> = {};

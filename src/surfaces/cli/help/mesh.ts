@@ -43,7 +43,7 @@ export const MESH: Commands = {
     summary: 'Start, stop and administer a mesh of agents',
     description: [
       'A mesh is a group of thousands of lightweight agents on one machine that can act at the same instant. Agents form clusters, and clusters form sectors. A target is `mesh`, `sector/N`, `cluster/N` or `agent/N`.',
-      'Instead of a subcommand you can give a sentence such as "what\'s happening in sector 7?" or "route around them". It is matched against fixed rules, without a model.',
+      'Instead of a subcommand you can give a sentence such as "what\'s happening in sector 7?" or "route around them". A sentence is understood as a whole or refused, and a change runs only after "do it". No model is used unless you name one.',
     ],
     subcommands: [
       ['status [target]', 'Show health and open conflicts (default)'],
@@ -119,6 +119,12 @@ export const MESH: Commands = {
         value: 'NAME',
         help: 'on-call: capability for which the person answers yes in advance',
       },
+      model: {
+        type: 'string',
+        value: 'NAME',
+        help: 'sentence: have a model translate it: `PROVIDER/NAME`, a model agent of skein.yaml, or `none`',
+        default: 'SKEIN_MESH_MODEL, or none',
+      },
       'dry-run': { type: 'boolean', help: 'freeze, thaw, add, exclude, include, kill: show the plan without applying it' },
       ...YES,
     },
@@ -126,8 +132,9 @@ export const MESH: Commands = {
       ['skein mesh up --agents 30000', 'Start a mesh; use it from another terminal'],
       ['skein mesh kill 1%', 'Kill some agents and watch the mesh recover'],
       ['skein mesh conflicts --open --hours 24', "List the last day's unresolved conflicts"],
+      ['skein mesh "freeze everything except sector 1"', 'Show a plan; `skein mesh "do it"` runs it'],
     ],
-    guide: 'guides/mesh.md',
+    guide: 'guides/mesh-operations.md',
     load: () => import('../mesh/commands/mesh.ts'),
   },
   broadcast: {
@@ -204,7 +211,7 @@ export const MESH: Commands = {
     ],
     flags: { 'dry-run': { type: 'boolean', help: 'Show the plan without applying it' } },
     examples: [['skein heal sector/12', 'Heal one sector']],
-    guide: 'guides/mesh.md',
+    guide: 'guides/mesh-operations.md',
     load: () => import('../mesh/commands/heal.ts'),
   },
   top: {
@@ -214,7 +221,7 @@ export const MESH: Commands = {
     description: ['Shows agents, event loops and slow operations, refreshed every second. When piped, prints one snapshot.'],
     flags: { once: { type: 'boolean', help: 'Print one snapshot and exit' } },
     examples: [['skein top', 'Watch until Ctrl-C']],
-    guide: 'guides/mesh.md',
+    guide: 'guides/mesh-operations.md',
     load: () => import('../mesh/commands/top.ts'),
   },
 };

@@ -173,13 +173,14 @@ export const MEMORY_AND_FLOWS: Commands = {
     load: () => import('../commands/contracts.ts'),
   },
   simulate: {
-    usage: '[fleet file]',
+    usage: '[fleet file | mesh]',
     argumentsMax: 1,
-    summary: 'Test a fleet, or Skein itself, under simulated faults',
+    summary: 'Simulate a fleet, a mesh or Skein itself under faults',
     description: [
       'With a fleet file, runs its handlers in virtual time, first without faults and then with crashes, duplicates and delays, and exits with 1 if the results differ or an input becomes a dead letter. The handlers really run, including their calls to outside services.',
       'Without one, simulates hosts and agents in virtual time, injects faults and checks invariants. The same seed always gives the same run. If an invariant fails, prints a smaller command that reproduces the failure and exits with 1.',
     ],
+    subcommands: [['mesh', 'Schedule up to a million synthetic agents against a model of latency and failures']],
     flags: {
       seed: { type: 'string', value: 'SEED', help: 'Random seed: a number or a word', default: '1' },
       seeds: { type: 'string', value: 'N', help: 'Number of consecutive seeds to run', default: '1, or 20 with a fleet file' },
@@ -191,7 +192,10 @@ export const MEMORY_AND_FLOWS: Commands = {
       },
       messages: { type: 'string', value: 'N', help: 'With a fleet file: the number of inputs to generate', default: '10' },
       hosts: { type: 'string', value: 'N', help: 'Number of hosts', default: '3 to 8, chosen by the seed' },
-      agents: { type: 'string', value: 'N', help: 'Total number of agents', default: '300' },
+      agents: { type: 'string', value: 'N', help: 'Total number of agents', default: '300, or 30000 with mesh' },
+      operations: { type: 'string', value: 'N', help: 'mesh: number of operations to measure', default: '6' },
+      'warm-up': { type: 'string', value: 'N', help: 'mesh: operations that first train the latency estimates', default: '12' },
+      protocol: { type: 'boolean', help: 'mesh: also simulate the coordinators, the hosts and their network; much slower' },
       storm: { type: 'string', value: 'MS', help: 'Duration of fault injection, in simulated milliseconds', default: '36000' },
       without: {
         type: 'string',
@@ -207,6 +211,7 @@ export const MEMORY_AND_FLOWS: Commands = {
       ['skein simulate fleet.ts', 'Test your fleet under 20 seeds'],
       ['skein simulate --seeds 100', 'Run seeds 1 to 100'],
       ['skein simulate --seed 7 --without disk,clock --trace', 'Trace one seed with fewer faults'],
+      ['skein simulate mesh --agents 1000000', 'Simulate a million agents'],
     ],
     guide: 'guides/testing.md',
     load: () => import('../commands/simulate.ts'),

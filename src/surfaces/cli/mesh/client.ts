@@ -2,6 +2,7 @@
 import {
   callMesh,
   MESH_STRATEGIES,
+  MESH_SYNTHETIC,
   type DeskAnswer,
   type DeskRequest,
   meshIsLive,
@@ -184,14 +185,15 @@ export function once(surface: Surface, ms: number): Promise<'look'> {
 }
 
 function say(verb: string, answer: DeskAnswer, json: boolean, surface: Surface): ExitCode {
-  const { ok, says, data = null, next = '' } = answer;
-  const document = { schema: `skein.mesh-${verb}.v1`, ok, says: says.map(({ text }) => text), data, next };
+  const { ok, says, data = null, next = '', synthetic = false } = answer;
+  const document = { schema: `skein.mesh-${verb}.v1`, ok, synthetic, says: says.map(({ text }) => text), data, next };
   emit(surface, json, document, (style) => meshLines(answer, style));
   return ok ? 0 : 1;
 }
 
-export function meshLines({ says, next = '' }: DeskAnswer, style: Style): string[] {
+export function meshLines({ says, next = '', synthetic }: DeskAnswer, style: Style): string[] {
   const lines = says.map(({ text, tone }) => style.paint(tone ?? 'plain', clean(text)));
+  if (synthetic === true) lines.push(style.paint('dim', MESH_SYNTHETIC));
   return next === '' ? lines : [...lines, `${style.paint('dim', 'next:')}  ${clean(next)}`];
 }
 

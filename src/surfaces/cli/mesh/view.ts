@@ -17,7 +17,7 @@ export function meshFrame(top: MeshTop, now: number, style: Style): string[] {
   const { status, figures, inHand, last, startedAt } = top;
   const { agents, active, degraded, offline, quarantined, mode, frozen, underWay, conflictsHour } = status;
   const up = active + degraded;
-  const title = `${whole(agents)} agents`;
+  const title = `${whole(agents)} ${top.synthetic === true ? 'synthetic ' : ''}agents`;
   const rest = [
     up === agents ? 'all active' : `${whole(up)} active`,
     mode === 'FULL' ? '' : mode,

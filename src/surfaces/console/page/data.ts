@@ -23,6 +23,7 @@ export interface Operation {
 
 export interface Mesh {
   readonly at: number;
+  readonly synthetic?: boolean;
   readonly status: {
     readonly agents: number;
     readonly active: number;

@@ -42,7 +42,7 @@ export function MeshView({ mesh, boot, dark }: { readonly mesh: Mesh; readonly b
     <div class="main">
       <div class="head">
         <div>
-          <h1>${whole(there)} of ${whole(status.agents)} agents active</h1>
+          <h1>${whole(there)} of ${whole(status.agents)} ${mesh.synthetic === true ? 'synthetic agents' : 'agents'} active</h1>
           <p class="lede">${lede}</p>
         </div>
         <dl class="facts">

@@ -3,6 +3,7 @@ import { writeFile } from 'node:fs/promises';
 import { join, resolve as path } from 'node:path';
 import {
   callMesh,
+  isSynthetic,
   meshIsLive,
   type MeshReport,
   openMesh,
@@ -17,6 +18,7 @@ import { type Parsed, usage } from '../../../shared/flags.ts';
 import { askMesh, once, targetWord, watchMesh } from '../client.ts';
 import { hint } from '../../../shared/nearest.ts';
 import { windowsOf } from '../on-call.ts';
+import { saySentence } from '../sentence.ts';
 import { emit, type ExitCode, fail, styleOf, type Surface, wantsJson } from '../../../shared/surface.ts';
 
 const ACTIONS = [
@@ -198,7 +200,7 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
           usage(`unknown mesh command "${action}"${hint(action, ACTIONS)}`, `skein mesh [${ACTIONS.join('|')}], or a sentence`)
             .problem,
         );
-      return askMesh({ verb: 'say', text: flags.words.join(' ') }, flags, surface);
+      return saySentence(flags, surface);
     }
   }
 }
@@ -219,7 +221,7 @@ async function report(file: string, json: boolean, surface: Surface): Promise<Ex
   if (!answer.ok) return fail(surface, json, answer.problem);
   const { meshPage } = await import('../../../report/mesh-page.ts');
   await writeFile(file, meshPage(answer.value.data as MeshReport));
-  emit(surface, json, { schema: 'skein.mesh-report.v1', file }, () => [file]);
+  emit(surface, json, { schema: 'skein.mesh-report.v1', file, synthetic: answer.value.synthetic === true }, () => [file]);
   return 0;
 }
 
@@ -292,9 +294,10 @@ async function up(flags: Parsed, surface: Surface): Promise<ExitCode> {
     }
     server.up(live);
     const forget = surface.onSignal(() => end());
-    const document = { schema: 'skein.mesh-up.v1', agents: live.size, hosts, work, pid: process.pid, place, address };
+    const synthetic = isSynthetic(live);
+    const document = { schema: 'skein.mesh-up.v1', agents: live.size, synthetic, hosts, work, pid: process.pid, place, address };
     emit(surface, json, document, (look) => [
-      `${look.paint('strong', `${live.size} agents are up`)}  ${look.paint('dim', 'in another terminal: skein status mesh, skein broadcast "...", skein ask "...", skein mesh down')}`,
+      `${look.paint('strong', `${live.size} ${synthetic ? 'synthetic ' : ''}agents are up`)}  ${look.paint('dim', 'in another terminal: skein status mesh, skein broadcast "...", skein ask "...", skein mesh down')}`,
       ...(address === null ? [] : [look.paint('dim', `${address}/metrics, /healthz and /readyz`)]),
     ]);
     // Nobody looks at a panel in a file; whoever has a terminal sees the same as by `skein top`.

@@ -1,0 +1,66 @@
+/** Which agents are slow, and what busy agents are waiting for. */
+import { formatDuration } from '../../../kernel/duration.ts';
+import { many, SHOWN } from '../format.ts';
+import type { InHand } from '../io/index.ts';
+import type { LiveMesh } from '../live-mesh.ts';
+import { unknownTarget } from './replies.ts';
+import type { DeskAnswer, Line } from './types.ts';
+
+interface Found {
+  readonly agents: readonly number[];
+  readonly jobs: readonly number[];
+  readonly answer: DeskAnswer;
+}
+
+/** Timers fire this late on an overloaded event loop. */
+const BUSY_MS = 25;
+const EXAMINED_MAX = 10_000;
+const STUCK_SHOWN = 10;
+
+export async function slowestAgents(mesh: LiveMesh): Promise<Found> {
+  const sectors = await Promise.all(Array.from(mesh.sectors.keys(), (sector) => mesh.sector(sector)));
+  const slow = sectors
+    .flatMap((sector) => sector?.slowest ?? [])
+    .toSorted((a, b) => b.impedanceMs - a.impedanceMs)
+    .slice(0, SHOWN);
+  const says = slow.map(({ agent, impedanceMs }) => ({
+    text: `agent ${agent} (class ${mesh.classOf(agent)}) needs ${formatDuration(impedanceMs)} to be ready`,
+  }));
+  const answer: DeskAnswer = { ok: true, says: [{ text: 'slowest agents', tone: 'strong' }, ...says], data: slow };
+  return { agents: slow.map(({ agent }) => agent), jobs: [], answer };
+}
+
+/** The longest-running work in the targets, or in the whole mesh if there are none. */
+export async function stuckAgents(mesh: LiveMesh, targets: readonly string[]): Promise<Found> {
+  const members = targets.map((target) => new Set(mesh.agentsOf(target)));
+  const unknown = targets.find((_, i) => members[i]!.size === 0);
+  if (unknown !== undefined) return { agents: [], jobs: [], answer: unknownTarget(unknown) };
+  const all = await mesh.inHand(EXAMINED_MAX);
+  const busy = all.filter(({ agent }) => targets.length === 0 || members.some((each) => each.has(agent)));
+  const shown = busy.slice(0, STUCK_SHOWN);
+  const causes = await Promise.all(shown.map((each) => causeOf(mesh, each, all)));
+  const says = shown.flatMap(({ agent, text, waitingOn, sinceMs }, i): Line[] => [
+    { text: `agent ${agent} (class ${mesh.classOf(agent)})`, tone: 'strong' },
+    { text: `  task "${text}", waiting on ${waitingOn} for ${formatDuration(sinceMs)}` },
+    { text: `  cause: ${causes[i]!}` },
+  ]);
+  if (busy.length === 0)
+    says.push({ text: `no agent${targets.length === 0 ? '' : ` in ${targets.join(', ')}`} is busy right now` });
+  if (busy.length > shown.length) says.push({ text: `these are the ${STUCK_SHOWN} longest-running tasks`, tone: 'dim' });
+  return {
+    agents: [...new Set(shown.map(({ agent }) => agent))],
+    jobs: shown.flatMap(({ operation }) => (operation.startsWith('job/') ? [Number(operation.slice('job/'.length))] : [])),
+    answer: { ok: true, says, data: shown.map((each, i) => ({ ...each, cause: causes[i] })) },
+  };
+}
+
+async function causeOf(mesh: LiveMesh, { agent, waitingOn }: InHand, all: readonly InHand[]): Promise<string> {
+  const alike = all.filter((each) => each.waitingOn === waitingOn).length - 1;
+  // A module that called `waitingOn` has named the cause itself.
+  if (!waitingOn.startsWith('its '))
+    return `${waitingOn} (${alike > 0 ? `${many(alike, 'other')} also waiting for it` : 'no other agent is waiting for it'})`;
+  const row = await mesh.agent(agent);
+  if (row !== null && row.wakeLateMs > BUSY_MS)
+    return `its host is overloaded: timers fire ${formatDuration(row.wakeLateMs)} late`;
+  return `${waitingOn} has not finished${row === null ? '' : `; it normally takes ${formatDuration(row.serviceMs)}`}`;
+}

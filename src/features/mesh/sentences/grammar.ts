@@ -1,0 +1,92 @@
+/**
+ * Parses an operator's sentence into calls. Every word must belong to a clause, a connector or a courtesy. Anything else refuses the
+ * whole sentence, so a negation, a condition or an unknown qualifier is never dropped.
+ */
+import { type Call, checkCalls, isChange } from './calls.ts';
+import { matchClause, matchUnquoted } from './rules.ts';
+
+export type Reading =
+  | { readonly kind: 'no' }
+  /** `yes` may have calls: those that repeat the pending plan, or ask for something else. */
+  | { readonly kind: 'yes' | 'calls'; readonly calls: readonly Call[] }
+  | { readonly kind: 'refused'; readonly why: string };
+
+const LENGTH_MAX = 2_000;
+const AGREE = '(?:do it|do that|go ahead|go on|please do|confirm(?:ed)?|yes|yeah|yep|sure|ok|okay)';
+const YES = new RegExp(`^(?:please )?${AGREE}(?:[,.!]? (?:${AGREE}|please|now|for now|thanks))*(?:$|[,.!]? (?:and )?)`, 'i');
+const NO =
+  /^(?:(?:no|nope|never mind|forget it|cancel(?: it| that)?|not (?:now|yet)|(?:don['\u2019]t|do not)(?: do (?:it|that))?)(?:,? thanks)?(?:$|[,.]? ))+$/i;
+const DONT = /^(?:no, |please )?(?:don['\u2019]t|do not|never) (.+)$/i;
+const CONNECTOR = /[,;.]? (?:and then|and|then) |[,;.] /gi;
+const POLITE_QUESTION = /^(?:please )?(?:can|could|would|will) you /i;
+/** In an unquoted message, these may restrict the broadcast instead of belonging to its text. */
+const QUALIFIER =
+  /\b(?:if|unless|except|excluding|but|when(?:ever)?|once|until|only|after|before|then|provided|(?:apart from|other than|as soon as)|(?:sector|cluster|agent)s?\W*\d+|class\W[a-f])\b/i;
+
+const REASONS: readonly (readonly [RegExp, string])[] = [
+  [/\b(?:tell|inform|notify|announce|broadcast) (?!me\b)/i, 'name one target, and put the message in quotation marks'],
+  [/\b(?:if|unless|when|once|until|after|before|tomorrow|later|(?:at|in|for) \d+)\b/i, 'conditions and times are not supported'],
+  [/\b(?:except|but|other than|apart from|excluding)\b/i, 'an exception works only for freeze and heal, and names sectors'],
+  [/\b(?:not|never|no)\b|n['\u2019]t\b/i, 'say what to do, without a negation'],
+];
+
+export function parseSentence(sentence: string): Reading {
+  if (sentence.length > LENGTH_MAX) return { kind: 'refused', why: `a sentence can have at most ${LENGTH_MAX} characters` };
+  const spaced = sentence.trim().replaceAll(/"[^"]*"|\u201c[^\u201d]*\u201d|\B'[^']*'\B|\s+/g, (part) => part.trim() || ' ');
+  const text = spaced.replace(/[\s.!?]+$/, '');
+  const isQuestion = spaced.slice(text.length).includes('?');
+  const forbidden = DONT.exec(text)?.[1];
+  if (NO.test(text) || (forbidden !== undefined && matchClause(forbidden) !== null)) return { kind: 'no' };
+  const yes = isQuestion ? undefined : YES.exec(text)?.[0];
+  // A heal replays broadcasts, so "yes, tell them again" confirms one.
+  const rest = yes === undefined ? text : text.slice(yes.length).replace(/^tell them again$/i, 'heal it');
+  const found = yes !== undefined && rest === '' ? [] : parseClauses(rest, new Set());
+  if (found === null) return { kind: 'refused', why: REASONS.find(([words]) => words.test(text))?.[1] ?? '' };
+  if (isQuestion && found.some(isChange) && !POLITE_QUESTION.test(text))
+    return { kind: 'refused', why: 'a question changes nothing; say it as an order' };
+  const calls = checkCalls(found);
+  if (typeof calls === 'string') return { kind: 'refused', why: calls };
+  return { kind: yes === undefined ? 'calls' : 'yes', calls };
+}
+
+/** `failed` holds the lengths of the suffixes that are known not to parse. */
+function parseClauses(text: string, failed: Set<number>): readonly Call[] | null {
+  if (failed.has(text.length)) return null;
+  const single = matchClause(text);
+  if (single !== null) return [single];
+  const splits = [...text.matchAll(CONNECTOR)].map(({ index, 0: connector }) => [index, index + connector.length] as const);
+  for (const [end, start] of splits) {
+    const first = matchClause(text.slice(0, end));
+    const others = first === null ? null : parseClauses(text.slice(start), failed);
+    if (others !== null) return [first!, ...others];
+  }
+  const told = matchUnquoted(text);
+  if (told !== null && !QUALIFIER.test(told.input.text) && splits.every(([, start]) => !parseClauses(text.slice(start), failed)))
+    return [told];
+  failed.add(text.length);
+  return null;
+}
+
+const NEAREST: readonly (readonly [RegExp, string])[] = [
+  [/\b(?:tell|inform|notify|announce|broadcast) (?!me\b)/, 'skein broadcast "TEXT" [--to TARGET] [--at TIME]'],
+  [/\bask\b/, 'skein ask "QUESTION"'],
+  [/\b(?:delegate|assign)/, 'skein delegate "TASK"'],
+  [/\b(?:freez|paus|stop|suspend)/, 'skein mesh freeze TARGET'],
+  [/\b(?:halt|stop)/, 'skein halt TARGET'],
+  [/\b(?:shut|stop.*mesh)/, 'skein mesh down'],
+  [/\b(?:thaw|unfreez|resum|continu)/, 'skein mesh thaw TARGET'],
+  [/\b(?:heal|fix|repair|restart|reboot|restor)/, 'skein heal TARGET'],
+  [/\b(?:kill|destroy|terminate)/, 'skein mesh kill TARGET'],
+  [/\b(?:add|scale|grow)/, 'skein mesh add COUNT [--class A..F]'],
+  [/\bon.call/, 'skein mesh on-call NAME HOURS'],
+  [/\bjob/, 'skein mesh jobs'],
+  [/\bconflict/, 'skein mesh conflicts'],
+  [/\b(?:incident|fail|crash)/, 'skein mesh incidents'],
+  [/\b(?:status|show|what|how|why)/, 'skein status TARGET'],
+];
+
+/** Commands to suggest for a refused sentence. Their arguments stay placeholders, because the sentence was not understood. */
+export function nearestCommands(sentence: string): readonly string[] {
+  const text = sentence.slice(0, LENGTH_MAX).toLowerCase();
+  return NEAREST.flatMap(([words, command]) => (words.test(text) ? [command] : [])).slice(0, 3);
+}

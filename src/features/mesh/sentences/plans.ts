@@ -1,0 +1,156 @@
+/** Turns a call that changes the mesh into a plan: its description, and the action that a confirmation starts. */
+import type { DeskAnswer, DeskRequest, Line } from '../commands/types.ts';
+import { count, many } from '../format.ts';
+import type { LiveMesh } from '../live-mesh.ts';
+import type { ChangeCall } from './calls.ts';
+import { listTargets, resolveTargets, type Topic, Unclear } from './references.ts';
+
+export type Run = (request: DeskRequest) => Promise<DeskAnswer>;
+
+export interface Plan {
+  readonly says: string;
+  /** Equal for two plans exactly when they run the same commands. */
+  readonly key: string;
+  readonly targets: readonly string[];
+  /** It lifts a restriction or adds agents, which the console may not confirm. */
+  readonly loosens?: boolean;
+  /** There is nothing to change, so it needs no confirmation. */
+  readonly isEmpty?: boolean;
+  act(): Promise<DeskAnswer>;
+}
+
+/** Runs the steps in order, and stops at the first that fails. */
+export async function inOrder(steps: readonly (() => Promise<DeskAnswer>)[]): Promise<DeskAnswer> {
+  const answers: DeskAnswer[] = [];
+  for (const step of steps) {
+    // oxlint-disable-next-line no-await-in-loop -- a step may depend on the one before
+    answers.push(await step());
+    if (!answers.at(-1)!.ok) break;
+  }
+  const skipped = steps.length - answers.length;
+  const says: Line[] = answers.flatMap((answer) => answer.says);
+  if (skipped > 0) says.push({ text: `skipped ${many(skipped, 'further step')}`, tone: 'conflict' });
+  const data = steps.length === 1 ? answers[0]!.data : answers.map((answer) => answer.data ?? null);
+  return { ...answers.at(-1)!, says, ...(data === undefined ? {} : { data }) };
+}
+
+export class Planner {
+  readonly #mesh: LiveMesh;
+  readonly #run: Run;
+
+  constructor(mesh: LiveMesh, run: Run) {
+    this.#mesh = mesh;
+    this.#run = run;
+  }
+
+  /** Changes nothing. @throws Unclear */
+  async plan(call: ChangeCall, topic: Topic): Promise<Plan> {
+    switch (call.tool) {
+      case 'heal':
+      case 'freeze':
+      case 'thaw': {
+        const targets = resolveTargets(this.#mesh, topic, call.input);
+        const requests = targets.map((target) => ({ verb: call.tool, target }));
+        const plans = await this.#dryRun(requests);
+        const several = (): string => `${call.tool} ${listTargets(targets)}: ${many(this.#count(targets), 'agent')}`;
+        const says = targets.length === 1 ? (plans[0] ?? '') : several();
+        return { ...this.commands(says, requests, targets), loosens: call.tool === 'thaw', isEmpty: plans.length === 0 };
+      }
+      case 'route_around': {
+        const targets = resolveTargets(this.#mesh, topic, call.input);
+        if (targets.includes('mesh')) throw new Unclear('name the agent, cluster or sector to route around');
+        return this.routeAround(targets);
+      }
+      case 'broadcast': {
+        const { text } = call.input;
+        const targets = resolveTargets(this.#mesh, topic, { targets: [call.input.target] });
+        if (targets.length > 1) throw new Unclear(`a broadcast takes one target, not ${listTargets(targets)}`);
+        const target = targets[0]!;
+        if (target === 'mesh') return this.commands(`tell all agents "${text}"`, [{ verb: 'broadcast', text }], targets);
+        const says = `tell ${target} (${many(this.#count(targets), 'agent')}) "${text}"`;
+        return this.commands(says, [{ verb: 'broadcast', text, target }], targets);
+      }
+      case 'add':
+        return this.#single({ verb: 'add', count: call.input.count, target: `class/${call.input.class ?? 'A'}` }, true);
+      case 'exclude':
+      case 'include': {
+        const { class: letter, capability } = call.input;
+        return this.#single({ verb: call.tool, target: `class/${letter}`, capability }, call.tool === 'include');
+      }
+      case 'cancel_job': {
+        const { job } = call.input;
+        const found = await this.#mesh.job(job);
+        if (found === null) throw new Unclear(`job ${job} does not exist`);
+        return this.commands(`cancel job ${job}: ${found.text.split('\n')[0]}`, [{ verb: 'cancel', job }], []);
+      }
+      case 'calibrate':
+        return this.commands('measure the latency of every agent again', [{ verb: 'calibrate', target: 'mesh' }], []);
+    }
+  }
+
+  commands(says: string, requests: readonly DeskRequest[], targets: readonly string[]): Plan {
+    const act = (): Promise<DeskAnswer> => inOrder(requests.map((request) => () => this.#run(request)));
+    return { says, key: JSON.stringify(requests), targets, act };
+  }
+
+  routeAround(targets: readonly string[]): Plan {
+    const agents = this.#count(targets);
+    const named = listTargets(targets);
+    const own = agents === 1 ? 'which gets no work until it is' : 'which get no work until they are';
+    const who = targets.length === agents ? own : `whose ${count(agents)} agents get no work until they are`;
+    const act = async (): Promise<DeskAnswer> => {
+      await Promise.all(targets.map((target) => this.#mesh.operate({ action: 'route-around', target })));
+      return {
+        ok: true,
+        says: [{ text: `routing updated: traffic now avoids ${named}`, tone: 'strong' }],
+        data: { agents: targets.flatMap((target) => [...this.#mesh.agentsOf(target)]) },
+        next: `skein heal ${targets.length === 1 ? targets[0]! : 'mesh'}`,
+      };
+    };
+    return { says: `route around ${named}, ${who} healed`, key: `route around ${targets.join()}`, targets, act };
+  }
+
+  /** Cancels the jobs and delegates them again, avoiding their agents. */
+  reassign(jobs: readonly number[]): Plan {
+    const one = async (number: number): Promise<DeskAnswer> => {
+      const job = await this.#mesh.job(number);
+      if (job?.agent == null || job.ended_at !== null) return { ok: false, says: [{ text: `job ${number} has already ended` }] };
+      await this.#mesh.cancel(number);
+      await this.#mesh.finished(number);
+      await this.#mesh.operate({ action: 'route-around', target: `agent/${job.agent}` });
+      return this.#run({ verb: 'delegate', text: job.text, capability: job.capability });
+    };
+    const act = async (): Promise<DeskAnswer> => {
+      const answers: DeskAnswer[] = [];
+      // oxlint-disable-next-line no-await-in-loop -- each is routed after the previous agent was excluded
+      for (const job of jobs) answers.push(await one(job));
+      return { ok: answers.some(({ ok }) => ok), says: answers.flatMap(({ says }) => says), next: 'skein mesh jobs' };
+    };
+    const says = `take ${jobs.length === 1 ? 'job' : 'jobs'} ${jobs.join(', ')} away and give ${jobs.length === 1 ? 'it' : 'them'} to other agents`;
+    return { says, key: says, targets: [], act };
+  }
+
+  async #single(request: DeskRequest, loosens: boolean): Promise<Plan> {
+    const [says = ''] = await this.#dryRun([request]);
+    return { ...this.commands(says, [request], []), loosens };
+  }
+
+  /** The descriptions of the requests that would change something. */
+  async #dryRun(requests: readonly DeskRequest[]): Promise<readonly string[]> {
+    const plans = await Promise.all(requests.map((request) => this.#run({ ...request, plan: true })));
+    const rejected = plans.find(({ ok }) => !ok);
+    if (rejected !== undefined) throw new Unclear(rejected.says[0]!.text);
+    return plans.flatMap(({ says }) => says.map(({ text }) => text));
+  }
+
+  /** Distinct agents in the targets. */
+  #count(targets: readonly string[]): number {
+    const agents = new Set<number>();
+    for (const target of targets) {
+      const own = this.#mesh.agentsOf(target);
+      if (own.length === 0) throw new Unclear(`${target} does not exist in this mesh`);
+      for (const agent of own) agents.add(agent);
+    }
+    return agents.size;
+  }
+}

@@ -1,0 +1,178 @@
+/** The clauses that the grammar accepts. A rule must match a whole clause, so a word that no rule names causes a refusal. */
+import type { Call, Scope } from './calls.ts';
+import { TARGETS, targetsIn } from './targets.ts';
+
+type Groups = Readonly<Record<string, string | undefined>>;
+type Broadcast = Extract<Call, { tool: 'broadcast' }>;
+type Rule = readonly [pattern: RegExp, call: (groups: Groups) => Call];
+
+const T = `(?<t>${TARGETS})`;
+const IN = `(?: (?:in|with|on|for|of) ${T})?`;
+const EXCEPT = `(?:,? (?:except(?: for)?|but(?: not)?|other than|apart from|excluding) (?<except>${TARGETS}))?`;
+const SHOW = '(?:show(?: me)?|list|give me|tell me|display)';
+const IS = "(?:'s| is|'re| are)";
+const ANY = `(?:${SHOW} |what${IS} |(?:are there |do we have )?any )?(?:the |all (?:the )?)?`;
+const HEALTH = '(?:ok|okay|alright|all right|well|fine|healthy|up|down|frozen|paused|slow|running|working|active|offline)';
+const DOWN = '(?:offline|failed|dead|crashed|lost)';
+const CLASS = 'class[\\s/-](?<class>[a-f])';
+const CAPABILITY = '(?<capability>[a-z][\\w-]*)(?: routing| work)?';
+const PERIOD = '(?:the )?(?:last|past) (?:(?<n>\\d+) )?(?<unit>minute|hour|day|week)s?';
+const MINUTES: Readonly<Record<string, number>> = { minute: 1, hour: 60, day: 1_440, week: 10_080 };
+const QUOTED = `(?:"(?<a>[^"]+)"|\u201c(?<b>[^\u201d]+)\u201d|\\x27(?<c>[^\\x27]+)\\x27)`;
+const TELL = `(?:(?:tell|inform|notify) ${T}|let (?<u>${TARGETS}) know)`;
+
+/** Courtesies that change nothing, before and after a clause. */
+const POLITE = "(?:(?:please|now|just|also|let's|go ahead and|i want to|i'd like to|(?:can|could|would|will) you),? )*";
+const TAIL = '(?:,? (?:please|(?:right |for )?now|thanks))*';
+
+function whole(source: string): RegExp {
+  return new RegExp(`^${POLITE}(?:${source})$`.replaceAll("'", "['\u2019]"), 'is');
+}
+
+/** A rule for each form. Forms are separate expressions because they repeat group names. */
+function rules(forms: readonly string[], call: Rule[1]): Rule[] {
+  return forms.map((form) => [whole(`(?:${form})${TAIL}`), call]);
+}
+
+const targets = ({ t }: Groups, absent = 'mesh'): string[] => (t === undefined ? [absent] : targetsIn(t));
+const scope = (groups: Groups): Scope => ({
+  targets: targets(groups),
+  ...(groups['except'] === undefined ? {} : { except: targetsIn(groups['except']) }),
+});
+const routing = (groups: Groups): { class: string; capability: string } => ({
+  class: groups['class']!.toUpperCase(),
+  capability: groups['capability']!,
+});
+
+function broadcast({ t, u }: Groups, text: string): Broadcast {
+  // Several targets join into an invalid one: agents in two of them would get the message twice.
+  return { tool: 'broadcast', input: { target: targets({ t: t ?? u }).join(' and '), text } };
+}
+
+const RULES: readonly Rule[] = [
+  ...rules(
+    [
+      `(?:${SHOW} )?what${IS} (?:happening|going on|up|wrong|the matter)${IN}`,
+      `(?:${SHOW} |what${IS} |check )?(?:the )?(?:status|health|state)${IN}`,
+      `(?:${SHOW} |what${IS} |check )?${T}(?:'s)? (?:status|health)`,
+      `(?:${SHOW}(?: about)?|check(?: on)?|look at|inspect|describe|(?:what|how) about) ${T}`,
+      `how${IS} (?:things|${T})(?: doing| going| looking)?`,
+      `(?:why )?(?:is|are) ${T} (?:still )?${HEALTH}`,
+      `why (?:did|has|have) ${T} (?:stop|stopped|fail|failed|crash|crashed|slow down|go down)`,
+      `what (?:went wrong|happened) (?:in|with|to) ${T}`,
+      `how many agents (?:are there|do we have|are (?:${HEALTH}|quarantined))${IN}`,
+    ],
+    (groups) => ({ tool: 'status', input: { targets: targets(groups) } }),
+  ),
+  ...rules(
+    [
+      `(?:${SHOW} )?what${IS} ${T} (?:stuck on|waiting (?:for|on)|busy with|working on)`,
+      `${SHOW} what ${T}${IS} (?:stuck on|waiting (?:for|on)|busy with|working on)`,
+      `(?:why )?(?:is|are) ${T} (?:stuck|hanging|busy)`,
+      `(?:(?:${SHOW} )?(?:who|what|which agents)${IS}|is any(?:thing|one|body)) (?:stuck|hanging|waiting|busy)${IN}`,
+    ],
+    (groups) => ({ tool: 'stuck', input: groups['t'] === undefined ? {} : { targets: targets(groups) } }),
+  ),
+  ...rules([`(?:who|what|which agents)${IS} (?:the )?slow(?:est)?`, `${ANY}slow(?:est)? agents`], () => ({
+    tool: 'slowest',
+    input: {},
+  })),
+  ...rules([`${ANY}(?:open |unresolved )?conflicts${IN}`], (groups) => ({
+    tool: 'conflicts',
+    input: { targets: targets(groups) },
+  })),
+  ...rules(
+    [
+      `${ANY}(?:recent |latest )?(?:incidents|failures)`,
+      'what (?:went wrong|has gone wrong|failed|broke|crashed)|did anything (?:fail|break|crash|go wrong)',
+    ],
+    () => ({ tool: 'incidents', input: {} }),
+  ),
+  ...rules(
+    [`(?:(?:${SHOW} )?what (?:has )?(?:happened|went wrong) (?:in|during|over)|${SHOW}|summari[sz]e) ${PERIOD}`],
+    ({ n = '1', unit }) => ({ tool: 'recent', input: { minutes: Number(n) * MINUTES[unit!.toLowerCase()]! } }),
+  ),
+  ...rules(
+    [
+      `${ANY}(?:running |open |current )?jobs`,
+      `(?:what|which|how many) jobs are (?:running|open|there)|are (?:there )?any jobs running|what${IS} running`,
+    ],
+    () => ({ tool: 'jobs', input: {} }),
+  ),
+  ...rules([`(?:${SHOW} )?who${IS} on[\\s-]call|is any(?:one|body) on[\\s-]call`], () => ({ tool: 'on_call', input: {} })),
+  ...rules(
+    [
+      `(?:(?:who|which agents|how many(?: agents)?) (?:got|received|missed|did(?: not|n't) (?:get|receive))|did every(?:one|body) (?:get|receive)|what was|${SHOW}) the (?:last|latest) broadcast`,
+    ],
+    () => ({ tool: 'last_broadcast', input: {} }),
+  ),
+  ...rules([`${ANY}(?:kpis|key figures)`], () => ({ tool: 'kpis', input: {} })),
+  ...rules([`(?:${SHOW} |run )?(?:the )?daily (?:health )?(?:check|report)`], () => ({ tool: 'daily', input: {} })),
+  ...rules(
+    [
+      `(?:heal|fix|repair|restore) ${T}${EXCEPT}`,
+      `bring ${T} back(?: up| online)?`,
+      `bring back ${T}`,
+      `(?:heal|restart|bring back) (?:all )?(?:the )?${DOWN} agents(?: (?:in|of) ${T})?`,
+    ],
+    (groups) => ({ tool: 'heal', input: scope(groups) }),
+  ),
+  // "Stop the mesh" more likely means `skein mesh down`.
+  ...rules([`(?:freeze|pause|suspend|stop(?! (?:the )?(?:whole |entire )?mesh)) ${T}${EXCEPT}`], (groups) => ({
+    tool: 'freeze',
+    input: scope(groups),
+  })),
+  ...rules([`(?:thaw|unfreeze|unpause|resume) ${T}`, `let ${T} (?:continue|go on)`], (groups) => ({
+    tool: 'thaw',
+    input: { targets: targets(groups) },
+  })),
+  ...rules([`route around(?: ${T})?`, `avoid ${T}`], (groups) => ({
+    tool: 'route_around',
+    input: { targets: targets(groups, 'them') },
+  })),
+  ...rules([`${TELL}(?: that)?[:,]? ${QUOTED}`, `(?:broadcast|announce):? ${QUOTED}(?: to ${T})?`], (groups) =>
+    broadcast(groups, groups['a'] ?? groups['b'] ?? groups['c']!),
+  ),
+  ...rules(
+    [
+      `add (?<n>\\d+|\\d{1,3}(?:,\\d{3})+|an|one)(?: more| new)?(?: ${CLASS})? agents?(?: to the mesh)?`,
+      `add (?<n>\\d+|\\d{1,3}(?:,\\d{3})+|an|one)(?: more| new)? agents? (?:of|in) ${CLASS}`,
+    ],
+    ({ n, class: letter }) => ({
+      tool: 'add',
+      input: {
+        count: /^\d/.test(n!) ? Number(n!.replaceAll(',', '')) : 1,
+        ...(letter === undefined ? {} : { class: letter.toUpperCase() }),
+      },
+    }),
+  ),
+  ...rules([`exclude ${CLASS}(?: agents)? from ${CAPABILITY}`], (groups) => ({ tool: 'exclude', input: routing(groups) })),
+  ...rules([`include ${CLASS}(?: agents)? in ${CAPABILITY}(?: again)?`], (groups) => ({
+    tool: 'include',
+    input: routing(groups),
+  })),
+  ...rules(['(?:cancel|stop) job #?(?<n>\\d+)'], ({ n }) => ({ tool: 'cancel_job', input: { job: Number(n) } })),
+  ...rules(['(?:re)?calibrate (?:the mesh|everything|all agents)'], () => ({ tool: 'calibrate', input: {} })),
+];
+
+export function matchClause(clause: string): Call | null {
+  for (const [pattern, call] of RULES) {
+    const match = pattern.exec(clause);
+    if (match !== null) return call(match.groups ?? {});
+  }
+  return null;
+}
+
+/** "that is slow" would select agents instead of starting a message. */
+const THAT = ' that(?! (?:is|are|was|were|has|have|had|can|cannot|does|do|did|failed|missed|runs?)\\b)[:,]?';
+const UNQUOTED = [
+  whole(`${TELL}(?:${THAT}|:| (?<not>not )?to|(?= (?:the|we|our|there)\\b\\S* \\S+ \\S)) (?<text>[^"\u201c]+)`),
+  whole(`(?:broadcast|announce)(?: to ${T})?(?:${THAT}|:) (?<text>[^"\u201c]+)`),
+];
+
+/** A broadcast whose message has no quotation marks and runs to the end of the sentence. */
+export function matchUnquoted(clause: string): Broadcast | null {
+  const groups = UNQUOTED.map((pattern) => pattern.exec(clause)?.groups).find((found) => found !== undefined);
+  if (groups === undefined) return null;
+  return broadcast(groups, `${groups['not'] === undefined ? '' : 'do not '}${groups['text']}`);
+}

@@ -1,0 +1,96 @@
+/** Runs the mesh's scheduler against the latency model of `truth.ts`, in virtual time. The same options give the same result. */
+import { InvariantError } from '../../../kernel/index.ts';
+import { SHAPE, type Shape } from '../core/index.ts';
+import { PlannerRounds, WINDOW_MS } from './planner.ts';
+import { runMesh } from './world.ts';
+
+export interface MeshSimulationOptions {
+  /** Rounded up to whole sectors. */
+  readonly agents: number;
+  readonly seed: string;
+  /** Operations that only train the latency estimates. */
+  readonly warmUp: number;
+  readonly operations: number;
+  /** Also simulates the root, the coordinators, the hosts and the network between them. */
+  readonly protocol: boolean;
+  /** Called after each operation, warm-up included. */
+  onProgress(done: number): void;
+}
+
+export interface SimulatedOperation {
+  readonly invited: number;
+  readonly inWindow: number;
+  /** Additional messages to standbys. */
+  readonly extra: number;
+  /** In the window if each agent acts on receipt of a message sent early by its predicted latency. Null with `protocol`. */
+  readonly onReceipt: number | null;
+}
+
+export interface MeshSimulation {
+  readonly agents: number;
+  readonly windowMs: number;
+  readonly operations: readonly SimulatedOperation[];
+}
+
+const SECTORS_MAX = 1_000;
+const AGENTS_PER_HOST = 32_000;
+const START_MS = 12_000;
+const PAUSE_MS = 3_000;
+const OPERATION_MS_MAX = 60_000;
+
+export function runSimulation(options: MeshSimulationOptions): MeshSimulation {
+  const { agentsPerCluster } = SHAPE;
+  const clustersPerSector = Math.max(SHAPE.clustersPerSector, Math.ceil(options.agents / agentsPerCluster / SECTORS_MAX));
+  const sectors = Math.max(2, Math.ceil(options.agents / agentsPerCluster / clustersPerSector));
+  const shape = { sectors, clustersPerSector, agentsPerCluster };
+  const agents = sectors * clustersPerSector * agentsPerCluster;
+  const all: SimulatedOperation[] = [];
+  const record = (operation: SimulatedOperation): boolean => {
+    options.onProgress(all.push(operation));
+    return all.length < options.warmUp + options.operations;
+  };
+  if (options.protocol) runProtocol(shape, Math.max(4, Math.ceil(agents / AGENTS_PER_HOST)), options, record);
+  else runPlanner(shape, options.seed, record);
+  return { agents, windowMs: WINDOW_MS, operations: all.slice(options.warmUp) };
+}
+
+/** Records an operation, and returns whether more are needed. */
+type Recorder = (operation: SimulatedOperation) => boolean;
+
+function runPlanner(shape: Shape, seed: string, record: Recorder): void {
+  const rounds = new PlannerRounds(shape, seed);
+  for (;;) {
+    const { invited, hits, extra, ungatedHits } = rounds.round();
+    if (!record({ invited, inWindow: hits, extra, onReceipt: ungatedHits })) return;
+  }
+}
+
+function runProtocol(shape: Shape, hosts: number, { seed, warmUp, operations }: MeshSimulationOptions, record: Recorder): void {
+  let isOpen = true;
+  const { result } = runMesh({
+    seed,
+    shape,
+    hosts,
+    restorable: false,
+    lasts: START_MS + (warmUp + operations) * (OPERATION_MS_MAX + PAUSE_MS),
+    eventsMax: Number.MAX_SAFE_INTEGER,
+    script(world) {
+      const next = (): void => {
+        const { weight, tokens } = world.truth;
+        world.begin({ strategy: 'pipelined', share: 999, window_ms: WINDOW_MS, weight, tokens }, (ended) => {
+          // The hits come from what the agents did, not from what the mesh reported.
+          const { hits } = world.hits(ended, WINDOW_MS);
+          const { invited = 0, extra = 0 } = ended.phases[0] ?? {};
+          world.books.clear();
+          isOpen = record({ invited, inWindow: hits, extra, onReceipt: null });
+          if (isOpen) world.after(PAUSE_MS, next);
+          else world.finish();
+        });
+      };
+      world.after(START_MS, next);
+    },
+  });
+  const [violation] = result.violations;
+  if (violation !== undefined) throw new InvariantError(`seed ${seed}: ${violation.checker}: ${violation.detail}`);
+  if (isOpen) throw new InvariantError(`seed ${seed}: an operation reported no result`);
+}

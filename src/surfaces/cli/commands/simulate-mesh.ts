@@ -1,0 +1,82 @@
+/** `skein simulate mesh`: how many modelled agents commit within the window. Touches nothing. */
+import { type SimulatedOperation, simulateMesh } from '../../../features/mesh/simulate.ts';
+import { type Parsed, usage } from '../../shared/flags.ts';
+import { emit, type ExitCode, fail, type Surface, wantsJson } from '../../shared/surface.ts';
+import { clean, plural } from '../../shared/terminal.ts';
+
+const NUMBERS = {
+  agents: { least: 600, most: 1_000_000, usual: 30_000 },
+  operations: { least: 1, most: 1_000, usual: 6 },
+  'warm-up': { least: 0, most: 1_000, usual: 12 },
+} as const;
+const FOREIGN = ['seeds', 'input', 'messages', 'hosts', 'storm', 'without', 'only', 'codec', 'trace'];
+const NOTE = 'These figures come from a model of latency and failures in virtual time, not from real agents or a real network.';
+
+export async function simulateMeshVerb(flags: Parsed, surface: Surface): Promise<ExitCode> {
+  const json = wantsJson(surface, flags.on('json'));
+  const wrong = (what: string): ExitCode => fail(surface, json, usage(what, 'skein help simulate').problem);
+  const foreign = FOREIGN.find((name) => flags.text(name) !== null || flags.on(name));
+  if (foreign !== undefined) return wrong(`--${foreign} does not apply to skein simulate mesh`);
+  for (const [name, { least, most }] of Object.entries(NUMBERS)) {
+    const text = flags.text(name);
+    if (text !== null && !(/^\d+$/.test(text) && Number(text) >= least && Number(text) <= most))
+      return wrong(`--${name} must be an integer from ${least} to ${most}, got "${text}"`);
+  }
+  const number = (name: keyof typeof NUMBERS): number => Number(flags.text(name) ?? NUMBERS[name].usual);
+  const [seed, protocol, warmUp] = [flags.text('seed') ?? '1', flags.on('protocol'), number('warm-up')];
+  const total = warmUp + number('operations');
+  const { stderr } = surface;
+  const onProgress = (done: number): void =>
+    stderr.write(
+      stderr.isTTY
+        ? `\r\u001b[K${done === total ? '' : `${done}/${total} operations`}`
+        : `${JSON.stringify({ schema: 'skein.simulation-progress.v1', done, total })}\n`,
+    );
+  onProgress(0);
+  const result = await simulateMesh({
+    agents: number('agents'),
+    seed,
+    warmUp,
+    operations: number('operations'),
+    protocol,
+    onProgress,
+  });
+  const { agents, windowMs, operations } = result;
+  const document = { schema: 'skein.mesh-simulation.v1', synthetic: true, note: NOTE, seed, protocol, warmUp, ...result };
+  const shares = (of: (operation: SimulatedOperation) => number): number[] =>
+    operations.map((operation) => of(operation) / Math.max(1, operation.invited)).toSorted((a, b) => a - b);
+  const row = (label: string, sorted: readonly number[]): string => {
+    const median = (sorted[(sorted.length - 1) >> 1]! + sorted[sorted.length >> 1]!) / 2;
+    return `  ${label.padEnd(34)}median ${percent(median)}, range ${percent(sorted[0]!)} to ${percent(sorted.at(-1)!)}`;
+  };
+  const rows = [
+    row(
+      `committed within ${windowMs} ms of T`,
+      shares(({ inWindow }) => inWindow),
+    ),
+    ...(protocol
+      ? []
+      : [
+          row(
+            'baseline: act on receipt',
+            shares(({ onReceipt }) => onReceipt!),
+          ),
+        ]),
+    row(
+      'extra messages to standbys',
+      shares(({ extra }) => extra),
+    ),
+  ];
+  emit(surface, json, document, (style) => [
+    style.paint('strong', `${agents.toLocaleString('en')} synthetic agents, ${plural(operations.length, 'operation')}`),
+    ...rows,
+    style.paint('dim', `${protocol ? 'whole protocol' : 'scheduler only'}, seed ${clean(seed)}, warm-up ${warmUp}`),
+    NOTE,
+  ]);
+  return 0;
+}
+
+/** Rounds down, so that it never shows 100 % while an agent is missing. */
+function percent(share: number): string {
+  return `${(Math.floor(10_000 * share) / 100).toFixed(2)} %`;
+}

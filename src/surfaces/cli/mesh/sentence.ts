@@ -1,0 +1,31 @@
+/** `skein mesh "..."`: sends a sentence to the mesh, through a model if one is named. */
+import { callMesh, meshIsLive, type SentenceModel, translateSentence } from '../../../features/mesh/index.ts';
+import { meshPlace, type Outcome } from '../../../platform/index.ts';
+import { type Parsed, usage } from '../../shared/flags.ts';
+import { type ExitCode, fail, skeinFile, type Surface, wantsJson } from '../../shared/surface.ts';
+import { askMesh } from './client.ts';
+
+export async function saySentence(flags: Parsed, surface: Surface): Promise<ExitCode> {
+  const json = wantsJson(surface, flags.on('json'));
+  if (flags.on('dry-run'))
+    return fail(surface, json, usage('a sentence always shows its plan first: remove --dry-run', 'skein help mesh').problem);
+  const text = flags.words.join(' ');
+  const place = meshPlace(surface.cwd);
+  const name = flags.text('model') ?? (surface.env['SKEIN_MESH_MODEL'] || 'none');
+  // Without a mesh the request fails, and no model call is paid for.
+  if (name === 'none' || !meshIsLive(place)) return askMesh({ verb: 'say', text }, flags, surface);
+  const model = await modelNamed(name, place);
+  const request = model.ok ? await translateSentence(text, model.value, surface) : model;
+  if (request.ok) return askMesh(request.value, flags, surface);
+  await callMesh(place, { verb: 'say', calls: [] }); // drops the pending plan, as any refused sentence does
+  return fail(surface, json, request.problem);
+}
+
+async function modelNamed(name: string, project: string): Promise<Outcome<SentenceModel>> {
+  if (name.includes('/')) return { ok: true, value: { model: name.replace(/^model:/, '') } };
+  const file = await skeinFile(project);
+  if (!file.ok) return file;
+  const entry = new Map(Object.entries(file.value.agents ?? {})).get(name);
+  if (entry !== undefined && 'model' in entry) return { ok: true, value: entry };
+  return usage(`"${name}" is neither PROVIDER/NAME nor a model agent of skein.yaml`, 'skein help mesh');
+}

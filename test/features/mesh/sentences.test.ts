@@ -1,0 +1,70 @@
+/** The grammar of operator sentences. */
+import fc from 'fast-check';
+import { expect, test } from 'vitest';
+import { isChange } from '../../../src/features/mesh/sentences/calls.ts';
+import { nearestCommands, parseSentence } from '../../../src/features/mesh/sentences/grammar.ts';
+import { listTargets } from '../../../src/features/mesh/sentences/references.ts';
+import { scaled, SEED } from '../../seeds.ts';
+import { NO, REFUSED, UNDERSTOOD, YES } from './sentences-table.ts';
+
+function meaningOf(sentence) {
+  const reading = parseSentence(sentence);
+  if (reading.kind !== 'calls') return reading.kind;
+  return reading.calls.map(({ tool, input }) => [tool, ...Object.values(input)].join(' ')).join('; ');
+}
+
+test.each([
+  ...UNDERSTOOD,
+  ...YES.map((sentence) => [sentence, 'yes']),
+  ...NO.map((sentence) => [sentence, 'no']),
+  ...REFUSED.map((sentence) => [sentence, 'refused']),
+])('<%s> means %s', (sentence, meaning) => {
+  expect(meaningOf(sentence)).toBe(meaning);
+});
+
+test('a negation or an unknown qualifier never leaves a change or a confirmation as it was', () => {
+  const changes = UNDERSTOOD.map(([sentence]) => sentence).filter((sentence) => parseSentence(sentence).calls.some(isChange));
+  const known = [
+    'not',
+    'never',
+    "don't",
+    'do not',
+    'no',
+    'no,',
+    'only',
+    'unless it fails',
+    'if idle',
+    'tomorrow',
+    'maybe',
+    'half of',
+  ];
+  const insertion = fc.oneof(fc.constantFrom(...known), fc.stringMatching(/^z[a-z]{2,8}$/));
+  const property = fc.property(fc.constantFrom(...changes, ...YES), insertion, fc.nat(), (sentence, inserted, position) => {
+    const words = sentence.split(/ +/);
+    const altered = words.toSpliced(position % (words.length + 1), 0, inserted).join(' ');
+    expect(meaningOf(altered), altered).not.toBe(meaningOf(sentence));
+    // The word may only become part of a message or name a capability, where the plan shows it.
+    const { kind, calls } = parseSentence(altered);
+    if (kind === 'calls') expect(JSON.stringify(calls), altered).toContain(inserted);
+  });
+  fc.assert(property, { seed: Number(SEED), numRuns: scaled(3_000, 100_000) });
+});
+
+test('long and repetitive sentences are refused', () => {
+  for (const part of ['sector 1, ', '1, ', 'everything and ', 'heal it and ', 'all agents in class a and ', 'now '])
+    expect(meaningOf(`freeze ${part.repeat(1_900 / part.length)}x`)).toBe('refused');
+  for (const part of ['no ', 'ok ', 'please ', "don't do it "])
+    expect(meaningOf(`${part.repeat(1_900 / part.length)}x`)).toBe('refused');
+  expect(parseSentence(`tell everyone "${'x'.repeat(2_000)}"`).why).toContain('at most 2000 characters');
+});
+
+test('a refusal names its cause and the nearest commands, without guessing a target', () => {
+  expect(parseSentence('freeze sector 1 if it is slow').why).toBe('conditions and times are not supported');
+  expect(nearestCommands('stop the mesh')).toEqual(['skein mesh freeze TARGET', 'skein halt TARGET', 'skein mesh down']);
+});
+
+test('a list of targets names every one', () => {
+  const sectors = (...numbers) => listTargets(numbers.map((number) => `sector/${number}`));
+  expect(sectors(0, 2, 3, 4, 5, 7, 8)).toBe('sector/0, sector/2 to sector/5, sector/7, sector/8');
+  expect(listTargets(['class/A', 'class/B', 'agent/1'])).toBe('class/A, class/B, agent/1');
+});
