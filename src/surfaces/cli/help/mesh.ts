@@ -1,5 +1,6 @@
 /** The commands that operate a mesh. */
-import { type Flag, type Flags, LISTEN, YES } from '../../shared/flags.ts';
+import { type Flag, type Flags, HOME, LISTEN, YES } from '../../shared/flags.ts';
+import { CLUSTER } from './cluster-flags.ts';
 import type { Commands } from './command.ts';
 
 const STRATEGIES = ['pipelined', 'parallel', 'wave', 'priority-first'];
@@ -35,18 +36,58 @@ const DELIVERY: Flags = {
   yes: { type: 'boolean', help: 'Confirm the request, which a mesh requires after it has lost many agents' },
 };
 
+const FLEET: Flags = {
+  fleet: { type: 'string', value: 'NAME', help: 'Fleet whose members are meant', default: 'the only one running' },
+  ...CLUSTER,
+  ...HOME,
+};
+
+const CALL: Flags = {
+  quorum: {
+    type: 'string',
+    value: 'SHARE',
+    help: 'act, gather: share of the members that is enough, such as `95%`; for gather also a number of answers',
+    default: '100%',
+  },
+  timeout: { type: 'string', value: 'TIME', help: 'act, gather: time limit for preparing or answering, such as `30s` or `2m`' },
+  member: { type: 'string', multiple: true, value: 'NAME', help: 'act, gather: only this member' },
+  label: { type: 'string', multiple: true, value: 'NAME=VALUE', help: 'act, gather: only members with this label' },
+};
+
+const ACT: Flags = {
+  at: { ...DELIVERY['at']!, help: 'act: target time: 14:30, 14:30:05 or +30s', default: 'as soon as the members are prepared' },
+  window: { type: 'string', value: 'TIME', help: 'act: largest distance from the target time that is on time', default: '50ms' },
+  key: { type: 'string', value: 'KEY', help: 'act: idempotency key: a repeat returns the first result' },
+};
+
+const GATHER: Flags = {
+  hedge: { type: 'boolean', help: 'gather: call the slowest members a second time; all must be idempotent' },
+  'agree-on': { type: 'string', value: 'FIELD', help: 'gather: the quorum must agree on this field; `.` is the whole answer' },
+};
+
+/** The flags of each subcommand for a fleet's members. */
+export const MEMBER_COMMAND_FLAGS: ReadonlyMap<string, readonly string[]> = new Map([
+  ['members', Object.keys(FLEET)],
+  ['act', Object.keys({ ...FLEET, ...CALL, ...ACT })],
+  ['gather', Object.keys({ ...FLEET, ...CALL, ...GATHER })],
+]);
+
 export const MESH: Commands = {
   mesh: {
     usage:
-      '[status | up | down | freeze | thaw | add | exclude | include | calibrate | daily | kpis | incidents | conflicts | resolve | kill | jobs | answer | cancel | on-call | backup | restore | report | a sentence]',
+      '[status | members | act | gather | up | down | freeze | thaw | add | exclude | include | calibrate | daily | kpis | incidents | conflicts | resolve | kill | jobs | answer | cancel | on-call | backup | restore | report | a sentence]',
     argumentsMax: 1000,
     summary: 'Start, stop and administer a mesh of agents',
     description: [
-      'A mesh is a group of thousands of lightweight agents on one machine that can act at the same instant. Agents form clusters, and clusters form sectors. A target is `mesh`, `sector/N`, `cluster/N` or `agent/N`.',
+      '`members`, `act` and `gather` address the named members of a running fleet, embedded or a cluster. A contract is its full type, or its name if that is unique. The data is JSON, or `-` for standard input.',
+      'The other subcommands operate a numbered mesh: thousands of lightweight agents in one process. Agents form clusters, and clusters form sectors. A target is `mesh`, `sector/N`, `cluster/N` or `agent/N`.',
       'Instead of a subcommand you can give a sentence such as "what\'s happening in sector 7?" or "route around them". A sentence is understood as a whole or refused, and a change runs only after "do it". No model is used unless you name one.',
     ],
     subcommands: [
-      ['status [target]', 'Show health and open conflicts (default)'],
+      ['status [target]', 'Show health and open conflicts, or the members of a fleet (default)'],
+      ['members', "List a fleet's members with their impedance and clock offset"],
+      ['act <contract> [json]', 'Have the members prepare an action and commit it at a common time'],
+      ['gather <contract> [json]', 'Ask the members, and print their answers until a quorum is reached'],
       ['up', 'Start a mesh in the foreground'],
       ['down', 'Stop the mesh'],
       ['freeze [target]', 'Accept no new work'],
@@ -127,8 +168,14 @@ export const MESH: Commands = {
       },
       'dry-run': { type: 'boolean', help: 'freeze, thaw, add, exclude, include, kill: show the plan without applying it' },
       ...YES,
+      ...CALL,
+      ...ACT,
+      ...GATHER,
+      ...FLEET,
     },
     examples: [
+      [`skein mesh act switch '{"version":2}' --at +30s`, 'Have every member switch in 30 seconds'],
+      [`skein mesh gather vote '{"text":"ship?"}' --quorum 3`, 'Stop at three answers'],
       ['skein mesh up --agents 30000', 'Start a mesh; use it from another terminal'],
       ['skein mesh kill 1%', 'Kill some agents and watch the mesh recover'],
       ['skein mesh conflicts --open --hours 24', "List the last day's unresolved conflicts"],
@@ -203,14 +250,15 @@ export const MESH: Commands = {
     load: () => import('../mesh/commands/delegate.ts'),
   },
   heal: {
-    usage: '[sector/N | cluster/N | agent/N | mesh]',
+    usage: '[sector/N | cluster/N | agent/N | mesh | member]',
     argumentsMax: 1,
-    summary: 'Restart the failed agents of the mesh',
+    summary: 'Restart the failed agents of a mesh, or end a quarantine',
     description: [
       'Restarts failed agents, replays earlier broadcasts to them and closes circuit breakers. The default target is the whole mesh.',
+      "With the name of a fleet's member, ends its quarantine. If only a fleet is running, the default is all of its members.",
     ],
-    flags: { 'dry-run': { type: 'boolean', help: 'Show the plan without applying it' } },
-    examples: [['skein heal sector/12', 'Heal one sector']],
+    flags: { 'dry-run': { type: 'boolean', help: 'Show the plan without applying it' }, ...FLEET },
+    examples: [['skein heal sector/12', 'Heal one sector'], ['skein heal gateway@node1', 'Invite a quarantined member again']],
     guide: 'guides/mesh-operations.md',
     load: () => import('../mesh/commands/heal.ts'),
   },

@@ -46,7 +46,7 @@ export const RUNNING: Commands = {
     description: [
       'Without an argument, shows the newest run and every fleet, flow, shard and memory of the state directory, running or stopped, with the halts, waiting approvals, dead letters and exhausted budgets. For a run it shows the tasks, processes, memory, disk use and cost.',
       'In the home of a cluster node, or with `--store`, shows the nodes, partitions, queues, halts and budgets of the cluster.',
-      'With `mesh`, a sector, a cluster or an agent number, shows the health of that part of the running mesh.',
+      'With `mesh`, a sector, a cluster or an agent number, shows the health of that part of the running mesh. If only a fleet is running, `mesh` lists its members.',
     ],
     flags: { ...HOME, ...ON_CLUSTER_FLEET },
     examples: [

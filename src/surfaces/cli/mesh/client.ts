@@ -18,6 +18,8 @@ import { Painter } from '../run/progress.ts';
 import { emit, type ExitCode, fail, styleOf, type Surface, wantsJson } from '../../shared/surface.ts';
 import { clean, type Style, wrap } from '../../shared/terminal.ts';
 
+type Members = typeof import('./members.ts');
+
 /** Verbs whose plan is shown before they are carried out. */
 const PLANNED = new Set(['heal', 'freeze', 'thaw', 'kill', 'add', 'exclude', 'include']);
 const LOOSENS = new Set(['thaw', 'add', 'include']);
@@ -80,10 +82,23 @@ export async function askAgents(request: DeskRequest, flags: Parsed, surface: Su
   return askMesh(asked, flags, surface);
 }
 
+/**
+ * The commands for a fleet's members, if the command is about those: a flag names a fleet, or one runs and no numbered mesh does.
+ * With `isMember`, the argument cannot be a target of a numbered mesh, so a running fleet comes first.
+ */
+export async function membersInstead(flags: Parsed, surface: Surface, isMember = false): Promise<Members | null> {
+  const isNamed = flags.text('fleet') !== null || flags.text('store') !== null;
+  if (!isNamed && !isMember && meshIsLive(meshPlace(surface.cwd))) return null;
+  const members = await import('./members.ts');
+  return isNamed || (await members.hasFleet(flags, surface)) ? members : null;
+}
+
 /** One request, one answer; exit 1 when the mesh could not do it. */
 export async function askMesh(request: DeskRequest, flags: Parsed, surface: Surface): Promise<ExitCode> {
   const json = wantsJson(surface, flags.on('json'));
   const place = meshPlace(surface.cwd);
+  const members = request.verb === 'status' && request.target === 'mesh' ? await membersInstead(flags, surface) : null;
+  if (members !== null) return members.listMembers(flags, surface);
   if (PLANNED.has(request.verb)) {
     const plan = await callMesh(place, { ...request, plan: true });
     if (!plan.ok) return fail(surface, json, plan.problem);

@@ -8,3 +8,9 @@ export function instantOf(text: string, now: number): number | null {
   const [, hours, minutes, seconds = '0'] = /^([01]?\d|2[0-3]):([0-5]\d)(?::([0-5]\d))?$/.exec(text) ?? [];
   return hours === undefined ? null : new Date(now).setHours(Number(hours), Number(minutes), Number(seconds), 0);
 }
+
+/** `500ms`, `30s` or `2m` in milliseconds; null if it is none of these, or zero. */
+export function durationOf(text: string): number | null {
+  const [, amount, unit] = /^(\d+(?:\.\d+)?)(ms|s|m)$/.exec(text) ?? [];
+  return unit === undefined ? null : Math.ceil(Number(amount) * UNITS[unit]!) || null;
+}

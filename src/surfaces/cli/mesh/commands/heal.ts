@@ -1,8 +1,12 @@
-/** `skein heal`: starts anew who is gone, tells them again what was said, and closes breakers. */
+/** `skein heal`: restarts the offline agents of a numbered mesh, or ends the quarantine of a fleet's members. */
 import type { Parsed } from '../../../shared/flags.ts';
-import { askMesh, targetWord } from '../client.ts';
+import { askMesh, membersInstead, targetWord } from '../client.ts';
 import type { ExitCode, Surface } from '../../../shared/surface.ts';
 
 export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
-  return askMesh({ verb: 'heal', target: targetWord(flags.words[0]) ?? 'mesh' }, flags, surface);
+  const target = targetWord(flags.words[0]) ?? 'mesh';
+  const isNumbered = /^(?:mesh$|(?:sector|cluster|agent|class|host)\/)/.test(target);
+  const members = await membersInstead(flags, surface, !isNumbered);
+  if (members === null) return askMesh({ verb: 'heal', target }, flags, surface);
+  return members.healMembers(target === 'mesh' ? undefined : flags.words[0], flags, surface);
 }

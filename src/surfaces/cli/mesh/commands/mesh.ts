@@ -17,6 +17,7 @@ import { portOf, settingsOf } from '../../config/config.ts';
 import { type Parsed, usage } from '../../../shared/flags.ts';
 import { askMesh, once, targetWord, watchMesh } from '../client.ts';
 import { hint } from '../../../shared/nearest.ts';
+import { checkFlags } from '../member-flags.ts';
 import { windowsOf } from '../on-call.ts';
 import { saySentence } from '../sentence.ts';
 import { emit, type ExitCode, fail, styleOf, type Surface, wantsJson } from '../../../shared/surface.ts';
@@ -44,6 +45,9 @@ const ACTIONS = [
   'backup',
   'restore',
   'report',
+  'members',
+  'act',
+  'gather',
 ];
 const AGENTS_MAX = 1_000_000;
 const GONE_LOOK_MS = 100;
@@ -53,7 +57,15 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const json = wantsJson(surface, flags.on('json'));
   const [action = 'status', ...words] = flags.words;
   const [first] = words;
+  const checked = checkFlags(action, flags);
+  if (!checked.ok) return fail(surface, json, checked.problem);
   switch (action) {
+    case 'members':
+      if (first !== undefined) return fail(surface, json, usage(`unexpected argument "${first}"`, 'skein mesh members').problem);
+      return (await import('../members.ts')).listMembers(flags, surface);
+    case 'act':
+    case 'gather':
+      return (await import('../member-calls.ts'))[action](flags, surface);
     case 'status':
       return askMesh({ verb: 'status', target: targetWord(first ?? 'mesh') ?? 'mesh' }, flags, surface);
     case 'up':

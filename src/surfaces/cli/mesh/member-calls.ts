@@ -1,0 +1,145 @@
+/** `skein mesh act` and `skein mesh gather`: one action or one request for the members of a running fleet. */
+import { randomUUID } from 'node:crypto';
+import { meshOf } from '../../../features/fleet/client.ts';
+import type { ActResult, FleetConnection } from '../../../features/fleet/index.ts';
+import { gatherThrough } from '../../../features/fleet/mesh/gather-client.ts';
+import type { GatherOutcome, GatherResult } from '../../../features/mesh/gather/types.ts';
+import { formatDuration, SkeinError } from '../../../kernel/index.ts';
+import type { Outcome, Problem } from '../../../platform/index.ts';
+import { type Parsed, usage } from '../../shared/flags.ts';
+import { emit, type ExitCode, fail, type Surface, wantsJson } from '../../shared/surface.ts';
+import { clean, plural, type Style } from '../../shared/terminal.ts';
+import { jsonArgument, typeNamed, withFleet } from '../fleet/running-fleet.ts';
+import { actOptions, gatherOptions } from './member-flags.ts';
+
+const SHOWN_MAX = 10;
+/** The reasons that the fleet gives for a member that a halt or a policy stopped. */
+const VETO = /^\S+ is (?:REDUCING|FROZEN|HALTED|KILLED)$|^a policy /;
+
+interface Call<Options> {
+  readonly connection: FleetConnection;
+  readonly type: string;
+  readonly data: unknown;
+  readonly options: Options & { readonly signal: AbortSignal };
+  readonly json: boolean;
+}
+
+export function act(flags: Parsed, surface: Surface): Promise<ExitCode> {
+  return withCall('act', actOptions(flags, surface.now()), flags, surface, async ({ connection, type, data, options, json }) => {
+    const { idempotencyKey = randomUUID(), signal, quorum = 1 } = options;
+    const result = await meshOf(connection)
+      .actByType(type, data, { ...options, idempotencyKey })
+      .catch((error: unknown) => {
+        const isLost = signal.aborted || (error instanceof SkeinError && error.code === 'closed');
+        if (isLost) return null;
+        throw error;
+      });
+    if (result === null) {
+      const what = `${signal.aborted ? 'interrupted' : 'the fleet stopped answering'}: the action may have been committed`;
+      const next = flags.text('key') === null ? flags.commandLine('--key', idempotencyKey) : flags.commandLine();
+      return { kind: 'refused', what, details: ['repeat it with the same key to get its result'], next };
+    }
+    const { invited, committed, quarantined } = result.counts;
+    if (invited + quarantined + result.unreachable.length === 0) return noMember(`no member acts on ${type}`);
+    const ok = result.decision === 'commit' && committed / invited >= quorum;
+    const document = { schema: 'skein.mesh-act.v1', fleet: connection.fleet.name, ok, synthetic: false, ...result };
+    emit(surface, json, document, (style) => actLines(result, style));
+    return ok ? 0 : result.members.some(({ reason = '' }) => VETO.test(reason)) ? 3 : 1;
+  });
+}
+
+export function gather(flags: Parsed, surface: Surface): Promise<ExitCode> {
+  return withCall('gather', gatherOptions(flags), flags, surface, async ({ connection, type, data, options, json }) => {
+    const method = gatherThrough(connection);
+    try {
+      const running = method(type, data, options);
+      running.catch(() => {}); // the loop throws the same error
+      for await (const outcome of running) {
+        const line = json && !surface.stderr.isTTY ? JSON.stringify({ schema: 'skein.mesh-reply.v1', ...outcome }) : null;
+        (json ? surface.stderr : surface.stdout).write(`${line ?? replyLine(outcome)}\n`);
+      }
+      const result = await running;
+      const document = { schema: 'skein.mesh-gather.v1', fleet: connection.fleet.name, type, synthetic: false, ...result };
+      emit(surface, json, document, (style) => gatherLines(result, style));
+      return result.reached ? 0 : result.failures.some(({ error }) => VETO.test(error)) ? 3 : 1;
+    } catch (error) {
+      if (options.signal.aborted) return { kind: 'refused', what: 'interrupted: the open calls were aborted', details: [], next: '' };
+      if (error instanceof SkeinError && error.code === 'no-members') return noMember(error.message);
+      throw error;
+    } finally {
+      await method.idle();
+    }
+  });
+}
+
+/** Reads the arguments, finds the fleet and the contract, and turns Ctrl-C into the call's signal. */
+async function withCall<Options>(
+  command: 'act' | 'gather',
+  options: Outcome<Options>,
+  flags: Parsed,
+  surface: Surface,
+  run: (call: Call<Options>) => Promise<ExitCode | Problem>,
+): Promise<ExitCode> {
+  const stop = (problem: Problem): ExitCode => fail(surface, wantsJson(surface, flags.on('json')), problem);
+  const [, word, text = '{}', extra] = flags.words;
+  if (word === undefined || extra !== undefined)
+    return stop(usage(`skein mesh ${command} takes a contract and one JSON value`, 'skein help mesh').problem);
+  if (!options.ok) return stop(options.problem);
+  const data = await jsonArgument(text);
+  if (!data.ok) return stop(data.problem);
+  return withFleet(`mesh ${command}`, flags, surface, async (connection, json) => {
+    const members = word.includes('.') ? null : await meshOf(connection).members();
+    const known = members?.flatMap((member) => (command === 'act' ? member.actions : member.offers)) ?? [word];
+    const role = `${command === 'act' ? 'an action' : 'an offer'} of a member of ${connection.fleet.name}`;
+    const type = typeNamed(word, [...new Set(known)], role);
+    if (!type.ok) return type.problem;
+    const interrupted = new AbortController();
+    const forget = surface.onSignal(() => interrupted.abort());
+    const { signal } = interrupted;
+    return run({ connection, type: type.value, data: data.value, options: { ...options.value, signal }, json }).finally(forget);
+  });
+}
+
+function noMember(what: string): Problem {
+  return { kind: 'missing', what, details: [], next: 'skein mesh members' };
+}
+
+function actLines({ decision, reason, at, windowMs, counts, members, unreachable }: ActResult, style: Style): string[] {
+  const { invited, committed, insideWindow, uncertain } = counts;
+  const head = decision === 'commit' ? `commit at ${new Date(at!).toISOString()}` : `abort (${clean(reason)})`;
+  const others = (['aborted', 'missed', 'failed', 'unknown', 'quarantined'] as const).filter((name) => counts[name] > 0);
+  const totals = [
+    `${committed} of ${plural(invited, 'member')} committed`,
+    ...(committed === 0 ? [] : [`${insideWindow} within ${windowMs} ms${uncertain === 0 ? '' : ` (${uncertain} unproven)`}`]),
+    ...others.map((name) => `${counts[name]} ${name}`),
+  ];
+  const notable = members.filter(({ outcome, lateMs = 0 }) => outcome !== 'committed' || Math.abs(lateMs) > windowMs);
+  // A member that was only told to abort explains less than the one that caused it.
+  const shown = notable.toSorted((a, b) => Number(a.outcome === 'aborted') - Number(b.outcome === 'aborted')).slice(0, SHOWN_MAX);
+  return [
+    style.paint(decision === 'commit' ? 'strong' : 'alarm', `${head}: ${totals.join(', ')}`),
+    ...shown.map(({ name, outcome, lateMs, reason: why }) =>
+      clean(`  ${name} ${outcome}${lateMs === undefined ? '' : ` ${lateMs.toFixed(1)} ms after T`}${why ? `: ${why}` : ''}`),
+    ),
+    ...(notable.length > shown.length ? [`  and ${notable.length - shown.length} more; --json lists all`] : []),
+    ...(unreachable.length === 0 ? [] : [style.paint('alarm', clean(`unreachable nodes: ${unreachable.join(', ')}`))]),
+  ];
+}
+
+function replyLine(outcome: GatherOutcome): string {
+  const said = outcome.ok ? JSON.stringify(outcome.value) : `failed: ${outcome.error}`;
+  return clean(`${outcome.member}  ${formatDuration(outcome.latencyMs)}  ${said}`);
+}
+
+function gatherLines(result: GatherResult, style: Style): string[] {
+  const { reached, reason, invited, needed, answers, agreed, failures, unanswered, hedges, durationMs } = result;
+  const head = reached ? `quorum of ${needed} reached` : `quorum of ${needed} not reached (${reason})`;
+  const totals = [
+    `${answers.length} of ${plural(invited, 'member')} answered`,
+    ...(reached && agreed.length < answers.length ? [`${agreed.length} agreed`] : []),
+    ...(failures.length === 0 ? [] : [`${failures.length} failed`]),
+    ...(unanswered.length === 0 ? [] : [`${unanswered.length} aborted`]),
+    ...(hedges === 0 ? [] : [plural(hedges, 'extra call')]),
+  ];
+  return [style.paint(reached ? 'strong' : 'alarm', `${head} after ${formatDuration(durationMs)}: ${totals.join(', ')}`)];
+}
