@@ -7,3 +7,13 @@ it('runs the simulations of the guide without a failure', async () => {
   const totals = [...stdout.matchAll(/"seeds": ?(\d+),\s*"failed": ?(\d+)/g)].map(([, seeds, failed]) => `${failed} of ${seeds}`);
   expect(totals).toEqual(['0 of 1', '0 of 5', '0 of 1']);
 });
+
+it('simulates a mesh, in which committing at T beats acting on receipt', async () => {
+  const block = blockOf(blocksOf('docs/guides/simulation.md'), { heading: 'Simulate a mesh' });
+  const { code, stdout, stderr } = await scratchProject().run(block);
+  expect(code, stderr).toBe(0);
+  const result = JSON.parse(stdout);
+  expect(result).toMatchObject({ synthetic: true, agents: 3_000, seed: '7', note: expect.stringContaining('from a model') });
+  expect(result.operations.map(({ inWindow, onReceipt }) => inWindow > onReceipt)).toEqual(Array(6).fill(true));
+  expect(stderr).toContain('"done":18,"total":18');
+});

@@ -14,11 +14,7 @@ export interface Topic {
 export const NO_TOPIC: Topic = { targets: [], agents: [] };
 
 /** @throws Unclear */
-export function resolveTargets(
-  mesh: LiveMesh,
-  topic: Topic,
-  { targets, except }: Scope,
-): readonly string[] {
+export function resolveTargets(mesh: LiveMesh, topic: Topic, { targets, except }: Scope): readonly string[] {
   const expand = (names: readonly string[]): string[] => [...new Set(names.flatMap((name) => referentsOf(name, topic)))];
   const chosen = expand(targets);
   if (except === undefined) return chosen;

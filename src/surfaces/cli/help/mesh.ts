@@ -57,6 +57,7 @@ const CALL: Flags = {
 const ACT: Flags = {
   at: { ...DELIVERY['at']!, help: 'act: target time: 14:30, 14:30:05 or +30s', default: 'as soon as the members are prepared' },
   window: { type: 'string', value: 'TIME', help: 'act: largest distance from the target time that is on time', default: '50ms' },
+  margin: { type: 'string', value: 'TIME', help: 'act: time allowed for stalls after the decision', default: '100ms' },
   key: { type: 'string', value: 'KEY', help: 'act: idempotency key: a repeat returns the first result' },
 };
 
@@ -258,7 +259,10 @@ export const MESH: Commands = {
       "With the name of a fleet's member, ends its quarantine. If only a fleet is running, the default is all of its members.",
     ],
     flags: { 'dry-run': { type: 'boolean', help: 'Show the plan without applying it' }, ...FLEET },
-    examples: [['skein heal sector/12', 'Heal one sector'], ['skein heal gateway@node1', 'Invite a quarantined member again']],
+    examples: [
+      ['skein heal sector/12', 'Heal one sector'],
+      ['skein heal gateway@node1', 'Invite a quarantined member again'],
+    ],
     guide: 'guides/mesh-operations.md',
     load: () => import('../mesh/commands/heal.ts'),
   },

@@ -63,7 +63,8 @@ export function gather(flags: Parsed, surface: Surface): Promise<ExitCode> {
       emit(surface, json, document, (style) => gatherLines(result, style));
       return result.reached ? 0 : result.failures.some(({ error }) => VETO.test(error)) ? 3 : 1;
     } catch (error) {
-      if (options.signal.aborted) return { kind: 'refused', what: 'interrupted: the open calls were aborted', details: [], next: '' };
+      if (options.signal.aborted)
+        return { kind: 'refused', what: 'interrupted: the open calls were aborted', details: [], next: '' };
       if (error instanceof SkeinError && error.code === 'no-members') return noMember(error.message);
       throw error;
     } finally {

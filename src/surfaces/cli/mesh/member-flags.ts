@@ -16,7 +16,7 @@ export function checkFlags(action: string, flags: Parsed): Outcome<null> {
   return stray === undefined ? { ok: true, value: null } : usage(`--${stray} does not apply to this command`, 'skein help mesh');
 }
 
-export function isGiven(flags: Parsed, name: string): boolean {
+function isGiven(flags: Parsed, name: string): boolean {
   return flags.text(name) !== null || flags.on(name) || flags.all(name).length > 0;
 }
 
@@ -45,6 +45,7 @@ export function actOptions(flags: Parsed, now: number): Outcome<ActOptions> {
     at: ['at', (text) => instantOf(text, now), 'a time such as 14:30, 14:30:05 or +30s'],
     quorum: ['quorum', share, 'a share such as 95%, 0.95 or 100%'],
     windowMs: ['window', (text) => durationOf(/^\d+$/.test(text) ? `${text}ms` : text), 'a duration such as 50ms'],
+    marginMs: ['margin', durationOf, 'a duration such as 500ms'],
     idempotencyKey: ['key', (text) => text, ''],
   });
 }

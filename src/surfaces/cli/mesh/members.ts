@@ -42,7 +42,9 @@ export function healMembers(name: string | undefined, flags: Parsed, surface: Su
     const all = await mesh.members();
     // The name of an agent stands for its instances: `gateway.2`, `gateway@node1`.
     const isMeant = (each: MeshMember): boolean =>
-      name === undefined || each.name === name || ['.', '@'].some((mark) => each.kind === 'agent' && each.name.startsWith(name + mark));
+      name === undefined ||
+      each.name === name ||
+      ['.', '@'].some((mark) => each.kind === 'agent' && each.name.startsWith(name + mark));
     const meant = all.filter(isMeant);
     if (name !== undefined && meant.length === 0) {
       const names = all.map((each) => each.name);
@@ -53,7 +55,9 @@ export function healMembers(name: string | undefined, flags: Parsed, surface: Su
     const healed = dryRun ? quarantined : await mesh.heal(name === undefined ? undefined : [name]);
     const none = name === undefined ? 'no member is quarantined' : `${name} is not quarantined`;
     const some = `${dryRun ? 'would end' : 'ended'} the quarantine of ${healed.join(', ')}`;
-    emit(surface, json, { schema: 'skein.mesh-healed.v1', fleet, dryRun, healed }, () => [clean(healed.length === 0 ? none : some)]);
+    emit(surface, json, { schema: 'skein.mesh-healed.v1', fleet, dryRun, healed }, () => [
+      clean(healed.length === 0 ? none : some),
+    ]);
     return 0;
   });
 }

@@ -1,0 +1,66 @@
+/** The examples of the guide to operating a mesh, and the exit codes that it promises. */
+import { expect, onTestFinished, test } from 'vitest';
+import { calls, endpoint } from '../runtime/model-agent/endpoint.ts';
+import { blockOf, blocksOf, scratchProject } from './examples.ts';
+
+const page = blocksOf('docs/guides/mesh-operations.md');
+
+function documentsOf(stdout) {
+  return stdout.match(/^\{$[^]*?^\}$/gm).map((text) => JSON.parse(text));
+}
+
+/** Runs a command, and returns its exit code with its document. */
+const commandIn = (project) => async (line, options) => {
+  const { code, stdout } = await project.run(line, options);
+  return { code, ...JSON.parse(stdout) };
+};
+
+test("a fleet's members are listed, act, answer and are healed", async () => {
+  const project = scratchProject({ files: page });
+  const run = commandIn(project);
+  const fleet = project.start('skein up fleet.ts');
+  await fleet.waitFor(/"started"/);
+  const example = await project.run(blockOf(page, { containing: 'mesh act' }));
+  expect(example.code, example.stdout + example.stderr).toBe(0);
+  const [acted, gathered, { members }] = documentsOf(example.stdout);
+  expect(acted).toMatchObject({ ok: true, decision: 'commit', counts: { invited: 3, committed: 3 } });
+  await fleet.waitFor(/gateway\.3 serves version 2/);
+  expect(gathered).toMatchObject({ reached: true, agreed: [{ value: true }, { value: true }] });
+  expect(example.stderr.match(/"skein\.mesh-reply\.v1"/g)).toHaveLength(2);
+  expect(members.map(({ name }) => name)).toEqual(['finance', 'gateway.1', 'gateway.2', 'gateway.3', 'sales']);
+
+  const failing = `skein mesh act switch '{"version":0}' --member gateway.2`;
+  expect(await run(`set +e; ${failing} >&2; ${failing} >&2; ${failing}`)).toMatchObject({ code: 1, counts: { failed: 1 } });
+  expect((await run('skein status mesh')).members[2]).toMatchObject({ name: 'gateway.2', state: 'quarantined' });
+  expect(await run('skein heal gateway --dry-run')).toMatchObject({ code: 0, healed: ['gateway.2'] });
+  expect(await run('skein heal gateway.2')).toMatchObject({ code: 0, healed: ['gateway.2'] });
+
+  const refusals = await Promise.all([
+    run(`skein mesh gather vote '{"amount":200}' --quorum 2 --agree-on .`),
+    run('skein mesh act swich'),
+    run(`skein mesh act switch '{"version":3}' --dry-run`),
+    run('skein heal nobody'),
+    run(`skein mesh act switch '{"version":3}' --label region=mars`),
+  ]);
+  expect(refusals.map(({ code }) => code)).toEqual([1, 2, 2, 2, 4]);
+  await project.run('skein halt agent/gateway');
+  expect(await run(`skein mesh act switch '{"version":3}'`)).toMatchObject({ code: 3, counts: { committed: 0 } });
+  await fleet.stop();
+}, 300_000);
+
+test('sentences freeze and thaw a sector, the second through a model, and the output says that the agents are synthetic', async () => {
+  const model = await endpoint(calls(['thaw', { targets: ['sector/0'] }]));
+  onTestFinished(() => model.close());
+  const project = scratchProject({ env: { SKEIN_MODEL_BASE_URL: model.url } });
+  const mesh = project.start('skein mesh up --agents 600');
+  await mesh.waitFor(/"synthetic": true/);
+  const plain = documentsOf((await project.run(blockOf(page, { heading: 'Sentences' }))).stdout);
+  expect(plain.map(({ ok, synthetic }) => ok && synthetic)).toEqual([true, true, true]);
+  expect(plain[2].says.join('\n')).toMatch(/^sector 0: [^]*\nfrozen/);
+  expect(model.sent).toEqual([]);
+  const [plan, done] = documentsOf((await project.run(blockOf(page, { heading: 'With a model' }))).stdout);
+  expect(plan.says[0]).toMatch(/^thaw sector\/0: /);
+  expect(done.data).toEqual({ frozen: [] });
+  expect(model.sent).toHaveLength(1);
+  await mesh.stop();
+}, 300_000);
