@@ -4,6 +4,7 @@ import { expect, test } from 'vitest';
 import { describeFleetApi } from '../../../../src/features/fleet/index.ts';
 import { simulateFleet } from '../../../../src/features/fleet/testing/simulate-fleet.ts';
 import { hostId } from '../../../../src/platform/host-address.ts';
+import { readLedger } from '../../../../src/runtime/embedded/store/ledger-page.ts';
 import { agent, connectFleet, defineContract, fleet, openFlow, Type } from '../../../../src/index.ts';
 import { newHome, opened } from '../running-fleets.ts';
 import { command, idle, outcomes, PATIENT, recorder, SAFE, Switch, Vote } from './meshes.ts';
@@ -45,11 +46,8 @@ test('members commit once, not before the target time, and a repeated key return
   const verified = await command(app.home, 'verify', '--all');
   expect(verified.code, verified.out).toBe(0);
   expect(verified.out).toContain('host/actions/edge');
-  const { DatabaseSync } = await import('node:sqlite');
-  const store = new DatabaseSync(join(app.home, 'hosts', hostId('actions', 'edge'), 'store.db'), { readOnly: true });
-  const entries = store.prepare("SELECT CAST(body AS TEXT) AS body FROM ledger WHERE CAST(body AS TEXT) LIKE '%\"operation\"%'").all();
-  store.close();
-  expect(entries.map(({ body }) => JSON.parse(body))).toMatchObject([
+  const { lines } = readLedger(join(app.home, 'hosts', hostId('actions', 'edge'), 'store.db'), 100);
+  expect(lines.map(({ body }) => body).filter((body) => body?.operation !== undefined)).toMatchObject([
     { operation: 'v7', part: 'begin', action: Switch.type },
     { part: 'decision', decision: 'commit', at: result.at },
     { part: 'result', counts: { committed: 2 } },
@@ -163,10 +161,10 @@ test('a fleet that does not use its mesh stores nothing for it', async () => {
 
 test('a fleet with an acting agent can be simulated, replayed and described', async () => {
   const definition = edge(agent('voter', { offers: [Vote] }, () => 'yes'), acting('gateway', recorder().handlers));
-  expect(await simulateFleet(definition, (app) => app.call(Vote, {}))).toMatchObject([{ value: 'yes' }]);
+  expect(await simulateFleet(definition, {}, (app) => app.call(Vote, {}))).toMatchObject([{ value: 'yes' }]);
   const app = await opened(definition);
   await app.call(Vote, {});
   await app.close();
-  expect(await definition.replay({ home: app.home })).toMatchObject({ differences: [] });
+  expect(await definition.replay({ home: app.home })).toMatchObject({ messages: 1, differing: 0 });
   expect(describeFleetApi(definition).operations).toHaveProperty([`act.${Switch.type}`]);
 });
