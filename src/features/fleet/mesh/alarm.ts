@@ -57,7 +57,8 @@ export class Alarm {
     };
     const sleepMs = at - this.#clock() - this.#pollMs;
     if (sleepMs > 0) {
-      const timer = setTimeout(check, Math.min(sleepMs, TIMER_MS_MAX));
+      // Never straight from a timer: after a stall, what has arrived on sockets is read first.
+      const timer = setTimeout(() => this.#arm(at), Math.min(sleepMs, TIMER_MS_MAX));
       this.#cancel = () => clearTimeout(timer);
     } else {
       const immediate = setImmediate(check);

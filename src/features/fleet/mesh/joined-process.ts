@@ -14,6 +14,8 @@ import { type ClientLine, FRAMES_VERSION, type NodeLine, reservedAmong, takenTex
 import { Runner } from './runner.ts';
 
 const RETRY_MS = 200;
+/** How long a fleet that is running gets to accept the members. */
+const JOIN_MS = 30_000;
 /** How long leaving waits for a node that does not close its side. */
 const LEAVE_MS = 2_000;
 
@@ -37,6 +39,7 @@ export class JoinedProcess {
   #declared = '';
   readonly #taken = new Set<string>();
   #problem = 'it has not answered';
+  #giveUpAt = Infinity;
   #retry: NodeJS.Timeout | undefined;
   #leaving: Promise<void> | null = null;
 
@@ -59,9 +62,9 @@ export class JoinedProcess {
   }
 
   async start(timeoutMs: number): Promise<JoinedMesh> {
-    const { promise, reject } = this.#starting!;
-    const expire = (): void => reject(new SkeinError('not-running', `cannot join the mesh: ${this.#problem}`, { retryable: true }));
-    const timer = setTimeout(expire, Math.min(timeoutMs, TIMER_MS_MAX));
+    const { promise } = this.#starting!;
+    this.#giveUpAt = performance.now() + timeoutMs;
+    const timer = setTimeout(() => this.#giveUp(), Math.min(timeoutMs + JOIN_MS, TIMER_MS_MAX));
     this.#connect();
     try {
       await promise;
@@ -107,6 +110,7 @@ export class JoinedProcess {
     const wasWelcome = this.#isWelcome;
     [this.#socket, this.#isWelcome, this.#unanswered, this.#problem] = [null, false, Infinity, problem];
     if (this.#leaving !== null) return;
+    if (performance.now() >= this.#giveUpAt) this.#giveUp();
     this.#retry = setTimeout(() => this.#connect(), RETRY_MS);
     if (!wasWelcome) return;
     this.#answers.cancelAll();
@@ -156,6 +160,10 @@ export class JoinedProcess {
       }
       if ((this.#unanswered -= effect.names.length) <= 0) this.#starting?.resolve();
     }
+  }
+
+  #giveUp(): void {
+    this.#starting?.reject(new SkeinError('not-running', `cannot join the mesh: ${this.#problem}`, { retryable: true }));
   }
 
   #fail(error: Error): void {

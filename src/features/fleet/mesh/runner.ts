@@ -26,7 +26,6 @@ interface Run {
   /** Why the payload violates this process's contract. */
   readonly invalid: string | null;
   readonly seats: Map<string, Seat>;
-  at: number | null;
 }
 
 export class Runner {
@@ -45,13 +44,13 @@ export class Runner {
     const run = this.#runOf(effect.operation);
     if (effect.type === 'finished') return this.#end(run, 'the operation has ended');
     if (effect.type === 'abort') return this.#abort(this.#seatsOf(run, effect.names), effect.reason);
-    run.at = effect.at;
     const veto = this.#options.vetoOf(run.operation);
     const seats = this.#seatsOf(run, effect.names).filter(({ member }) => {
       const reason = run.invalid ?? veto(member);
       if (reason !== null) this.#options.report({ type: 'refused', run: run.operation.run, name: member, reason: brief(reason) });
       return reason === null;
     });
+    for (const { context } of seats) context.at = effect.at;
     if (effect.type === 'prepare') this.#prepare(run, seats);
     else this.#commit(run, seats);
   }
@@ -153,7 +152,7 @@ export class Runner {
     } catch (error) {
       invalid = messageOf(error);
     }
-    this.#runs.set(operation.run, (run = { operation, payload, invalid, seats: new Map(), at: null }));
+    this.#runs.set(operation.run, (run = { operation, payload, invalid, seats: new Map() }));
     return run;
   }
 
@@ -181,7 +180,7 @@ export function brief(reason: string): string {
 class Seat {
   readonly run: Run;
   readonly member: string;
-  readonly context: ActionContext = new Context(this);
+  readonly context: Context;
   state: 'idle' | 'preparing' | 'prepared' | 'committing' | 'committed' | 'aborted' | 'ended' = 'idle';
   prepared: unknown;
   calledAt = 0;
@@ -192,6 +191,7 @@ class Seat {
   constructor(run: Run, member: string) {
     this.run = run;
     this.member = member;
+    this.context = new Context(this);
   }
 
   get signal(): AbortSignal {
@@ -207,26 +207,17 @@ class Seat {
 }
 
 class Context implements ActionContext {
+  readonly member: string;
+  readonly type: string;
+  readonly idempotencyKey: string;
+  at: number | null = null;
   readonly #seat: Seat;
 
   constructor(seat: Seat) {
     this.#seat = seat;
-  }
-
-  get member(): string {
-    return this.#seat.member;
-  }
-
-  get type(): string {
-    return this.#seat.run.operation.action;
-  }
-
-  get idempotencyKey(): string {
-    return this.#seat.run.operation.id;
-  }
-
-  get at(): number | null {
-    return this.#seat.run.at;
+    this.member = seat.member;
+    this.type = seat.run.operation.action;
+    this.idempotencyKey = seat.run.operation.id;
   }
 
   get signal(): AbortSignal {

@@ -4,6 +4,7 @@ import { expect, test } from 'vitest';
 import { joinMesh } from '../../../../src/features/fleet/index.ts';
 import { LINE_BYTES_MAX } from '../../../../src/features/fleet/mesh/lines.ts';
 import { fleet } from '../../../../src/index.ts';
+import { scratchProject } from '../../../manual/examples.ts';
 import { newHome, opened } from '../running-fleets.ts';
 import { command, idle, joined, lineClient, outcomes, PATIENT, recorder, SAFE, Switch, Vote } from './meshes.ts';
 
@@ -47,6 +48,24 @@ test('joined members answer gathers, join again after a restart, and leave', asy
   expect(await again.mesh.gather(Vote, {})).toMatchObject({ answers: [{ value: 'right agrees' }], failures: [{ member: 'wrong' }] });
   await voters.leave();
   await expect.poll(() => namesOf(again), PATIENT).toEqual(['idle']);
+});
+
+test('a joined process that spins and then dies takes down only its own members', async ({ annotate }) => {
+  await annotate('starts a process, and waits for the target time');
+  const app = await opened(edge);
+  const project = scratchProject();
+  project.write({
+    'spin.ts': `import { defineContract, joinMesh, Type } from 'skein';
+      const actions = [defineContract('${Switch.type}', Type.Object({ version: Type.Integer() }))];
+      await joinMesh({ home: process.argv[2], members: ['spinning'], actions, prepare() { for (;;); }, commit() {} });
+      console.log('joined');`,
+  });
+  const spinning = project.start('exec node spin.ts "$1"', { args: [app.home] });
+  await spinning.waitFor(/joined/);
+  await joined(app, { members: ['steady'], actions: [Switch], commit: () => void spinning.stop('SIGKILL') });
+  const result = await app.mesh.act(Switch, { version: 1 }, { ...SAFE, quorum: 0.5 });
+  expect(outcomes(result)).toEqual({ spinning: 'unknown', steady: 'committed' });
+  await expect.poll(() => namesOf(app), PATIENT).toEqual(['idle', 'steady']);
 });
 
 test('joinMesh refuses a name that is taken, and says when no fleet runs', async () => {
