@@ -47,7 +47,8 @@ export class JoinedProcess {
     const { clock = systemClock(), actions = [] } = options;
     this.#options = options;
     this.#locate = locate;
-    this.#onError = guarded('onError of joinMesh', options.onError) ?? ((error) => process.emitWarning(error.message, 'SkeinWarning'));
+    this.#onError =
+      guarded('onError of joinMesh', options.onError) ?? ((error) => process.emitWarning(error.message, 'SkeinWarning'));
     this.#driver = new Driver(new MemberHost({ incarnation: this.#id }), clock, (effect) => this.#perform(effect), 'exact');
     this.#answers = new JoinedAnswers(options, (line) => this.#send(line));
     this.#runner = new Runner({
@@ -55,7 +56,10 @@ export class JoinedProcess {
       actions,
       clock,
       spinLimitMs: Infinity,
-      vetoOf: ({ run }) => (member) => this.#vetoes.get(run)?.get(member) ?? null,
+      vetoOf:
+        ({ run }) =>
+        (member) =>
+          this.#vetoes.get(run)?.get(member) ?? null,
       report: (input) => this.#driver.handle(input),
       warn: (detail) => this.#onError(new Error(detail)),
     });
@@ -91,7 +95,9 @@ export class JoinedProcess {
     } catch (error) {
       return this.#lost(problemOf(error));
     }
-    const socket = (this.#socket = connect(typeof address === 'string' ? { path: address } : { host: '127.0.0.1', port: address, noDelay: true }));
+    const socket = (this.#socket = connect(
+      typeof address === 'string' ? { path: address } : { host: '127.0.0.1', port: address, noDelay: true },
+    ));
     this.#problem = 'it has not answered';
     socket.on('error', (error) => (this.#problem = problemOf(error))).once('close', () => this.#lost(this.#problem));
     this.#send({ type: 'hello', version: FRAMES_VERSION, host: this.#id });
@@ -115,7 +121,8 @@ export class JoinedProcess {
     if (!wasWelcome) return;
     this.#answers.cancelAll();
     this.#driver.handle({ type: 'closed' });
-    if (this.#starting === null) this.#onError(new SkeinError('closed', 'the connection to the mesh was lost; reconnecting', { retryable: true }));
+    if (this.#starting === null)
+      this.#onError(new SkeinError('closed', 'the connection to the mesh was lost; reconnecting', { retryable: true }));
   }
 
   #receive(line: NodeLine): void {
@@ -134,7 +141,15 @@ export class JoinedProcess {
   /** The member host joins its members again by itself. A node that has restarted may have other labels, though. */
   #declare(nodeLabels: Readonly<Record<string, string>>, agents: readonly string[]): void {
     const { members, actions = [], offers = [], idempotent = false } = this.#options;
-    const labels = { ...nodeLabels, ...this.#options.labels, ...offerLabels(this.#id, offers.map(({ type }) => type), idempotent) };
+    const labels = {
+      ...nodeLabels,
+      ...this.#options.labels,
+      ...offerLabels(
+        this.#id,
+        offers.map(({ type }) => type),
+        idempotent,
+      ),
+    };
     const [before, now] = [this.#declared, JSON.stringify(labels)];
     const reserved = reservedAmong(members, agents);
     if (reserved.length > 0) this.#fail(new SkeinError('name-taken', takenText(reserved)));

@@ -121,7 +121,11 @@ export class Runner {
   }
 
   /** Makes all calls before it looks at any result, so that nothing comes between two of them. */
-  #callEach(seats: readonly Seat[], call: (seat: Seat) => unknown, onEnd: (seat: Seat, isOk: boolean, value: unknown) => void): void {
+  #callEach(
+    seats: readonly Seat[],
+    call: (seat: Seat) => unknown,
+    onEnd: (seat: Seat, isOk: boolean, value: unknown) => void,
+  ): void {
     const { spinLimitMs } = this.#options;
     const results = new Map<Seat, readonly [isOk: boolean, value: unknown]>();
     const attempt = (seat: Seat): void => {

@@ -24,9 +24,16 @@ test('members commit once, not before the target time, and a repeated key return
   const app = await opened(definition);
   const how = { ...SAFE, idempotencyKey: 'v7', members: ['gateway'], windowMs: 60_000 };
   const client = await connectFleet({ home: app.home });
-  const [result, same] = await Promise.all([app.mesh.act(Switch, { version: 7 }, how), client.mesh.act(Switch, { version: 7 }, how)]);
+  const [result, same] = await Promise.all([
+    app.mesh.act(Switch, { version: 7 }, how),
+    client.mesh.act(Switch, { version: 7 }, how),
+  ]);
   expect(same).toEqual(result);
-  expect(result).toMatchObject({ id: 'v7', decision: 'commit', counts: { invited: 2, committed: 2, insideWindow: 2, unknown: 0 } });
+  expect(result).toMatchObject({
+    id: 'v7',
+    decision: 'commit',
+    counts: { invited: 2, committed: 2, insideWindow: 2, unknown: 0 },
+  });
   const common = { type: Switch.type, idempotencyKey: 'v7', payload: { version: 7 }, prepared: 14 };
   expect(seen).toMatchObject([1, 2].map((number) => ({ ...common, member: `gateway.${number}` })));
   for (const { now, at } of seen) expect(now).toBeGreaterThanOrEqual(Math.floor(at) - 2);
@@ -74,7 +81,9 @@ test('a member that keeps throwing aborts the others, is quarantined, and is inv
 
 test('a member that hangs is aborted through its signal, and one that fails in commit harms no other', async ({ annotate }) => {
   await annotate('waits for the target time');
-  const hung = recorder((_payload, { signal }) => new Promise((resolve) => signal.addEventListener('abort', () => resolve('late'))));
+  const hung = recorder(
+    (_payload, { signal }) => new Promise((resolve) => signal.addEventListener('abort', () => resolve('late'))),
+  );
   const good = recorder();
   const mutating = { commit: (payload) => (payload.version = 0) };
   const agents = [acting('hung', hung.handlers), acting('mutating', mutating), acting('good', good.handlers, { instances: 2 })];
@@ -88,13 +97,13 @@ test('an agent that spins is interrupted, and the next instance is still called'
   const called = [];
   const spin = (_payload, { member }) => {
     called.push(member);
-    while (member === 'busy.1');
+    if (member === 'busy.1') for (;;);
   };
   const app = await opened(edge(acting('busy', recorder(spin).handlers, { instances: 2, spinLimitMs: 300 })));
   const { decision, members } = await app.mesh.act(Switch, { version: 1 }, SAFE);
   expect(decision).toBe('abort');
   expect(members[0]).toMatchObject({ outcome: 'failed', reason: expect.stringContaining('spinLimitMs') });
-  expect(called.toSorted()).toEqual(['busy.1', 'busy.2']);
+  expect(new Set(called)).toEqual(new Set(['busy.1', 'busy.2']));
 });
 
 test('a policy keeps a member from preparing, and a halt after its prepare keeps it from committing', async ({ annotate }) => {
@@ -148,7 +157,10 @@ test('invalid definitions and arguments are refused with their cause', async () 
   await expect(mesh.act(Switch, { version: 'x' })).rejects.toMatchObject({ code: 'invalid-data' });
   for (const options of [{ quorum: 2 }, { at: new Date(NaN) }, { members: [] }, { idempotencyKey: '' }, { window: 1 }])
     await expect(mesh.act(Switch, { version: 1 }, options)).rejects.toMatchObject({ code: 'invalid-option' });
-  expect(await mesh.act(Switch, { version: 1 }, { labels: { zone: 'none' } })).toMatchObject({ decision: 'abort', counts: { invited: 0 } });
+  expect(await mesh.act(Switch, { version: 1 }, { labels: { zone: 'none' } })).toMatchObject({
+    decision: 'abort',
+    counts: { invited: 0 },
+  });
   expect(await mesh.act(Switch, { version: 1 }, { at: 1 })).toMatchObject({ decision: 'abort', counts: { committed: 0 } });
 });
 
@@ -160,7 +172,10 @@ test('a fleet that does not use its mesh stores nothing for it', async () => {
 });
 
 test('a fleet with an acting agent can be simulated, replayed and described', async () => {
-  const definition = edge(agent('voter', { offers: [Vote] }, () => 'yes'), acting('gateway', recorder().handlers));
+  const definition = edge(
+    agent('voter', { offers: [Vote] }, () => 'yes'),
+    acting('gateway', recorder().handlers),
+  );
   expect(await simulateFleet(definition, {}, (app) => app.call(Vote, {}))).toMatchObject([{ value: 'yes' }]);
   const app = await opened(definition);
   await app.call(Vote, {});

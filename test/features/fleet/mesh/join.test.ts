@@ -11,7 +11,9 @@ import { command, idle, joined, lineClient, outcomes, PATIENT, recorder, SAFE, S
 const edge = fleet({ name: 'edge', agents: [idle] });
 const namesOf = async ({ mesh }) => (await mesh.members()).map(({ name }) => name);
 
-test('thousands of members on one connection commit on their own clock, except one that is halted meanwhile', async ({ annotate }) => {
+test('thousands of members on one connection commit on their own clock, except one that is halted meanwhile', async ({
+  annotate,
+}) => {
   await annotate('waits for the target time');
   const app = await opened(edge);
   const clock = () => performance.timeOrigin + performance.now() + 3_600_000;
@@ -39,13 +41,21 @@ test('joined members answer gathers, join again after a restart, and leave', asy
   const app = await opened(edge);
   const errors = [];
   const answer = (_payload, { member }) => (member === 'wrong' ? 7 : `${member} agrees`);
-  const voters = await joined(app, { members: ['right', 'wrong'], offers: [Vote], answer, onError: ({ code }) => errors.push(code) });
+  const voters = await joined(app, {
+    members: ['right', 'wrong'],
+    offers: [Vote],
+    answer,
+    onError: ({ code }) => errors.push(code),
+  });
   await app.close();
   await expect.poll(() => voters.isConnected, PATIENT).toBe(false);
   const again = await opened(edge, { home: app.home });
   await expect.poll(() => voters.isConnected, PATIENT).toBe(true);
   expect(errors).toEqual(['closed']);
-  expect(await again.mesh.gather(Vote, {})).toMatchObject({ answers: [{ value: 'right agrees' }], failures: [{ member: 'wrong' }] });
+  expect(await again.mesh.gather(Vote, {})).toMatchObject({
+    answers: [{ value: 'right agrees' }],
+    failures: [{ member: 'wrong' }],
+  });
   await voters.leave();
   await expect.poll(() => namesOf(again), PATIENT).toEqual(['idle']);
 });
@@ -76,7 +86,9 @@ test('joinMesh refuses a name that is taken, and says when no fleet runs', async
   await expect.poll(() => namesOf(app), PATIENT).toEqual(['first', 'idle']);
   await expect(joined(app, { members: ['a', 'a'] })).rejects.toThrow('a twice');
   await expect(joined(app, { members: ['a'], actions: [Switch] })).rejects.toThrow('actions and commit');
-  await expect(joinMesh({ home: newHome(), fleet: 'edge', members: ['a'], timeoutMs: 0 })).rejects.toMatchObject({ code: 'not-running' });
+  await expect(joinMesh({ home: newHome(), fleet: 'edge', members: ['a'], timeoutMs: 0 })).rejects.toMatchObject({
+    code: 'not-running',
+  });
 });
 
 test('only its user reaches the socket, and a bad line gets an error and harms nobody', async () => {
@@ -117,7 +129,11 @@ test('a line client hears the decision early, and its outcomes are counted as it
   const members = ['done', 'halted', 'late', 'thrown'];
   client.send({ type: 'join', members, actions: [Switch.type] });
   dying.send({ type: 'join', members: ['dying'], actions: [Switch.type] });
-  await Promise.all([client.next('joined'), dying.next('joined'), joined(app, { members: ['steady'], actions: [Switch], ...steady.handlers })]);
+  await Promise.all([
+    client.next('joined'),
+    dying.next('joined'),
+    joined(app, { members: ['steady'], actions: [Switch], ...steady.handlers }),
+  ]);
   const acted = app.mesh.act(Switch, { version: 1 }, SAFE);
   const { run, payload } = await client.next('prepare');
   expect(payload).toEqual({ version: 1 });
@@ -133,6 +149,13 @@ test('a line client hears the decision early, and its outcomes are counted as it
   client.send({ type: 'missed', run, member: 'late' });
   client.send({ type: 'failed', run, member: 'thrown', error: 'broken', at });
   const result = await acted;
-  expect(outcomes(result)).toEqual({ done: 'committed', dying: 'unknown', halted: 'aborted', late: 'missed', steady: 'committed', thrown: 'failed' });
+  expect(outcomes(result)).toEqual({
+    done: 'committed',
+    dying: 'unknown',
+    halted: 'aborted',
+    late: 'missed',
+    steady: 'committed',
+    thrown: 'failed',
+  });
   expect(Math.abs(result.members[0].lateMs - 7)).toBeLessThan(3);
 });
