@@ -24,7 +24,14 @@ export class CommandServer {
   /** Sends that wait for a full queue, by token. A repeat joins the first instead of queueing behind it. */
   readonly #sending = new Map<string, Promise<unknown>>();
 
-  constructor(definition: FleetDefinition, directory: string, flow: Promise<ServedFlow>, log: OutputLog, mesh: MeshService, node?: string) {
+  constructor(
+    definition: FleetDefinition,
+    directory: string,
+    flow: Promise<ServedFlow>,
+    log: OutputLog,
+    mesh: MeshService,
+    node?: string,
+  ) {
     this.#mesh = mesh;
     this.#node = node === undefined ? {} : { node };
     this.#definition = definition;

@@ -83,7 +83,8 @@ function problemsOf({ agents, inputs, offers, outputs, timetables }: FleetDefini
     if (name.startsWith('skein-')) problems.push(`rename the agent ${name}: names that start with "skein-" are reserved`);
   const contracts = plans.flatMap(({ takes, says, actions = [] }) => [...takes, ...says, ...actions]);
   for (const { type, hash } of distinct(plans.flatMap(({ actions = [] }) => actions)))
-    if (contracts.some((one) => one.type === type && one.hash !== hash)) problems.push(`the action ${type} has two different definitions`);
+    if (contracts.some((one) => one.type === type && one.hash !== hash))
+      problems.push(`the action ${type} has two different definitions`);
   for (const [i, { name, contract }] of timetables.entries()) {
     if (timetables.findIndex((one) => one.name === name) < i) problems.push(`two schedules are called ${name}: give each a name`);
     if (!plans.some(({ takes }) => has(takes, contract)))

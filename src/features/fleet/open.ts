@@ -28,7 +28,12 @@ import type { FleetDefinition, OpenFleetOptions, RunningFleet } from './types.ts
 
 export async function startFleet(definition: FleetDefinition, how: OpenFleetOptions): Promise<RunningFleet> {
   const { name } = definition;
-  checkOptions<OpenFleetOptions>(`fleet ${name}: open`, how, { home: is.path, onEvent: is.function, clock: is.function, ...CLUSTER_RULES });
+  checkOptions<OpenFleetOptions>(`fleet ${name}: open`, how, {
+    home: is.path,
+    onEvent: is.function,
+    clock: is.function,
+    ...CLUSTER_RULES,
+  });
   const home = stateDirectory(`fleet ${name}`, how.home);
   const { store } = how;
   if (store !== undefined) return (await import('./cluster/open.ts')).startClusterFleet(definition, { ...how, store, home });

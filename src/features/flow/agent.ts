@@ -1,6 +1,14 @@
 /** Defines an agent: a handler function, the contracts of its inputs and outputs, and its limits. */
 import { types } from 'node:util';
-import { checkArgument, checkOptions, InvalidOptionError, is, isPlainObject, type OptionRule, sha256Hex } from '../../kernel/index.ts';
+import {
+  checkArgument,
+  checkOptions,
+  InvalidOptionError,
+  is,
+  isPlainObject,
+  type OptionRule,
+  sha256Hex,
+} from '../../kernel/index.ts';
 import { aContract, type Contract, type DataOf, isContract, type ResultOf } from '../../protocol/index.ts';
 import type { Acting, ActingOptions, ActionHandlers } from './actions.ts';
 import { eitherName } from './aliases.ts';
@@ -286,7 +294,12 @@ export function agent(
 function actingAgent(name: string, options: ActingOptions, handlers: ActionHandlers): Agent {
   const owner = `acting agent ${name}`;
   checkOptions<ActingOptions>(owner, options, ACTING_RULES);
-  checkArgument(owner, 'handlers', handlers, is.rule('an object with prepare, commit and abort', (one) => isPlainObject(one)));
+  checkArgument(
+    owner,
+    'handlers',
+    handlers,
+    is.rule('an object with prepare, commit and abort', (one) => isPlainObject(one)),
+  );
   checkOptions<ActionHandlers>(owner, handlers, { prepare: is.function, commit: is.required(is.function), abort: is.function });
   const { actions, ...others } = options;
   const acting = { ...structuredClone(others), actions: [...actions], handlers: { ...handlers } };

@@ -38,7 +38,12 @@ export function hostAgent(sector: Sector, agent: string, acting: Acting, node: s
     else if ('operation' in effect) runner.perform(effect);
     else if ((awaited -= effect.names.length) <= 0) joined.resolve();
   };
-  const driver: Driver<HostInput, HostEffect> = new Driver(new MemberHost({ incarnation: randomUUID() }), clock, perform, 'exact');
+  const driver: Driver<HostInput, HostEffect> = new Driver(
+    new MemberHost({ incarnation: randomUUID() }),
+    clock,
+    perform,
+    'exact',
+  );
   const link = sector.attach({
     receive: (frame) => driver.handle({ type: 'frame', frame }),
     dropped: (reason) => joined.reject(new Error(`the agent ${agent} cannot join the mesh: ${reason}`)),

@@ -9,5 +9,10 @@ export interface Answerers {
    * Resolves with the member's whole answer, which the caller has to validate. `id` is the member's idempotency key. Rejects with the
    * member's error, or with the reason of `signal`, which also cancels the member's work.
    */
-  call(member: MeshMember, type: string, payload: Json, how: { readonly id: string; readonly signal: AbortSignal }): Promise<unknown>;
+  call(
+    member: MeshMember,
+    type: string,
+    payload: Json,
+    how: { readonly id: string; readonly signal: AbortSignal },
+  ): Promise<unknown>;
 }

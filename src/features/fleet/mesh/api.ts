@@ -42,8 +42,16 @@ const ACT_RULES: OptionRules<ActOptions> = {
   signal: is.rule('an AbortSignal', (value) => value instanceof AbortSignal),
 };
 
-export function meshOver(send: (request: MeshRequest, signal?: AbortSignal) => Promise<unknown>, gather: GatherMethod): MeshClient {
-  const act = async (action: string, contract: Contract | null, payload: unknown, options: ActOptions = {}): Promise<ActResult> => {
+export function meshOver(
+  send: (request: MeshRequest, signal?: AbortSignal) => Promise<unknown>,
+  gather: GatherMethod,
+): MeshClient {
+  const act = async (
+    action: string,
+    contract: Contract | null,
+    payload: unknown,
+    options: ActOptions = {},
+  ): Promise<ActResult> => {
     checkOptions<ActOptions>('act', options, ACT_RULES);
     const { idempotencyKey: id = randomUUID(), signal, at, local = false, quorum = 1, ...others } = options;
     const how = JSON.parse(JSON.stringify({ ...others, at: at instanceof Date ? at.getTime() : at })) as Partial<ActRequest>;

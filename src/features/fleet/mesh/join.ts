@@ -44,8 +44,10 @@ export async function joinMesh<
   checkOptions<JoinMeshOptions>('joinMesh', given, RULES);
   const options = { ...given, members: [...given.members] } as unknown as JoinMeshOptions;
   const { members, actions = [], offers = [], socket, timeoutMs = TIMEOUT_MS } = options;
-  if ((actions.length === 0) !== (options.commit === undefined)) throw new InvalidOptionError('joinMesh: actions and commit require each other');
-  if ((offers.length === 0) !== (options.answer === undefined)) throw new InvalidOptionError('joinMesh: offers and answer require each other');
+  if ((actions.length === 0) !== (options.commit === undefined))
+    throw new InvalidOptionError('joinMesh: actions and commit require each other');
+  if ((offers.length === 0) !== (options.answer === undefined))
+    throw new InvalidOptionError('joinMesh: offers and answer require each other');
   const seen = new Set<string>();
   const twice = members.find((name) => seen.size === seen.add(name).size);
   if (twice !== undefined) throw new InvalidOptionError(`joinMesh: members has the name ${twice} twice`);

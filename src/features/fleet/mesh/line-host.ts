@@ -69,7 +69,8 @@ export class LineHost {
       told!.delete(name);
       if (line.type === 'committed') handle({ type: 'committed', run, name, calledAt });
       else if (line.type === 'failed') handle({ type: 'threw', run, name, reason: brief(line.error), calledAt });
-      else if (line.type === 'aborted') handle({ type: 'refused', run, name, reason: vetoes!.get(name) ?? 'it declined to commit' });
+      else if (line.type === 'aborted')
+        handle({ type: 'refused', run, name, reason: vetoes!.get(name) ?? 'it declined to commit' });
       else handle({ type: 'refused', run, name, reason: 'the decision reached it after the target time', missed: true });
     }
   }

@@ -31,7 +31,8 @@ export class MemberConnection {
     this.#sector = sector;
     socket.once('close', () => this.#closed());
     readLines(socket, (text) => {
-      if (text === null) return this.#send({ type: 'error', code: 'line-too-long', message: `a line must be at most ${LINE_BYTES_MAX} bytes` });
+      if (text === null)
+        return this.#send({ type: 'error', code: 'line-too-long', message: `a line must be at most ${LINE_BYTES_MAX} bytes` });
       try {
         this.#receive(parseClientLine(text));
       } catch (error) {
@@ -66,7 +67,12 @@ export class MemberConnection {
     if (line.type === 'frame' && this.#frames !== null) return this.#frames.link.send(line.frame);
     if (line.type === 'hello' || line.type === 'frame' || this.#frames !== null)
       throw new InvalidDataError(`a ${line.type} line is not expected on this connection`);
-    this.#lines ??= new LineHost(this.#sector, this.id, (sent) => this.#send(sent), (reason) => this.#drop(reason));
+    this.#lines ??= new LineHost(
+      this.#sector,
+      this.id,
+      (sent) => this.#send(sent),
+      (reason) => this.#drop(reason),
+    );
     if (line.type === 'join') this.#lines.join(line);
     else if (line.type === 'leave') this.#lines.leave(line.members);
     else this.#lines.report(line);
@@ -86,7 +92,12 @@ export class MemberConnection {
       const message = frame.message as SectorToHost | undefined;
       // A veto goes ahead of the frame that it concerns.
       if (message?.type === 'prepare')
-        watch.add(message.run, { id: message.id, type: message.action, payload: message.payload }, message.members, message.expiresAt);
+        watch.add(
+          message.run,
+          { id: message.id, type: message.action, payload: message.payload },
+          message.members,
+          message.expiresAt,
+        );
       if (message?.type === 'decide') {
         if (message.decision === 'commit') watch.check(message.run);
         watch.endAt(message.run, message.decision === 'commit' ? message.at! + WATCH_AFTER_MS : -Infinity);

@@ -1,5 +1,13 @@
 /** The lines of a node's member socket. docs/reference/member-protocol.md describes all but those that only `joinMesh` uses. */
-import { checkOptions, InvalidDataError, is, isPlainObject, type Json, type OptionRule, type OptionRules } from '../../../kernel/index.ts';
+import {
+  checkOptions,
+  InvalidDataError,
+  is,
+  isPlainObject,
+  type Json,
+  type OptionRule,
+  type OptionRules,
+} from '../../../kernel/index.ts';
 import { someLabels } from '../../flow/agent.ts';
 import type { Frame } from '../../mesh/core/index.ts';
 
@@ -95,7 +103,9 @@ export function parseClientLine(text: string): ClientLine {
   const line: unknown = JSON.parse(text);
   const { type, ...fields } = isPlainObject(line) ? line : { type: undefined };
   if (typeof type !== 'string' || !Object.hasOwn(RULES, type))
-    throw new InvalidDataError('a line must be an object whose "type" is join, leave, prepared, committed, failed, missed, aborted or answer');
+    throw new InvalidDataError(
+      'a line must be an object whose "type" is join, leave, prepared, committed, failed, missed, aborted or answer',
+    );
   checkOptions(type, fields, RULES[type as ClientLine['type']]);
   return line as ClientLine;
 }

@@ -2,7 +2,15 @@
 import { randomUUID } from 'node:crypto';
 import type { Socket } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { canonicalJson, ClosedError, messageOf, sha256Hex, SkeinError, StorageError, TimeoutError } from '../../../kernel/index.ts';
+import {
+  canonicalJson,
+  ClosedError,
+  messageOf,
+  sha256Hex,
+  SkeinError,
+  StorageError,
+  TimeoutError,
+} from '../../../kernel/index.ts';
 import type * as protocol from '../../mesh/core/index.ts';
 import { Coordinator } from '../../mesh/core/index.ts';
 import type { FleetDefinition } from '../types.ts';
@@ -73,7 +81,9 @@ export class MeshNode implements Sector {
       onRootChanged: () => this.#driver.handle({ type: 'root-changed' }),
     });
     for (const { plan, acting } of definition.agents) {
-      const isPlaced = Object.entries(acting?.placement ?? {}).every(([key, value]) => link === undefined || link.labels[key] === value);
+      const isPlaced = Object.entries(acting?.placement ?? {}).every(
+        ([key, value]) => link === undefined || link.labels[key] === value,
+      );
       if (acting !== undefined && isPlaced) this.#agentHosts.push(hostAgent(this, plan.name, acting, link?.node ?? null));
     }
     await Promise.all(this.#agentHosts.map(({ joined }) => joined));
@@ -141,12 +151,15 @@ export class MeshNode implements Sector {
   readonly answerers: Answerers = {
     list: async (type, selector) => {
       const connections = new Map([...this.#connections].map((one) => [one.id, one]));
-      return this.#coordinator.members(selector, this.clock()).flatMap((info) => {
-        if (info.labels[HOST_LABEL] === undefined) return [];
-        const member = publicMember(info, this.#options.link !== undefined);
-        this.#listed.set(member, connections.get(info.labels[HOST_LABEL]));
-        return member.offers.includes(type) ? [member] : [];
-      }).toSorted(byName);
+      return this.#coordinator
+        .members(selector, this.clock())
+        .flatMap((info) => {
+          if (info.labels[HOST_LABEL] === undefined) return [];
+          const member = publicMember(info, this.#options.link !== undefined);
+          this.#listed.set(member, connections.get(info.labels[HOST_LABEL]));
+          return member.offers.includes(type) ? [member] : [];
+        })
+        .toSorted(byName);
     },
     call: async (member, type, payload, { id, signal }) => {
       const connection = this.#listed.get(member);
@@ -209,10 +222,13 @@ export class MeshNode implements Sector {
   async #store(): Promise<Pick<MeshLink, 'store'>> {
     const { definition, home, link } = this.#options;
     if (this.#closed !== null) throw this.#closed;
-    return link ?? (this.#log ??= openOperationLog(definition, home).catch((error: unknown) => {
-      this.#log = null;
-      throw error;
-    }));
+    return (
+      link ??
+      (this.#log ??= openOperationLog(definition, home).catch((error: unknown) => {
+        this.#log = null;
+        throw error;
+      }))
+    );
   }
 
   #endAct(id: string): OpenAct | undefined {
@@ -259,5 +275,9 @@ function publicResult({ action, counts, members, ...rest }: protocol.ActResult, 
 }
 
 function errorOf(failure: protocol.MeshFailure, message: string): Error {
-  return failure === 'timeout' ? new TimeoutError(message) : failure === 'storage' ? new StorageError(message) : new SkeinError(failure, message);
+  return failure === 'timeout'
+    ? new TimeoutError(message)
+    : failure === 'storage'
+      ? new StorageError(message)
+      : new SkeinError(failure, message);
 }

@@ -78,7 +78,13 @@ export class MeshService {
   /** Starts no more operations, and waits for those that were started here. */
   async drain(timeoutMs: number): Promise<void> {
     this.#isDraining = true;
-    await Promise.all([this.#gathers.close(), within(timeoutMs, this.#node?.then((node) => node.idle()))]);
+    await Promise.all([
+      this.#gathers.close(),
+      within(
+        timeoutMs,
+        this.#node?.then((node) => node.idle()),
+      ),
+    ]);
   }
 
   /** Call it while the flow is still open. */
