@@ -16,7 +16,7 @@ export {
   type Turn,
   type HostInternals,
 } from './open.ts';
-export { type Handler, anAgent } from './agent.ts';
+export { type Handler, anAction, anAgent, someLabels } from './agent.ts';
 export type { AgentContext, AgentRuntime, CallAllOptions, SignalOptions, Step, StepOptions } from './context.ts';
 export type { Budget, BudgetStatus, FlowEvent, RateLimit, Spend } from './core/index.ts';
 export {
@@ -29,13 +29,13 @@ export {
 } from './describe.ts';
 export { DeadlockError } from './failures.ts';
 export type { Drained, DrainOptions, FlowDefinition, MessageId, Receipt, ResultOptions } from './flow.ts';
-export { openFlowWith } from './open.ts';
+export { DRAIN_MS, openFlowWith } from './open.ts';
 export type { FlowPort } from './port.ts';
 export { fuzzAgent, type Fuzzed, type FuzzFinding } from './fuzz.ts';
 export { agentsIn, type FlowDifference, type FlowReplayed, replayFlow, replayWith, type ReplayFlowOptions } from './replay.ts';
 export { decideEdition, type EditionDecided, type FlowReading, readFlows, FLOW_REALM } from './inspect.ts';
-export { acceptPayload, loadPayload } from './payloads.ts';
-export { type ApprovalSetup, setUpApprovals } from './approval-setup.ts';
+export { acceptPayload, loadPayload, storePayload } from './payloads.ts';
+export { type ApprovalSetup, fleetRestriction, setUpApprovals } from './approval-setup.ts';
 export { readApprovers, signDecision, approversOf } from './approval-signature.ts';
 export {
   type ApprovalRequest,
@@ -52,5 +52,5 @@ export { type FlowClient, inputsOf, type Input, acceptInput, anId, inputFor } fr
 export { warnOfConflict } from './key-conflict.ts';
 export type { FlowHalt } from './halt-state.ts';
 export { aName } from './operations.ts';
-export { newId, resultWithin } from './real-time.ts';
-export type { ActingOptions, ActionContext, ActionHandlers } from './actions.ts';
+export { aTimeout, newId, resultWithin } from './real-time.ts';
+export type { Acting, ActingOptions, ActionContext, ActionHandlers } from './actions.ts';
