@@ -90,6 +90,8 @@ interface Drawn extends Omit<OperationPicture, 'committed' | 'conflicts' | 'offU
   readonly slots: Uint8Array;
   /** Of all who are prepared, ms until T. */
   heldMs: number;
+  /** `target` is only a deadline so far. */
+  isOpen: boolean;
 }
 
 const [TOLD, OUTSIDE, INSIDE] = [1, 2, 3];
@@ -159,6 +161,10 @@ export class Picture {
     else if (contract === mesh.RetimeIntent) {
       const { operation, action, target } = data as mesh.Retime;
       const shown = this.#operations.get(operation);
+      if (shown?.isOpen === true && action !== 'STAND_DOWN') {
+        shown.heldMs = Math.max(0, shown.heldMs - shown.prepared * (shown.target - target));
+        [shown.target, shown.isOpen] = [target, false];
+      }
       if (shown !== undefined && action === 'SLIDE') shown.target = target;
     } else if (contract === mesh.ResultEvent) {
       const result = data as mesh.Result;
@@ -184,7 +190,17 @@ export class Picture {
     for (const agent of agents) this.state[agent] = LOST;
   }
 
-  #told({ operation, verb, payload, sent, target, window_ms: windowMs, runs, stands_for: standsFor }: mesh.Prepare): void {
+  #told({
+    operation,
+    verb,
+    payload,
+    sent,
+    target,
+    window_ms: windowMs,
+    runs,
+    stands_for: standsFor,
+    timing,
+  }: mesh.Prepare): void {
     const { classOf, agents } = this.#places.topology;
     let shown = this.#operations.get(operation);
     if (shown === undefined) {
@@ -208,6 +224,7 @@ export class Picture {
         dots: new Map(),
         slots: new Uint8Array(agents),
         heldMs: 0,
+        isOpen: timing === 'decided-open',
       };
       this.#operations.set(operation, shown);
       if (this.#operations.size > KEPT) this.#operations.delete(this.#operations.keys().next().value!);
@@ -273,7 +290,8 @@ export class Picture {
       shown.inWindow += 1;
       shown.slots[owner] = INSIDE;
     }
-    if (shown.verb === 'sync' && off.some((each) => each > 1_000 * shown.windowMs)) this.onBack();
+    const isLate = shown.invited !== null || off.some((each) => each > 1_000 * shown.windowMs); // after the result, or the window
+    if (shown.verb === 'sync' && isLate) this.onBack();
   }
 
   /** Where somebody was told and did not commit in the window, who that was where they are few, how many met a conflict, and how long
@@ -374,7 +392,7 @@ export class Observed<Q, A> implements Room<RoomInput, Q, A> {
   readonly recordVersion: number;
   readonly contracts: readonly Contract[];
   readonly #room: Room<RoomInput, Q, A>;
-  /** Operations whose T somebody chose: what they took says nothing about the mesh. */
+  /** Operations whose T somebody chose, or that wait for a module: what they took says nothing about the mesh. */
   readonly #given = new Set<string>();
   readonly #picture: Picture;
   readonly #cost: RootCost;
@@ -396,7 +414,7 @@ export class Observed<Q, A> implements Room<RoomInput, Q, A> {
     if (input.kind === 'message') {
       const { type, data } = input.envelope;
       if (type === mesh.ResultEvent.type) return; // whoever asked hears of it when it is durable
-      if (type === mesh.BeginIntent.type && (data as mesh.Begin).target !== undefined)
+      if (type === mesh.BeginIntent.type && ((data as mesh.Begin).target ?? (data as mesh.Begin).timing) !== undefined)
         this.#given.add((data as mesh.Begin).operation);
       this.#picture.received(type, data, context.now);
     }
