@@ -11,7 +11,8 @@ const FEATURE_CHAIN = ['repo', 'backup', 'ledger', 'run', 'memory'];
 const FLEET_PARTS = ['flow', 'shards', 'memory', 'mesh'];
 const FEATURE_PARTS = ['core', 'io', 'goals'];
 const SURFACE_IMPORTS: Readonly<Record<string, readonly string[]>> = {
-  cli: ['shared', 'console', 'report', 'mcp', 'a2a'],
+  cli: ['shared', 'console', 'report', 'http', 'mcp', 'a2a'],
+  http: ['shared', 'console', 'report'],
   report: ['shared', 'console'],
 };
 /** The files directly in `src/`. */

@@ -42,6 +42,14 @@ export const EXTRAS: readonly { readonly gives: string; readonly packages: reado
   { gives: 'memory sync through Redis', packages: ['@redis/client'] },
   { gives: 'skein mcp', packages: ['@modelcontextprotocol/server'] },
   { gives: 'skein a2a', packages: ['@a2a-js/sdk', 'express'] },
+  { gives: 'OIDC sign-in', packages: ['openid-client'] },
+  { gives: 'passkeys', packages: ['@simplewebauthn/server'] },
+  {
+    gives: 'OpenTelemetry traces',
+    packages: ['api', 'context-async-hooks', 'core', 'exporter-trace-otlp-proto', 'resources', 'sdk-trace'].map(
+      (name) => `@opentelemetry/${name}`,
+    ),
+  },
   { gives: '--goal codemod', packages: ['@ast-grep/napi'] },
   { gives: 'faster semantic recall', packages: ['sqlite-vec'] },
   { gives: 'faster signatures', packages: ['sodium-native'] },
