@@ -8,8 +8,11 @@ interface Section {
   readonly variables: readonly (readonly [names: string, description: string, byDefault?: string])[];
 }
 
-/** Not for users. `SKEIN_EXEC` marks the processes of one execution, so that the process supervisor can find them all. */
-export const INTERNAL: readonly string[] = ['SKEIN_EXEC'];
+/**
+ * Not for users. `SKEIN_EXEC` marks the processes of one execution, so that the process supervisor can find them all. The HTTP
+ * API sets `SKEIN_PERSON` for a command that it runs on a person's behalf.
+ */
+export const INTERNAL: readonly string[] = ['SKEIN_EXEC', 'SKEIN_PERSON'];
 
 export const SECTIONS: readonly Section[] = [
   {
@@ -54,6 +57,7 @@ export const SECTIONS: readonly Section[] = [
   {
     title: 'Keys and tokens',
     variables: [
+      ['SKEIN_API_TOKEN', 'Bearer token of the HTTP API, of at least 16 characters', '`api.token` in the state directory'],
       ['SKEIN_OPERATOR_KEY', 'Path of the private key that signs `skein halt`, `reduce` and `freeze`', "the repository's key"],
       [
         'SKEIN_BACKUP_KEY',

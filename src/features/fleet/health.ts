@@ -1,9 +1,9 @@
 /** The health endpoints of a process that runs a fleet. They stay up while the fleet reloads. */
-import { answerHealth, type HealthServer, isAskedHere, listen, type Readiness } from '../../runtime/embedded/health-server.ts';
+import type { RequestListener } from 'node:http';
+import { answerHealth, isAskedHere, type Readiness } from '../../runtime/embedded/health-server.ts';
 
-export type { HealthServer, Readiness };
+export type { Readiness };
 
-const REQUEST_MS_MAX = 5_000;
 const UNASKED: Readiness = { status: 'ready', reasons: [] };
 
 export interface Monitored {
@@ -11,11 +11,11 @@ export interface Monitored {
   readiness(): Promise<Readiness>;
 }
 
-/** Rejects with a message for the user if the address cannot be used. */
-export function serveFleetHealth(host: string, port: number, fleet: Monitored): Promise<HealthServer> {
+/** Answers `/metrics`, `/healthz` and `/readyz` on a server that listens on `host`. */
+export function fleetProbes(host: string, fleet: Monitored): RequestListener {
   // Other machines name this one in ways that cannot be known here.
   const checksHost = host === '127.0.0.1' || host === 'localhost';
-  const server = process.getBuiltinModule('node:http').createServer({ requestTimeout: REQUEST_MS_MAX }, (request, response) => {
+  return (request, response) => {
     const refuse = (code: number, error: string): void =>
       void response.writeHead(code, { 'content-type': 'application/json' }).end(`${JSON.stringify({ error })}\n`);
     const answer = async (): Promise<void> => {
@@ -33,6 +33,5 @@ export function serveFleetHealth(host: string, port: number, fleet: Monitored): 
         refuse(404, 'not found: the endpoints are GET /metrics, /healthz and /readyz');
     };
     answer().catch((error: Error) => refuse(503, error.message));
-  });
-  return listen(server, port, host);
+  };
 }

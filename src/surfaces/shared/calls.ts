@@ -36,8 +36,9 @@ export class Calls {
     args: readonly string[],
     heard: (line: string, event: Event | null) => void = () => {},
     piped: string | ((by: ProcessIdentity | null) => Promise<string>) = '',
+    env: NodeJS.ProcessEnv = process.env,
   ): Call {
-    const child = spawn(process.execPath, [...process.execArgv, BIN, ...args], { cwd: this.#cwd });
+    const child = spawn(process.execPath, [...process.execArgv, BIN, ...args], { cwd: this.#cwd, env });
     child.stdin.on('error', () => {}); // one that ends without reading says why itself
     if (typeof piped === 'string') child.stdin.end(piped);
     else

@@ -17,6 +17,7 @@ export {
   type ExitCode,
   emit,
   fail,
+  hideLogins,
   wantsJson,
   chosenRun,
   skeinFile,
@@ -59,6 +60,7 @@ export {
 } from './terminal.ts';
 export { authorityOf, hasToken } from './token.ts';
 export { homeOf, openState, isHomeNamed } from './home.ts';
+export { parseExactJson } from './exact-json.ts';
 export { hint } from './nearest.ts';
 export {
   iso,

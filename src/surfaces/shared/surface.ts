@@ -57,12 +57,14 @@ export function emit(surface: Surface, json: boolean, document: unknown, lines: 
   if (!json || (stream.isTTY && !surface.stdout.isTTY)) stream.write(`${lines(styleOf(surface, stream)).join('\n')}\n`);
 }
 
+/** The address of a server may be quoted as a misplaced argument or a missing file. */
+export function hideLogins(text: string): string {
+  return text.replaceAll(/\b((?:postgres(?:ql)?|nats|tls):\/\/?)(?!user:password@)\S+@/g, '$1***@');
+}
+
 /** `more` goes into the document only. */
 export function fail(surface: Surface, json: boolean, given: Problem, more: Pick<ProblemDocument, 'rehearsal'> = {}): ExitCode {
-  // The address of a server may be quoted as a misplaced argument or a missing file.
-  const hidden = (text: string): string =>
-    text.replaceAll(/\b((?:postgres(?:ql)?|nats|tls):\/\/?)(?!user:password@)\S+@/g, '$1***@');
-  const problem = { ...given, what: hidden(given.what), details: given.details.map(hidden) };
+  const problem = { ...given, what: hideLogins(given.what), details: given.details.map(hideLogins) };
   const exit = EXIT[problem.kind];
   const document: ProblemDocument = {
     schema: 'skein.problem.v1',

@@ -1,26 +1,32 @@
-/** `skein console`: the mesh and the runs of this place in a browser, live. */
-import { listenOf } from '../config/config.ts';
-import { serveConsole } from '../../console/server.ts';
+/** `skein console`: serves the HTTP API and the console for a state directory or a cluster. */
+import { existsSync } from 'node:fs';
+import { makeHome } from '../../../platform/index.ts';
 import type { Parsed } from '../../shared/flags.ts';
+import { homeOf } from '../../shared/home.ts';
 import { emit, type ExitCode, fail, type Surface, wantsJson } from '../../shared/surface.ts';
+import { startApiServer } from '../api-server.ts';
+import { listenOf } from '../config/config.ts';
 
 export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const json = wantsJson(surface, flags.on('json'));
   const listen = listenOf(flags, 0);
   if (!listen.ok) return fail(surface, json, listen.problem);
-  const { host, port } = listen.value;
-  let console;
-  try {
-    console = await serveConsole(surface, host, port);
-  } catch (error) {
-    const what = `the console cannot listen on ${host}:${port}: ${(error as Error).message}`;
-    return fail(surface, json, { kind: 'missing', what, details: [], next: 'skein console' });
-  }
-  emit(surface, json, { schema: 'skein.console.v1', url: console.url }, (style) => [
-    style.paint('strong', console.url),
-    style.paint('dim', 'open this URL in a browser on this machine; anyone who has it can halt work. Press Ctrl-C to stop'),
+  const home = homeOf(flags, surface, { create: flags.text('home') === null });
+  if (!home.ok) return fail(surface, json, home.problem);
+  // The token's file must be ignored by git.
+  if (existsSync(home.value)) makeHome(home.value);
+  const served = await startApiServer('console', flags, surface, { ...listen.value, home: home.value });
+  if (!served.ok) return fail(surface, json, served.problem);
+  const { url } = served.value;
+  const stopped = new Promise<void>((resolve) => surface.onSignal(() => resolve()));
+  emit(surface, json, { schema: 'skein.console.v1', url }, (style) => [
+    style.paint('strong', url),
+    style.paint(
+      'dim',
+      'open this URL in a browser on this machine; anyone who has it can approve and halt work. Press Ctrl-C to stop',
+    ),
   ]);
-  await new Promise<void>((resolve) => surface.onSignal(() => resolve()));
-  await console.close();
+  await stopped;
+  await served.value.close();
   return 0;
 }

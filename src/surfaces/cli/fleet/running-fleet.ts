@@ -3,6 +3,7 @@ import { text as readAll } from 'node:stream/consumers';
 import { connectInHome, type FleetConnection } from '../../../features/fleet/connection.ts';
 import { copyJson, messageOf, SkeinError } from '../../../kernel/index.ts';
 import type { Outcome, Problem } from '../../../platform/index.ts';
+import { parseExactJson } from '../../shared/exact-json.ts';
 import { type Parsed, usage } from '../../shared/flags.ts';
 import { homeOf } from '../../shared/home.ts';
 import { hint } from '../../shared/nearest.ts';
@@ -64,19 +65,11 @@ export function nameOf(type: string): string {
   return type.split('.')[2]!;
 }
 
-/** A reviver that refuses an integer that parsing would round, such as a 64-bit id. */
-function exactInteger(_key: string, value: unknown, { source = '' }: { readonly source?: string } = {}): unknown {
-  if (Number.isFinite(value) && /^-?\d{16,}$/.test(source) && BigInt(source) !== BigInt(value as number))
-    throw new RangeError(`the integer ${source} would be rounded; send it as a string`);
-  return value;
-}
-
 /** `-` reads standard input. */
 export async function jsonArgument(word: string): Promise<Outcome<unknown>> {
   const text = word === '-' ? await readAll(process.stdin) : word;
   try {
-    // JSON.parse turns 1e999 into Infinity, which would be sent as null.
-    return { ok: true, value: copyJson(JSON.parse(text, exactInteger), 'the value') };
+    return { ok: true, value: copyJson(parseExactJson(text), 'the value') };
   } catch (error) {
     return usage(`the data cannot be sent: ${messageOf(error)}`, `pass JSON, quoted for the shell: '{"name":"Ada"}' or '"yes"'`);
   }

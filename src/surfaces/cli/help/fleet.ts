@@ -24,7 +24,7 @@ export const FLEET: Commands = {
       listen: {
         type: 'string',
         value: '[HOST:]PORT',
-        help: 'Serve /metrics, /healthz and /readyz, on 127.0.0.1 unless HOST is given; 0 picks a free port',
+        help: 'Serve the HTTP API, the console, /metrics, /healthz and /readyz, on 127.0.0.1 unless HOST is given; 0 picks a free port',
       },
       'drain-seconds': {
         type: 'string',
@@ -46,7 +46,7 @@ export const FLEET: Commands = {
     },
     examples: [
       ['skein up fleet.ts --watch', 'Run a fleet and reload it on every save'],
-      ['skein up fleet.ts --listen 9090', 'Serve health endpoints and metrics'],
+      ['skein up fleet.ts --listen 9090', 'Serve the HTTP API, the console, health endpoints and metrics'],
       ['skein up fleet.ts --store postgres://db/skein --nats nats://bus', 'Run one node of a cluster'],
     ],
     guide: 'guides/fleets.md',

@@ -1,7 +1,7 @@
 /** The commands that start, review, land and inspect runs. */
 import { REVIEW_KINDS } from '../../../protocol/review-kinds.ts';
 import { FAIL_ON, type Flags, HOME, KEY, LIMITS, LISTEN, REMOTE, RUN, YES } from '../../shared/flags.ts';
-import { CLUSTER_HISTORY, ON_CLUSTER, ON_CLUSTER_FLEET } from './cluster-flags.ts';
+import { CLUSTER, CLUSTER_HISTORY, ON_CLUSTER, ON_CLUSTER_FLEET } from './cluster-flags.ts';
 import type { Commands } from './command.ts';
 
 const NEWEST = 'The default is the newest run.';
@@ -337,14 +337,17 @@ export const INSPECT: Commands = {
   console: {
     usage: '',
     argumentsMax: 0,
-    summary: 'Serve a live web dashboard for runs and the mesh',
+    summary: 'Serve the web console and the HTTP API',
     description: [
-      'Prints a URL and serves the dashboard until Ctrl-C. The URL contains an access token: anyone who has it can query, heal and halt agents.',
+      'Prints a URL and serves the console until Ctrl-C, for the state directory and, in the home of a node or with `--store`, its cluster. The URL contains an access token: anyone who has it can read everything, approve and halt.',
+      'Programs use the HTTP API with the token in the file `api.token` of the state directory, or in `SKEIN_API_TOKEN`.',
     ],
     flags: {
       listen: { type: 'string', value: '[HOST:]PORT', help: 'Address to listen on', default: '127.0.0.1, any free port' },
+      ...HOME,
+      ...CLUSTER,
     },
-    examples: [['skein console --listen 4100', 'Serve the dashboard on port 4100']],
+    examples: [['skein console --listen 4100', 'Serve the console on port 4100']],
     guide: 'guides/console.md',
     load: () => import('../commands/console.ts'),
   },

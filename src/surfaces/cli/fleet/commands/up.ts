@@ -1,8 +1,8 @@
 /** `skein up`: runs a fleet file until a signal stops it. */
-import { type HealthServer, serveFleetHealth } from '../../../../features/fleet/health.ts';
+import { fleetProbes } from '../../../../features/fleet/health.ts';
 import { messageOf } from '../../../../kernel/index.ts';
-import type { Outcome, Problem } from '../../../../platform/index.ts';
-import { refuse } from '../../../../platform/problem.ts';
+import { makeHome, type Outcome, type Problem } from '../../../../platform/index.ts';
+import type { ApiServer } from '../../../http/index.ts';
 import { type Parsed, usage } from '../../../shared/flags.ts';
 import { homeOf } from '../../../shared/home.ts';
 import { type ExitCode, fail, type Surface, wantsJson } from '../../../shared/surface.ts';
@@ -38,19 +38,21 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
     load,
     log,
   });
-  const health = address.value === null ? null : await serve(address.value, supervisor);
-  if (health?.ok === false) return refused(health.problem);
+  const served = address.value === null ? null : await serve({ ...address.value, home: home.value }, supervisor, flags, surface);
+  if (served?.ok === false) return refused(served.problem);
   const stopListening = surface.onSignal((signal) => supervisor.stop(signal));
   // By default Node would end the process, and with it every agent, for one handler's missing `await`.
   const onRejection = (error: unknown): void =>
     log({ kind: 'unhandled-rejection', detail: messageOf(error), stack: error instanceof Error ? (error.stack ?? null) : null });
   process.on('unhandledRejection', onRejection);
   try {
-    const started = await supervisor.start(loaded.value, { watch: flags.on('watch'), url: health?.value.address ?? null });
+    const started = await supervisor.start(loaded.value, { watch: flags.on('watch'), url: served?.value.origin ?? null });
+    // The URL has a token, so it is only for a person at a terminal: JSON logs are collected.
+    if (started.ok && served !== null && !json) surface.stdout.write(`  console  ${served.value.url}\n\n`);
     return started.ok ? await supervisor.ended : refused(started.problem);
   } finally {
     process.off('unhandledRejection', onRejection);
-    await health?.value.close();
+    await served?.value.close();
     stopListening();
   }
 }
@@ -68,10 +70,13 @@ function listenAddress(text: string | null): Outcome<Address | null> {
   return { ok: true, value: { host: bracketed ?? plain ?? '127.0.0.1', port: Number(port) } };
 }
 
-async function serve({ host, port }: Address, supervisor: Supervisor): Promise<Outcome<HealthServer>> {
-  try {
-    return { ok: true, value: await serveFleetHealth(host, port, supervisor) };
-  } catch (error) {
-    return refuse('missing', messageOf(error), [], 'pass another address to --listen');
-  }
+async function serve(
+  place: Address & { readonly home: string },
+  supervisor: Supervisor,
+  flags: Parsed,
+  surface: Surface,
+): Promise<Outcome<ApiServer>> {
+  const { startApiServer } = await import('../../api-server.ts');
+  makeHome(place.home);
+  return startApiServer('up', flags, surface, { ...place, probes: fleetProbes(place.host, supervisor) });
 }

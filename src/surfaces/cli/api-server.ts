@@ -1,0 +1,33 @@
+/** Starts the HTTP API for `skein console` and `skein up --listen`, on the state directory and the cluster that the flags name. */
+import { basename, dirname } from 'node:path';
+import { messageOf, SkeinError } from '../../kernel/index.ts';
+import type { Outcome } from '../../platform/index.ts';
+import { refuse } from '../../platform/problem.ts';
+import { type ApiServer, openAccess, serveApi, type ServeOptions } from '../http/index.ts';
+import { type Parsed, usage } from '../shared/flags.ts';
+import type { Surface } from '../shared/surface.ts';
+import { givenAddress, regionStoresOf } from './cluster/address.ts';
+import { securityOf } from './cluster/security-variables.ts';
+
+export async function startApiServer(
+  command: 'console' | 'up',
+  flags: Parsed,
+  surface: Surface,
+  options: Pick<ServeOptions, 'home' | 'host' | 'port' | 'probes' | 'mounts'>,
+): Promise<Outcome<ApiServer>> {
+  const { home, host } = options;
+  const [given, regions] = [givenAddress(flags, surface), regionStoresOf(flags, surface)];
+  if (!given.ok) return given;
+  if (!regions.ok) return regions;
+  const cluster = given.value ?? { security: securityOf(surface) ?? {}, regionStores: regions.value ?? {} };
+  // The runs and the mesh are those beside a `.skein` that was named.
+  const cwd = flags.text('home') !== null && basename(home) === '.skein' ? dirname(home) : surface.cwd;
+  try {
+    const access = await openAccess({ home, env: surface.env, host, plainRemote: command === 'console' });
+    return { ok: true, value: await serveApi({ ...options, surface: { ...surface, cwd }, cluster, access }) };
+  } catch (error) {
+    if (error instanceof SkeinError) return usage(error.message, `skein help ${command}`);
+    if ((error as NodeJS.ErrnoException).path !== undefined) throw error;
+    return refuse('missing', messageOf(error), [], 'pass another address to --listen');
+  }
+}

@@ -1,0 +1,157 @@
+/** Turns the route table into a Hono app: authentication, validation, streams and errors. */
+import { Hono } from 'hono';
+import type { ContentfulStatusCode } from 'hono/utils/http-status';
+import { assetOf, PAGE_POLICY } from '../console/index.ts';
+import type { Access } from './token-access.ts';
+import type { Person, Role } from './person.ts';
+import type { ApiContext } from './context.ts';
+import { ApiError, notFound, problemOf } from './errors.ts';
+import { formatEvent, type ServerEvent, streamOf } from './events.ts';
+import { openApiOf } from './openapi.ts';
+import { type Http, type HttpEnv, readFields, readJson, readQuery, violations } from './request.ts';
+import { API_PREFIX, type ApiRequest, type Route } from './route.ts';
+import { Snapshots } from './snapshots.ts';
+
+const RECHECK_MS = 30_000;
+const HEADERS = {
+  'Content-Security-Policy': PAGE_POLICY,
+  'X-Content-Type-Options': 'nosniff',
+  'Referrer-Policy': 'no-referrer',
+  'Cross-Origin-Opener-Policy': 'same-origin',
+  'Cache-Control': 'no-store',
+};
+
+/** What a mount receives. Its handlers run behind the checks of `access`, and their errors become problem details. */
+export interface MountPoint {
+  readonly app: Hono<HttpEnv>;
+  readonly context: ApiContext;
+  /** The person of a request. Throws 401 or 403. */
+  readonly admit: (http: Http, role: Role) => Promise<Person>;
+  /** A signal that is aborted when the response ends, the client leaves, or its credentials expire. */
+  readonly lifetime: (http: Http) => AbortSignal;
+}
+
+/** Adds the handlers of another protocol, outside `/api/v1`. */
+export type Mount = (point: MountPoint) => void | Promise<void>;
+
+export interface AppOptions {
+  readonly access: Access;
+  readonly routes: readonly Route[];
+  readonly mounts: readonly Mount[];
+  /** Receives the errors that clients see as 500. */
+  readonly onError: (error: unknown) => void;
+  /** Treats a response that violates its schema as such an error. For tests. */
+  readonly checkResponses?: boolean;
+}
+
+export async function createApp(context: ApiContext, options: AppOptions): Promise<Hono<HttpEnv>> {
+  const { access, routes, onError } = options;
+  const app = new Hono<HttpEnv>();
+  const point: MountPoint = {
+    app,
+    context,
+    async admit(http, role) {
+      const person = await access.identify(http);
+      if (person === null)
+        throw new ApiError(401, 'unauthenticated', 'the credentials are missing, invalid or expired', {
+          next: 'send Authorization: Bearer TOKEN, or open the URL that the server printed',
+        });
+      await access.authorize(person, role, http);
+      return person;
+    },
+    lifetime: (http) => lifetimeOf(http, access),
+  };
+  app.use((http, next) => {
+    for (const [name, value] of Object.entries(HEADERS)) http.env.outgoing.setHeader(name, value);
+    return next();
+  });
+  access.install(app);
+  const snapshots = new Snapshots();
+  for (const route of routes)
+    app.on(route.method, API_PREFIX + route.path, (http) => answer(route, http, point, snapshots, options));
+  let document: object | undefined;
+  app.get('/openapi.json', (http) => http.json((document ??= openApiOf(routes, context.surface.versions.skein))));
+  for (const mount of options.mounts) await mount(point);
+  app.all('*', async (http) => {
+    const { method, path } = http.req;
+    const asset = ['GET', 'HEAD'].includes(method) && !path.startsWith('/api/') ? await assetOf(path) : null;
+    if (asset !== null) return http.body(asset.text, 200, { 'Content-Type': asset.type });
+    await point.admit(http, 'viewer');
+    const allowed = routes.filter((route) => new RegExp(`^${API_PREFIX}${route.path.replaceAll(/:\w+/g, '[^/]+')}$`).test(path));
+    if (allowed.length === 0) throw notFound(`there is no route ${path}; /openapi.json lists them`);
+    http.header('Allow', allowed.map((route) => route.method).join(', '));
+    throw new ApiError(405, 'method-not-allowed', `${path} does not accept ${method}`);
+  });
+  app.onError((error, http) => {
+    const problem = problemOf(error, http.env.outgoing.destroyed ? () => {} : onError);
+    if (problem.status === 401) http.header('WWW-Authenticate', 'Bearer');
+    if (problem.status === 503) http.header('Retry-After', '1');
+    return http.body(JSON.stringify(problem), problem.status as ContentfulStatusCode, {
+      'Content-Type': 'application/problem+json',
+    });
+  });
+  return app;
+}
+
+async function answer(route: Route, http: Http, point: MountPoint, snapshots: Snapshots, options: AppOptions): Promise<Response> {
+  const person = await point.admit(http, route.role);
+  const signal = point.lifetime(http);
+  const request: ApiRequest = {
+    context: point.context,
+    person,
+    signal,
+    http,
+    params: readFields(route.params, 'the path', (name) => http.req.param(name)),
+    query: readQuery(http, route.query),
+    headers: readFields(route.headers, 'a header', (name) => http.req.header(name)),
+    body: route.body && route.consumes === undefined ? await readJson(http, route.body, route.bodyBytesMax) : undefined,
+  };
+  const jsonOf = (value: unknown): string => {
+    const json = JSON.stringify(value);
+    const wrong = options.checkResponses === true ? violations(route.response, JSON.parse(json)) : [];
+    if (wrong.length > 0) throw new Error(`the response of ${route.id} violates its schema: ${wrong.join('; ')}`);
+    return json;
+  };
+  const failure = (error: unknown, ended: AbortSignal): string =>
+    formatEvent('problem', JSON.stringify(problemOf(error, ended.aborted ? () => {} : options.onError)));
+  const stream = (chunks: AsyncIterable<string>): Response =>
+    http.body(streamOf(chunks, ': heartbeat\n\n'), 200, { 'Content-Type': 'text/event-stream', 'X-Accel-Buffering': 'no' });
+
+  if (route.live !== undefined && http.req.header('accept')?.includes('text/event-stream') === true) {
+    const read = async (watched: AbortSignal): Promise<string> => {
+      try {
+        return formatEvent('snapshot', jsonOf(await route.handle({ ...request, signal: watched })));
+      } catch (error) {
+        return failure(error, watched);
+      }
+    };
+    return stream(snapshots.watch(JSON.stringify([route.id, request.params, request.query]), route.live, read, signal));
+  }
+  http.status(route.statuses?.[0] ?? 200);
+  const result = await route.handle(request);
+  if (route.streams !== true) return http.body(jsonOf(result), { headers: { 'Content-Type': 'application/json' } });
+  return stream(
+    (async function* () {
+      try {
+        for await (const { event, id, data } of result as AsyncIterable<ServerEvent>) yield formatEvent(event, jsonOf(data), id);
+      } catch (error) {
+        if (!signal.aborted) yield failure(error, signal);
+      }
+    })(),
+  );
+}
+
+function lifetimeOf(http: Http, access: Access): AbortSignal {
+  const { outgoing } = http.env;
+  if (outgoing.destroyed) return AbortSignal.abort();
+  const ended = new AbortController();
+  const recheck = async (): Promise<void> => {
+    if ((await access.identify(http).catch(() => null)) === null) outgoing.destroy();
+  };
+  const timer = setInterval(() => void recheck(), RECHECK_MS);
+  outgoing.once('close', () => {
+    clearInterval(timer);
+    ended.abort();
+  });
+  return ended.signal;
+}

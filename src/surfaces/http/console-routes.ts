@@ -1,0 +1,98 @@
+/** `/live` and `/act`, the console's routes outside `/api/v1`: the newest run and the mesh, and actions that restrict or heal. */
+import { setTimeout as sleep } from 'node:timers/promises';
+import { callMesh, type DeskAnswer } from '../../features/mesh/index.ts';
+import type { RunRow } from '../../features/run/index.ts';
+import { meshPlace, type Outcome } from '../../platform/index.ts';
+import { Type } from '../../protocol/index.ts';
+import { readRun } from '../shared/reading.ts';
+import type { Person } from './person.ts';
+import type { MountPoint } from './app.ts';
+import type { ApiContext } from './context.ts';
+import { ApiError } from './errors.ts';
+import { streamOf } from './events.ts';
+import { readJson } from './request.ts';
+import { liveMesh } from './routes/mesh.ts';
+
+const LOOK_MS = 500;
+const LIST_MS = 5000; // the file of each run is read for it
+const Act = Type.Object({ args: Type.Array(Type.String()), plan: Type.Optional(Type.Boolean()) });
+
+interface Answer {
+  readonly ok: boolean;
+  readonly says: readonly string[];
+  readonly next: string;
+}
+
+export function mountConsoleRoutes({ app, context, admit, lifetime }: MountPoint): void {
+  const listRuns = cached(LIST_MS, async (): Promise<readonly RunRow[]> => (await (await context.repository())?.list()) ?? []);
+  const look = cached(LOOK_MS / 2, async (run) => `${JSON.stringify(await stateOf(context, await listRuns(''), run))}\n`);
+  app.get('/live', async (http) => {
+    await admit(http, 'viewer');
+    const [run, signal] = [http.req.query('run') ?? '', lifetime(http)];
+    async function* lines(): AsyncGenerator<string> {
+      for (; ; await sleep(LOOK_MS, null, { signal })) yield await look(run);
+    }
+    return http.body(streamOf(lines(), ' '), 200, { 'Content-Type': 'application/x-ndjson' });
+  });
+  app.post('/act', async (http) => {
+    const person = await admit(http, 'operator');
+    const { args, plan = false } = (await readJson(http, Act)) as { readonly args: string[]; readonly plan?: boolean };
+    return http.json(await act(context, person, args, plan));
+  });
+}
+
+function cached<T>(ms: number, read: (key: string) => Promise<T>): (key: string) => Promise<T> {
+  const known = new Map<string, { readonly at: number; readonly value: Promise<T> }>();
+  return (key) => {
+    const now = performance.now();
+    for (const [old, { at }] of known) if (now - at >= ms) known.delete(old);
+    if (!known.has(key)) known.set(key, { at: now, value: read(key) });
+    return known.get(key)!.value;
+  };
+}
+
+async function stateOf(context: ApiContext, runs: readonly RunRow[], wanted: string): Promise<object> {
+  const mesh = await liveMesh(context);
+  const repository = await context.repository();
+  if (repository === null) return { repository: null, mesh, runs: [], run: null, halts: [] };
+  const halts = await repository.halts();
+  const chosen = runs.find(({ run }) => run === wanted) ?? runs[0];
+  const read = chosen === undefined ? null : await readRun(repository, chosen.run, context.surface);
+  const run = read?.ok === true ? read.value.summary : null;
+  return { repository: repository.repository, mesh, runs, run, halts: halts.ok ? halts.value : [] };
+}
+
+async function act(
+  context: ApiContext,
+  person: Person,
+  [verb = '', word = '']: readonly string[],
+  plan: boolean,
+): Promise<Answer> {
+  const place = meshPlace(context.surface.cwd);
+  if (verb === 'say') return answerOf(await callMesh(place, { verb, text: word, tightens: true }));
+  if (verb === 'heal' || verb === 'freeze') return answerOf(await callMesh(place, { verb, target: word, plan }));
+  if ((verb !== 'halt' && verb !== 'reduce') || !/^(all|run\/\d+)$/.test(word))
+    return { ok: false, says: [`the console does not support "${verb}"`], next: 'skein help' };
+  type Halted = { readonly id: string; readonly level: string; readonly everybody: boolean; readonly acknowledgedMs?: number };
+  try {
+    const {
+      id,
+      level,
+      everybody,
+      acknowledgedMs = 0,
+    } = await context.command<Halted>(person, [verb, '--reason=by the console', '--', word]);
+    const heard = everybody
+      ? `acknowledged by every process within ${Math.round(acknowledgedMs)} ms`
+      : 'not yet acknowledged by every process; see: skein halt --list';
+    return { ok: true, says: [`${word} is ${level}: ${heard}`], next: `skein resume ${id}` };
+  } catch (error) {
+    if (!(error instanceof ApiError)) throw error;
+    return { ok: false, says: [error.problem.detail], next: error.problem.next };
+  }
+}
+
+function answerOf(answer: Outcome<DeskAnswer>): Answer {
+  if (!answer.ok) return { ok: false, says: [answer.problem.what, ...answer.problem.details], next: answer.problem.next };
+  const { ok, says, next = '' } = answer.value;
+  return { ok, says: says.map(({ text }) => text), next };
+}

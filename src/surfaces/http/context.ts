@@ -1,0 +1,92 @@
+/** What a route's handler can reach: one state directory, its repository, its fleets and its cluster. */
+import type { ClusterClient, FleetConnection } from '../../features/fleet/index.ts';
+import type { Fleet } from '../../features/repo/index.ts';
+import type { Problem } from '../../platform/index.ts';
+import { Calls, parsed } from '../shared/calls.ts';
+import type { Surface } from '../shared/surface.ts';
+import type { Person } from './person.ts';
+import { ApiError, errorOfProblem, unwrap } from './errors.ts';
+import { type ClusterSettings, FleetLinks } from './fleet-links.ts';
+import { Resources } from './resources.ts';
+
+const COMMANDS_MAX = 16;
+
+export interface ContextOptions {
+  /** Its `cwd` selects the repository and the mesh. */
+  readonly surface: Surface;
+  /** The absolute path of the state directory, which need not exist. */
+  readonly home: string;
+  readonly cluster?: ClusterSettings;
+}
+
+export interface ApiContext {
+  readonly surface: Surface;
+  readonly home: string;
+  /** The halts, ledgers and dead letters of the state directory, with or without git. */
+  state(): Promise<Fleet>;
+  /** The runs. Null outside a git repository. */
+  repository(): Promise<Fleet | null>;
+  /** The fleets of the database that `--store` names, or else those that have a node in this home. */
+  clusterFleets(): Promise<readonly string[]>;
+  /** The link to a fleet of the cluster, or without a name to any. Null if there is none. It is shared: do not close it. */
+  cluster(fleet?: string): Promise<ClusterClient | null>;
+  /** A running fleet, embedded or in the cluster. Throws 404 for an unknown fleet and 503 for a stopped one. */
+  fleet(name: string): Promise<FleetConnection>;
+  /**
+   * Runs `skein` on this state directory and cluster, with the person's name in `SKEIN_PERSON`. Returns its JSON document, or throws
+   * its problem. Pass a client's text only as `--flag=value`, after `--`, or as `stdin`.
+   */
+  command<T = unknown>(person: Person, args: readonly string[], stdin?: string): Promise<T>;
+  /** A value that all requests share. If it has a `close` method, that is called when the server closes. */
+  shared<T>(key: string, create: () => T | Promise<T>): Promise<T>;
+}
+
+export function openContext({ surface, home, cluster = {} }: ContextOptions): ApiContext & { close(): Promise<void> } {
+  const resources = new Resources();
+  const links = new FleetLinks(home, cluster, resources);
+  const calls = new Calls(surface.cwd);
+  const env = { ...surface.env, SKEIN_API_TOKEN: undefined, SKEIN_HOME: home, ...clusterVariables(cluster) };
+  let commands = 0;
+  return {
+    surface,
+    home,
+    state: () => resources.get('state', async () => unwrap(await surface.openFleet(surface.cwd, { home }))),
+    repository: () =>
+      resources
+        .get('repository', async () => unwrap(await surface.openFleet(surface.cwd)))
+        .catch((error: unknown) => {
+          if (error instanceof ApiError) return null;
+          throw error;
+        }),
+    clusterFleets: () => links.clusterFleets(),
+    cluster: (fleet) => links.cluster(fleet),
+    fleet: (name) => links.fleet(name),
+    async command<T>(person: Person, args: readonly string[], stdin = '') {
+      if (args.some((arg) => arg.includes('\0') || arg.length > 30_000))
+        throw new ApiError(422, 'invalid-request', 'a value contains a NUL character or is longer than 30,000 characters');
+      if (commands >= COMMANDS_MAX) throw new ApiError(503, 'overloaded', `${COMMANDS_MAX} actions are in progress already`);
+      commands += 1;
+      try {
+        const text = await calls.start(args, undefined, stdin, { ...env, SKEIN_PERSON: person.name }).document;
+        const document = parsed(text) as { readonly schema?: string } | null;
+        if (document === null) throw new Error(`skein ${args[0]} wrote no document: ${text}`);
+        if (document.schema === 'skein.problem.v1') throw errorOfProblem(document as unknown as Problem);
+        return document as T;
+      } finally {
+        commands -= 1;
+      }
+    },
+    shared: (key, create) => resources.get(`shared ${key}`, create),
+    close: async () => void (await Promise.all([calls.end(), resources.close()])),
+  };
+}
+
+/** Variables and not flags, because a URL may hold a password. */
+function clusterVariables({ store, nats, regionStores = {} }: ClusterSettings): Record<string, string> {
+  const regions = Object.entries(regionStores).map((pair) => pair.join('='));
+  return {
+    ...(store === undefined ? {} : { SKEIN_STORE: store }),
+    ...(typeof nats === 'string' ? { SKEIN_NATS: nats } : {}),
+    ...(regions.length === 0 ? {} : { SKEIN_REGION_STORES: regions.join(' ') }),
+  };
+}

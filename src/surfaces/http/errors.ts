@@ -1,0 +1,69 @@
+/** Errors as RFC 9457 problem details. */
+import { STATUS_CODES } from 'node:http';
+import type { Static } from 'typebox';
+import { SkeinError } from '../../kernel/index.ts';
+import type { Outcome, Problem } from '../../platform/index.ts';
+import { Type } from '../../protocol/index.ts';
+import { hideLogins } from '../shared/surface.ts';
+
+export const ProblemDetails = Type.Object({
+  status: Type.Integer(),
+  title: Type.String(),
+  detail: Type.String({ description: 'What failed. The wording may change' }),
+  code: Type.String({ description: 'A stable identifier of the kind of failure' }),
+  details: Type.Array(Type.String(), { description: 'Further facts, such as each invalid field' }),
+  next: Type.String({ description: 'What to do next; may be empty' }),
+});
+export type ProblemDetails = Static<typeof ProblemDetails>;
+
+/** An error whose status and text reach the client. A `SkeinError` does too; any other error is a 500 without details. */
+export class ApiError extends Error {
+  readonly problem: ProblemDetails;
+
+  constructor(status: number, code: string, detail: string, more: Partial<Pick<Problem, 'details' | 'next'>> = {}) {
+    super(detail);
+    const { details = [], next = '' } = more;
+    const title = STATUS_CODES[status] ?? 'Error';
+    this.problem = { status, title, detail: hideLogins(detail), code, details: details.map(hideLogins), next };
+  }
+}
+
+export function notFound(detail: string): ApiError {
+  return new ApiError(404, 'not-found', detail);
+}
+
+const STATUS_OF_KIND: Readonly<Record<Problem['kind'], number>> = { usage: 400, policy: 403, missing: 404, refused: 409 };
+
+export function errorOfProblem(problem: Problem): ApiError {
+  return new ApiError(STATUS_OF_KIND[problem.kind], problem.kind, problem.what, problem);
+}
+
+/** The value, or throws the problem. */
+export function unwrap<T>(outcome: Outcome<T>): T {
+  if (outcome.ok) return outcome.value;
+  throw errorOfProblem(outcome.problem);
+}
+
+const STATUS_OF_CODE: ReadonlyMap<string, number> = new Map(
+  Object.entries({
+    400: ['invalid-option'],
+    403: ['denied'],
+    404: ['not-found'],
+    410: ['outputs-expired'],
+    413: ['payload-too-large'],
+    422: ['invalid-data'],
+    500: ['storage', 'corrupt', 'blob-missing', 'blob-damaged', 'failed'],
+    501: ['unsupported'],
+    503: ['closed', 'no-route'],
+    504: ['timeout'],
+  }).flatMap(([status, codes]) => codes.map((code) => [code, Number(status)] as const)),
+);
+
+/** `report` receives an error that is not meant for the client. */
+export function problemOf(error: unknown, report: (error: unknown) => void): ProblemDetails {
+  if (error instanceof ApiError) return error.problem;
+  if (error instanceof SkeinError)
+    return new ApiError(STATUS_OF_CODE.get(error.code) ?? (error.retryable ? 503 : 409), error.code, error.message).problem;
+  report(error);
+  return new ApiError(500, 'internal', "the request failed unexpectedly; the server's standard error has the cause").problem;
+}

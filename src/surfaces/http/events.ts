@@ -1,0 +1,54 @@
+/** Streamed responses. They pull from their source, so a client that stops reading holds one chunk beyond its socket's buffer. */
+
+const HEARTBEAT_MS = 15_000; // below the idle timeouts of common proxies
+
+export interface ServerEvent<T = unknown> {
+  /** Default: `message`. */
+  readonly event?: string;
+  /** A client that reconnects sends the last one as `Last-Event-ID`. */
+  readonly id?: string | number;
+  readonly data: T;
+}
+
+export function formatEvent(event: string | undefined, json: string, id?: string | number): string {
+  const field = (name: string, value: string | number | undefined): string =>
+    value === undefined ? '' : `${name}: ${String(value).replaceAll(/[\r\n]/g, ' ')}\n`;
+  return `${field('event', event)}${field('id', id)}data: ${json}\n\n`;
+}
+
+/** `chunks` must end when its request is aborted. `heartbeat` is sent when it has been silent for a while. */
+export function streamOf(
+  chunks: AsyncIterable<string>,
+  heartbeat: string,
+  heartbeatMs = HEARTBEAT_MS,
+): ReadableStream<Uint8Array> {
+  const source = chunks[Symbol.asyncIterator]();
+  let next: IteratorResult<string> | null = null;
+  let isPulling = false;
+  let isCancelled = false;
+  let wake = (): void => {};
+  const arrive = (result: IteratorResult<string>): void => {
+    next = result;
+    wake();
+  };
+  const pull = async (controller: ReadableStreamDefaultController<Uint8Array>): Promise<void> => {
+    if (!isPulling) source.next().then(arrive, () => arrive({ done: true, value: undefined }));
+    isPulling = true;
+    if (next === null) {
+      const timer = setTimeout(() => wake(), heartbeatMs);
+      await new Promise<void>((resolve) => (wake = resolve));
+      clearTimeout(timer);
+    }
+    const result = next;
+    [next, isPulling] = [null, result === null];
+    if (isCancelled) return;
+    if (result?.done === true) controller.close();
+    else controller.enqueue(Buffer.from(result?.value ?? heartbeat));
+  };
+  const cancel = (): void => {
+    isCancelled = true;
+    wake();
+    source.return?.().catch(() => {});
+  };
+  return new ReadableStream({ pull, cancel }, { highWaterMark: 0 });
+}

@@ -1,0 +1,100 @@
+/** Reads and validates the parts of a request. */
+import type { HttpBindings } from '@hono/node-server';
+import type { Context } from 'hono';
+import type { TObject, TSchema } from 'typebox';
+import { messageOf } from '../../kernel/index.ts';
+import { schemaLibrary } from '../../platform/index.ts';
+import { parseExactJson } from '../shared/exact-json.ts';
+import { hint } from '../shared/nearest.ts';
+import { ApiError } from './errors.ts';
+
+export interface HttpEnv {
+  readonly Bindings: HttpBindings;
+}
+export type Http = Context<HttpEnv>;
+
+const BODY_BYTES_MAX = 1024 * 1024;
+
+/** One line for each way in which the value violates the schema. */
+export function violations(schema: TSchema, value: unknown): string[] {
+  const { Check, Errors } = schemaLibrary();
+  if (Check(schema, value)) return [];
+  return Errors(schema, value)[1].map(({ instancePath, message }) => `${instancePath || '/'} ${message}`);
+}
+
+export function validated(schema: TSchema, value: unknown, what: string, status = 400): unknown {
+  const details = violations(schema, value);
+  if (details.length === 0) return value;
+  throw new ApiError(status, 'invalid-request', `${what} is invalid: ${details[0]}`, { details });
+}
+
+export function readQuery(http: Http, schema: TObject | undefined): unknown {
+  const fields: Readonly<Record<string, Shape>> = schema?.properties ?? {};
+  const entries = Object.entries(http.req.queries()).map(([name, values = []]) => {
+    const field = Object.hasOwn(fields, name) ? fields[name]! : null;
+    if (field === null)
+      throw new ApiError(400, 'invalid-request', `unknown parameter "${name}"${hint(name, Object.keys(fields))}`);
+    if (field.type === 'array') return [name, values.map((text) => converted(field.items, text))];
+    if (values.length > 1) throw new ApiError(400, 'invalid-request', `the parameter ${name} is given twice`);
+    return [name, converted(field, values[0] ?? '')];
+  });
+  return schema && validated(schema, Object.fromEntries(entries), 'the query');
+}
+
+/** The path parameters or the headers that the schema names. */
+export function readFields(schema: TObject | undefined, what: string, read: (name: string) => string | undefined): unknown {
+  if (schema === undefined) return undefined;
+  const entries = Object.entries<Shape>(schema.properties).flatMap(([name, field]) => {
+    const text = read(name);
+    return text === undefined ? [] : [[name, converted(field, text)]];
+  });
+  return validated(schema, Object.fromEntries(entries), what);
+}
+
+/** Without parameters, in lower case. */
+export function mediaType(header: string | undefined): string {
+  return (header ?? '').split(';')[0]!.trim().toLowerCase();
+}
+
+export async function readBody(http: Http, bytesMax = BODY_BYTES_MAX): Promise<string> {
+  const tooLarge = (): ApiError => new ApiError(413, 'payload-too-large', `the request body exceeds ${bytesMax} bytes`);
+  if (Number(http.req.header('content-length')) > bytesMax) throw tooLarge();
+  const parts: Buffer[] = [];
+  let bytes = 0;
+  for await (const part of http.env.incoming.iterator({ destroyOnReturn: false }) as AsyncIterable<Buffer>) {
+    if ((bytes += part.length) > bytesMax) throw tooLarge();
+    parts.push(part);
+  }
+  try {
+    return new TextDecoder('utf-8', { fatal: true }).decode(Buffer.concat(parts));
+  } catch {
+    throw new ApiError(400, 'invalid-request', 'the request body is not UTF-8');
+  }
+}
+
+export async function readJson(http: Http, schema: TSchema, bytesMax?: number): Promise<unknown> {
+  const text = await readBody(http, bytesMax);
+  if (text !== '' && mediaType(http.req.header('content-type')) !== 'application/json')
+    throw new ApiError(415, 'unsupported-media-type', 'send the body with Content-Type: application/json');
+  return validated(schema, text === '' ? {} : parseJson(text), 'the request body', 422);
+}
+
+export function parseJson(text: string): unknown {
+  try {
+    return parseExactJson(text);
+  } catch (error) {
+    throw new ApiError(400, 'invalid-request', `the request body cannot be read as JSON: ${messageOf(error)}`);
+  }
+}
+
+interface Shape {
+  readonly type?: unknown;
+  readonly items?: Shape;
+  readonly '~kind'?: unknown;
+}
+
+/** Text that cannot be converted stays text, which validation then reports. */
+function converted(shape: Shape | undefined, text: string): unknown {
+  if (shape?.type === 'integer' || shape?.type === 'number') return /^-?\d{1,15}(\.\d+)?$/.test(text) ? Number(text) : text;
+  return shape?.type === 'boolean' && ['true', 'false'].includes(text) ? text === 'true' : text;
+}

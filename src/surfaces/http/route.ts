@@ -1,0 +1,91 @@
+/** A route as data. The server, the OpenAPI document and the access tests all derive from it. */
+import type { Static, TObject, TSchema } from 'typebox';
+import type { Person, Role } from './person.ts';
+import type { ApiContext } from './context.ts';
+import type { ServerEvent } from './events.ts';
+import type { Http } from './request.ts';
+
+export const API_PREFIX = '/api/v1';
+
+export interface ApiRequest<P = unknown, Q = unknown, H = unknown, B = unknown> {
+  readonly context: ApiContext;
+  readonly person: Person;
+  readonly params: P;
+  readonly query: Q;
+  readonly headers: H;
+  readonly body: B;
+  /** Aborted when the client leaves or the server closes. */
+  readonly signal: AbortSignal;
+  /** For `http.status()` and `http.header()`. */
+  readonly http: Http;
+}
+
+interface Operation<P, Q, H, B, R> {
+  /** The OpenAPI operation id, such as `sendMessage`. */
+  readonly id: string;
+  readonly method: 'GET' | 'POST' | 'PUT' | 'DELETE';
+  /** Below `/api/v1`, such as `/fleets/:fleet`. A client percent-encodes a slash in a parameter. */
+  readonly path: string;
+  readonly summary: string;
+  /** The least role. */
+  readonly role: Role;
+  readonly params?: P;
+  /** Values are converted to the numbers, booleans and arrays that the schema asks for. */
+  readonly query?: Q;
+  /** By lower-case name. */
+  readonly headers?: H;
+  /** JSON. An empty body counts as `{}`. */
+  readonly body?: B;
+  /** Default: 1 MiB. */
+  readonly bodyBytesMax?: number;
+  /** The media types of a body that the handler reads itself, with `readBody`. */
+  readonly consumes?: readonly string[];
+  /** The JSON of the response, or of each event of a stream. */
+  readonly response: R;
+  /** The statuses of success; the first is the default. Default: 200. */
+  readonly statuses?: readonly (200 | 201 | 202)[];
+}
+
+type Of<S> = S extends TSchema ? Static<S> : undefined;
+type Frozen<T> = T extends object ? { readonly [K in keyof T]: Frozen<T[K]> } : T;
+type Handler<P, Q, H, B, T> = (request: ApiRequest<Of<P>, Of<Q>, Of<H>, Of<B>>) => T | Promise<T>;
+type Fields = TObject | undefined;
+
+export interface Route extends Operation<Fields, Fields, Fields, TSchema | undefined, TSchema> {
+  readonly live?: number;
+  readonly streams?: true;
+  handle(request: ApiRequest): unknown;
+}
+
+/**
+ * A route that answers with JSON.
+ *
+ * With `live`, a client that accepts `text/event-stream` gets the response again whenever it changes. The handler then runs at most
+ * every `live` milliseconds for all clients of one URL, so it must not use `person`, `headers` or `http`.
+ */
+export function route<
+  R extends TSchema,
+  P extends Fields = undefined,
+  Q extends Fields = undefined,
+  H extends Fields = undefined,
+  B extends TSchema | undefined = undefined,
+>(spec: Operation<P, Q, H, B, R> & { readonly live?: number; readonly handle: Handler<P, Q, H, B, Frozen<Static<R>>> }): Route {
+  return spec;
+}
+
+/**
+ * A route that answers with server-sent events. The next event is pulled only when the client has taken the last one. An error of
+ * `handle` is an HTTP error; one of the iterable is a last event named `problem`. The iterable must end when `signal` is aborted.
+ */
+export function streamRoute<
+  R extends TSchema,
+  P extends Fields = undefined,
+  Q extends Fields = undefined,
+  H extends Fields = undefined,
+>(
+  spec: Operation<P, Q, H, undefined, R> & {
+    readonly handle: Handler<P, Q, H, undefined, AsyncIterable<ServerEvent<Frozen<Static<R>>>>>;
+  },
+): Route {
+  return { ...spec, streams: true } as unknown as Route;
+}

@@ -1,0 +1,28 @@
+/** What this server covers, and who is asking. */
+import { Type } from '../../../protocol/index.ts';
+import { ROLES } from '../person.ts';
+import { type Route, route } from '../route.ts';
+
+export const SERVER_ROUTES: readonly Route[] = [
+  route({
+    id: 'getServer',
+    method: 'GET',
+    path: '/server',
+    summary: 'Describe the server and the caller',
+    role: 'viewer',
+    response: Type.Object({
+      version: Type.String(),
+      home: Type.String(),
+      repository: Type.Union([Type.String(), Type.Null()]),
+      cluster: Type.Array(Type.String(), { description: 'The fleets that run as a cluster' }),
+      person: Type.Object({ name: Type.String(), roles: Type.Array(Type.Enum([...ROLES])), how: Type.String() }),
+    }),
+    handle: async ({ context, person: { name, roles, how } }) => ({
+      version: context.surface.versions.skein,
+      home: context.home,
+      repository: (await context.repository())?.repository ?? null,
+      cluster: await context.clusterFleets().catch(() => []), // the console must open while the database is down
+      person: { name, roles, how },
+    }),
+  }),
+];

@@ -1,0 +1,44 @@
+// What holds for every route of the table.
+import { Validator } from '@seriousme/openapi-schema-validator';
+import { afterAll, beforeAll, expect, test } from 'vitest';
+import { ROUTES } from '../../../src/surfaces/http/routes/index.ts';
+import { type Api, startApi } from './fixture.ts';
+
+const TOO_WEAK = { viewer: [''], operator: ['', 'viewer', 'viewer,approver'], approver: ['', 'viewer', 'viewer,operator'] };
+let api: Api;
+beforeAll(async () => void (api = await startApi()));
+afterAll(() => api.close());
+
+test.each(ROUTES)('$method $path refuses missing credentials, a wrong token and each role that is too weak', async (route) => {
+  const ask = (how) => api.request(route.method, route.path.replaceAll(/:\w+/g, '1'), undefined, how);
+  for (const how of [{ as: null }, { headers: { authorization: `Bearer ${api.token}x` } }]) {
+    const { status, headers, body } = await ask(how);
+    expect([status, body.status, headers.get('content-type')]).toEqual([401, 401, 'application/problem+json']);
+  }
+  for (const as of TOO_WEAK[route.role]) expect((await ask({ as })).status, as).toBe(403);
+});
+
+test('a viewer can change nothing', () => {
+  expect(ROUTES.filter(({ method, role }) => method !== 'GET' && role === 'viewer').map(({ id }) => id)).toEqual([]);
+});
+
+test('/live and /act need credentials too', async () => {
+  const statusOf = async (method, path, headers = {}) => (await fetch(api.origin + path, { method, headers })).status;
+  expect([await statusOf('GET', '/live'), await statusOf('POST', '/act')]).toEqual([401, 401]);
+  expect(await statusOf('GET', '/live', { authorization: 'Bearer as:' })).toBe(403);
+  expect(await statusOf('POST', '/act', { authorization: 'Bearer as:viewer,approver' })).toBe(403);
+});
+
+test('the OpenAPI document is valid, and has every route once, with all its path parameters', async () => {
+  const document = await (await fetch(`${api.origin}/openapi.json`)).json();
+  const validator = new Validator();
+  expect(await validator.validate(structuredClone(document))).toEqual({ valid: true });
+  expect(validator.version).toBe('3.1');
+  expect(new Set(ROUTES.map(({ id }) => id)).size).toBe(ROUTES.length);
+  for (const { id, method, path, role } of ROUTES) {
+    const operation = document.paths[`/api/v1${path.replaceAll(/:(\w+)/g, '{$1}')}`][method.toLowerCase()];
+    expect(operation).toMatchObject({ operationId: id, security: [{ bearer: [role] }] });
+    const inPath = operation.parameters.filter((one) => one.in === 'path').map(({ name }) => `:${name}`);
+    expect(inPath.toSorted(), id).toEqual((path.match(/:\w+/g) ?? []).toSorted());
+  }
+});
