@@ -7,61 +7,72 @@ const tokens = Object.entries(TOKENS)
 
 export const CONSOLE_STYLE: string = `
 :root{color-scheme:light dark;${tokens}
-  --sans:Inter,system-ui,"Segoe UI",Roboto,sans-serif;--mono:"JetBrains Mono",ui-monospace,Menlo,Consolas,monospace}
+  --sans:Inter,-apple-system,BlinkMacSystemFont,"Segoe UI",Roboto,Arial,sans-serif;--mono:"JetBrains Mono",ui-monospace,Menlo,Consolas,monospace;scroll-padding:70px}
 :root[data-theme=light]{color-scheme:light}:root[data-theme=dark]{color-scheme:dark}
 *{box-sizing:border-box;margin:0}
-body{background:var(--bg);color:var(--ink);font:400 13px/1.5 var(--sans);font-variant-numeric:tabular-nums;-webkit-font-smoothing:antialiased}
-#app{min-height:100vh;display:flex;flex-direction:column}
-button,input{font:inherit;color:inherit}
-button{background:none;border:0;cursor:pointer}button:disabled{opacity:.45;cursor:default}
-code{font:400 12px/1.5 var(--mono);overflow-wrap:anywhere}b{font-weight:600}
-:focus-visible{outline:2px solid var(--ink);outline-offset:2px;border-radius:3px}#main:focus{outline:none}
-.dim{color:var(--ink3)}.open{color:var(--open-ink)}.conflict{color:var(--conflict-ink)}
-kbd{font:400 10.5px/16px var(--mono);min-width:18px;padding:0 4px;text-align:center;border:1px solid var(--line2);border-radius:3px;color:var(--ink3)}
+body{background:var(--bg);color:var(--ink);font:400 13px/1.5 var(--sans);font-variant-numeric:tabular-nums;-webkit-font-smoothing:antialiased;overflow-wrap:break-word}
+button,input,select,textarea{font:inherit;color:inherit}button{background:none;border:0;padding:0;cursor:pointer}
+a{color:var(--ready-ink);text-decoration-color:var(--line2);text-underline-offset:3px}a:hover{text-decoration-color:currentColor}
+h1{font-size:24px;line-height:1.25;letter-spacing:-.02em;overflow-wrap:anywhere}h2{font-size:14px}h3{font-size:13px}h1,h2,h3,b{font-weight:600}
+code,.mono{font:400 12px/1.5 var(--mono)}code{overflow-wrap:anywhere}time{white-space:nowrap}
+kbd{display:inline-block;font:400 11px/18px var(--mono);min-width:20px;padding:0 5px;text-align:center;border:1px solid var(--line2);border-radius:4px;color:var(--ink2)}
+svg text{font:400 11px var(--sans);fill:var(--ink3)}
+:focus-visible{outline:2px solid var(--ink);outline-offset:2px}main:focus{outline:none}
+.dim{color:var(--ink3)}.hidden{position:absolute;width:1px;height:1px;overflow:hidden;clip-path:inset(50%);white-space:nowrap}
+.tone-ok{--fill:var(--ready);--tone:var(--ready-ink)}.tone-busy{--fill:var(--transit);--tone:var(--transit-ink)}.tone-review{--fill:var(--conflict);--tone:var(--conflict-ink)}.tone-bad{--fill:var(--open);--tone:var(--open-ink)}.tone-idle{--fill:var(--ghost);--tone:var(--ink2)}.toned{color:var(--tone)}
+.icon{width:18px;height:18px;flex:none;fill:none;stroke:currentColor;stroke-width:1.5;stroke-linejoin:round;stroke-linecap:round}
+.stack{display:flex;flex-direction:column;gap:16px;min-width:0}.row{display:flex;gap:8px 10px;align-items:center;flex-wrap:wrap;min-width:0}.row.end{justify-content:flex-end}.row:empty{display:none}
+.columns{display:grid;grid-template-columns:repeat(auto-fit,minmax(min(100%,380px),1fr));gap:16px;align-items:start}
 
-.top{height:54px;display:flex;align-items:center;gap:16px;padding:0 24px;border-bottom:1px solid var(--line);flex:none}
-.brand{font-size:16px;letter-spacing:-.01em}
-.top nav{display:flex;gap:2px}.top nav button{padding:5px 11px;border-radius:5px;color:var(--ink2)}.top nav [aria-current=true]{background:var(--raise);color:var(--ink);font-weight:600}
-.top form{flex:1;max-width:520px;margin:0 auto;position:relative}.top input{width:100%;height:32px;padding:0 34px 0 12px;background:var(--panel);border:1px solid var(--line2);border-radius:6px}.top input::placeholder{color:var(--ink3);opacity:1}.top form kbd{position:absolute;right:8px;top:7px}
-.live{margin-left:auto;color:var(--ink3);font-size:12px;white-space:nowrap}.live::before{content:"";display:inline-block;width:6px;height:6px;border-radius:50%;background:var(--ready-ink);margin-right:7px;vertical-align:2px}.live.stale{color:var(--open-ink)}.live.stale::before{background:var(--open);border-radius:0}
-.theme{color:var(--ink2);padding:4px 8px;border-radius:5px}.theme:hover{background:var(--raise)}
-.halt{color:var(--open-ink);font-weight:600;border:1px solid var(--open);border-radius:6px;height:32px;padding:0 14px}.halt:hover{background:var(--raise)}
-.halted{padding:9px 24px;background:var(--open);color:#fff;font-weight:500}:root[data-theme=dark] .halted{color:#1a0702}.halted code{font-weight:600}
-.pill{font-size:11px;font-weight:600;letter-spacing:.04em;padding:2px 9px;border-radius:99px;border:1px solid currentColor;white-space:nowrap;color:var(--ink2)}.pill.ready{color:var(--ready-ink)}.pill.open{color:var(--open-ink)}
-.answer{display:flex;gap:20px;justify-content:space-between;align-items:flex-start;padding:12px 24px;border-bottom:1px solid var(--line);background:var(--panel)}.answer>button{color:var(--ink2);flex:none}
+.skip{position:fixed;z-index:9;left:8px;top:-60px;padding:8px 14px;border-radius:6px;background:var(--ink);color:var(--bg)}.skip:focus{top:8px}
+.top{position:sticky;top:0;z-index:4;height:52px;display:flex;align-items:center;gap:6px;padding:0 16px 0 22px;border-bottom:1px solid var(--line);background:var(--bg);white-space:nowrap}
+.brand{display:flex;gap:9px;align-items:center;font-size:16px;letter-spacing:-.01em;fill:currentColor}
+.where{margin-left:14px;padding-left:18px;border-left:1px solid var(--line2);color:var(--ink2);overflow:hidden;text-overflow:ellipsis}
+.connection{margin:0 8px 0 auto;padding-left:8px;color:var(--ink2);font-size:12px}.connection::before{content:"";display:inline-block;width:7px;height:7px;border-radius:50%;background:var(--tone);margin-right:7px}
+.tool{display:flex;gap:7px;align-items:center;height:32px;padding:0 8px;border-radius:6px;color:var(--ink2)}.tool:hover{background:var(--raise);color:var(--ink)}.person{margin-right:6px}.person>span{max-width:320px;overflow:hidden;text-overflow:ellipsis}.person .dim{font-size:12px;margin-left:4px}
+.rail{position:fixed;z-index:3;inset:52px auto 0 0;width:86px;padding:10px 7px;display:flex;flex-direction:column;gap:3px;border-right:1px solid var(--line);background:var(--bg);overflow-y:auto}
+.rail a{position:relative;display:grid;justify-items:center;gap:4px;padding:10px 0 7px;border-radius:7px;font-size:11.5px;color:var(--ink2);text-decoration:none;outline-offset:-2px}.rail .icon{width:20px;height:20px}.rail a:hover,.rail [aria-current]{background:var(--raise);color:var(--ink)}.rail [aria-current]{font-weight:600}
+.count{padding:0 6px;border-radius:9px;font-size:11px;font-weight:600;line-height:17px;background:var(--raise);color:var(--ink2)}.rail .count{position:absolute;top:3px;left:calc(50% + 6px);background:var(--conflict);color:var(--bg)}
+#main{margin-left:86px;padding:22px 28px 48px}#main>.notice{margin-bottom:16px}main:has(.view h1) .untitled{display:none}.stale{filter:saturate(.25)}.lost{justify-content:space-between}
+.gate{width:min(420px,100% - 32px);margin:16vh auto 0;padding:28px;display:grid;gap:18px;border:1px solid var(--line);border-radius:10px;background:var(--panel)}
 
-main{flex:1;display:flex;min-width:0}main.wait{align-items:center;justify-content:center;color:var(--ink3)}
-.view{flex:1;min-width:0;display:grid;grid-template-columns:minmax(0,1fr) 340px}.view.empty{display:block;padding:60px 24px;max-width:720px;margin:0 auto}
-.main{min-width:0;padding:20px 24px 28px;display:flex;flex-direction:column;gap:14px}
-.head{display:flex;justify-content:space-between;gap:14px 30px;flex-wrap:wrap;align-items:flex-end}
-h1{font-size:25px;line-height:1.2;font-weight:600;letter-spacing:-.02em}.lede{margin-top:5px;color:var(--ink2);max-width:60em}.lede b{color:var(--ink)}
-.facts{display:flex;gap:26px;flex-wrap:wrap}.facts dt{font-size:11px;color:var(--ink3)}.facts dd{font-size:17px;letter-spacing:-.01em}.facts small{font-size:12px;color:var(--ink3)}
-.notes{list-style:none;padding:9px 14px;border-left:2px solid var(--open);background:var(--panel);color:var(--ink2)}
-.legend{list-style:none;padding:0;display:flex;flex-wrap:wrap;gap:4px 18px;font-size:12px;color:var(--ink2)}.legend li{display:flex;gap:7px;align-items:center}.legend b{font-weight:500;color:var(--ink)}.hint{margin-left:auto;color:var(--ink3)}
-.sw{width:9px;height:9px;display:inline-block;flex:none}.s0{background:var(--ready)}.s1{border:2px solid var(--transit);border-radius:50%}.s2{background:var(--conflict);transform:rotate(45deg) scale(.8)}.s3{background:repeating-linear-gradient(135deg,var(--frozen) 0 3px,transparent 3px 5px)}.s4{border:1px solid var(--ghost)}.s5{background:var(--lost)}
-.map{position:relative}.map canvas{display:block;width:100%;height:auto}.map canvas.few{image-rendering:pixelated}.map svg{position:absolute;inset:0;width:100%;height:100%;overflow:visible}
-.map rect{fill:transparent;stroke-width:1.5;cursor:pointer;outline:none}.map rect:hover{stroke:var(--line2)}.map rect.look{stroke:var(--open)}.map rect.chosen,.map rect:focus-visible{stroke:var(--ink);stroke-width:2.5}
-.strips{display:grid;grid-template-columns:repeat(auto-fit,minmax(min(100%,380px),1fr));gap:18px 32px;border-top:1px solid var(--line);padding-top:14px}figcaption{font-size:12px;color:var(--ink3);margin-bottom:6px}figcaption b{color:var(--ink)}
-figure svg{display:block;width:100%;height:auto}svg text{font:400 11px var(--sans);fill:var(--ink3)}svg .hi{fill:var(--ink);font-weight:500}
-.grid{stroke:var(--line)}.way{fill:none;stroke:var(--ready-ink);opacity:.35}.told{fill:none;stroke:var(--ink3);stroke-width:.8}.there{fill:var(--ready-ink)}.late{fill:var(--transit)}.t{stroke:var(--ink);fill:var(--ink);stroke-width:1.3}.window{fill:var(--ready);opacity:.1}
+.page-head,.panel-head{display:flex;justify-content:space-between;align-items:center;gap:10px 24px;flex-wrap:wrap}.page-head>div{min-width:0}.lede{margin-top:4px;color:var(--ink2);max-width:70em}.lede b{color:var(--ink)}
+.trail{margin-bottom:4px;font-size:12px}.trail a{color:var(--ink2);text-decoration:none}.trail a:hover{color:var(--ink)}.trail a::after{content:"/";margin:0 8px;color:var(--ink3)}
+.panel,.stats>div,.table,.graph,.timeline,.empty{border:1px solid var(--line);border-radius:8px;background:var(--panel)}
+.panel{padding:14px 16px 16px;display:flex;flex-direction:column;gap:12px;min-width:0}.panel :is(.table,.graph,.timeline,.empty){border:0}.panel .table{margin:0 -16px;border-radius:0}.panel .empty{padding:20px}.panel .timeline{padding:0}
+.split{display:grid;grid-template-columns:minmax(0,1fr);gap:16px;align-items:start}.split:has(>.side){grid-template-columns:minmax(0,1fr) 360px}
+.stats{display:grid;grid-template-columns:repeat(auto-fit,minmax(140px,1fr));gap:12px}.stats>div{padding:11px 16px 12px;min-width:0}.stats dt,.stats small{font-size:12px;color:var(--ink3)}.stats b{font-size:21px;font-weight:500;letter-spacing:-.02em;color:var(--tone,inherit)}
+.meter{display:block;height:4px;margin-top:5px;border-radius:2px;background:var(--line);overflow:hidden}.meter i{display:block;height:100%;background:var(--fill,var(--ready))}
+.facts{display:grid;grid-template-columns:fit-content(40%) minmax(0,1fr);gap:6px 20px;align-items:baseline}.facts dt{color:var(--ink3)}.facts dd{overflow-wrap:anywhere}
+.badge{display:inline-flex;gap:6px;align-items:center;width:fit-content;padding:0 9px;border-radius:99px;font-size:11.5px;font-weight:500;line-height:20px;white-space:nowrap;color:var(--tone);border:1px solid color-mix(in srgb,var(--fill) 45%,transparent)}
+.badge::before{content:"";width:7px;height:7px;flex:none;border-radius:50%;background:var(--tone)}.badge.tone-busy::before{background:none;border:2px solid}.badge.tone-review::before{border-radius:0;transform:rotate(45deg) scale(.9)}.badge.tone-bad::before{border-radius:0}.badge.tone-idle::before{background:none;border:1px solid}
+.notice{padding:10px 14px;border:1px solid var(--line);border-left:3px solid var(--fill,var(--line2));border-radius:6px;background:var(--panel);overflow-wrap:anywhere;white-space:normal}.failure,.said{display:grid;gap:5px;justify-items:start;text-align:left}.failure>b{color:var(--tone)}.row>.failure{flex-basis:100%;order:9}
+.tabs{display:flex;gap:4px;box-shadow:inset 0 -1px var(--line);overflow-x:auto;flex:none}.tabs a{display:flex;gap:7px;align-items:center;padding:8px 12px;color:var(--ink2);text-decoration:none;white-space:nowrap;border-bottom:2px solid transparent;outline-offset:-2px}.tabs a:hover{color:var(--ink)}.tabs [aria-current=true]{color:var(--ink);font-weight:600;border-color:var(--ink)}
+.load{display:contents}.empty{display:grid;gap:8px;justify-items:center;padding:52px 24px;text-align:center;color:var(--ink2)}.empty>b{font-size:15px;color:var(--ink)}.empty p{max-width:46em}.empty>code{margin-top:6px;padding:7px 14px;border-radius:6px;background:var(--raise);color:var(--ink)}
+.skeleton{display:grid;gap:10px}.skeleton i{height:38px;border-radius:6px;background:var(--raise);animation:pulse 1s infinite alternate}@keyframes pulse{to{opacity:.4}}
 
-.inspect{border-left:1px solid var(--line);background:var(--panel);padding:20px 22px;display:flex;flex-direction:column;gap:13px;min-width:0}
-.ihead{display:flex;gap:8px;align-items:center;flex-wrap:wrap}.ihead h2{margin-right:auto}h2{font-size:21px;line-height:1.1;font-weight:600;letter-spacing:-.02em}h2 small{font-size:13px;font-weight:400;color:var(--ink3);letter-spacing:0}
-h2.small{font-size:12px;letter-spacing:0;line-height:1.5}h2.small:not(:first-child){border-top:1px solid var(--line);padding-top:13px}
-.clusters{display:grid;grid-template-columns:repeat(5,1fr);gap:10px 8px}.clusters>div{display:grid;grid-template-columns:repeat(5,9px);gap:2px}
-.plan,.said{display:grid;gap:3px;font-size:12px;color:var(--ink2);border:1px solid var(--line2);border-radius:6px;padding:10px 12px;overflow-wrap:anywhere}.plan b{color:var(--ink)}.answer .said{border:0;padding:0;font-size:13px}.said.bad{border-color:var(--open);color:var(--open-ink)}
-.acts{display:flex;gap:8px}.acts button{flex:1;min-height:34px;border:1px solid var(--line2);border-radius:6px;font-weight:500}.acts button:hover:enabled{background:var(--raise)}
-.feed{list-style:none;padding:0;display:grid;gap:8px;font-size:12px;color:var(--ink2)}.feed li{display:grid;grid-template-columns:60px minmax(0,1fr)}.feed time{color:var(--ink3)}.feed b{color:var(--ink);font-weight:500}
-.rows{list-style:none;padding:0;display:grid;gap:2px}.rows button{width:100%;display:grid;grid-template-columns:34px 1fr;gap:0 8px;text-align:left;padding:6px 8px;border-radius:5px}.rows button .dim{grid-column:2;font-size:12px}.rows [aria-current=true]{background:var(--raise)}.rows button:hover{background:var(--raise)}
-.tasks{list-style:none;padding:0}.tasks li{display:grid;grid-template-columns:14px minmax(0,1fr);gap:12px;padding:11px 0;border-top:1px solid var(--line)}.tasks p{margin-top:4px;color:var(--ink2);font-size:12.5px}
-.tasks b+.dim{margin-left:8px}.tasks p .dim{margin-right:5px}
-.mark{width:11px;height:11px;margin-top:4px;border-radius:50%}.landed .mark{background:var(--ready-ink)}.working .mark{border:2.5px solid var(--transit)}.waiting .mark{border:1.5px dashed var(--ghost)}.left .mark{border:2.5px solid var(--open);border-radius:0}.tasks .held .mark{background:var(--conflict);border:0;border-radius:0;transform:rotate(45deg) scale(.85)}.why.review{border-color:var(--conflict)}
-.why{display:block;margin:4px 0 0;padding:6px 10px;border-left:2px solid var(--open);background:var(--panel);font:400 11.5px/1.5 var(--mono);white-space:pre-wrap;overflow-wrap:anywhere}
+.button{position:relative;display:inline-flex;gap:7px;align-items:center;justify-content:center;min-height:32px;padding:0 13px;border:1px solid var(--line2);border-radius:6px;background:var(--panel);color:var(--ink);font-weight:500;white-space:nowrap;text-decoration:none}.button:hover{background:var(--raise)}.button .icon{width:14px;height:14px}td .button{min-height:28px;padding:0 10px}
+.button.primary{background:var(--ink);border-color:var(--ink);color:var(--bg)}.button.primary:hover{background:var(--ink2)}.button.danger{color:var(--open-ink);border-color:var(--open)}.halt .icon{fill:currentColor}
+.button:is(:disabled,[aria-disabled=true]){opacity:.45;cursor:not-allowed}.button[aria-busy=true]{cursor:progress}.button[aria-busy=true]::before{content:"";width:11px;height:11px;border:2px solid;border-right-color:transparent;border-radius:50%;animation:spin .8s linear infinite}@keyframes spin{to{rotate:1turn}}
+.hold{overflow:hidden;touch-action:none;user-select:none}.hold::after{content:"";position:absolute;left:0;bottom:0;height:3px;width:0;background:var(--open)}.hold.held::after{width:100%;transition:width .8s linear}
+input:not([type=radio],[type=checkbox]),select,textarea{min-height:32px;max-width:100%;padding:5px 10px;border:1px solid var(--line2);border-radius:6px;background:var(--panel);color:var(--ink);outline-offset:-1px}textarea{resize:vertical}::placeholder{color:var(--ink3);opacity:1}input{accent-color:var(--ink)}
+.search{flex:1 1 220px;max-width:480px}.search input{width:100%}.select{display:flex;gap:8px;align-items:center;color:var(--ink3);max-width:100%}.select select{min-width:0}.field{display:grid;gap:5px;color:var(--ink2)}
+fieldset{border:0;padding:0;display:grid;gap:2px;min-width:0}legend{font-size:12px;color:var(--ink3);margin-bottom:4px;padding:0}fieldset label{display:flex;gap:10px;align-items:baseline;padding:6px 8px;margin:0 -8px;border-radius:5px;color:var(--ink2)}fieldset label:has(:checked){background:var(--raise)}fieldset b{color:var(--ink);display:inline-block;min-width:60px}
+dialog{margin:auto;width:520px;max-width:calc(100vw - 24px);border:1px solid var(--line2);border-radius:10px;background:var(--panel);color:var(--ink);padding:22px 24px;white-space:normal;text-align:left;box-shadow:0 20px 60px #0005}dialog[open]{display:grid;grid-template-columns:minmax(0,1fr);gap:16px}dialog>h2{font-size:18px;letter-spacing:-.01em}dialog::backdrop{background:#05080a99}
+.toasts{position:fixed;z-index:5;right:20px;bottom:20px;display:grid;gap:8px;max-width:min(440px,100vw - 40px);pointer-events:none}.toasts>div{display:flex;gap:14px;align-items:flex-start;justify-content:space-between;box-shadow:0 6px 24px #0003}.toasts :is(button,a){pointer-events:auto}.toasts button{width:20px;flex:none;color:var(--ink2)}
 
-dialog{margin:auto;width:500px;max-width:calc(100vw - 24px);border:1px solid var(--line2);border-radius:10px;background:var(--panel);color:var(--ink);padding:24px 26px}dialog[open]{display:grid;gap:15px}dialog::backdrop{background:rgb(5 8 10/.6)}
-fieldset{border:0;padding:0;display:grid;gap:2px}legend{font-size:12px;color:var(--ink3);margin-bottom:4px;padding:0}fieldset label{display:flex;gap:10px;align-items:baseline;padding:6px 8px;margin:0 -8px;border-radius:5px;color:var(--ink2)}fieldset label:has(:checked){background:var(--raise)}fieldset b{color:var(--ink);display:inline-block;min-width:60px}input[type=radio]{accent-color:var(--ink);translate:0 1px}
-.hold{position:relative;overflow:hidden;border-color:var(--open)!important;color:var(--open-ink)}.hold::after{content:"";position:absolute;left:0;bottom:0;height:3px;width:0;background:var(--open)}.hold.held::after{width:100%;transition:width .8s linear}
+.table{overflow-x:auto;position:relative}.table table{width:100%;border-collapse:collapse}.table :is(th,td){padding:9px 16px;text-align:left}.table th{font-size:12px;font-weight:500;color:var(--ink3);white-space:nowrap}.table td{border-top:1px solid var(--line);unicode-bidi:isolate;max-width:44em}
+.table .number{text-align:right;white-space:nowrap}.table:has(.wide) td:not(.wide){white-space:nowrap}.table .wide{width:100%;min-width:12em;overflow-wrap:anywhere}.table td code{overflow-wrap:inherit}.table td>.row{flex-wrap:nowrap}.table td>.row:has(.failure){flex-wrap:wrap}.linked{cursor:pointer}.linked td:first-child>a{color:var(--ink);font-weight:500;text-decoration:none}
+.linked:hover,.table tr:focus-within,:is(.table tr,.lane)[aria-current=true]{background:var(--raise)}[data-row]{outline-offset:-2px}.pager{display:flex;gap:8px;align-items:center;justify-content:flex-end}
+.code{padding:10px 12px;max-height:480px;overflow:auto;border:1px solid var(--line);border-radius:6px;background:var(--bg);font:400 12px/1.6 var(--mono);white-space:pre-wrap;overflow-wrap:anywhere}.copy{float:right;position:sticky;top:0;margin-left:12px;font:11px/19px var(--sans);color:var(--ink3)}.copy:hover{color:var(--ink)}.more{margin-left:6px;font-family:var(--sans);color:var(--ready-ink);text-decoration:underline}
+.json summary{width:fit-content;cursor:pointer;color:var(--ink3)}.json details>:not(summary){margin-left:16px}.json-number,.json-boolean{color:var(--ready-ink)}
+.graph{overflow:auto;max-height:70vh}.graph-linked{position:relative;margin:auto}.graph-linked .node{position:absolute}.graph-loose{display:flex;flex-wrap:wrap;gap:12px;padding:16px}.graph-loose:empty{display:none}.dense .graph-loose{gap:4px}.graph svg{display:block;overflow:visible}.graph path{fill:none;stroke:var(--ghost)}.graph .strong{stroke:var(--ink);stroke-width:1.6}.graph text{paint-order:stroke;stroke:var(--panel);stroke-width:5px}
+.node{display:grid;align-content:center;padding:0 10px;border:1px solid var(--line2);border-left:3px solid var(--fill);border-radius:6px;background:var(--bg);color:var(--ink);text-decoration:none;line-height:17px}.node>*{overflow:hidden;text-overflow:ellipsis;white-space:nowrap}.node>span{font-size:11.5px;color:var(--ink2)}a.node:hover{background:var(--raise)}.node[aria-current=true]{box-shadow:0 0 0 2px var(--ink)}.dense .node{padding:0;border:0;border-radius:2px;background:var(--fill)}
+.timeline{padding:8px 10px 10px}.lane{display:grid;grid-template-columns:minmax(80px,22%) minmax(0,1fr) 72px;gap:12px;align-items:center;height:30px;padding:0 6px;border-radius:4px}.lane>:is(a,span){overflow:hidden;text-overflow:ellipsis;white-space:nowrap}.lane>a{color:var(--ink);text-decoration:none}.lane>:last-child{text-align:right;font-size:12px}
+.lane>div{position:relative;height:100%;border-right:1px solid var(--line);background:linear-gradient(90deg,var(--line) 1px,transparent 0) 0/25%}.axis>div{display:flex;justify-content:space-between;align-items:center;border:0;background:none;font-size:11px;color:var(--ink3)}
+.bar{position:absolute;top:5px;height:20px;min-width:3px;border-radius:3px;background:var(--tone);color:var(--panel);font-size:11px;font-weight:500;line-height:20px;text-indent:6px;overflow:hidden;white-space:nowrap;text-decoration:none}.bar.tone-idle{background:var(--raise);color:var(--ink2);box-shadow:inset 0 0 0 1px var(--line2)}
 
-@media(max-width:900px){.view{grid-template-columns:minmax(0,1fr)}.inspect{border-left:0;border-top:1px solid var(--line)}.top{height:auto;flex-wrap:wrap;padding:10px 14px;gap:8px 12px}.top form{order:9;flex-basis:100%;max-width:none}.main{padding:16px 14px}.legend .hint{display:none}.halt{margin-left:auto}}
-@media(prefers-reduced-motion:reduce){*{transition:none!important}}
+@media(max-width:1100px){.split:has(>.side){grid-template-columns:minmax(0,1fr)}.person .dim{display:none}}
+@media(max-width:700px){.top{padding:0 12px;gap:2px}.where,.keys,.person>span,.table .optional{display:none}.rail{inset:auto 0 0;width:auto;flex-direction:row;gap:0;padding:4px;border:0;border-top:1px solid var(--line)}.rail a{flex:1;font-size:11px;padding:7px 0 4px}#main{margin:0;padding:16px 12px 84px}h1{font-size:20px}.toasts{bottom:72px}.table :is(th,td){padding:9px 10px}.stats{gap:8px}}
+@media(prefers-reduced-motion:reduce){*,::before{animation:none!important}}
 `;

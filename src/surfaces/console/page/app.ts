@@ -1,129 +1,54 @@
-/** The console: the mesh and the runs of one place as they are now, one line for questions, and one gesture that stops. */
-import { html, render, useEffect, useRef, useState } from 'htm/preact/standalone';
-import { type View, whole } from './figures.ts';
-import type { Answer, Boot, Now } from './data.ts';
-import { MeshView, Said } from './mesh.ts';
-import { RunsView } from './runs.ts';
-import { act, follow } from './wire.ts';
+/** Starts the console: signs in, and then draws the frame. */
+import { html, render, useLayoutEffect } from 'htm/preact/standalone';
+import { recoveries, signedOut } from './api.ts';
+import type { Area } from './area.ts';
+import { Load } from './components/states.ts';
+import type { View } from './figures.ts';
+import { Brand, Frame, sectionsOf } from './frame.ts';
+import { useData } from './resources.ts';
+import { type Session, session } from './session.ts';
+import { useStore } from './store.ts';
+import { beginSignIn, endSignIn, followAddress, setToken, token } from './token.ts';
+import * as registered from './views/index.ts';
 
-const HOLD_MS = 800;
-const boot = JSON.parse(document.querySelector('#boot')!.textContent) as Boot;
-const scheme = matchMedia('(prefers-color-scheme: dark)');
-let asked: string | null = null;
+const SESSION_MS = 10_000;
+const areas: readonly Area[] = Object.values(registered);
 
 function App(): View {
-  const [now, setNow] = useState<Now | null>(null);
-  const [gone, setGone] = useState('');
-  const [view, setView] = useState<'mesh' | 'runs' | null>(null);
-  const [dark, setDark] = useState(scheme.matches);
-  const [said, setSaid] = useState<Answer | null>(null);
-  const line = useRef<HTMLInputElement>(null);
-  const dialog = useRef<HTMLDialogElement>(null);
-  useEffect(() => {
-    void follow(
-      () => asked,
-      (next, why) => {
-        if (next !== null) setNow(next);
-        setGone(why);
-      },
-    );
-    scheme.addEventListener('change', () => setDark(scheme.matches));
-    document.addEventListener('keydown', (event) => {
-      if (event.target instanceof HTMLInputElement || event.ctrlKey || event.metaKey || event.altKey) return;
-      if (event.key === '/') {
-        event.preventDefault();
-        line.current?.focus();
-      }
-      if (event.key === 'H') dialog.current?.showModal();
-    });
+  const bearer = useStore(token);
+  return useStore(signedOut) ? html`<${SignIn} />` : html`<${SignedIn} key=${bearer} />`;
+}
+
+function SignedIn(): View {
+  const server = useData<Session>('/server', SESSION_MS);
+  if (server.data === undefined) return html`<main class="gate"><${Brand} /><h1 class="hidden">Console</h1><${Load} of=${server}>${() => null}<//></main>`;
+  session.set(server.data);
+  endSignIn();
+  return html`<${Frame} areas=${areas} />`;
+}
+
+function SignIn(): View {
+  useLayoutEffect(() => {
+    document.title = 'Sign in · Skein';
+    beginSignIn();
   }, []);
-  useEffect(() => void (document.documentElement.dataset['theme'] = dark ? 'dark' : 'light'), [dark]);
-  if (now === null) return html`<main class="wait"><p>${gone === '' ? 'loading' : gone}</p></main>`;
-  const shown = view ?? (now.mesh === null ? 'runs' : 'mesh');
-  const ask = async (event: Event): Promise<void> => {
+  const submit = (event: Event): void => {
     event.preventDefault();
-    const words = line.current!.value.trim();
-    line.current!.select(); // what is typed next replaces it
-    if (words !== '') setSaid(await act(['say', words]));
+    setToken((event.target as HTMLFormElement).querySelector('input')!.value.trim().replace(/^.*[#?&]k=/, ''));
   };
-  const tab = (name: 'mesh' | 'runs', text: string): View =>
-    html`<button type="button" aria-current=${shown === name} onClick=${() => setView(name)}>${text}</button>`;
-  return html`<header class="top">
-      <b class="brand">skein</b>
-      <nav aria-label="Views">${now.mesh !== null && tab('mesh', 'Mesh')}${tab('runs', 'Runs')}</nav>
-      ${now.mesh !== null && html`<span class=${`pill ${now.mesh.status.mode === 'FULL' ? 'ready' : 'open'}`}>${now.mesh.status.mode}</span>`}
-      ${now.mesh !== null && html`<form onSubmit=${ask}><input ref=${line} type="search" aria-label="Ask or command" placeholder="Ask or command: what is happening in sector 7?" /><kbd>/</kbd></form>`}
-      <span class=${`live ${gone === '' ? '' : 'stale'}`} role="status">${gone === '' ? 'live' : gone}</span>
-      <button type="button" class="theme" onClick=${() => setDark(!dark)}>${dark ? 'Light' : 'Dark'}</button>
-      <button type="button" class="halt" onClick=${() => dialog.current!.showModal()}>Halt…</button>
-    </header>
-    ${now.halts.length > 0 && html`<p class="halted" role="alert">${now.halts.map(({ id, scope, level }) => `${scope} is ${level} (${id})`).join(', ')}. To resume, run in a terminal: <code>skein resume ${now.halts[0]!.id}</code></p>`}
-    ${said !== null && html`<div class="answer"><${Said} answer=${said} /><button type="button" onClick=${() => setSaid(null)}>Close</button></div>`}
-    <main id="main" tabindex="-1">
-      ${shown === 'mesh' && now.mesh !== null ? html`<${MeshView} mesh=${now.mesh} boot=${boot} dark=${dark} />` : html`<${RunsView} runs=${now.runs} run=${now.run} choose=${(run: string) => (asked = run)} />`}
-    </main>
-    <${HaltDialog} dialog=${dialog} now=${now} />`;
+  const form = html`<form class="stack" onSubmit=${submit}>
+    <p>The token is missing or no longer valid. Open or paste the URL that <code>skein console</code> or <code>skein up</code> printed.</p>
+    <label class="field">URL or token<input type="password" autocomplete="off" required /></label>
+    <button type="submit" class="button primary">Sign in</button>
+  </form>`;
+  const Custom = areas.find((area) => area.SignIn !== undefined)?.SignIn;
+  return html`<main class="gate"><${Brand} /><h1>Sign in</h1>${Custom === undefined ? form : html`<${Custom}>${form}<//>`}</main>`;
 }
 
-function HaltDialog({ dialog, now }: { readonly dialog: { current: HTMLDialogElement | null }; readonly now: Now }): View {
-  const [verb, setVerb] = useState('halt');
-  const [scope, setScope] = useState('all');
-  const [done, setDone] = useState<Answer | null>(null);
-  const timer = useRef(0);
-  const [held, setHeld] = useState(false);
-  const running = now.run !== null && now.run.phase !== 'finished' && now.run.phase !== 'stopped' ? now.run : null;
-  const working = running?.tasks.filter(({ state }) => state === 'working').length ?? 0;
-  const reached = [
-    ...(working > 0 ? [`${whole(working)} running in run ${running!.run}`] : []),
-    ...(scope === 'all' && now.mesh !== null ? [`${whole(now.mesh.status.active)} in the mesh`] : []),
-  ];
-  const press = (): void => {
-    if (held) return;
-    setHeld(true);
-    timer.current = window.setTimeout(() => void act([verb, scope]).then(setDone), HOLD_MS);
-  };
-  const leave = (): void => {
-    clearTimeout(timer.current);
-    setHeld(false);
-  };
-  const isKey = (event: KeyboardEvent): boolean => event.key === 'Enter' || event.key === ' ';
-  const choice = (name: string, value: string, current: string, set: (value: string) => void, text: View | string): View =>
-    html`<label
-      ><input type="radio" name=${name} checked=${current === value} onChange=${() => set(value)} /><span>${text}</span></label
-    >`;
-  return html`<dialog ref=${dialog} aria-labelledby="halt-title" onClose=${() => setDone(null)}>
-    <h2 id="halt-title">Halt work here?</h2>
-    <fieldset>
-      <legend>Level</legend>
-      ${choice('level', 'reduce', verb, setVerb, html`<b>Reduce</b> finish running work, start nothing new`)}
-      ${choice('level', 'halt', verb, setVerb, html`<b>Halt</b> stop every program now, keep saved state`)}
-    </fieldset>
-    <fieldset>
-      <legend>Scope</legend>
-      ${choice('scope', 'all', scope, setScope, 'everything in this directory')}
-      ${running !== null && choice('scope', `run/${running.run}`, scope, setScope, `run ${running.run}`)}
-    </fieldset>
-    <p class="dim">
-      ${reached.length === 0 ? 'No agents are running.' : `Affected agents: ${reached.join(', ')}.`} To resume, you need a
-      terminal and your signing key.
-    </p>
-    ${done !== null && html`<${Said} answer=${done} />`}
-    <div class="acts">
-      <button type="button" onClick=${() => dialog.current!.close()}>${done === null ? 'Keep running' : 'Close'}</button>
-      <button
-        type="button"
-        class=${`hold ${held ? 'held' : ''}`}
-        disabled=${done?.ok === true}
-        onPointerDown=${press}
-        onPointerUp=${leave}
-        onPointerLeave=${leave}
-        onKeyDown=${(event: KeyboardEvent) => isKey(event) && press()}
-        onKeyUp=${(event: KeyboardEvent) => isKey(event) && leave()}
-      >
-        Hold to ${verb}
-      </button>
-    </div>
-  </dialog>`;
-}
-
+const sheet = new CSSStyleSheet();
+sheet.replaceSync(areas.map(({ css = '' }) => css).join('\n'));
+document.adoptedStyleSheets = [sheet];
+recoveries.push(...areas.flatMap(({ recover }) => recover ?? []));
+token.watch(() => token.value === '' || signedOut.set(false));
+followAddress(`/${sectionsOf(areas)[0]!.id}`);
 render(html`<${App} />`, document.querySelector('#app')!);

@@ -9,3 +9,25 @@ export const percent = (part: number, of: number): string =>
   of === 0 ? '0' : part === of ? '100' : (Math.floor((1000 * part) / of) / 10).toFixed(1);
 
 export const clock = (at: number): string => new Date(at).toTimeString().slice(0, 8);
+
+/** Whatever can be drawn: text, a number, a view, a list of them, or nothing. */
+export type Content = unknown;
+
+/** The meaning of a colour: healthy or done, in progress, waiting for a person, failed, and neutral. */
+export type Tone = 'ok' | 'busy' | 'review' | 'bad' | 'idle';
+
+/** Amounts under a cent keep two significant digits. */
+export function formatDollars(dollars: number): string {
+  const digits = dollars > 0 && dollars < 0.01 ? { maximumSignificantDigits: 2 } : {};
+  return dollars.toLocaleString('en', { style: 'currency', currency: 'USD', ...digits });
+}
+
+/** `1 task`, `2,000 tasks`. */
+export function plural(count: number, one: string, many = `${one}s`): string {
+  return `${whole(count)} ${count === 1 ? one : many}`;
+}
+
+/** Shows control and text-direction characters as escapes, so that text cannot pass for other text. */
+export function visible(text: string): string {
+  return text.replaceAll(/(?![\t\n]|\r\n)[\p{Cc}\u202a-\u202e\u2066-\u2069]/gu, (char) => `\\u${char.charCodeAt(0).toString(16).padStart(4, '0')}`);
+}

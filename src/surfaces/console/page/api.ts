@@ -1,0 +1,100 @@
+/** Requests to the HTTP API. Paths are below `/api/v1`. */
+import { Store } from './store.ts';
+import { token } from './token.ts';
+
+export interface Problem {
+  /** 0 if the server could not be reached. */
+  readonly status: number;
+  readonly code: string;
+  readonly detail: string;
+  readonly details?: readonly string[];
+  readonly next?: string;
+}
+
+export class ApiError extends Error {
+  readonly problem: Problem;
+
+  constructor(problem: Problem) {
+    super(problem.detail);
+    this.problem = problem;
+  }
+}
+
+export interface ApiRequest {
+  readonly method?: string;
+  readonly body?: unknown;
+  readonly headers?: Readonly<Record<string, string>>;
+  readonly signal?: AbortSignal;
+}
+
+/** Called for a refused request. If it returns headers, such as the proof of a passkey, the request is repeated once with them. */
+export type Recover = (problem: Problem, url: string, request: ApiRequest) => Promise<Readonly<Record<string, string>> | null>;
+
+export const recoveries: Recover[] = [];
+/** True from a 401 until the next sign-in. */
+export const signedOut = new Store(false);
+export const UNREACHABLE: Problem = { status: 0, code: 'unreachable', detail: 'The server has stopped or is unreachable.' };
+
+export const api = {
+  get: <T>(path: string): Promise<T> => call(`/api/v1${path}`),
+  post: <T>(path: string, body: unknown = {}, headers: ApiRequest['headers'] = {}): Promise<T> =>
+    call(`/api/v1${path}`, { method: 'POST', body, headers }),
+  delete: <T>(path: string): Promise<T> => call(`/api/v1${path}`, { method: 'DELETE' }),
+};
+
+/** The JSON of any URL of this server. Throws an `ApiError`. */
+export async function call<T>(url: string, request?: ApiRequest): Promise<T> {
+  return (await (await send(url, request)).json()) as T;
+}
+
+/** Resolves only with a successful response. */
+export async function send(url: string, request: ApiRequest = {}, isRepeat = false): Promise<Response> {
+  const { method = 'GET', body, signal = null } = request;
+  const bearer = token.value;
+  const headers = {
+    ...(bearer === '' ? {} : { authorization: `Bearer ${/^[!-~]+$/.test(bearer) ? bearer : 'invalid'}` }),
+    ...(body === undefined ? {} : { 'content-type': 'application/json' }),
+    ...request.headers,
+  };
+  const response = await fetch(url, { method, headers, signal, body: body === undefined ? null : JSON.stringify(body) }).catch(() => {
+    const next = method === 'GET' ? '' : 'The action may have been carried out: check before you repeat it.';
+    throw new ApiError({ ...UNREACHABLE, next });
+  });
+  if (response.ok) return response;
+  const { status, statusText } = response;
+  const given = (await response.json().catch(() => null)) as Partial<Problem> | null;
+  const problem = { code: 'http', detail: `The server answered ${status} ${statusText}`, ...given, status };
+  for (const recover of isRepeat ? [] : recoveries) {
+    const more = await recover(problem, url, request);
+    if (more !== null) return send(url, { ...request, headers: { ...request.headers, ...more } }, true);
+  }
+  if (status === 401 && bearer === token.value) signedOut.set(true);
+  throw new ApiError(problem);
+}
+
+export function problemOf(error: unknown): Problem {
+  if (error instanceof ApiError) return error.problem;
+  return { status: 0, code: 'failed', detail: error instanceof Error ? error.message : String(error) };
+}
+
+export interface ServerEvent {
+  readonly event: string;
+  readonly id: string | undefined;
+  readonly data: unknown;
+}
+
+/** The server-sent events of a response. `onBytes` is also called for heartbeats. */
+export async function* eventsOf(response: Response, onBytes: () => void): AsyncGenerator<ServerEvent> {
+  const reader = response.body!.pipeThrough(new TextDecoderStream()).getReader();
+  let rest = '';
+  for (let part = await reader.read(); !part.done; part = await reader.read()) {
+    onBytes();
+    const blocks = (rest + part.value).split('\n\n');
+    rest = blocks.pop()!;
+    for (const block of blocks) {
+      const fields = new Map(block.split('\n').map((line) => line.split(/: (.*)/s, 2) as [string, string]));
+      const data = fields.get('data');
+      if (data !== undefined) yield { event: fields.get('event') ?? 'message', id: fields.get('id'), data: JSON.parse(data) };
+    }
+  }
+}

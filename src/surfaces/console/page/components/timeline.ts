@@ -1,0 +1,53 @@
+/** Bars on a common time axis, one lane for each row. */
+import { html, useState } from 'htm/preact/standalone';
+import { formatDuration } from '../../../../kernel/duration.ts';
+import { type Tone, type View, whole } from '../figures.ts';
+
+const LANES_PER_STEP = 200;
+
+export interface Bar {
+  /** Epoch milliseconds. A null end means that it is still going on. */
+  readonly from: number;
+  readonly to: number | null;
+  readonly label?: string;
+  readonly tone?: Tone;
+  readonly href?: string;
+}
+
+export interface Lane {
+  readonly label: string;
+  readonly href?: string;
+  /** Indents the label. */
+  readonly depth?: number;
+  readonly current?: boolean;
+  readonly bars: readonly Bar[];
+}
+
+export function Timeline({ label, lanes }: { readonly label: string; readonly lanes: readonly Lane[] }): View {
+  const [shown, setShown] = useState(LANES_PER_STEP);
+  const now = Date.now();
+  const endOf = ({ from, to }: Bar): number => Math.max(from, to ?? now);
+  const bars = lanes.flatMap((lane) => lane.bars);
+  const start = bars.reduce((first, { from }) => Math.min(first, from), Infinity);
+  const span = bars.reduce((most, bar) => Math.max(most, endOf(bar) - start), 1);
+  const share = (ms: number): string => `${(100 * ms) / span}%`;
+  const draw = (bar: Bar): View => {
+    const title = `${bar.label === undefined ? '' : `${bar.label}: `}${formatDuration(endOf(bar) - bar.from)}, from +${formatDuration(bar.from - start)}`;
+    const style = { left: share(bar.from - start), width: share(endOf(bar) - bar.from) };
+    return html`<${bar.href === undefined ? 'span' : 'a'} class=${`bar tone-${bar.tone ?? 'ok'}`} href=${bar.href} title=${title} style=${style}>${bar.label}<//>`;
+  };
+  return html`<div class="timeline" role="group" aria-label=${label}>
+    <div class="lane axis">
+      <span></span><div>${[0, 0.5, 1].map((part) => html`<span>${part === 0 ? '0' : formatDuration(span * part)}</span>`)}</div><span></span>
+    </div>
+    ${lanes.slice(0, shown).map(
+      (lane) =>
+        html`<div class="lane" data-row aria-current=${lane.current}>
+          <${lane.href === undefined ? 'span' : 'a'} href=${lane.href} title=${lane.label} style=${{ paddingLeft: Math.min(8, lane.depth ?? 0) * 12 }}>${lane.label}<//>
+          <div>${lane.bars.map(draw)}</div>
+          <span class="dim">${lane.bars.length > 0 && formatDuration(lane.bars.reduce((sum, bar) => sum + endOf(bar) - bar.from, 0))}</span>
+        </div>`,
+    )}
+    ${lanes.length > shown && html`<button type="button" class="more" onClick=${() => setShown(shown * 2)}>Show more (${whole(lanes.length - shown)} left)</button>`}
+  </div>`;
+}

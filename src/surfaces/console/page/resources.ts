@@ -1,0 +1,66 @@
+/** The hooks through which views read the API. A null path loads nothing. */
+import { useLayoutEffect, useMemo, useRef } from 'htm/preact/standalone';
+import { linkHere, navigate, useQuery, withQuery } from './router.ts';
+import { type Loaded, LOADING, type Pace, Source } from './sources.ts';
+import { Store, useStore } from './store.ts';
+
+export interface Resource<T> extends Loaded<T> {
+  readonly reload: () => void;
+}
+
+export interface Page<T> {
+  readonly items: readonly T[];
+  readonly next: string | null;
+}
+
+export interface Paged<T, P = Page<T>> extends Resource<P> {
+  /** Null on the last and on the first page. */
+  readonly next: (() => void) | null;
+  readonly previous: (() => void) | null;
+  /** False after a deep link into the list, from which `previous` leads to the first page. */
+  readonly knowsPrevious: boolean;
+}
+
+const NOTHING = new Store<Loaded<unknown>>(LOADING);
+
+/** Reads once, or every `pace` milliseconds, and again after each action. */
+export function useData<T>(path: string | null, pace: Pace = 'once'): Resource<T> {
+  const source = useMemo(() => (path === null ? null : Source.of(path, pace)), [path, pace]);
+  useLayoutEffect(() => source?.use(), [source]);
+  return { ...(useStore(source ?? NOTHING) as Loaded<T>), reload: () => source?.reload() };
+}
+
+/** Follows a live route. Any other route is polled. */
+export function useLive<T>(path: string | null): Resource<T> {
+  return useData(path, 'live');
+}
+
+/** One page of a list. Its cursor is in the URL, under `param`, and applies only while `path` stays the same. */
+export function usePaged<T, P extends Page<T> = Page<T>>(
+  path: string | null,
+  { pace = 'once', param = 'page', limit }: { readonly pace?: Pace; readonly param?: string; readonly limit?: number } = {},
+): Paged<T, P> {
+  const prefix = `${hashOf(path ?? '')}.`;
+  const given = useQuery()[param] ?? '';
+  const current = given.startsWith(prefix) ? given : '';
+  const before = useRef(new Map<string, string>()).current;
+  const resource = useData<P>(path === null ? null : withQuery(path, { cursor: current.slice(prefix.length), limit }), pace);
+  const cursor = resource.data?.next ?? null;
+  const next = (): void => {
+    before.set(prefix + cursor, current);
+    navigate(linkHere({ [param]: prefix + cursor }));
+  };
+  const previous = (): void => navigate(linkHere({ [param]: before.get(current) }));
+  return {
+    ...resource,
+    next: cursor === null ? null : next,
+    previous: current === '' ? null : previous,
+    knowsPrevious: current === '' || before.has(current),
+  };
+}
+
+function hashOf(text: string): string {
+  let hash = 0;
+  for (let i = 0; i < text.length; i++) hash = (Math.imul(hash, 31) + text.charCodeAt(i)) >>> 0;
+  return hash.toString(36);
+}

@@ -1,0 +1,151 @@
+/** Keeps the data of one API path current for all components that show it: streams or polls, retries, and rests while hidden. */
+import { ApiError, eventsOf, type Problem, send, UNREACHABLE } from './api.ts';
+import { Store } from './store.ts';
+
+/** A browser opens six connections to a server, for all tabs together. Further live paths are polled. */
+const STREAMS_MAX = 3;
+const POLL_MS = 2000;
+const RETRY_MS = 1000;
+const RETRY_MS_MAX = 10_000;
+/** The server sends a heartbeat every 15 seconds. */
+const SILENCE_MS = 40_000;
+
+export interface Loaded<T> {
+  readonly state: 'loading' | 'ready' | 'error' | 'disconnected';
+  /** The last value. It stays while disconnected and during a server error. */
+  readonly data: T | undefined;
+  readonly problem: Problem | null;
+}
+
+/** Once, as a stream, or every so many milliseconds. */
+export type Pace = 'once' | 'live' | number;
+
+export const LOADING: Loaded<never> = { state: 'loading', data: undefined, problem: null };
+/** When the connection was lost, or null. */
+export const disconnectedAt = new Store<number | null>(null);
+const sources = new Map<string, Source>();
+let streams = 0;
+
+export class Source extends Store<Loaded<unknown>> {
+  readonly #path: string;
+  readonly #pace: Pace;
+  #users = 0;
+  #failures = 0;
+  #isStreaming = false;
+  #stop = new AbortController();
+
+  static of(path: string, pace: Pace): Source {
+    const key = `${pace} ${path}`;
+    return sources.get(key) ?? sources.set(key, new Source(path, pace)).get(key)!;
+  }
+
+  private constructor(path: string, pace: Pace) {
+    super(LOADING);
+    this.#path = path;
+    this.#pace = pace;
+  }
+
+  /** Loads until the last user has called the returned function. */
+  use(): () => void {
+    sources.set(`${this.#pace} ${this.#path}`, this);
+    if (this.#users++ === 0) this.reload();
+    return () => {
+      if (--this.#users > 0) return;
+      this.#stop.abort();
+      sources.delete(`${this.#pace} ${this.#path}`);
+      updateConnection();
+    };
+  }
+
+  /** Hidden tabs keep no connection. */
+  onVisibility(): void {
+    if (this.#pace !== 'once' || this.value.state !== 'ready') this.reload();
+  }
+
+  /** An open stream reports changes by itself. */
+  refresh(): void {
+    if (!this.#isStreaming) this.reload();
+  }
+
+  reload(): void {
+    this.#stop.abort();
+    this.#stop = new AbortController();
+    if (this.#users > 0 && !document.hidden) void this.#run(this.#stop.signal);
+  }
+
+  async #run(signal: AbortSignal): Promise<void> {
+    let pauseMs = this.#pace === 'live' ? POLL_MS : this.#pace;
+    try {
+      await this.#read(signal);
+    } catch (error) {
+      if (signal.aborted) return;
+      const problem = error instanceof ApiError ? error.problem : UNREACHABLE;
+      this.#fail(problem);
+      if (pauseMs !== 'once' || isTransient(problem)) pauseMs = Math.min(RETRY_MS_MAX, RETRY_MS * 2 ** this.#failures++);
+    }
+    if (pauseMs !== 'once') setTimeout(() => signal.aborted || this.reload(), pauseMs);
+  }
+
+  async #read(stop: AbortSignal): Promise<void> {
+    const mayStream = this.#pace === 'live' && streams < STREAMS_MAX;
+    const done = new AbortController();
+    const signal = AbortSignal.any([stop, done.signal]);
+    let watchdog = 0;
+    const heard = (): void => {
+      clearTimeout(watchdog);
+      if (this.#pace !== 'once') watchdog = setTimeout(() => done.abort(), SILENCE_MS);
+    };
+    if (mayStream) streams += 1;
+    signal.addEventListener('abort', () => {
+      clearTimeout(watchdog);
+      this.#isStreaming = false;
+      if (mayStream) streams -= 1;
+    });
+    try {
+      heard();
+      const response = await send(`/api/v1${this.#path}`, { signal, headers: mayStream ? { accept: 'text/event-stream' } : {} });
+      if (response.headers.get('content-type')?.startsWith('text/event-stream') !== true) return this.#succeed(await response.json());
+      this.#isStreaming = true;
+      for await (const { event, data } of eventsOf(response, heard))
+        if (event === 'problem') this.#fail(data as Problem);
+        else this.#succeed(data);
+      throw new ApiError(UNREACHABLE); // a live stream has no end
+    } finally {
+      done.abort();
+    }
+  }
+
+  #succeed(data: unknown): void {
+    const wasDisconnected = this.value.state === 'disconnected';
+    this.#failures = 0;
+    this.set({ state: 'ready', data, problem: null });
+    if (wasDisconnected) for (const other of sources.values()) if (other.value.state === 'disconnected') other.reload();
+    updateConnection();
+  }
+
+  #fail(problem: Problem): void {
+    this.set({ state: problem.status === 0 ? 'disconnected' : 'error', data: isTransient(problem) ? this.value.data : undefined, problem });
+    updateConnection();
+  }
+}
+
+function isTransient({ status }: Problem): boolean {
+  return status === 0 || status === 429 || (status >= 500 && status !== 501);
+}
+
+function updateConnection(): void {
+  const isLost = [...sources.values()].some(({ value }) => value.state === 'disconnected');
+  disconnectedAt.set(isLost ? (disconnectedAt.value ?? Date.now()) : null);
+}
+
+/** Reads everything on screen again, as after an action. */
+export function refreshAll(): void {
+  for (const source of sources.values()) source.refresh();
+}
+
+export function reconnect(): void {
+  for (const source of sources.values()) source.reload();
+}
+
+addEventListener('online', reconnect);
+document.addEventListener('visibilitychange', () => sources.forEach((source) => source.onVisibility()));

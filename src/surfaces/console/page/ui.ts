@@ -1,0 +1,21 @@
+/** Everything that a view needs. */
+export { html, useEffect, useMemo, useRef, useState } from 'htm/preact/standalone';
+export { formatDuration } from '../../../kernel/duration.ts';
+export { api, ApiError, call, type Problem, problemOf } from './api.ts';
+export type { Area, ViewProps } from './area.ts';
+export { Action, type ActionProps, useAction } from './components/action.ts';
+export { Dialog, toast } from './components/dialog.ts';
+export { Search, Select } from './components/filters.ts';
+export { Graph, type GraphEdge, type GraphNode } from './components/graph.ts';
+export { HoldButton } from './components/hold.ts';
+export { Icon } from './components/icons.ts';
+export { Badge, Facts, Notice, PageHeader, Panel, Split, type Stat, Stats, type Tab, Tabs } from './components/layout.ts';
+export { Empty, Failure, Load } from './components/states.ts';
+export { type Column, Pager, Table } from './components/table.ts';
+export { type Bar, type Lane, Timeline } from './components/timeline.ts';
+export { Clipped, Code, Json, Time } from './components/values.ts';
+export { clock, type Content, formatDollars, percent, plural, type Tone, type View, visible, whole } from './figures.ts';
+export { useShortcut } from './keyboard.ts';
+export { type Page, type Paged, type Resource, useData, useLive, usePaged } from './resources.ts';
+export { link, linkHere, navigate, path, setQuery, useQuery, withQuery } from './router.ts';
+export { type Role, useRefusal, useSession } from './session.ts';

@@ -1,0 +1,15 @@
+/** The areas of the console. Every export is an `Area`. */
+
+// Inbox and halts
+export { HALT } from '../halt.ts';
+
+// Runs
+
+// Fleets
+
+// Memory, policy and ledger
+
+// Mesh
+export { MESH } from './mesh.ts';
+
+// Sign-in
