@@ -63,6 +63,7 @@ const LONG = [
   'test/{runtime/postgres,cluster}/**/*.test.ts',
   'test/surfaces/a2a/{a2a-work,a2a}.test.ts',
   'test/surfaces/console/console.test.ts',
+  'test/surfaces/console/frame.test.ts',
   'test/surfaces/mcp/mcp.test.ts',
   'test/surfaces/report/browser.test.ts',
   'test/{chaos,packed,real}/**/*.test.ts',
