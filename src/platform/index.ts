@@ -55,6 +55,7 @@ export type { HostBackend } from './host-backend.ts';
 export { askHost, changeStored, type HostCommands, serveCommands } from './host-commands.ts';
 export { schemaLibrary } from '../runtime/embedded/checking.ts';
 export { listen } from '../runtime/embedded/health-server.ts';
+export { createGuardedServer, type GuardOptions, isLoopback } from '../runtime/embedded/http-guard.ts';
 export { makeHome } from '../runtime/embedded/home.ts';
 export { isAlive, type ProcessIdentity, identityOf } from '../runtime/embedded/process-identity.ts';
 export { prometheusRules } from '../governance/alerts.ts';

@@ -1,0 +1,113 @@
+/** The checks that every HTTP server of Skein makes before it looks at a request: Host, Origin, size, rate and time. */
+import type { IncomingMessage, Server, ServerResponse } from 'node:http';
+import { Clients } from './http-guard-clients.ts';
+
+export interface GuardOptions {
+  /** The address that the server listens on. */
+  readonly host: string;
+  /** The URL under which other machines reach it. */
+  readonly publicUrl?: string | null;
+  /** PEM. Makes it an HTTPS server. */
+  readonly tls?: { readonly cert: string; readonly key: string } | null;
+  /** Whether a proxy appends the client's address to `X-Forwarded-For`. */
+  readonly behindProxy?: boolean;
+  /** Compared with `Content-Length`. A listener that reads a body must also count its bytes. Default: 1 MiB. */
+  readonly bodyBytesMax?: number;
+  /** For receiving a request, not for answering it. Default: 30 s. */
+  readonly requestMsMax?: number;
+  /** Per client address. Default: 500. */
+  readonly requestsPerSecond?: number;
+  /** Requests with valid credentials have a rate limit of their own, which anonymous requests cannot exhaust. */
+  readonly isAuthenticated?: (request: IncomingMessage) => boolean;
+  /** Whether a request without an `Authorization` header is a sign-in, which has failed if its status is 401. */
+  readonly isSignIn?: (request: IncomingMessage) => boolean;
+  /** Exempts a request from the Host check. Default: all, if neither a loopback address nor `publicUrl` tells the server's name. */
+  readonly anyHost?: (request: IncomingMessage) => boolean;
+  /** Writes an error. Default: `{"error": message}`. */
+  readonly refuse?: (response: ServerResponse, status: number, message: string) => void;
+  /** Receives what the listener throws. The client gets a 500 without details. */
+  readonly onError?: (error: unknown) => void;
+}
+
+const AUTHENTICATED_PER_SECOND = 20_000;
+const HEADERS_MS_MAX = 10_000;
+const CONNECTIONS_MAX = 4_096;
+
+export function createGuardedServer(
+  options: GuardOptions,
+  listener: (request: IncomingMessage, response: ServerResponse) => unknown,
+): Server {
+  const { host, tls = null, bodyBytesMax = 2 ** 20, requestMsMax = 30_000, requestsPerSecond = 500, refuse = refuseInJson } = options;
+  const publicUrl = URL.parse(options.publicUrl ?? '');
+  const { anyHost = () => publicUrl === null && !isLoopback(host) } = options;
+  const listening = host.includes(':') ? `[${host}]` : host.toLowerCase();
+  const names = new Set([publicUrl?.hostname ?? listening, listening, 'localhost', '127.0.0.1', '[::1]']);
+  const clients = new Clients();
+
+  function refusalOf(request: IncomingMessage, response: ServerResponse): readonly [number, string] | null {
+    const { origin, authorization, 'content-length': length } = request.headers;
+    const authority = (request.headers.host ?? '').toLowerCase();
+    // A site whose DNS name was pointed at this address sends its own name.
+    if (!names.has(authority.replace(/:\d+$/, '')) && !anyHost(request))
+      return [421, `the Host header must be ${publicUrl === null ? '127.0.0.1 or localhost' : 'that of the public URL'}`];
+    const own = authority === publicUrl?.host ? publicUrl.origin : `${tls === null ? 'http' : 'https'}://${authority}`;
+    if (origin !== undefined && origin !== own && origin !== publicUrl?.origin)
+      return [403, 'requests from the pages of other sites are not allowed'];
+    const client = clients.of(addressOf(request, options.behindProxy === true));
+    const credential = authorization ?? (options.isSignIn?.(request) === true ? request.url : undefined);
+    if (credential !== undefined) {
+      const settle = client.attempt(credential);
+      if (settle === null) return [429, 'too many failed sign-ins from this address; try again in a few seconds'];
+      response.once('close', () => settle(response.statusCode));
+    }
+    const [kind, rate] =
+      options.isAuthenticated?.(request) === true
+        ? (['authenticated', AUTHENTICATED_PER_SECOND] as const)
+        : (['anonymous', requestsPerSecond] as const);
+    if (!client.take(kind, rate)) return [429, `more than ${rate} requests per second from this address`];
+    return Number(length) > bodyBytesMax ? [413, `the request body exceeds ${bodyBytesMax} bytes`] : null;
+  }
+
+  async function answer(request: IncomingMessage, response: ServerResponse): Promise<void> {
+    try {
+      const refusal = refusalOf(request, response);
+      if (refusal === null) return void (await listener(request, response));
+      if (refusal[0] === 429) response.setHeader('retry-after', '2');
+      refuse(response, ...refusal);
+    } catch (error) {
+      options.onError?.(error);
+      if (response.headersSent) response.destroy();
+      else refuse(response, 500, 'internal error');
+    }
+  }
+
+  const headersTimeout = Math.min(HEADERS_MS_MAX, requestMsMax);
+  const limits = { requestTimeout: requestMsMax, headersTimeout, connectionsCheckingInterval: Math.ceil(headersTimeout / 2) };
+  // An import of node:http would add 50 ms to every start, whether anything listens or not.
+  const server =
+    tls === null
+      ? process.getBuiltinModule('node:http').createServer(limits)
+      : process.getBuiltinModule('node:https').createServer({ ...limits, ...tls, handshakeTimeout: headersTimeout });
+  server.maxConnections = CONNECTIONS_MAX;
+  server.on('request', (request: IncomingMessage, response: ServerResponse) => void answer(request, response));
+  return server;
+}
+
+/** Takes an IP address or a host name. */
+export function isLoopback(host: string): boolean {
+  return /^(?:localhost|\[?::1\]?|(?:::ffff:)?127(?:\.\d+){3})$/i.test(host);
+}
+
+export function refuseInJson(response: ServerResponse, status: number, error: string): void {
+  response.writeHead(status, { 'content-type': 'application/json' }).end(`${JSON.stringify({ error })}\n`);
+}
+
+function addressOf({ headers, socket }: IncomingMessage, behindProxy: boolean): string {
+  // The earlier entries are whatever the client sent.
+  const forwarded = behindProxy ? String(headers['x-forwarded-for'] ?? '').split(',').at(-1)! : '';
+  const address = forwarded.trim().slice(0, 64) || (socket.remoteAddress ?? '');
+  if (address.includes('.')) return address.replace(/:\d+$/, '');
+  // One IPv6 subscriber has a whole /64.
+  const [head = [], tail = []] = address.split('::').map((part) => part.split(':').filter(Boolean));
+  return [...head, ...Array.from({ length: 8 - head.length - tail.length }, () => '0'), ...tail].slice(0, 4).join(':');
+}
