@@ -10,9 +10,9 @@ interface Section {
 
 /**
  * Not for users. `SKEIN_EXEC` marks the processes of one execution, so that the process supervisor can find them all. The HTTP
- * API sets `SKEIN_PERSON` for a command that it runs on a person's behalf.
+ * API sets `SKEIN_ON_BEHALF_OF` for a command that it runs on a person's behalf.
  */
-export const INTERNAL: readonly string[] = ['SKEIN_EXEC', 'SKEIN_PERSON'];
+export const INTERNAL: readonly string[] = ['SKEIN_EXEC', 'SKEIN_ON_BEHALF_OF'];
 
 export const SECTIONS: readonly Section[] = [
   {

@@ -33,7 +33,7 @@ export interface ApiContext {
   /** A running fleet, embedded or in the cluster. Throws 404 for an unknown fleet and 503 for a stopped one. */
   fleet(name: string): Promise<FleetConnection>;
   /**
-   * Runs `skein` on this state directory and cluster, with the person's name in `SKEIN_PERSON`. Returns its JSON document, or throws
+   * Runs `skein` on this state directory and cluster, with the person's name in `SKEIN_ON_BEHALF_OF`. Returns its JSON document, or throws
    * its problem. Pass a client's text only as `--flag=value`, after `--`, or as `stdin`.
    */
   command<T = unknown>(person: Person, args: readonly string[], stdin?: string): Promise<T>;
@@ -45,7 +45,7 @@ export function openContext({ surface, home, cluster = {} }: ContextOptions): Ap
   const resources = new Resources();
   const links = new FleetLinks(home, cluster, resources);
   const calls = new Calls(surface.cwd);
-  const env = { ...surface.env, SKEIN_API_TOKEN: undefined, SKEIN_HOME: home, ...clusterVariables(cluster) };
+  const env = { ...surface.env, SKEIN_API_TOKEN: undefined, SKEIN_OIDC_CLIENT_SECRET: undefined, SKEIN_HOME: home, ...clusterVariables(cluster) };
   let commands = 0;
   return {
     surface,
@@ -67,7 +67,7 @@ export function openContext({ surface, home, cluster = {} }: ContextOptions): Ap
       if (commands >= COMMANDS_MAX) throw new ApiError(503, 'overloaded', `${COMMANDS_MAX} actions are in progress already`);
       commands += 1;
       try {
-        const text = await calls.start(args, undefined, stdin, { ...env, SKEIN_PERSON: person.name }).document;
+        const text = await calls.start(args, undefined, stdin, { ...env, SKEIN_ON_BEHALF_OF: person.name }).document;
         const document = parsed(text) as { readonly schema?: string } | null;
         if (document === null) throw new Error(`skein ${args[0]} wrote no document: ${text}`);
         if (document.schema === 'skein.problem.v1') throw errorOfProblem(document as unknown as Problem);
