@@ -1,17 +1,28 @@
 /** Who makes a request, and what they may do. */
+import { hash } from 'node:crypto';
 
 export const ROLES = ['viewer', 'operator', 'approver'] as const;
 export type Role = (typeof ROLES)[number];
 
 export interface Person {
-  /** As the ledger records it. */
+  /** As the ledger records it. See `recordedName`. */
   readonly name: string;
   readonly roles: readonly Role[];
   /** How the person was authenticated. */
   readonly how: 'token' | 'oidc';
+  /** When the session ends, in milliseconds since the epoch. A token has none. */
+  readonly expiresAt?: number;
 }
+
+const NAME_MAX = 100;
 
 /** Every role includes `viewer`. `operator` and `approver` do not include each other. */
 export function hasRole({ roles }: Person, role: Role): boolean {
   return role === 'viewer' ? roles.length > 0 : roles.includes(role);
+}
+
+/** At most 100 printable ASCII characters without spaces or parentheses. Different texts give different names. */
+export function recordedName(text: string): string {
+  const name = text.replaceAll(/[^!-~]|[%()~]/gu, (char) => Buffer.from(char).toString('hex').replaceAll(/../g, '%$&'));
+  return name.length <= NAME_MAX ? name : `${name.slice(0, NAME_MAX - 33)}~${hash('sha256', text).slice(0, 32)}`;
 }

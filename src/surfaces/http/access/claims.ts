@@ -1,0 +1,34 @@
+/** The name and the roles that an identity provider's claims give a person. Pure. */
+import { type Person, recordedName, ROLES } from '../person.ts';
+import type { OidcSettings } from './access-file.ts';
+
+type Claims = Readonly<Record<string, unknown>>;
+
+/** `sources` are the ID token and the answer of the UserInfo endpoint, which may each hold part of the claims. */
+export function personOf(
+  subject: string,
+  sources: readonly Claims[],
+  { grants, groupsClaim }: Pick<OidcSettings, 'grants' | 'groupsClaim'>,
+): Person {
+  const email = sources.map(verifiedEmail).find((found) => found !== null);
+  const groups = new Set(sources.flatMap((claims) => claimAt(claims, groupsClaim)));
+  const held = grants.filter(
+    (grant) =>
+      grant.subjects.includes(subject) ||
+      grant.emails.some((one) => one === email) ||
+      grant.groups.some((group) => groups.has(group)),
+  );
+  const roles = ROLES.filter((role) => held.some((grant) => grant.role === role));
+  return { name: recordedName(email ?? `sub:${subject}`), roles, how: 'oidc' };
+}
+
+function verifiedEmail({ email, email_verified: verified }: Claims): string | null {
+  // Some providers send the flag as text. With a colon, an address could pass for `token:NAME`.
+  if ((verified !== true && verified !== 'true') || typeof email !== 'string' || !/^[^:]+@[^:]+$/.test(email)) return null;
+  return email.replaceAll(/[A-Z]/g, (letter) => letter.toLowerCase()); // Unicode's rules would turn the Kelvin sign into k
+}
+
+/** A claim's name may be a URL, so it counts as a dotted path only if there is no such claim. */
+function claimAt(claims: Claims, name: string): unknown {
+  return claims[name] ?? name.split('.').reduce<unknown>((value, key) => (value as Claims | undefined)?.[key], claims);
+}

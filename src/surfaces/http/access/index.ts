@@ -1,0 +1,134 @@
+/** Decides which requests the server answers, and gives each a person. */
+import type { IncomingMessage } from 'node:http';
+import { isIP } from 'node:net';
+import { userInfo } from 'node:os';
+import type { Hono } from 'hono';
+import { InvalidOptionError } from '../../../kernel/index.ts';
+import { type GuardOptions, isLoopback } from '../../../platform/index.ts';
+import { assetOf } from '../../console/index.ts';
+import { hasToken } from '../../shared/token.ts';
+import { ApiError } from '../errors.ts';
+import { hasRole, type Person, recordedName, type Role, ROLES } from '../person.ts';
+import type { Http, HttpEnv } from '../request.ts';
+import { newToken, programToken } from '../token-file.ts';
+import { type AccessSettings, NO_SETTINGS, readAccessFile } from './access-file.ts';
+import { openPasskeys } from './passkeys.ts';
+import { CALLBACK, openSignIn } from './sign-in.ts';
+import { readTransport, type Transport, type TransportOptions } from './transport.ts';
+
+const NEEDS_TLS = 'pass --public-url, with --https-cert and --https-key unless a TLS proxy is in front';
+
+export interface AccessOptions extends TransportOptions {
+  readonly home: string;
+  readonly env: Readonly<Record<string, string | undefined>>;
+  /** The address that the server listens on. */
+  readonly host: string;
+  /** Whether other machines may use `/live` and `/act` in plain HTTP, as `skein console` has always let them. */
+  readonly plainRemote: boolean;
+  /** The path of the access file. */
+  readonly file?: string | null;
+  /** Receives warnings and the codes for registering passkeys. */
+  readonly log?: (line: string) => void;
+}
+
+export interface Access {
+  readonly guard: Transport & Pick<GuardOptions, 'isAuthenticated' | 'isSignIn'>;
+  /** Adds the middleware and the routes that come before all others. */
+  install(app: Hono<HttpEnv>): void;
+  /** Null without valid credentials. Called again from time to time while a stream is open. */
+  identify(http: Http): Promise<Person | null>;
+  /** Throws if the person may not make this request. */
+  authorize(person: Person, role: Role, http: Http): Promise<void>;
+  /** The address to open in a browser. Without OIDC it contains a secret. */
+  url(origin: string): string;
+}
+
+/** Throws a `SkeinError` for a wrong setting. */
+export async function openAccess(options: AccessOptions): Promise<Access> {
+  const { home, env, host, plainRemote, file = null, log = () => {} } = options;
+  const transport = readTransport(options, log);
+  const { publicUrl } = transport;
+  const settings = file === null ? NO_SETTINGS : await readAccessFile(file, env);
+  if (settings.oidc !== null && publicUrl === null)
+    throw new InvalidOptionError('oidc needs --public-url, to which the provider returns after a sign-in');
+  if (settings.requirePasskey && publicUrl !== null && isIP(new URL(publicUrl).hostname.replaceAll(/[[\]]/g, '')) !== 0)
+    throw new InvalidOptionError('require-passkey needs a host name in --public-url: browsers refuse passkeys for an IP address');
+  if (plainRemote && publicUrl === null && !isLoopback(host))
+    log(`other machines cannot use the console or the API in plain HTTP: ${NEEDS_TLS}`);
+  const pageToken = settings.oidc === null ? newToken() : null;
+  const holders = holdersOf(settings, [pageToken, programToken(home, env)], publicUrl === null ? loginName() : 'token:api');
+  const passkeys = settings.requirePasskey ? await openPasskeys(home, publicUrl, log) : null;
+  const signIn = settings.oidc === null ? null : await openSignIn(settings.oidc, publicUrl!, log);
+
+  const personOf = (request: IncomingMessage): Person | null =>
+    (request.headers.authorization === undefined
+      ? signIn?.sessionOf(request)?.person
+      : holders.find(({ token }) => hasToken(request.headers, token))?.person) ?? null;
+
+  return {
+    guard: {
+      ...transport,
+      isAuthenticated: (request) => personOf(request) !== null,
+      isSignIn: ({ url = '' }) => url.startsWith(CALLBACK),
+    },
+    install(app) {
+      app.use(async (http, next) => {
+        const { path } = http.req;
+        if (publicUrl !== null || isLoopback(http.env.incoming.socket.remoteAddress ?? '')) return next();
+        if (plainRemote && (path === '/live' || path === '/act' || (await assetOf(path)) !== null)) return next();
+        throw new ApiError(403, 'remote-access', 'this server does not answer other machines in plain HTTP', { next: NEEDS_TLS });
+      });
+      app.get('/auth/methods', (http) => http.json({ oidc: signIn !== null, passkeys: passkeys !== null }));
+      signIn?.install(app);
+      passkeys?.install(app, (http) => {
+        const person = personOf(http.env.incoming);
+        if (person === null) throw new ApiError(401, 'unauthenticated', 'the credentials are missing, invalid or expired');
+        return withRole(person, 'approver');
+      });
+    },
+    async identify({ env: { incoming, outgoing } }) {
+      // An action is left to finish, so that its caller learns the outcome.
+      const open = incoming.method === 'GET' && !outgoing.closed ? signIn?.sessionOf(incoming)?.responses : undefined;
+      if (open?.has(outgoing) === false) open.add(outgoing.once('close', () => open.delete(outgoing)));
+      return personOf(incoming);
+    },
+    async authorize(person, role, http) {
+      withRole(person, role);
+      if (role === 'approver' && http.req.method !== 'GET') await passkeys?.confirm(person, http);
+    },
+    url(origin) {
+      const base = publicUrl ?? (passkeys === null ? origin : `http://localhost:${new URL(origin).port || 80}`);
+      return pageToken === null ? `${base}/` : `${base}/#k=${pageToken}`;
+    },
+  };
+}
+
+function withRole(person: Person, role: Role): Person {
+  if (hasRole(person, role)) return person;
+  throw new ApiError(403, 'forbidden', `this request needs the role ${role}`);
+}
+
+/** `own` are the server's own tokens, which have all roles. */
+function holdersOf(
+  { tokens }: AccessSettings,
+  own: readonly (string | null)[],
+  ownName: string,
+): { readonly token: string; readonly person: Person }[] {
+  const all = [
+    ...own.flatMap((token) => (token === null ? [] : [{ token, name: ownName, roles: ROLES }])),
+    ...tokens.map((entry) => ({ ...entry, name: `token:${entry.name}` })),
+  ];
+  return all.map(({ token, name, roles }) => {
+    const first = all.find((other) => other.token === token)!;
+    if (first.name !== name) throw new InvalidOptionError(`${first.name} and ${name} have the same token; each needs its own`);
+    return { token, person: { name, roles, how: 'token' } };
+  });
+}
+
+function loginName(): string {
+  try {
+    return recordedName(userInfo().username);
+  } catch {
+    return 'token:api'; // a container's user may have no name
+  }
+}

@@ -1,0 +1,51 @@
+/** The public keys of passkeys, one file each. They are read at every use, so deleting a file revokes its passkey at once. */
+import { hash, randomUUID } from 'node:crypto';
+import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { StorageError } from '../../../kernel/index.ts';
+import { makeHome } from '../../../platform/index.ts';
+
+export interface Passkey {
+  readonly version: 1;
+  readonly person: string;
+  /** The host name that it is bound to. */
+  readonly site: string;
+  /** In base64url, like `publicKey`. */
+  readonly id: string;
+  readonly publicKey: string;
+  readonly counter: number;
+  readonly createdAt: number;
+}
+
+export function readPasskeys(home: string, person: string, site: string): Passkey[] {
+  const directory = join(home, 'passkeys');
+  const files = existsSync(directory) ? readdirSync(directory) : [];
+  return files
+    .filter((file) => file.replace(/\.\w{16}\.json$/, '/') === `${stemOf(person)}/`)
+    .map((file) => readPasskey(join(directory, file)))
+    .filter((passkey) => passkey.person === person && passkey.site === site);
+}
+
+export function writePasskey(home: string, passkey: Passkey): string {
+  makeHome(home);
+  mkdirSync(join(home, 'passkeys'), { recursive: true, mode: 0o700 });
+  const path = join(home, 'passkeys', `${stemOf(passkey.person)}.${hash('sha256', passkey.id).slice(0, 16)}.json`);
+  const draft = `${path}.${randomUUID()}`;
+  writeFileSync(draft, `${JSON.stringify(passkey, null, 2)}\n`, { mode: 0o600, flush: true });
+  renameSync(draft, path);
+  return path;
+}
+
+function readPasskey(path: string): Passkey {
+  try {
+    const passkey = JSON.parse(readFileSync(path, 'utf8')) as Passkey;
+    if (passkey.version === 1 && typeof passkey.publicKey === 'string') return passkey;
+  } catch {
+    // reported below
+  }
+  throw new StorageError(`${path} is damaged or was written by a later version; delete it and register the passkey again`);
+}
+
+function stemOf(person: string): string {
+  return person.replaceAll(/[^\w.@-]/g, '_');
+}

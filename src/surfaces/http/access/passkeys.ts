@@ -1,0 +1,140 @@
+/** WebAuthn for the approver role: registration with a one-time code, and a fresh assertion for each request. */
+import { hash, randomBytes } from 'node:crypto';
+import type { AuthenticationResponseJSON, RegistrationResponseJSON } from '@simplewebauthn/server';
+import type { Hono } from 'hono';
+import { Type } from '../../../protocol/index.ts';
+import { ApiError } from '../errors.ts';
+import type { Person } from '../person.ts';
+import { type Http, type HttpEnv, readBody, readJson } from '../request.ts';
+import { type Passkey, readPasskeys, writePasskey } from './passkey-files.ts';
+import { loadPeer } from './peer.ts';
+
+const CHALLENGE_MS = 120_000;
+const CODE_MS = 900_000;
+const CHALLENGES_PER_PERSON = 16;
+const REGISTRATION = 'registration';
+
+export interface Passkeys {
+  /** `admit` gives the approver of a request, without asking for a passkey. */
+  install(app: Hono<HttpEnv>, admit: (http: Http) => Person): void;
+  /** Throws unless the request has an assertion that was made for exactly this method, URL and body. */
+  confirm(person: Person, http: Http): Promise<void>;
+}
+
+export async function openPasskeys(home: string, publicUrl: string | null, log: (line: string) => void): Promise<Passkeys> {
+  const webauthn = await loadPeer(() => import('@simplewebauthn/server'), 'require-passkey', '@simplewebauthn/server@14');
+  const site = publicUrl === null ? 'localhost' : new URL(publicUrl).hostname;
+  const challenges = new Challenges();
+  const codes = new Map<string, { readonly code: string; readonly until: number }>();
+  const passkeysOf = ({ name }: Person): Passkey[] => readPasskeys(home, name, site);
+  const expected = (person: Person, purpose: string, http: Http) => ({
+    expectedChallenge: (challenge: string) => challenges.redeem(person, purpose, challenge),
+    expectedOrigin: publicUrl ?? `http://localhost${/:\d+$/.exec(http.req.header('host') ?? '')?.[0] ?? ''}`,
+    expectedRPID: site,
+    requireUserVerification: true,
+  });
+
+  function install(app: Hono<HttpEnv>, admit: (http: Http) => Person): void {
+    app.get('/auth/passkeys', (http) => http.json({ items: passkeysOf(admit(http)).map(({ createdAt }) => ({ createdAt })) }));
+    // The code goes to the server's log, so a stolen session is not enough to register a passkey.
+    app.post('/auth/passkeys/code', (http) => {
+      const { name } = admit(http);
+      for (const [holder, { until }] of codes) if (Date.now() >= until) codes.delete(holder);
+      if (!codes.has(name)) {
+        const code = randomBytes(8).toString('hex');
+        codes.set(name, { code, until: Date.now() + CODE_MS });
+        const grouped = code.match(/.{4}/g)!.join('-');
+        log(`${name} wants to register a passkey. If that is really them, give them the code ${grouped} within 15 minutes`);
+      }
+      return http.json({});
+    });
+    app.post('/auth/passkeys/options', async (http) => {
+      const person = admit(http);
+      const given = (await readJson(http, Type.Object({ code: Type.String() }))) as { readonly code: string };
+      const { code = '', until = 0 } = codes.get(person.name) ?? {};
+      if (Date.now() >= until || hash('sha256', given.code.toLowerCase().replaceAll(/[\s-]/g, '')) !== hash('sha256', code))
+        throw new ApiError(403, 'invalid-code', 'the registration code is wrong, used or expired');
+      const options = await webauthn.generateRegistrationOptions({
+        rpName: 'Skein',
+        rpID: site,
+        userName: person.name,
+        challenge: challenges.issue(person, `${REGISTRATION} ${code}`),
+        timeout: CHALLENGE_MS,
+        excludeCredentials: passkeysOf(person).map(({ id }) => ({ id })),
+        authenticatorSelection: { residentKey: 'preferred', userVerification: 'required' },
+      });
+      return http.json(options);
+    });
+    app.post('/auth/passkeys', async (http) => {
+      const person = admit(http);
+      const response = (await readJson(http, Type.Object({}))) as RegistrationResponseJSON;
+      const purpose = `${REGISTRATION} ${codes.get(person.name)?.code}`;
+      const result = await webauthn.verifyRegistrationResponse({ response, ...expected(person, purpose, http) }).catch(() => null);
+      if (result?.verified !== true || !codes.delete(person.name)) throw invalid();
+      const { id, publicKey, counter } = result.registrationInfo.credential;
+      const key = Buffer.from(publicKey).toString('base64url');
+      const path = writePasskey(home, { version: 1, person: person.name, site, id, publicKey: key, counter, createdAt: Date.now() });
+      log(`${person.name} registered a passkey; to revoke it, delete ${path}`);
+      return http.json({}, 201);
+    });
+  }
+
+  async function confirm(person: Person, http: Http): Promise<void> {
+    const purpose = hash('sha256', JSON.stringify([http.req.method, http.env.incoming.url, await readBody(http)]));
+    const passkeys = passkeysOf(person);
+    if (passkeys.length === 0) {
+      const next = 'in the console, select your name and then "Register a passkey"';
+      throw new ApiError(403, 'passkey-missing', `this request needs a passkey, and ${person.name} has none`, { next });
+    }
+    const header = http.req.header('skein-passkey');
+    if (header === undefined) {
+      const publicKey = await webauthn.generateAuthenticationOptions({
+        rpID: site,
+        challenge: challenges.issue(person, purpose),
+        timeout: CHALLENGE_MS,
+        allowCredentials: passkeys.map(({ id }) => ({ id })),
+        userVerification: 'required',
+      });
+      const error = new ApiError(403, 'passkey-required', 'this request must be confirmed with a passkey');
+      Object.assign(error.problem, { publicKey });
+      throw error;
+    }
+    const verify = async (): Promise<Passkey | null> => {
+      const response = JSON.parse(header) as AuthenticationResponseJSON;
+      const passkey = passkeys.find(({ id }) => id === response.id);
+      if (passkey === undefined) return null;
+      const credential = { ...passkey, publicKey: new Uint8Array(Buffer.from(passkey.publicKey, 'base64url')) };
+      const result = await webauthn.verifyAuthenticationResponse({ response, credential, ...expected(person, purpose, http) });
+      return result.verified ? { ...passkey, counter: result.authenticationInfo.newCounter } : null;
+    };
+    const used = await verify().catch(() => null);
+    // It may have been revoked meanwhile, and writing its counter would bring it back.
+    if (used === null || !passkeysOf(person).some(({ id }) => id === used.id)) throw invalid();
+    if (used.counter > 0) writePasskey(home, used);
+  }
+
+  return { install, confirm };
+}
+
+function invalid(): ApiError {
+  return new ApiError(403, 'passkey-invalid', "the passkey's answer is invalid, expired or for another request", { next: 'try again' });
+}
+
+/** Each challenge counts once, for one person and one purpose. */
+class Challenges {
+  readonly #open = new Map<string, { readonly name: string; readonly purpose: string; readonly until: number }>();
+
+  issue({ name }: Person, purpose: string): Uint8Array<ArrayBuffer> {
+    for (const [old, { until }] of this.#open) if (Date.now() >= until) this.#open.delete(old);
+    const own = [...this.#open].filter(([, entry]) => entry.name === name);
+    if (own.length >= CHALLENGES_PER_PERSON) this.#open.delete(own[0]![0]);
+    const challenge = randomBytes(32);
+    this.#open.set(challenge.toString('base64url'), { name, purpose, until: Date.now() + CHALLENGE_MS });
+    return new Uint8Array(challenge);
+  }
+
+  redeem({ name }: Person, purpose: string, challenge: string): boolean {
+    const entry = this.#open.get(challenge);
+    return entry?.name === name && this.#open.delete(challenge) && entry.purpose === purpose && Date.now() < entry.until;
+  }
+}

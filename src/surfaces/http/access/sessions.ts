@@ -1,0 +1,54 @@
+/** The sessions of people who signed in. They live in memory and are never extended. */
+import { hash } from 'node:crypto';
+import type { ServerResponse } from 'node:http';
+import type { Person } from '../person.ts';
+import { newToken } from '../token-file.ts';
+
+const SESSIONS_MAX = 10_000;
+const PER_PERSON_MAX = 20;
+
+export interface Session {
+  readonly person: Person & { readonly expiresAt: number };
+  /** The responses in progress, which end with the session. */
+  readonly responses: Set<ServerResponse>;
+  readonly timer: NodeJS.Timeout;
+}
+
+export class Sessions {
+  /** By the hash of the id, oldest first. */
+  readonly #sessions = new Map<string, Session>();
+
+  /** Returns the session's id. At a limit, the oldest session ends. */
+  begin(person: Person, lifetimeMs: number): string {
+    const own = [...this.#sessions].filter(([, session]) => session.person.name === person.name);
+    if (own.length >= PER_PERSON_MAX) this.#end(own[0]![0]);
+    if (this.#sessions.size >= SESSIONS_MAX) this.#end(this.#sessions.keys().next().value!);
+    const id = newToken();
+    const key = keyOf(id);
+    const timer = setTimeout(() => this.#end(key), lifetimeMs).unref();
+    this.#sessions.set(key, { person: { ...person, expiresAt: Date.now() + lifetimeMs }, responses: new Set(), timer });
+    return id;
+  }
+
+  find(id: string): Session | null {
+    const key = keyOf(id);
+    // Timers do not run while the machine is suspended.
+    if (Date.now() >= (this.#sessions.get(key)?.person.expiresAt ?? 0)) this.#end(key);
+    return this.#sessions.get(key) ?? null;
+  }
+
+  end(id: string): void {
+    this.#end(keyOf(id));
+  }
+
+  #end(key: string): void {
+    const session = this.#sessions.get(key);
+    this.#sessions.delete(key);
+    clearTimeout(session?.timer);
+    for (const response of session?.responses ?? []) response.destroy();
+  }
+}
+
+function keyOf(id: string): string {
+  return hash('sha256', id, 'base64');
+}

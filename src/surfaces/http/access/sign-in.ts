@@ -1,0 +1,83 @@
+/** The browser's side of OpenID Connect: the routes under `/auth`, and the session cookie. */
+import type { IncomingMessage } from 'node:http';
+import type { Hono } from 'hono';
+import { html } from 'hono/html';
+import type { ContentfulStatusCode } from 'hono/utils/http-status';
+import { ApiError } from '../errors.ts';
+import type { Http, HttpEnv } from '../request.ts';
+import { newToken } from '../token-file.ts';
+import type { OidcSettings } from './access-file.ts';
+import { openProvider } from './provider.ts';
+import { type Session, Sessions } from './sessions.ts';
+
+export const CALLBACK = '/auth/callback';
+// With this prefix, no other host of the same domain can set them.
+const SESSION = '__Host-skein-session';
+const ATTEMPT = '__Host-skein-sign-in';
+const ATTEMPT_MS = 600_000;
+
+export interface SignIn {
+  install(app: Hono<HttpEnv>): void;
+  sessionOf(request: IncomingMessage): Session | null;
+}
+
+export async function openSignIn(settings: OidcSettings, origin: string, log: (line: string) => void): Promise<SignIn> {
+  const provider = await openProvider(settings, origin + CALLBACK, log);
+  const sessions = new Sessions();
+  // A browser adds the cookie by itself, also for other ports and hosts of the site. Only the console's page may use it to act.
+  const idOf = (request: IncomingMessage): string =>
+    request.method === 'GET' || request.method === 'HEAD' || request.headers.origin === origin ? cookieOf(request, SESSION) : '';
+
+  async function begin(http: Http): Promise<Response> {
+    const attempt = newToken();
+    const url = await provider.authorizationUrl(attempt);
+    setCookie(http, ATTEMPT, attempt, ATTEMPT_MS);
+    return http.redirect(url, 303);
+  }
+
+  async function finish(http: Http): Promise<Response> {
+    const { incoming } = http.env;
+    const person = await provider.finish(cookieOf(incoming, ATTEMPT), new URL(http.req.url).search);
+    setCookie(http, ATTEMPT, '', 0);
+    sessions.end(idOf(incoming));
+    if (person.roles.length === 0) {
+      log(`${person.name} signed in, but has no role`);
+      throw new ApiError(403, 'forbidden', `${person.name} has no role here. Ask the person who runs this server for one.`);
+    }
+    setCookie(http, SESSION, sessions.begin(person, settings.sessionMs), settings.sessionMs);
+    return http.redirect('/', 303);
+  }
+
+  return {
+    sessionOf: (request) => sessions.find(idOf(request)),
+    install(app) {
+      app.get('/auth/login', (http) => begin(http).catch((error: unknown) => failurePage(http, error)));
+      app.get(CALLBACK, (http) => finish(http).catch((error: unknown) => failurePage(http, error)));
+      app.post('/auth/logout', (http) => {
+        if (http.req.header('origin') !== origin) throw new ApiError(403, 'forbidden', `sign out from ${origin}`);
+        sessions.end(idOf(http.env.incoming));
+        setCookie(http, SESSION, '', 0);
+        return http.json({});
+      });
+    },
+  };
+}
+
+function cookieOf({ headers }: IncomingMessage, name: string): string {
+  return new RegExp(`(?:^|; *)${name}=([\\w-]+)`).exec(headers.cookie ?? '')?.[1] ?? '';
+}
+
+function setCookie(http: Http, name: string, value: string, ms: number): void {
+  const sameSite = name === ATTEMPT ? 'Lax' : 'Strict'; // the return from the provider is a navigation from another site
+  const cookie = `${name}=${value}; Max-Age=${Math.ceil(ms / 1000)}; Path=/; HttpOnly; Secure; SameSite=${sameSite}`;
+  http.header('Set-Cookie', cookie, { append: true });
+}
+
+function failurePage(http: Http, error: unknown): Response | Promise<Response> {
+  if (!(error instanceof ApiError)) throw error;
+  // prettier-ignore
+  const page = html`<!doctype html><html lang="en"><meta charset="utf-8"><meta name="viewport" content="width=device-width, initial-scale=1">
+<title>Sign-in failed · Skein</title><link rel="stylesheet" href="/console.css">
+<main class="gate"><h1>Sign-in failed</h1><p>${error.problem.detail}</p><p><a class="button primary" href="/auth/login">Try again</a></p></main></html>`;
+  return http.html(page, error.problem.status as ContentfulStatusCode);
+}

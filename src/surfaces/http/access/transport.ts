@@ -1,0 +1,57 @@
+/** How other machines reach the server: its public URL and its certificate. */
+import { X509Certificate } from 'node:crypto';
+import { readFileSync } from 'node:fs';
+import { isIP } from 'node:net';
+import { InvalidOptionError, messageOf } from '../../../kernel/index.ts';
+import { type GuardOptions, isLoopback } from '../../../platform/index.ts';
+
+export interface TransportOptions {
+  readonly publicUrl?: string | null;
+  /** The paths of PEM files. */
+  readonly httpsCert?: string | null;
+  readonly httpsKey?: string | null;
+}
+
+/** `publicUrl` is an origin. */
+export type Transport = Required<Pick<GuardOptions, 'publicUrl' | 'tls' | 'behindProxy'>>;
+
+/** Throws `InvalidOptionError`. */
+export function readTransport(options: TransportOptions, warn: (line: string) => void): Transport {
+  const { publicUrl = null, httpsCert = null, httpsKey = null } = options;
+  const url = publicUrl === null ? null : secureUrl(publicUrl, '--public-url');
+  if (url !== null && url.href !== `${url.origin}/`)
+    throw new InvalidOptionError(`--public-url takes an origin without a path or a login, such as ${url.origin}`);
+  const isHttps = url?.protocol === 'https:';
+  if (httpsCert === null && httpsKey === null) return { publicUrl: url?.origin ?? null, tls: null, behindProxy: isHttps };
+  if (httpsCert === null || httpsKey === null) throw new InvalidOptionError('--https-cert and --https-key go together');
+  if (!isHttps) throw new InvalidOptionError('--https-cert needs --public-url with the https URL that the certificate is for');
+  const tls = { cert: readSetting(httpsCert, '--https-cert'), key: readSetting(httpsKey, '--https-key') };
+  let certificate: X509Certificate;
+  try {
+    certificate = new X509Certificate(tls.cert);
+    process.getBuiltinModule('node:tls').createSecureContext(tls);
+  } catch (error) {
+    throw new InvalidOptionError(`${httpsCert} and ${httpsKey} are not a PEM certificate and its key: ${messageOf(error)}`);
+  }
+  // Only warnings: a proxy that encrypts again may accept the certificate, and a fleet must still start.
+  const name = url.hostname.replaceAll(/[[\]]/g, '');
+  if ((isIP(name) === 0 ? certificate.checkHost(name) : certificate.checkIP(name)) === undefined)
+    warn(`the certificate ${httpsCert} is not valid for ${name}`);
+  if (Date.parse(certificate.validTo) < Date.now()) warn(`the certificate ${httpsCert} expired on ${certificate.validTo}`);
+  return { publicUrl: url.origin, tls, behindProxy: false };
+}
+
+/** An https URL, or an http URL of this machine. */
+export function secureUrl(text: string, setting: string): URL {
+  const url = URL.parse(text);
+  if (url !== null && (url.protocol === 'https:' || (url.protocol === 'http:' && isLoopback(url.hostname)))) return url;
+  throw new InvalidOptionError(`${setting} must be an https URL, or an http URL of localhost, not "${text}"`);
+}
+
+export function readSetting(path: string, setting: string): string {
+  try {
+    return readFileSync(path, 'utf8');
+  } catch (error) {
+    throw new InvalidOptionError(`${setting}: cannot read ${path} (${(error as NodeJS.ErrnoException).code})`);
+  }
+}
