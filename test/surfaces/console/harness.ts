@@ -1,13 +1,13 @@
 // Drives the console in Chromium. Open it once per file, in `beforeAll`. With SKEIN_SCREENSHOTS naming a directory, it writes pictures.
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
-import { expect } from 'vitest';
+import { expect, vi } from 'vitest';
 import { AXE, executable, openBrowser } from '../../fixtures/browser.ts';
 
 export const noChromium = executable === undefined;
 export type ConsolePage = Awaited<ReturnType<typeof openConsole>>;
 
-const TIMEOUT_MS = 60_000;
+const TIMEOUT_MS = 15_000;
 const DESKTOP = { width: 1440, height: 900 };
 const PHONE = { width: 390, height: 844 };
 const SHOTS = process.env.SKEIN_SCREENSHOTS;
@@ -55,7 +55,7 @@ export async function openConsole(url: string, contextOptions = {}) {
 
   /** Polls until the check passes, but gives up at the first error of the page. */
   async function until(check: () => Promise<unknown>) {
-    await expect.poll(async () => errors.length > 0 || (await check(), true), { timeout: TIMEOUT_MS, interval: 50 }).toBe(true);
+    await vi.waitFor(async () => errors.length > 0 || (await check()), { timeout: TIMEOUT_MS, interval: 50 });
     expect(errors).toEqual([]);
   }
   const count = (selector: string) => page.locator(selector).count();
