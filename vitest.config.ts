@@ -65,6 +65,7 @@ const LONG = [
   'test/surfaces/console/console.test.ts',
   'test/surfaces/console/frame.test.ts',
   'test/surfaces/mcp/mcp.test.ts',
+  'test/surfaces/http/{cluster,messages}.test.ts',
   'test/surfaces/report/browser.test.ts',
   'test/{chaos,packed,real}/**/*.test.ts',
 ];

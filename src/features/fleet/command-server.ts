@@ -3,7 +3,9 @@ import { InvalidOptionError, SkeinError } from '../../kernel/index.ts';
 import type { ControlAnswer, ControlRequest } from '../../runtime/embedded/index.ts';
 import { FLOW_ROOM } from '../flow/core/index.ts';
 import type { Flow, FlowOutput } from '../flow/index.ts';
+import { listContracts } from './contract-list.ts';
 import type { MeshService } from './mesh/service.ts';
+import { endedResults } from './results.ts';
 import { socketRequest } from './socket-request.ts';
 import type { OutputLog } from './subscriptions.ts';
 import type { FleetDefinition } from './types.ts';
@@ -59,6 +61,10 @@ export class CommandServer {
     switch (request.op) {
       case 'describe':
         return this.#summary();
+      case 'contracts':
+        return listContracts(this.#definition);
+      case 'results':
+        return endedResults(flow, request.ids, request.wait);
       case 'status':
         return flow.status();
       case 'send':

@@ -32,7 +32,9 @@ export { pullPolicy, pushPolicy, activePolicy } from './cluster/control/policy-m
 export { rotateKeys } from './cluster/security/keyring.ts';
 export { createToken, listMembers, revokeNode, unlockFleet } from './cluster/security/members.ts';
 export { askNodes, readClusterStatus, readOutlines, type ClusterStatus, type NodeReply } from './cluster/control/status.ts';
-export type { SignalState } from './wire.ts';
+export { decodeError, type FleetRequest, type FleetSummary, type SignalState } from './wire.ts';
+export { CONTRACT_ROLES, type ListedContract } from './contract-list.ts';
+export { ResultWaiters } from './results.ts';
 export type { AnswerContext, JoinedMesh, JoinMeshOptions } from './mesh/join-types.ts';
 export type { ActCounts, ActOptions, ActResult, FleetMesh, MemberOutcome, MemberSelector, MeshMember } from './mesh/types.ts';
 export { joinMesh } from './mesh/join.ts';

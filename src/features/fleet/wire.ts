@@ -25,7 +25,8 @@ export const REQUEST_FOLDER = 'requests';
 export type FleetRequest =
   | MeshRequest
   | GatherWireRequest
-  | { readonly op: 'describe' | 'status' }
+  | { readonly op: 'describe' | 'contracts' | 'status' }
+  | { readonly op: 'results'; readonly ids: readonly string[]; readonly wait: boolean }
   | { readonly op: 'send'; readonly type: string; readonly data: unknown; readonly key?: string; readonly token: string }
   | { readonly op: 'result' | 'cancel' | 'signals'; readonly id: string }
   | { readonly op: 'signal'; readonly id: string; readonly name: string; readonly data: unknown; readonly token: string }

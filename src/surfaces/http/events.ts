@@ -7,13 +7,14 @@ export interface ServerEvent<T = unknown> {
   readonly event?: string;
   /** A client that reconnects sends the last one as `Last-Event-ID`. */
   readonly id?: string | number;
-  readonly data: T;
+  /** Without it, only the client's `Last-Event-ID` moves. */
+  readonly data?: T;
 }
 
-export function formatEvent(event: string | undefined, json: string, id?: string | number): string {
+export function formatEvent(event: string | undefined, json: string | undefined, id?: string | number): string {
   const field = (name: string, value: string | number | undefined): string =>
     value === undefined ? '' : `${name}: ${String(value).replaceAll(/[\r\n]/g, ' ')}\n`;
-  return `${field('event', event)}${field('id', id)}data: ${json}\n\n`;
+  return `${field('event', event)}${field('id', id)}${field('data', json)}\n`;
 }
 
 /** `chunks` must end when its request is aborted. `heartbeat` is sent when it has been silent for a while. */

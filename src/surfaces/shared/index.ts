@@ -61,6 +61,7 @@ export {
 export { authorityOf, hasToken } from './token.ts';
 export { homeOf, openState, isHomeNamed } from './home.ts';
 export { parseExactJson } from './exact-json.ts';
+export { nameOf, typeNamed } from './contract-names.ts';
 export { hint } from './nearest.ts';
 export {
   iso,

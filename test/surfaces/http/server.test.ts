@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { readFileSync, statSync } from 'node:fs';
 import { get } from 'node:http';
 import { join } from 'node:path';
-import { afterAll, beforeAll, expect, test } from 'vitest';
+import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { OverloadedError } from '../../../src/kernel/index.ts';
 import { Type } from '../../../src/protocol/index.ts';
 import { streamOf } from '../../../src/surfaces/http/events.ts';
@@ -158,4 +158,12 @@ test('programs use the token in a private file of the state directory', async ()
   expect(statSync(path).mode & 0o777).toBe(0o600);
   const headers = { authorization: `Bearer ${readFileSync(path, 'utf8').trim()}` };
   expect((await api.get('/numbers', { headers })).status).toBe(200);
+});
+
+test('another machine gets the probes, and nothing else in plain HTTP', async () => {
+  const wide = await startApi({ probes: (_request, response) => void response.end('alive') });
+  onTestFinished(() => wide.close());
+  wide.server.prependListener('connection', (socket) => Object.defineProperty(socket, 'remoteAddress', { value: '192.0.2.1' }));
+  const statusOf = async (path) => (await fetch(wide.origin + path, { headers: { authorization: `Bearer ${wide.token}` } })).status;
+  expect(await Promise.all(['/healthz', '/', '/live', '/api/v1/server'].map(statusOf))).toEqual([200, 403, 403, 403]);
 });

@@ -6,9 +6,10 @@ import type { Outcome, Problem } from '../../../platform/index.ts';
 import { parseExactJson } from '../../shared/exact-json.ts';
 import { type Parsed, usage } from '../../shared/flags.ts';
 import { homeOf } from '../../shared/home.ts';
-import { hint } from '../../shared/nearest.ts';
 import { type ExitCode, fail, type Surface, wantsJson } from '../../shared/surface.ts';
 import { givenAddress } from '../cluster/address.ts';
+
+export { nameOf, typeNamed } from '../../shared/contract-names.ts';
 
 const START_MS = 3_000; // `skein up &` may be the command before this one
 const RECONNECT_MS = 30_000;
@@ -49,20 +50,6 @@ export async function withFleet(
   } finally {
     await remote?.close();
   }
-}
-
-/** The type that `word` names: a full type, or the name in it, such as `ticket` for `shop.event.ticket.v1`. */
-export function typeNamed(word: string, types: readonly string[], role: string): Outcome<string> {
-  const matches = types.includes(word) ? [word] : types.filter((type) => nameOf(type) === word);
-  if (matches.length === 1) return { ok: true, value: matches[0]! };
-  const what =
-    matches.length === 0 ? `"${word}" is not ${role}${hint(word, [...types, ...types.map(nameOf)])}` : `"${word}" is ambiguous`;
-  const details = matches.length === 0 ? types : matches;
-  return { ok: false, problem: { kind: 'usage', what, details, next: details.length > 0 ? 'name one of these contracts' : '' } };
-}
-
-export function nameOf(type: string): string {
-  return type.split('.')[2]!;
 }
 
 /** `-` reads standard input. */

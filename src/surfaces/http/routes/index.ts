@@ -1,10 +1,18 @@
 /** The route table. Where two paths match a request, the earlier one answers. */
 import type { Route } from '../route.ts';
+import { EVENT_ROUTES } from './events.ts';
+import { MEMBER_ROUTES } from './members.ts';
 import { MESH_ROUTES } from './mesh.ts';
+import { MESSAGE_ROUTES } from './messages.ts';
+import { OUTPUT_ROUTES } from './outputs.ts';
 import { SERVER_ROUTES } from './server.ts';
 
 export const ROUTES: readonly Route[] = [
   // One area on each line.
   ...SERVER_ROUTES,
+  ...MESSAGE_ROUTES,
+  ...EVENT_ROUTES,
+  ...OUTPUT_ROUTES,
+  ...MEMBER_ROUTES,
   ...MESH_ROUTES,
 ];

@@ -1,0 +1,95 @@
+/** Awaits the results of many messages over a few exchanges with a fleet, so that slow messages do not hold up the others. */
+import { setMaxListeners } from 'node:events';
+import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
+import { FLOW_ROOM } from '../flow/core/index.ts';
+import type { Flow } from '../flow/index.ts';
+import type { FleetConnection } from './connection.ts';
+import { fitting, isPassing, type Outcome } from './partition/requests.ts';
+import { decodeError, encodeError } from './wire.ts';
+
+const POLL_MS = 1_000;
+const POLLS_MAX = 4;
+const IDS_MAX = 1_000;
+
+type Ended = (readonly [id: string, outcome: Outcome])[];
+
+/** The fleet's side. With `wait`, answers as soon as one message has ended, or after a moment. */
+export async function endedResults(flow: Pick<Flow, 'host' | 'result'>, ids: readonly string[], wait: boolean): Promise<Ended> {
+  const stop = new AbortController();
+  const { signal } = stop;
+  setMaxListeners(0, signal);
+  const ended: Ended = [];
+  const watches = ids.map(async (id) => {
+    if (!wait && (await flow.host.ask(FLOW_ROOM, { ask: 'pending', id })) === true) return;
+    const outcome = await flow.result(id, { signal }).then(
+      (value) => ({ value: value ?? null }),
+      (error: unknown) => ({ error: encodeError(error) }),
+    );
+    if (!signal.aborted) ended.push([id, outcome]);
+  });
+  try {
+    await (wait ? Promise.race([...watches, sleep(POLL_MS, null, { signal })]) : Promise.all(watches));
+    await nextTurn(); // for the other results of the same commit
+  } finally {
+    stop.abort();
+  }
+  for (const [, outcome] of ended) if ('error' in outcome && isPassing(outcome.error)) throw decodeError(outcome.error);
+  return fitting(ended);
+}
+
+/** The client's side. */
+export class ResultWaiters {
+  readonly #connection: FleetConnection;
+  readonly #waiters = new Map<string, Set<PromiseWithResolvers<Outcome | null>>>();
+  readonly #unasked = new Set<string>();
+  #polls = 0;
+
+  constructor(connection: FleetConnection) {
+    this.#connection = connection;
+  }
+
+  /** Null if the message has not ended after `waitMs`. */
+  async outcome(id: string, waitMs: number, signal: AbortSignal): Promise<Outcome | null> {
+    const awaited = waitMs > 0 && !signal.aborted ? await this.#await(id, waitMs, signal) : null;
+    return awaited ?? (await this.#connection.request<Ended>({ op: 'results', ids: [id], wait: false }, signal))[0]?.[1] ?? null;
+  }
+
+  async #await(id: string, waitMs: number, signal: AbortSignal): Promise<Outcome | null> {
+    const waiter = Promise.withResolvers<Outcome | null>();
+    const giveUp = (): void => waiter.resolve(null);
+    const timer = setTimeout(giveUp, waitMs);
+    signal.addEventListener('abort', giveUp);
+    const waiters = this.#waiters.get(id) ?? new Set();
+    if (waiters.size === 0) this.#unasked.add(id);
+    this.#waiters.set(id, waiters.add(waiter));
+    void this.#poll();
+    try {
+      return await waiter.promise;
+    } finally {
+      clearTimeout(timer);
+      signal.removeEventListener('abort', giveUp);
+      waiters.delete(waiter);
+      if (waiters.size === 0 && this.#waiters.delete(id)) this.#unasked.delete(id);
+    }
+  }
+
+  async #poll(): Promise<void> {
+    if (this.#polls >= POLLS_MAX || this.#unasked.size === 0) return;
+    const ids = [...this.#unasked].slice(0, IDS_MAX);
+    for (const id of ids) this.#unasked.delete(id);
+    this.#polls += 1;
+    let ended = new Map<string, Outcome>();
+    try {
+      ended = new Map(await this.#connection.request<Ended>({ op: 'results', ids, wait: true }));
+      for (const id of ids)
+        if (ended.has(id)) for (const { resolve } of this.#waiters.get(id) ?? []) resolve(ended.get(id)!);
+        else if (this.#waiters.has(id)) this.#unasked.add(id);
+    } catch (error) {
+      for (const id of ids) for (const { reject } of this.#waiters.get(id) ?? []) reject(error);
+    }
+    this.#polls -= 1;
+    // Slow messages join the next poll, which leaves the others free for new ones.
+    const areSlow = ended.size === 0 && this.#unasked.size <= ids.length;
+    if (!areSlow || this.#polls === 0) void this.#poll();
+  }
+}

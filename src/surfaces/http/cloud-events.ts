@@ -1,0 +1,65 @@
+/** Reads CloudEvents 1.0 from a request in the binary, structured or batch mode of the HTTP binding. */
+import { isUtf8 } from 'node:buffer';
+import type { Static } from 'typebox';
+import { PAYLOAD_BYTES_MAX } from '../../kernel/index.ts';
+import { Type } from '../../protocol/index.ts';
+import { ApiError } from './errors.ts';
+import { type Http, mediaType, parseJson, readBody, validated } from './request.ts';
+
+export const STRUCTURED = 'application/cloudevents+json';
+export const BATCH = 'application/cloudevents-batch+json';
+
+const Required = Type.String({ minLength: 1 });
+const Optional = Type.Optional(Type.Union([Type.String(), Type.Null()]));
+const Event = Type.Object({
+  specversion: Type.Literal('1.0'),
+  id: Required,
+  source: Required,
+  type: Required,
+  datacontenttype: Optional,
+  traceparent: Optional,
+  tracestate: Optional,
+  data: Type.Optional(Type.Unknown()),
+  data_base64: Optional,
+});
+const Batch = Type.Array(Event, { maxItems: 1_000 });
+export type CloudEvent = Static<typeof Event>;
+
+/** The `data` of each is its JSON value, or `{}` if it has none. */
+export async function readCloudEvents(http: Http): Promise<readonly CloudEvent[]> {
+  const type = mediaType(http.req.header('content-type'));
+  const text = await readBody(http, PAYLOAD_BYTES_MAX);
+  if (type === BATCH) return (validated(Batch, parseJson(text), 'the batch') as CloudEvent[]).map(withData);
+  if (type === STRUCTURED) return [withData(validated(Event, parseJson(text), 'the event') as CloudEvent)];
+  if (http.req.header('ce-specversion') === undefined)
+    throw new ApiError(415, 'unsupported-media-type', `send the attributes as ce- headers, or use ${STRUCTURED} or ${BATCH}`);
+  const attributes = Object.entries(http.req.header()).flatMap(([name, value]) =>
+    name.startsWith('ce-') ? [[name.slice(3), percentDecoded(value)]] : [],
+  );
+  const event = validated(Event, Object.fromEntries(attributes), 'the event in the ce- headers') as CloudEvent;
+  return [{ ...event, data: dataOf(text, type) }];
+}
+
+function withData(event: CloudEvent): CloudEvent {
+  const { data = {}, data_base64: encoded, datacontenttype } = event;
+  if (typeof encoded !== 'string') return { ...event, data };
+  const bytes = Buffer.from(encoded, 'base64');
+  if (!isUtf8(bytes)) throw new ApiError(415, 'unsupported-media-type', `the data of the event ${event.id} is neither JSON nor text`);
+  return { ...event, data: dataOf(bytes.toString(), mediaType(datacontenttype ?? 'application/json')) };
+}
+
+function dataOf(text: string, type: string): unknown {
+  if (type.startsWith('text/')) return text;
+  if (text === '') return {};
+  if (/[/+]json$/.test(type)) return parseJson(text);
+  throw new ApiError(415, 'unsupported-media-type', `a fleet takes JSON or text as an event's data, not "${type}"`);
+}
+
+/** Not every SDK encodes, so a stray percent sign stays. */
+function percentDecoded(value: string): string {
+  try {
+    return decodeURIComponent(value);
+  } catch {
+    return value;
+  }
+}

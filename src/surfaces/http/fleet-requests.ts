@@ -1,0 +1,76 @@
+/** What the routes that talk to a running fleet share. */
+import { randomUUID } from 'node:crypto';
+import type { FleetConnection } from '../../features/fleet/connection.ts';
+import { ResultWaiters } from '../../features/fleet/results.ts';
+import type { FleetRequest, FleetSummary } from '../../features/fleet/wire.ts';
+import type { Receipt } from '../../features/flow/index.ts';
+import { copyJson, TimeoutError } from '../../kernel/index.ts';
+import { Type } from '../../protocol/index.ts';
+import { typeNamed } from '../shared/contract-names.ts';
+import { ApiError } from './errors.ts';
+
+const ANSWER_MS = 30_000;
+
+export const InFleet = Type.Object({ fleet: Type.String() });
+export const ContractName = Type.String({ description: 'A type such as shop.event.ticket.v1, or the name in it' });
+export const IDEMPOTENCY = { 'idempotency-key': Type.Optional(Type.String({ minLength: 1 })) };
+export const TRACE = { traceparent: Type.Optional(Type.String()), tracestate: Type.Optional(Type.String()) };
+
+/** The draft standard for the header puts its value in quotes; most clients do not. */
+export function keyOf(headers: { readonly 'idempotency-key'?: string }): string | undefined {
+  return headers['idempotency-key']?.replace(/^"(.+)"$/, '$1');
+}
+
+/** A request with a deadline. A fleet keeps a sender waiting while its queue is full, or its partition has no node. */
+export async function ask<T>(fleet: FleetConnection, request: FleetRequest, signal: AbortSignal): Promise<T> {
+  const late = new AbortController();
+  const what = `the fleet ${fleet.fleet.name} has not answered within ${ANSWER_MS / 1000} s; the request may still take effect`;
+  const timer = setTimeout(() => late.abort(new TimeoutError(what)), ANSWER_MS);
+  try {
+    return await fleet.request<T>(request, AbortSignal.any([signal, late.signal]));
+  } finally {
+    clearTimeout(timer);
+  }
+}
+
+const ROLE_NAMES = { accepts: 'an input', outputs: 'an output', actions: 'an action' } as const;
+
+export async function typeIn(fleet: FleetConnection, list: keyof typeof ROLE_NAMES, word: string): Promise<string> {
+  const find = (summary: FleetSummary): ReturnType<typeof typeNamed> =>
+    typeNamed(word, summary[list] ?? [], `${ROLE_NAMES[list]} of the fleet ${summary.name}`);
+  const known = find(fleet.fleet);
+  // The nodes of a cluster may have been upgraded since the connection was made.
+  const found = known.ok ? known : find(await fleet.request({ op: 'describe' }));
+  if (found.ok) return found.value;
+  throw new ApiError(422, 'unknown-contract', found.problem.what, found.problem);
+}
+
+export interface Sending {
+  readonly contract: string;
+  readonly data: unknown;
+  /** The name of the person. */
+  readonly by: string;
+  readonly key?: string | undefined;
+  readonly traceparent?: string | undefined;
+  readonly tracestate?: string | undefined;
+}
+
+/** Resolves once the message is durable. */
+export async function sendMessage(
+  fleet: FleetConnection,
+  { contract, data, key, ...more }: Sending,
+  signal: AbortSignal,
+): Promise<{ readonly id: string; readonly type: string }> {
+  const type = await typeIn(fleet, 'accepts', contract);
+  const request = { op: 'send', type, data: copyJson(data, type), token: randomUUID(), ...more } as const;
+  const { id, conflict } = await ask<Receipt>(fleet, key === undefined ? request : { ...request, key }, signal);
+  if (conflict !== true) return { id, type };
+  throw new ApiError(422, 'idempotency-conflict', `nothing was sent: message ${id} has the same idempotency key, but different data`);
+}
+
+const waiters = new WeakMap<FleetConnection, ResultWaiters>();
+
+export function waitersOf(fleet: FleetConnection): ResultWaiters {
+  if (!waiters.has(fleet)) waiters.set(fleet, new ResultWaiters(fleet));
+  return waiters.get(fleet)!;
+}

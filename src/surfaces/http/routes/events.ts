@@ -1,0 +1,41 @@
+/** CloudEvents as the inputs of a fleet. */
+import { Type } from '../../../protocol/index.ts';
+import { BATCH, readCloudEvents, STRUCTURED } from '../cloud-events.ts';
+import { ApiError, problemOf } from '../errors.ts';
+import { InFleet, sendMessage, TRACE } from '../fleet-requests.ts';
+import { mediaType } from '../request.ts';
+import { type Route, route } from '../route.ts';
+
+export const EVENT_ROUTES: readonly Route[] = [
+  route({
+    id: 'sendCloudEvents',
+    method: 'POST',
+    path: '/fleets/:fleet/events',
+    summary: 'Send CloudEvents in binary, structured or batch mode',
+    role: 'operator',
+    params: InFleet,
+    headers: Type.Object(TRACE),
+    consumes: ['application/json', 'text/plain', STRUCTURED, BATCH],
+    statuses: [202],
+    response: Type.Object({ ids: Type.Array(Type.String(), { description: 'The id of the message of each event' }) }),
+    async handle({ context, person, params, headers, signal, http }) {
+      const events = await readCloudEvents(http);
+      const fleet = await context.fleet(params.fleet);
+      const [ids, details]: [string[], string[]] = [[], []];
+      for (const [i, { id, source, type, data, traceparent, tracestate }] of events.entries()) {
+        const trace = typeof traceparent === 'string' ? { traceparent, tracestate: tracestate ?? undefined } : headers;
+        const key = `cloudevent/${JSON.stringify([source, id])}`;
+        try {
+          // One at a time, which keeps their order.
+          ids.push((await sendMessage(fleet, { contract: type, data, key, by: person.name, ...trace }, signal)).id);
+        } catch (error) {
+          const { status, detail } = problemOf(error, () => {});
+          if (status >= 500 || mediaType(http.req.header('content-type')) !== BATCH) throw error;
+          details.push(`/${i} ${detail}`);
+        }
+      }
+      if (details.length === 0) return { ids };
+      throw new ApiError(422, 'events-refused', `${details.length} of ${events.length} events were refused; the others were accepted`, { details });
+    },
+  }),
+];

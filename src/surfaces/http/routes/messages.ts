@@ -1,0 +1,142 @@
+/** A running fleet's contracts; sending, awaiting, signalling and cancelling a message. */
+import { randomUUID } from 'node:crypto';
+import type { Static } from 'typebox';
+import type { FleetConnection } from '../../../features/fleet/connection.ts';
+import { CONTRACT_ROLES, type ListedContract } from '../../../features/fleet/contract-list.ts';
+import { decodeError, type SignalState } from '../../../features/fleet/wire.ts';
+import { copyJson, PAYLOAD_BYTES_MAX, sha256Hex, SkeinError } from '../../../kernel/index.ts';
+import { Type } from '../../../protocol/index.ts';
+import { ApiError } from '../errors.ts';
+import { ask, ContractName, IDEMPOTENCY, InFleet, keyOf, sendMessage, TRACE, waitersOf } from '../fleet-requests.ts';
+import { PAGE, Page, paginate } from '../pagination.ts';
+import { type ApiRequest, type Route, route } from '../route.ts';
+
+const id = Type.String({ pattern: '^[0-9a-f]{32}$' });
+const OfMessage = Type.Object({ ...InFleet.properties, id });
+const Wait = Type.Object({
+  wait: Type.Optional(Type.Number({ minimum: 0, maximum: 300, description: 'Seconds to wait for the result' })),
+});
+const Result = Type.Object({
+  id,
+  state: Type.Enum(['pending', 'completed', 'failed', 'cancelled']),
+  result: Type.Optional(Type.Unknown()),
+  error: Type.Optional(Type.Object({ message: Type.String(), reason: Type.Union([Type.String(), Type.Null()]) })),
+});
+const FAILURES = ['message-failed', 'deadlock', 'cancelled'];
+
+export const MESSAGE_ROUTES: readonly Route[] = [
+  route({
+    id: 'listContracts',
+    method: 'GET',
+    path: '/fleets/:fleet/contracts',
+    summary: "List a running fleet's contracts with their JSON Schemas",
+    role: 'viewer',
+    params: InFleet,
+    query: Type.Object(PAGE),
+    response: Page(
+      Type.Object({
+        type: Type.String(),
+        name: Type.String(),
+        roles: Type.Array(Type.Enum([...CONTRACT_ROLES])),
+        schema: Type.Unknown(),
+        resultSchema: Type.Unknown({ description: 'Null if the contract declares no result' }),
+      }),
+    ),
+    handle: async ({ context, params, query, signal }) =>
+      paginate(await ask<ListedContract[]>(await context.fleet(params.fleet), { op: 'contracts' }, signal), query, ({ type }) => [type]),
+  }),
+  route({
+    id: 'sendMessage',
+    method: 'POST',
+    path: '/fleets/:fleet/messages',
+    summary: 'Send a message, and optionally wait for its result',
+    role: 'operator',
+    params: InFleet,
+    query: Wait,
+    headers: Type.Object({ ...IDEMPOTENCY, ...TRACE }),
+    body: Type.Object({ contract: ContractName, data: Type.Unknown() }, { additionalProperties: false }),
+    bodyBytesMax: PAYLOAD_BYTES_MAX,
+    statuses: [202, 200],
+    response: Result,
+    async handle(request) {
+      const { context, person, params, query, headers, body, signal, http } = request;
+      const fleet = await context.fleet(params.fleet);
+      const { traceparent, tracestate } = headers;
+      const sent = await sendMessage(fleet, { ...body, by: person.name, key: keyOf(headers), traceparent, tracestate }, signal);
+      http.header('Location', `${http.req.path}/${sent.id}/result`);
+      const accepted = { id: sent.id, state: 'pending' } as const;
+      if (query.wait === undefined) return accepted;
+      // The message is stored, so an error here must not make the client send it again.
+      return resultOf(fleet, sent.id, query.wait, request).catch((error: unknown) => {
+        if (error instanceof SkeinError && error.code === 'not-found') throw error;
+        return accepted;
+      });
+    },
+  }),
+  route({
+    id: 'getResult',
+    method: 'GET',
+    path: '/fleets/:fleet/messages/:id/result',
+    summary: 'Read the result of a message, or wait for it',
+    role: 'viewer',
+    params: OfMessage,
+    query: Wait,
+    statuses: [202, 200],
+    response: Result,
+    handle: async (request) =>
+      resultOf(await request.context.fleet(request.params.fleet), request.params.id, request.query.wait ?? 0, request),
+  }),
+  route({
+    id: 'signalMessage',
+    method: 'POST',
+    path: '/fleets/:fleet/messages/:id/signals/:name',
+    summary: "Answer a handler's waitForSignal",
+    role: 'operator',
+    params: Type.Object({ ...OfMessage.properties, name: Type.String() }),
+    headers: Type.Object(IDEMPOTENCY),
+    body: Type.Object({ data: Type.Optional(Type.Unknown({ default: {} })) }, { additionalProperties: false }),
+    bodyBytesMax: PAYLOAD_BYTES_MAX,
+    response: Type.Object({
+      received: Type.Boolean({ description: 'False if the signal is kept, because nothing waits for it yet' }),
+      awaited: Type.Array(Type.String(), { description: 'The signals that the message waits for now' }),
+    }),
+    async handle({ context, person, params: { fleet: name, ...target }, headers, body, signal }) {
+      const fleet = await context.fleet(name);
+      // Not null, which a handler would take for a missed deadline.
+      const data = copyJson(body.data === undefined ? {} : body.data, `the signal ${target.name}`);
+      const key = keyOf(headers);
+      const token = key === undefined ? randomUUID() : sha256Hex(JSON.stringify([key, target.name, data]));
+      if (!(await ask(fleet, { op: 'signal', ...target, data, token, by: person.name }, signal))) throw notOpen(name, target.id);
+      const { kept, awaited } = await ask<SignalState>(fleet, { op: 'signals', id: target.id }, signal);
+      return { received: !kept.includes(target.name), awaited };
+    },
+  }),
+  route({
+    id: 'cancelMessage',
+    method: 'POST',
+    path: '/fleets/:fleet/messages/:id/cancel',
+    summary: 'Cancel a message and the work that it has caused',
+    role: 'operator',
+    params: OfMessage,
+    response: Type.Object({ id }),
+    async handle({ context, person, params, signal }) {
+      const wasOpen = await ask(await context.fleet(params.fleet), { op: 'cancel', id: params.id, by: person.name }, signal);
+      if (wasOpen !== true) throw notOpen(params.fleet, params.id);
+      return { id: params.id };
+    },
+  }),
+];
+
+async function resultOf(fleet: FleetConnection, message: string, seconds: number, { signal, http }: ApiRequest): Promise<Static<typeof Result>> {
+  const outcome = await waitersOf(fleet).outcome(message, seconds * 1000, signal);
+  if (outcome === null) return { id: message, state: 'pending' };
+  if ('error' in outcome && !FAILURES.includes(outcome.error.code)) throw decodeError(outcome.error);
+  http.status(200);
+  if ('value' in outcome) return { id: message, state: 'completed', result: outcome.value };
+  const { code, reason = null } = outcome.error;
+  return { id: message, state: code === 'cancelled' ? code : 'failed', error: { message: outcome.error.message, reason } };
+}
+
+function notOpen(fleet: string, message: string): ApiError {
+  return new ApiError(409, 'not-open', `the fleet ${fleet} has no open message ${message}: it has ended, or the id is wrong`);
+}

@@ -1,0 +1,70 @@
+/** A fleet's output log as server-sent events. The client keeps the cursor. */
+import type { FleetConnection } from '../../../features/fleet/connection.ts';
+import type { FleetClient } from '../../../features/fleet/index.ts';
+import type { FlowOutput } from '../../../features/flow/index.ts';
+import { SkeinError } from '../../../kernel/index.ts';
+import { Type } from '../../../protocol/index.ts';
+import { ask, ContractName, InFleet, typeIn } from '../fleet-requests.ts';
+import { type Route, streamRoute } from '../route.ts';
+
+type FlowStatus = Awaited<ReturnType<FleetClient['status']>>;
+type Outputs = readonly FlowOutput[];
+
+export const OUTPUT_ROUTES: readonly Route[] = [
+  streamRoute({
+    id: 'streamOutputs',
+    method: 'GET',
+    path: '/fleets/:fleet/outputs',
+    summary: "Follow a fleet's outputs",
+    role: 'viewer',
+    params: InFleet,
+    query: Type.Object({
+      after: Type.Optional(Type.Integer({ minimum: 0, description: '0 starts at the earliest stored output. Default: only new ones' })),
+      contract: Type.Optional(Type.Array(ContractName)),
+    }),
+    headers: Type.Object({ 'last-event-id': Type.Optional(Type.Integer({ minimum: 0, description: 'Takes precedence over after' })) }),
+    response: Type.Object({
+      number: Type.Integer(),
+      id: Type.String(),
+      type: Type.String(),
+      time: Type.String({ format: 'date-time' }),
+      correlation: Type.String({ description: 'The id of the input that caused it' }),
+      data: Type.Unknown(),
+    }),
+    async handle({ context, params, query, headers, signal }) {
+      const fleet = await context.fleet(params.fleet);
+      const types = await Promise.all((query.contract ?? []).map((word) => typeIn(fleet, 'outputs', word)));
+      const resumed = headers['last-event-id'];
+      const stored = async (): Promise<FlowStatus['outputs']> => (await ask<FlowStatus>(fleet, { op: 'status' }, signal)).outputs;
+      let cursor = resumed ?? (query.after === 0 ? Math.max(0, (await stored()).first - 1) : (query.after ?? (await stored()).last));
+      let page = refuseGap(await ask<Outputs>(fleet, { op: 'read', after: cursor, wait: false }, signal), cursor);
+      return (async function* () {
+        yield { id: cursor };
+        for (; !signal.aborted; page = refuseGap(await nextPage(fleet, cursor), cursor))
+          for (const { number, message } of page) {
+            const { id, type, time, correlation, data } = message;
+            cursor = number;
+            if (types.length === 0 || types.includes(type))
+              yield { id: number, data: { number, id, type, time: new Date(time).toISOString(), correlation, data } };
+            else if (number === page.at(-1)!.number) yield { id: number };
+          }
+      })();
+    },
+  }),
+];
+
+function refuseGap(page: Outputs, cursor: number): Outputs {
+  const first = page[0]?.number ?? cursor + 1;
+  if (first === cursor + 1) return page;
+  throw new SkeinError('outputs-expired', `outputs ${cursor + 1} to ${first - 1} were deleted by retention: continue with after=${first - 1}`);
+}
+
+const reads = new WeakMap<FleetConnection, Map<number, Promise<Outputs>>>();
+
+/** Clients that have caught up wait in one request. */
+function nextPage(fleet: FleetConnection, after: number): Promise<Outputs> {
+  const open = reads.get(fleet) ?? new Map<number, Promise<Outputs>>();
+  reads.set(fleet, open);
+  if (!open.has(after)) open.set(after, fleet.request<Outputs>({ op: 'read', after, wait: true }).finally(() => open.delete(after)));
+  return open.get(after)!;
+}
