@@ -123,7 +123,7 @@ function TopBar({ areas, isLost }: Props & { readonly isLost: boolean }): View {
     <span class=${`connection tone-${isLost ? 'bad' : 'ok'}`} data-state=${isLost ? 'disconnected' : 'connected'}>${isLost ? 'disconnected' : 'live'}</span>
     <button type="button" class="tool keys" aria-label="Keyboard shortcuts" title="Keyboard shortcuts" onClick=${() => open('help')}><${Icon} name="help" /></button>
     <button type="button" class="tool" aria-label=${theme} title=${theme} onClick=${toggleTheme}><${Icon} name="theme" /></button>
-    <button type="button" class="tool person" aria-label=${`Signed in as ${person.name}`} onClick=${() => open('account')}>
+    <button type="button" class="tool person" title=${`Signed in as ${person.name}`} onClick=${() => open('account')}>
       <${Icon} name="person" /><span>${person.name} <span class="dim">${person.roles.join(', ')}</span></span>
     </button>
     ${areas.map(({ Toolbar }) => Toolbar && html`<${Contained}><${Toolbar} /><//>`)}
