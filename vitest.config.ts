@@ -67,6 +67,7 @@ const LONG = [
   'test/surfaces/mcp/mcp.test.ts',
   'test/surfaces/http/{cluster,messages}.test.ts',
   'test/surfaces/report/browser.test.ts',
+  'test/surfaces/{http/guard,http/oidc,console/access}.test.ts',
   'test/{chaos,packed,real}/**/*.test.ts',
 ];
 

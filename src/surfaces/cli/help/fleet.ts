@@ -1,5 +1,6 @@
 /** The commands that run a fleet of durable agents and talk to it. */
 import { type Flags, HOME } from '../../shared/flags.ts';
+import { ACCESS } from './access-flags.ts';
 import { CLUSTER } from './cluster-flags.ts';
 import type { Commands } from './command.ts';
 
@@ -26,6 +27,7 @@ export const FLEET: Commands = {
         value: '[HOST:]PORT',
         help: 'Serve the HTTP API, the console, /metrics, /healthz and /readyz, on 127.0.0.1 unless HOST is given; 0 picks a free port',
       },
+      ...ACCESS,
       'drain-seconds': {
         type: 'string',
         value: 'N',

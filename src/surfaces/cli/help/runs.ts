@@ -1,6 +1,7 @@
 /** The commands that start, review, land and inspect runs. */
 import { REVIEW_KINDS } from '../../../protocol/review-kinds.ts';
 import { FAIL_ON, type Flags, HOME, KEY, LIMITS, LISTEN, REMOTE, RUN, YES } from '../../shared/flags.ts';
+import { ACCESS } from './access-flags.ts';
 import { CLUSTER, CLUSTER_HISTORY, ON_CLUSTER, ON_CLUSTER_FLEET } from './cluster-flags.ts';
 import type { Commands } from './command.ts';
 
@@ -344,6 +345,7 @@ export const INSPECT: Commands = {
     ],
     flags: {
       listen: { type: 'string', value: '[HOST:]PORT', help: 'Address to listen on', default: '127.0.0.1, any free port' },
+      ...ACCESS,
       ...HOME,
       ...CLUSTER,
     },

@@ -1,4 +1,5 @@
 /** The route table. Where two paths match a request, the earlier one answers. */
+import { ME_ROUTES } from '../access/me.ts';
 import type { Route } from '../route.ts';
 import { EVENT_ROUTES } from './events.ts';
 import { MEMBER_ROUTES } from './members.ts';
@@ -14,5 +15,6 @@ export const ROUTES: readonly Route[] = [
   ...EVENT_ROUTES,
   ...OUTPUT_ROUTES,
   ...MEMBER_ROUTES,
+  ...ME_ROUTES,
   ...MESH_ROUTES,
 ];

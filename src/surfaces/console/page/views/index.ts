@@ -13,3 +13,4 @@ export { HALT } from '../halt.ts';
 export { MESH } from './mesh.ts';
 
 // Sign-in
+export { ACCESS } from '../access.ts';
