@@ -7,7 +7,8 @@
  */
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { inference } from '../../../contracts/index.ts';
-import { answerHealth, type HealthServer, isAskedHere, listen } from '../../../runtime/embedded/health-server.ts';
+import { answerHealth, type HealthServer, listen } from '../../../runtime/embedded/health-server.ts';
+import { createGuardedServer, type GuardOptions } from '../../../runtime/embedded/http-guard.ts';
 import { exposition, type Metrics } from '../../../runtime/embedded/metrics.ts';
 import { retryAfterMs } from '../../../runtime/embedded/retry-after.ts';
 import { askModels, mergeModels } from './models.ts';
@@ -50,7 +51,7 @@ export interface FrontOptions {
 
 const BODY_BYTES_MAX = 16 * 2 ** 20; // a million tokens, or a dozen pictures
 const HELD_BYTES_MAX = 512 * 2 ** 20; // of all requests together: each is kept until it is answered
-const CONNECTIONS_MAX = 4_096;
+const REQUESTS_PER_SECOND = 2_000;
 const ARRIVAL_MS_MAX = 60_000; // for a request to come in whole
 const BEGIN_MS_MAX = 600_000; // a long answer that comes as a whole; servers that are silent altogether are found by looking
 const PAUSE_MS_MAX = 120_000; // in the middle of an answer
@@ -98,10 +99,14 @@ export interface ModelFront extends HealthServer {
 export async function serveModels(options: FrontOptions): Promise<ModelFront> {
   const front = new Front(options);
   await front.look();
-  const server = process
-    .getBuiltinModule('node:http')
-    .createServer({ requestTimeout: ARRIVAL_MS_MAX }, (request, response) => front.answer(request, response));
-  server.maxConnections = CONNECTIONS_MAX;
+  const guard: GuardOptions = {
+    host: options.host,
+    bodyBytesMax: BODY_BYTES_MAX,
+    requestMsMax: ARRIVAL_MS_MAX,
+    requestsPerSecond: REQUESTS_PER_SECOND,
+    refuse: (response, status, message) => refuse(response, status === 421 ? 403 : status, message),
+  };
+  const server = createGuardedServer(guard, (request, response) => front.answer(request, response));
   const open = await listen(server, options.port, options.host);
   const timers = [
     setInterval(() => void front.look(), options.lookMs),
@@ -154,10 +159,7 @@ class Front {
   }
 
   answer(request: IncomingMessage, response: ServerResponse): void {
-    const { host } = this.#options;
-    // A page in a browser can send requests to this machine, though it cannot read the answers.
-    const isPage = request.headers.origin !== undefined || (host === '127.0.0.1' && !isAskedHere(request));
-    if (isPage) return refuse(response, 403, 'requests from browsers or for other host names are not allowed');
+    if (request.headers.origin !== undefined) return refuse(response, 403, 'requests from browsers are not allowed');
     const metrics = (): string => exposition(this.#metrics.read());
     if (answerHealth(request, response, metrics, () => this.#readiness())) return;
     const path = (request.url ?? '').replace(/\?.*$/, '');
