@@ -1,6 +1,7 @@
 /** The health endpoints of a process that runs a fleet. They stay up while the fleet reloads. */
 import type { RequestListener } from 'node:http';
-import { answerHealth, isAskedHere, type Readiness } from '../../runtime/embedded/health-server.ts';
+import { answerHealth, type Readiness } from '../../runtime/embedded/health-server.ts';
+import { refuseInJson } from '../../runtime/embedded/http-guard.ts';
 
 export type { Readiness };
 
@@ -11,15 +12,10 @@ export interface Monitored {
   readiness(): Promise<Readiness>;
 }
 
-/** Answers `/metrics`, `/healthz` and `/readyz` on a server that listens on `host`. */
-export function fleetProbes(host: string, fleet: Monitored): RequestListener {
-  // Other machines name this one in ways that cannot be known here.
-  const checksHost = host === '127.0.0.1' || host === 'localhost';
+/** Answers `/metrics`, `/healthz` and `/readyz`, behind the guard of its server. */
+export function fleetProbes(fleet: Monitored): RequestListener {
   return (request, response) => {
-    const refuse = (code: number, error: string): void =>
-      void response.writeHead(code, { 'content-type': 'application/json' }).end(`${JSON.stringify({ error })}\n`);
     const answer = async (): Promise<void> => {
-      if (checksHost && !isAskedHere(request)) return refuse(421, 'the Host header must be 127.0.0.1 or localhost');
       const metrics = request.url === '/metrics' ? await fleet.metrics() : '';
       const readiness = request.url === '/readyz' ? await fleet.readiness() : UNASKED;
       if (
@@ -30,8 +26,9 @@ export function fleetProbes(host: string, fleet: Monitored): RequestListener {
           () => readiness,
         )
       )
-        refuse(404, 'not found: the endpoints are GET /metrics, /healthz and /readyz');
+        refuseInJson(response, 404, 'not found: the endpoints are GET /metrics, /healthz and /readyz');
     };
-    answer().catch((error: Error) => refuse(503, error.message));
+    // Anyone may ask, so the cause stays here.
+    answer().catch(() => refuseInJson(response, 503, 'the fleet cannot report its state now'));
   };
 }

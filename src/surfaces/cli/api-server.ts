@@ -1,5 +1,5 @@
 /** Starts the HTTP API for `skein console` and `skein up --listen`, on the state directory and the cluster that the flags name. */
-import { basename, dirname } from 'node:path';
+import { basename, dirname, resolve } from 'node:path';
 import { messageOf, SkeinError } from '../../kernel/index.ts';
 import type { Outcome } from '../../platform/index.ts';
 import { refuse } from '../../platform/problem.ts';
@@ -22,10 +22,23 @@ export async function startApiServer(
   const cluster = given.value ?? { security: securityOf(surface) ?? {}, regionStores: regions.value ?? {} };
   // The runs and the mesh are those beside a `.skein` that was named.
   const cwd = flags.text('home') !== null && basename(home) === '.skein' ? dirname(home) : surface.cwd;
+  const pathOf = (flag: string): string | null => (flags.text(flag) === null ? null : resolve(surface.cwd, flags.text(flag)!));
   try {
-    const access = await openAccess({ home, env: surface.env, host, plainRemote: command === 'console' });
+    const access = await openAccess({
+      home,
+      env: surface.env,
+      host,
+      plainRemote: command === 'console',
+      publicUrl: flags.text('public-url'),
+      httpsCert: pathOf('https-cert'),
+      httpsKey: pathOf('https-key'),
+      file: pathOf('access'),
+      log: (line) => surface.stderr.write(`skein: ${line}\n`),
+    });
     return { ok: true, value: await serveApi({ ...options, surface: { ...surface, cwd }, cluster, access }) };
   } catch (error) {
+    if (error instanceof SkeinError && error.code === 'missing-package')
+      return refuse('missing', error.message, [], `skein help ${command}`);
     if (error instanceof SkeinError) return usage(error.message, `skein help ${command}`);
     if ((error as NodeJS.ErrnoException).path !== undefined) throw error;
     return refuse('missing', messageOf(error), [], 'pass another address to --listen');

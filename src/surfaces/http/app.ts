@@ -2,7 +2,7 @@
 import { Hono } from 'hono';
 import type { ContentfulStatusCode } from 'hono/utils/http-status';
 import { assetOf, PAGE_POLICY } from '../console/index.ts';
-import type { Access } from './token-access.ts';
+import type { Access } from './access/index.ts';
 import type { Person, Role } from './person.ts';
 import type { ApiContext } from './context.ts';
 import { ApiError, notFound, problemOf } from './errors.ts';
@@ -25,6 +25,8 @@ const HEADERS = {
 export interface MountPoint {
   readonly app: Hono<HttpEnv>;
   readonly context: ApiContext;
+  /** The origin that `--public-url` names. */
+  readonly publicUrl: string | null;
   /** The person of a request. Throws 401 or 403. */
   readonly admit: (http: Http, role: Role) => Promise<Person>;
   /** A signal that is aborted when the response ends, the client leaves, or its credentials expire. */
@@ -50,6 +52,7 @@ export async function createApp(context: ApiContext, options: AppOptions): Promi
   const point: MountPoint = {
     app,
     context,
+    publicUrl: access.guard.publicUrl,
     async admit(http, role) {
       const person = await access.identify(http);
       if (person === null)

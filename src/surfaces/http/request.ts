@@ -14,6 +14,7 @@ export interface HttpEnv {
 export type Http = Context<HttpEnv>;
 
 const BODY_BYTES_MAX = 1024 * 1024;
+const bodies = new WeakMap<Http, Promise<string>>();
 
 /** One line for each way in which the value violates the schema. */
 export function violations(schema: TSchema, value: unknown): string[] {
@@ -56,7 +57,13 @@ export function mediaType(header: string | undefined): string {
   return (header ?? '').split(';')[0]!.trim().toLowerCase();
 }
 
-export async function readBody(http: Http, bytesMax = BODY_BYTES_MAX): Promise<string> {
+/** May be called again: a passkey is checked against the body before the route reads it. */
+export function readBody(http: Http, bytesMax = BODY_BYTES_MAX): Promise<string> {
+  if (!bodies.has(http)) bodies.set(http, receiveBody(http, bytesMax));
+  return bodies.get(http)!;
+}
+
+async function receiveBody(http: Http, bytesMax: number): Promise<string> {
   const tooLarge = (): ApiError => new ApiError(413, 'payload-too-large', `the request body exceeds ${bytesMax} bytes`);
   if (Number(http.req.header('content-length')) > bytesMax) throw tooLarge();
   const parts: Buffer[] = [];

@@ -1,15 +1,22 @@
 /** The listening server of `skein console` and `skein up --listen`. */
-import { createServer, type RequestListener, type Server } from 'node:http';
+import type { RequestListener, Server, ServerResponse } from 'node:http';
 import { getRequestListener } from '@hono/node-server';
-import { listen } from '../../platform/index.ts';
+import { createGuardedServer, type GuardOptions, isLoopback, listen } from '../../platform/index.ts';
 import { type AppOptions, createApp, type Mount } from './app.ts';
 import { mountConsoleRoutes } from './console-routes.ts';
 import { type ContextOptions, openContext } from './context.ts';
+import { ApiError } from './errors.ts';
 import { ROUTES } from './routes/index.ts';
 
 export type { Mount };
 
-const REQUEST_MS_MAX = 30_000; // for receiving a request, not for answering it
+const BODY_BYTES_MAX = 64 * 2 ** 20; // each route has a lower limit
+const REFUSALS: Readonly<Record<number, string>> = {
+  403: 'foreign-origin',
+  413: 'payload-too-large',
+  421: 'unknown-host',
+  429: 'rate-limited',
+};
 const PROBES: ReadonlySet<string | undefined> = new Set(['/metrics', '/healthz', '/readyz']);
 
 export interface ServeOptions extends ContextOptions, Pick<AppOptions, 'access'>, Partial<Omit<AppOptions, 'access'>> {
@@ -39,18 +46,31 @@ export async function serveApi(options: ServeOptions): Promise<ApiServer> {
   const app = await createApp(context, { ...options, routes, onError, mounts: [mountConsoleRoutes, ...mounts] });
   // A fleet's own code runs in this process, and must keep the standard Request and Response.
   const answer = getRequestListener((request, env) => app.fetch(request, env), { overrideGlobalObjects: false });
-  const server = createServer({ requestTimeout: REQUEST_MS_MAX }, (request, response) => {
-    if (probes !== undefined && PROBES.has(request.url)) probes(request, response);
-    else answer(request, response).catch(() => response.destroy());
-  });
+  const isProbe = (url: string | undefined): boolean => probes !== undefined && PROBES.has(url);
+  const guard: GuardOptions = {
+    ...access.guard,
+    host: options.host,
+    bodyBytesMax: BODY_BYTES_MAX,
+    // A scraper or a kubelet names this machine in ways that cannot be known here.
+    anyHost: ({ url }) => isProbe(url) && !isLoopback(options.host),
+    refuse,
+    onError,
+  };
+  const server = createGuardedServer(guard, (request, response) => (isProbe(request.url) ? probes! : answer)(request, response));
   const listening = await listen(server, options.port, options.host);
+  const origin = access.guard.tls === null ? listening.address : listening.address.replace('http:', 'https:');
   return {
-    origin: listening.address,
-    url: access.url(listening.address.replace(/\/\/(?:0\.0\.0\.0|\[::\]):/, '//localhost:')),
+    origin,
+    url: access.url(origin.replace(/\/\/(?:0\.0\.0\.0|\[::\]):/, '//localhost:')),
     server,
     async close() {
       await listening.close();
       await context.close();
     },
   };
+}
+
+function refuse(response: ServerResponse, status: number, message: string): void {
+  const { problem } = new ApiError(status, REFUSALS[status] ?? 'internal', message);
+  response.writeHead(status, { 'content-type': 'application/problem+json' }).end(JSON.stringify(problem));
 }

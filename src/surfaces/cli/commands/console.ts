@@ -23,7 +23,7 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
     style.paint('strong', url),
     style.paint(
       'dim',
-      'open this URL in a browser on this machine; anyone who has it can approve and halt work. Press Ctrl-C to stop',
+      `open this URL in a browser${url.includes('#k=') ? '; anyone who has it can approve and halt work' : ' and sign in'}. Press Ctrl-C to stop`,
     ),
   ]);
   await stopped;

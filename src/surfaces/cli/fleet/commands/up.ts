@@ -7,6 +7,7 @@ import { type Parsed, usage } from '../../../shared/flags.ts';
 import { homeOf } from '../../../shared/home.ts';
 import { type ExitCode, fail, type Surface, wantsJson } from '../../../shared/surface.ts';
 import { nodeOptions } from '../../cluster/address.ts';
+import { ACCESS } from '../../help/access-flags.ts';
 import { eventLog } from '../event-log.ts';
 import { defaultFleetFile, loadFleet } from '../load.ts';
 import { Supervisor } from '../supervisor.ts';
@@ -21,6 +22,8 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
     return refused(usage(`--drain-seconds takes a number of seconds, not "${seconds}"`, 'skein help up').problem);
   const address = listenAddress(flags.text('listen'));
   if (!address.ok) return refused(address.problem);
+  const unused = Object.keys(ACCESS).find((flag) => address.value === null && flags.text(flag) !== null);
+  if (unused !== undefined) return refused(usage(`--${unused} needs --listen`, 'skein help up').problem);
   const cluster = nodeOptions(flags, surface);
   if (!cluster.ok) return refused(cluster.problem);
   const home = homeOf(flags, surface, { create: true });
@@ -78,5 +81,5 @@ async function serve(
 ): Promise<Outcome<ApiServer>> {
   const { startApiServer } = await import('../../api-server.ts');
   makeHome(place.home);
-  return startApiServer('up', flags, surface, { ...place, probes: fleetProbes(place.host, supervisor) });
+  return startApiServer('up', flags, surface, { ...place, probes: fleetProbes(supervisor) });
 }
