@@ -64,9 +64,28 @@ export interface Outline {
   readonly slo: number | null;
 }
 
-export function outlineOf(title: string, { agents }: FlowPlan, slo: number | null): Outline {
+/** The stored outline also has the contract types, from which the console draws the graph, and the encrypted fields. */
+export function outlineOf(title: string, { agents, takes, says }: FlowPlan, slo: number | null): Outline {
+  const types = (contracts: FlowPlan['takes']): string[] => contracts.flatMap(({ type }) => (type.startsWith('skein.') ? [] : [type]));
   const shown = agents.filter(({ name }) => !isSystemAgent(name));
-  return { name: title, agents: shown.map(({ name, waitingMax, slo: own = null }) => ({ name, waitingMax, slo: own })), slo };
+  const contracts = [...takes, ...says, ...agents.flatMap((agent) => [...agent.takes, ...agent.says])];
+  const outline = {
+    name: title,
+    agents: shown.map((agent) => ({
+      name: agent.name,
+      waitingMax: agent.waitingMax,
+      slo: agent.slo ?? null,
+      inputs: types(agent.takes),
+      offers: types(agent.offers ?? []),
+      outputs: types(agent.says),
+    })),
+    slo,
+    inputs: types(takes),
+    outputs: types(says),
+    encrypted: [...new Set(contracts.flatMap(({ encrypted }) => encrypted ?? []))],
+    isFleet: agents.some(({ name }) => name === 'skein-memory'),
+  };
+  return outline;
 }
 
 export interface Queue {
