@@ -132,7 +132,7 @@ export class Delivery {
       sequence: 0,
       haltEpoch: 0,
       approvals: NO_APPROVALS,
-      traceparent: '',
+      traceparent: draft.traceparent ?? '',
       coordination: null,
       dependsOn: sequence,
       id,

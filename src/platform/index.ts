@@ -67,3 +67,5 @@ export { NewerPolicyFormatError, PolicyFiles } from './policy/state.ts';
 export { type RecordedDecision, readDecisions, decisionsAmong } from './host-decisions.ts';
 export { type OrderRecord, changeOperators, resumeHalt, rowOf, freezesOf, operatorsOf } from './halt/orders.ts';
 export { CLUSTER_NODE } from './halt/automatic-halts.ts';
+export { activeTrace, type Attributes, failWith, isTracing, type Span, startSpan } from './tracing/spans.ts';
+export { startTraceExport } from './tracing/export.ts';

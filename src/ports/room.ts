@@ -104,6 +104,8 @@ export interface Draft<T = unknown> {
   /** 0 (control and replies) to 3 (bulk). */
   readonly priority?: Priority;
   readonly routing?: Routing;
+  /** The W3C `traceparent` of the span that sends it. Default: none. */
+  readonly traceparent?: string;
 }
 
 export interface AuditEntry {

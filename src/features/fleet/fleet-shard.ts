@@ -78,7 +78,7 @@ export class FleetShard implements RemoteCalls {
     let id: string | null = null;
     try {
       const cause = correlation !== null && isId(correlation) ? correlation : null; // `skein explain` follows it
-      ({ id } = await flow.send(contract, request, `shard/${idempotencyKey}`, cause));
+      ({ id } = await flow.send(contract, request, { key: `shard/${idempotencyKey}`, traceparent: '' }, cause));
       return await flow.result(id, signal);
     } catch (error) {
       if (id !== null && signal.reason instanceof CancelledError) await flow.cancel(id);

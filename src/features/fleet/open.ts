@@ -4,6 +4,7 @@ import { statSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { checkOptions, ClosedError, InvalidOptionError, is } from '../../kernel/index.ts';
 import { StoreError } from '../../ports/store.ts';
+import { traceOf } from '../../ports/trace-context.ts';
 import { Metrics } from '../../runtime/embedded/index.ts';
 import type { FlowClient } from '../flow/client.ts';
 import { guarded } from '../flow/describe.ts';
@@ -81,7 +82,7 @@ export async function startFleet(definition: FleetDefinition, how: OpenFleetOpti
         onOutput(output) {
           const { number, message } = output;
           log.wake();
-          report?.({ kind: 'output', number, type: message.type, correlation: message.correlation });
+          report?.({ kind: 'output', number, type: message.type, correlation: message.correlation, ...traceOf(message) });
           return options.onOutput?.(output);
         },
         onApproval(request) {

@@ -25,6 +25,7 @@ import { findAmbiguity, offerersOf } from './core/plan.ts';
 import type { StepLink } from './execution.ts';
 import { type FlowPort, readAll } from './port.ts';
 import { type FlowServices, type RunIo, runtimeOf } from './run-handler.ts';
+import { RunTrace } from './tracing.ts';
 
 const BATCH_REQUESTS_MAX = 256;
 const BATCH_CHARS_MAX = 400_000;
@@ -48,6 +49,8 @@ interface Hooks extends Pick<FlowServices, 'holds' | 'extendContext'> {
   readonly isolate?: (<T>(run: () => Promise<T>) => Promise<T>) | undefined;
 }
 
+type SharedServices = Omit<FlowServices, 'plan' | 'link' | 'runtime' | 'isCancelled' | 'trace'>;
+
 type Listener = (index: number, entry: StepEntry) => void;
 
 export class FlowActivities {
@@ -70,7 +73,7 @@ export class FlowActivities {
   constructor(agents: readonly PlannedAgent[], port: FlowPort, hooks: Hooks) {
     const offered = new Map(agents.flatMap(({ plan }) => plan.offers ?? []).map((one) => [one.type, one]));
     const offerers = offerersOf(agents.map(({ plan }) => plan));
-    const services: Omit<FlowServices, 'plan' | 'link' | 'runtime' | 'isCancelled'> = {
+    const services: SharedServices = {
       holds: hooks.holds,
       extendContext: hooks.extendContext,
       blobs: port.blobs,
@@ -106,10 +109,7 @@ export class FlowActivities {
     await Promise.allSettled(this.#closers.splice(0).map(async (close) => await close()));
   }
 
-  #activityOf(
-    { plan, run }: PlannedAgent,
-    services: Omit<FlowServices, 'plan' | 'link' | 'runtime' | 'isCancelled'>,
-  ): FlowActivity {
+  #activityOf({ plan, run }: PlannedAgent, services: SharedServices): FlowActivity {
     const runtime = runtimeOf(plan, (close) => void this.#closers.push(close));
     return async (payload, io) => {
       const key = `${plan.name}/${payload.message.id}`;
@@ -121,9 +121,12 @@ export class FlowActivities {
       if (release?.state === 'rolled-back' && release.edition === payload.edition && plan.kind !== 'once')
         throw new ActivityError(`canary version ${release.edition} was rolled back`, { retryable: false });
       let listener: Listener | undefined;
+      const { traceSource } = this.#port;
+      const trace = traceSource === undefined ? null : RunTrace.start(traceSource, plan.name, payload);
       const link: StepLink = {
         request: async (request, chars) => {
-          await this.#send({ ...request, key, run: payload.run! }, chars);
+          const report = { ...request, key, run: payload.run! };
+          await this.#send(trace?.packed === undefined ? report : { ...report, trace: trace.packed }, chars);
           if (this.#inherited.get(key) === payload.run) throw new Error('the host has reloaded since the handler started');
         },
         isHeld: this.#isHeld,
@@ -134,12 +137,14 @@ export class FlowActivities {
           return payload.hasSteps === true ? this.#readLog(key, listener) : null;
         },
       };
-      const flow = { ...services, plan, link, runtime, isCancelled: (): boolean => this.#cancelled.has(key) };
+      const flow = { ...services, plan, link, runtime, trace, isCancelled: (): boolean => this.#cancelled.has(key) };
+      const start = (): Promise<RunOutcome> =>
+        trace === null ? run(payload, io, flow) : trace.run(() => run(payload, io, flow), link, io.signal);
       try {
-        if (payload.isSuspect !== true || this.#isolate === undefined) return await run(payload, io, flow);
+        if (payload.isSuspect !== true || this.#isolate === undefined) return await start();
         const { running } = await this.#isolate(async () => {
           io.signal.throwIfAborted();
-          const started = run(payload, io, flow);
+          const started = start();
           // A handler that ignores its signal keeps its slot, but not the turn that other partitions wait for.
           await Promise.race([started.catch(() => {}), once(io.signal, 'abort')]);
           return { running: started };

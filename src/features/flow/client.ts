@@ -2,7 +2,7 @@
 import { flow as contracts, host as own } from '../../contracts/index.ts';
 import { boundedKey, checkArgument, ClosedError, type Id, InvalidDataError, is, isId, type Json } from '../../kernel/index.ts';
 import { messageOf, type OptionRule, OverloadedError, SkeinError } from '../../kernel/index.ts';
-import type { RecordWrite } from '../../ports/index.ts';
+import { packTrace, type RecordWrite, type TraceContext } from '../../ports/index.ts';
 import { aContract, blobOf, type Contract, isContract } from '../../protocol/index.ts';
 import { Admission } from './admission.ts';
 import {
@@ -26,6 +26,8 @@ import { warnOfConflict } from './key-conflict.ts';
 import { aName } from './operations.ts';
 import { acceptPayload, loadPayload, staysInline, storePayload } from './payloads.ts';
 import { type FlowPort, readAll } from './port.ts';
+import { acceptSendOptions, type SendOptions } from './send-options.ts';
+import { traceSend } from './tracing.ts';
 
 const OUTPUTS_LIMIT = 100;
 const OUTPUT_NUMBER_MAX = 999_999_999_999;
@@ -39,7 +41,7 @@ export const anId: OptionRule = is.rule(
 type Waiter = (last: ResultRecord | null) => void;
 
 /** A validated input with its id and its idempotency key. It is JSON. */
-export interface Input {
+export interface Input extends TraceContext {
   readonly type: string;
   readonly value: Json;
   readonly id: Id;
@@ -58,18 +60,19 @@ export function acceptInput(
   inputs: ReadonlyMap<string, Contract>,
   given: Contract,
   data: unknown,
-  key: string | undefined,
+  how: string | SendOptions | undefined,
   id: Id,
+  isTraced = true,
 ): [Contract, Input] {
   checkArgument('send', 'contract', given, aContract);
-  checkArgument('send', 'key', key, is.optional(is.string));
+  const { key, trace } = acceptSendOptions(how, isTraced);
   const { type } = given;
   // The host refuses a gated contract with the reason of its gate.
   const contract = given.risk === 'gated' ? given : inputFor(inputs, type);
   const value = acceptPayload(data, type, contract);
   const field = contract.idempotency === 'id' ? undefined : (value as Readonly<Record<string, Json>>)[contract.idempotency];
   const idempotencyKey = boundedKey(key ?? (field === undefined ? id : `${type}/${JSON.stringify(field)}`));
-  return [contract, { type, value, id, idempotencyKey }];
+  return [contract, { type, value, id, idempotencyKey, ...trace }];
 }
 
 export class FlowClient {
@@ -107,16 +110,16 @@ export class FlowClient {
   }
 
   /** `causation`: the message in another host that asked for this one. */
-  send(contract: Contract, data: unknown, key?: string, causation: Id | null = null): Promise<Receipt> {
-    return this.guard(() => this.#send(contract, data, key, this.#port.newId(), causation));
+  send(contract: Contract, data: unknown, how?: string | SendOptions, causation: Id | null = null): Promise<Receipt> {
+    return this.guard(() => this.#send(contract, data, how, this.#port.newId(), causation));
   }
 
-  call(contract: Contract, data: unknown, key?: string): Promise<unknown> {
+  call(contract: Contract, data: unknown, how?: string | SendOptions): Promise<unknown> {
     return this.guard(async () => {
       const id = this.#port.newId();
       const { last, stop } = this.#watch(id);
       try {
-        const { id: first } = await this.#send(contract, data, key, id, null);
+        const { id: first } = await this.#send(contract, data, how, id, null);
         return await (first === id ? this.#valueOf(id, await last) : this.result(first));
       } finally {
         stop();
@@ -299,16 +302,27 @@ export class FlowClient {
     }
   }
 
-  async #send(given: Contract, data: unknown, key: string | undefined, id: Id, causation: Id | null): Promise<Receipt> {
+  async #send(
+    given: Contract,
+    data: unknown,
+    how: string | SendOptions | undefined,
+    id: Id,
+    causation: Id | null,
+  ): Promise<Receipt> {
     if (this.#isStopping) throw closing();
-    const [contract, input] = acceptInput(this.#inputs, given, data, key, id);
+    const [contract, input] = acceptInput(this.#inputs, given, data, how, id, this.#port.traceSource !== undefined);
     const receipt = await this.#submit(contract, input, causation);
     if (receipt.conflict === true) warnOfConflict(contract.type, receipt.id);
     return receipt;
   }
 
-  async #submit(contract: Contract, { type, value, id, idempotencyKey, to }: Input, causation: Id | null): Promise<Receipt> {
-    const spoken = { id, idempotencyKey, causation, subject: to === undefined ? '' : ADDRESSED_PREFIX + to };
+  #submit(contract: Contract, input: Input, causation: Id | null): Promise<Receipt> {
+    return traceSend(this.#port.traceSource, input, (trace) => this.#commit(contract, input, causation, packTrace(trace)));
+  }
+
+  async #commit(contract: Contract, input: Input, causation: Id | null, traceparent: string): Promise<Receipt> {
+    const { type, value, id, idempotencyKey, to } = input;
+    const spoken = { id, idempotencyKey, causation, traceparent, subject: to === undefined ? '' : ADDRESSED_PREFIX + to };
     const isPlain = staysInline(value, contract) && this.#sends.isIdle;
     const stored = isPlain ? value : await this.#sends.add(() => storePayload(this.#port.blobs, value, type, contract));
     if (this.#isStopping) throw closing();

@@ -14,6 +14,18 @@ export interface Step {
   readonly signal: AbortSignal;
 }
 
+/** The argument of `spend`. The fields beyond `tokens` and `usd` appear in traces. */
+export interface SpendReport extends Spend {
+  /** The tokens of the prompt. Without `tokens`, they count against budgets. */
+  readonly inputTokens?: number | undefined;
+  /** The tokens of the response. Without `tokens`, they count against budgets. */
+  readonly outputTokens?: number | undefined;
+  /** The name of the model. */
+  readonly model?: string | undefined;
+  /** Its provider, such as `anthropic` or `openai`. */
+  readonly provider?: string | undefined;
+}
+
 /** The options of `step`. */
 export interface StepOptions {
   /** Tries the function this often, with a durable backoff, before the step throws. Default: 1. */
@@ -95,7 +107,7 @@ export interface AgentContext<M = unknown, O extends Contract = Contract> {
     options?: CallAllOptions,
   ) => Promise<R[]>;
   /** Counts tokens and cost against the budgets, even if the attempt then fails. Call it in the step that incurs them. */
-  readonly spend: (spend: Spend) => void;
+  readonly spend: (spend: SpendReport) => void;
   /** Searches the fleet's memory. Needs `fleet()`. */
   readonly recall: (query: string | memory.RecallRequest) => Promise<readonly memory.EngramRecord[]>;
   /** Adds to the fleet's memory when the handler returns. Needs `fleet()`. */

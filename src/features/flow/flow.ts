@@ -6,6 +6,7 @@ import type { Contract, DataOf } from '../../protocol/index.ts';
 import type { Agent } from './agent.ts';
 import type { ApprovalRequest } from './approval-setup.ts';
 import type { Budget, FlowMessage, FlowStatus, SaidOutside } from './core/index.ts';
+import type { SendOptions } from './send-options.ts';
 
 /** An output of a flow, with the data of one of the contracts `O`. */
 export interface FlowOutput<O extends Contract = Contract> {
@@ -98,11 +99,11 @@ export interface Flow<O extends Contract = Contract> {
   /**
    * Sends a copy of the data and resolves once it is durable. Waits while a queue is three quarters full. A repeated idempotency
    * `key` is ignored, with a process warning and `conflict` if the data differs. The default key is the contract's `idempotency` field,
-   * or a random one.
+   * or a random one. `SendOptions` in place of the key can also name the trace to continue.
    *
    * @throws InvalidDataError if the data violates the contract, or the contract is neither an input nor offered.
    */
-  send<T, R, I = never>(contract: Contract<T, R, I>, data: NoInfer<T | I>, key?: string): Promise<Receipt<R>>;
+  send<T, R, I = never>(contract: Contract<T, R, I>, data: NoInfer<T | I>, key?: string | SendOptions): Promise<Receipt<R>>;
   /** @deprecated Use `send`. */
   tell<T>(contract: Contract<T>, data: NoInfer<T>, key?: string): Promise<void>;
   /**
@@ -113,7 +114,7 @@ export interface Flow<O extends Contract = Contract> {
    */
   result<R = unknown>(id: MessageId<R> | string, options?: ResultOptions): Promise<R>;
   /** `send` followed by `result`. */
-  call<T, R, I = never>(contract: Contract<T, R, I>, data: NoInfer<T | I>, key?: string): Promise<R>;
+  call<T, R, I = never>(contract: Contract<T, R, I>, data: NoInfer<T | I>, key?: string | SendOptions): Promise<R>;
   /**
    * Sends a signal to the handlers of an input and of the messages that it caused. One `waitForSignal` receives it, now or later.
    * Resolves once it is durable, with false if none of those messages is open. A repeated idempotency `key` is ignored, with a

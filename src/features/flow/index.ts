@@ -17,7 +17,7 @@ export {
   type HostInternals,
 } from './open.ts';
 export { type Handler, anAction, anAgent, someLabels } from './agent.ts';
-export type { AgentContext, AgentRuntime, CallAllOptions, SignalOptions, Step, StepOptions } from './context.ts';
+export type { AgentContext, AgentRuntime, CallAllOptions, SignalOptions, SpendReport, Step, StepOptions } from './context.ts';
 export type { Budget, BudgetStatus, FlowEvent, RateLimit, Spend } from './core/index.ts';
 export {
   describeFlow,
@@ -54,3 +54,4 @@ export type { FlowHalt } from './halt-state.ts';
 export { aName } from './operations.ts';
 export { aTimeout, newId, resultWithin } from './real-time.ts';
 export type { Acting, ActingOptions, ActionContext, ActionHandlers } from './actions.ts';
+export { acceptSendOptions, type SendOptions } from './send-options.ts';

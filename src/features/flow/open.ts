@@ -16,6 +16,7 @@ import { DEFINITION_RULES, describeFlow, type FlowEngine, type FlowInternals, gu
 import type { Drained, DrainOptions, Flow, FlowDefinition, FlowOptions, ResultOptions } from './flow.ts';
 import { FLOW_REALM } from './inspect.ts';
 import { aTimeout, newId, resultWithin } from './real-time.ts';
+import type { SendOptions } from './send-options.ts';
 
 export {
   type Agent,
@@ -118,6 +119,7 @@ export async function openFlowWith<O extends readonly Contract[]>(
       read: (room, query) => onHost((open) => open.read(room, query)),
       defer: (callback) => void setImmediate(callback),
       newId,
+      traceSource: { name: fleet ?? name, partition: internals.partition?.number },
       blobs: { put: (content) => blobs!.put(content), get: (ref) => blobs!.get(ref) },
     },
     approvals.holds,
@@ -189,10 +191,10 @@ function handleOf(name: string, host: OpenHost, engine: FlowEngine, approvals: F
     })());
   const flow: Record<keyof Flow, unknown> = {
     host,
-    send: (contract: Contract, data: unknown, key?: string) => client.send(contract, data, key),
+    send: (contract: Contract, data: unknown, how?: string | SendOptions) => client.send(contract, data, how),
     tell: async (contract: Contract, data: unknown, key?: string) => void (await client.send(contract, data, key)),
     result: (id: string, options?: ResultOptions) => resultWithin(client, id, options),
-    call: (contract: Contract, data: unknown, key?: string) => client.call(contract, data, key),
+    call: (contract: Contract, data: unknown, how?: string | SendOptions) => client.call(contract, data, how),
     signal: (id: string, signal: string, data?: unknown, key?: string) => client.signal(id, signal, data, key),
     cancel: (id: string) => client.cancel(id),
     settled: () => client.settled(),

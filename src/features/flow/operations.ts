@@ -20,6 +20,7 @@ import { type Execution, InvalidSignal } from './execution.ts';
 import { asFinal, errorFrom, isFinal, storedError } from './failures.ts';
 import { acceptPayload, loadPayload, staysInline, storePayload } from './payloads.ts';
 import type { RunSignal } from './run-signal.ts';
+import type { RunTrace } from './tracing.ts';
 
 const NAME_CHARS_MAX = 200;
 const DETAIL_CHARS_MAX = 1_000;
@@ -55,6 +56,7 @@ export interface OperationsOptions {
   readonly signal: RunSignal;
   /** The backoff between the attempts of a step. */
   readonly retry: RetryPolicy;
+  readonly trace: RunTrace | null;
   /** Why this contract cannot be called, or null. */
   readonly findUncallable: (contract: Contract) => string | null;
   readonly onSignalContract: ((contract: Contract) => void) | undefined;
@@ -155,7 +157,7 @@ export class Operations {
   }
 
   #step(name: string, run: (step: Step) => unknown, idempotencyKey: string, isAudited: boolean): Promise<unknown> {
-    const { execution, blobs, signal: abort } = this.#options;
+    const { execution, blobs, signal: abort, trace } = this.#options;
     const what = `the result of step "${name}"`;
     let cause: unknown;
     const begin = async (operation: Operation): Promise<void> => {
@@ -168,7 +170,8 @@ export class Operations {
             return abort.signal;
           },
         };
-        const result = await scopes.run({ operations: this, name, idempotencyKey, draws: 0 }, run, step);
+        const call = (): unknown => scopes.run({ operations: this, name, idempotencyKey, draws: 0 }, run, step);
+        const result = await (trace === null ? call() : trace.step(name, call));
         text = result === undefined ? undefined : textOf(result, what);
       } catch (error) {
         cause = error;

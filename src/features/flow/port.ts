@@ -4,6 +4,7 @@ import type { RecordQuery, StoredRecord } from '../../ports/index.ts';
 import type { Contract, Spoken } from '../../protocol/index.ts';
 import type { Blobs } from '../../runtime/embedded/index.ts';
 import { FLOW_ROOM } from './core/index.ts';
+import type { TraceSource } from './tracing.ts';
 
 const PAGE = 1_000;
 
@@ -16,6 +17,8 @@ export interface FlowPort {
   defer(callback: () => void): void;
   newId(): Id;
   readonly blobs: Blobs;
+  /** Absent in a simulation, which makes no spans. */
+  readonly traceSource?: TraceSource;
 }
 
 /** All records of a table of the flow whose keys start with `prefix`. */

@@ -12,17 +12,15 @@ import {
 import { aContract, blobOf, type Contract } from '../../protocol/index.ts';
 import { ActivityError, InterruptedError } from '../../runtime/embedded/activity.ts';
 import type { Blobs } from '../../runtime/embedded/index.ts';
-import type { AgentContext, AgentRuntime } from './context.ts';
+import type { AgentContext, AgentRuntime, SpendReport } from './context.ts';
 import {
   type AgentPayload,
   type Emitted,
   EMITTED,
-  findInvalidSpend,
   findUndeclared,
   type FlowAgent,
   type RunOutcome,
   type Said,
-  type Spend,
   type StatePart,
 } from './core/index.ts';
 import { Execution, type StepLink } from './execution.ts';
@@ -32,6 +30,8 @@ import { draw, Operations, partsOf } from './operations.ts';
 import { acceptPayload, loadPayload, staysInline, storePayload } from './payloads.ts';
 import { RunSignal } from './run-signal.ts';
 import { NO_STATE, readState, stateChange, type StoredState } from './state-text.ts';
+import type { RunTrace } from './tracing.ts';
+import { acceptSpend } from './usage.ts';
 
 const AUDITED_STEPS_MAX = 100;
 const UNSTAGED_MAX = 2; // messages that fit into an outcome without being measured
@@ -56,6 +56,7 @@ export interface FlowServices {
   readonly plan: FlowAgent;
   readonly runtime: AgentRuntime;
   readonly link: StepLink;
+  readonly trace: RunTrace | null;
   readonly isCancelled: () => boolean;
   readonly blobs: Blobs;
   readonly readState: (owner: string) => Promise<readonly StatePart[]>;
@@ -136,6 +137,7 @@ class HandlerRun {
       idempotencyKey,
       signal: this.#signal,
       retry: agent.plan.retry,
+      trace: flow?.trace ?? null,
       findUncallable: flow?.findUncallable ?? ((): null => null),
       onSignalContract: flow?.onSignalContract,
     });
@@ -233,11 +235,12 @@ class HandlerRun {
     this.#emitted.push({ contract: declared, data: acceptPayload(data, `the ${contract.type} emitted by ${name}`, declared) });
   }
 
-  #spend(spend: Spend): void {
-    const problem = findInvalidSpend(spend);
-    if (problem !== null) throw new InvalidDataError(problem);
+  #spend(report: SpendReport): void {
+    const spend = acceptSpend(report);
     const isRepeated = this.#operations.scope === null && (this.#spends += 1) <= (this.#payload.spends ?? 0);
-    if (!isRepeated) this.#execution.send({ do: 'spend', spend: { tokens: spend.tokens ?? 0, usd: spend.usd ?? 0 } });
+    if (isRepeated) return;
+    this.#execution.send({ do: 'spend', spend });
+    this.#flow?.trace?.spend({ ...report, ...spend });
   }
 
   /** A step has a sequence of its own, because it does not run again. */

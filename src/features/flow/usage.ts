@@ -1,6 +1,7 @@
-/** Turns the token usage that a model reports into the argument of `ctx.spend`. */
-import { checkArgument, is } from '../../kernel/index.ts';
-import type { Spend } from './core/budgets.ts';
+/** The argument of `ctx.spend`: how to make it from the token usage that a model reports, and its validation. */
+import { checkArgument, InvalidDataError, is } from '../../kernel/index.ts';
+import type { SpendReport } from './context.ts';
+import { findInvalidSpend, type Spend } from './core/budgets.ts';
 
 const MILLION = 1e6;
 
@@ -50,13 +51,14 @@ const A_PRICE = is.shape<TokenPrice>({
  * const { text, totalUsage } = await generateText({ model, prompt });
  * ctx.spend(aiUsage(totalUsage, { inputPerMillion: 3, outputPerMillion: 15 }));
  */
-export function aiUsage(usage: ModelUsage, price?: TokenPrice): Required<Spend> {
+export function aiUsage(usage: ModelUsage, price?: TokenPrice): Required<Spend> & SpendReport {
   checkArgument('aiUsage', 'usage', usage, A_USAGE);
   checkArgument('aiUsage', 'price', price, is.optional(A_PRICE));
   const input = countOf('inputTokens', usage.inputTokens);
   const output = countOf('outputTokens', usage.outputTokens);
   const tokens = Math.max(input + output, countOf('totalTokens', usage.totalTokens));
-  if (price === undefined) return { tokens, usd: 0 };
+  const counts = { tokens, inputTokens: input, outputTokens: output };
+  if (price === undefined) return { ...counts, usd: 0 };
   const read = countOf('cacheReadTokens', usage.inputTokenDetails?.cacheReadTokens ?? usage.cachedInputTokens);
   const written = countOf('cacheWriteTokens', usage.inputTokenDetails?.cacheWriteTokens);
   const {
@@ -68,7 +70,15 @@ export function aiUsage(usage: ModelUsage, price?: TokenPrice): Required<Spend> 
   const inputCost =
     Math.max(0, input - read - written) * inputPerMillion + read * cacheReadPerMillion + written * cacheWritePerMillion;
   // Some providers count reasoning only in the total, and bill it as output.
-  return { tokens, usd: (inputCost + (tokens - input) * outputPerMillion) / MILLION };
+  return { ...counts, usd: (inputCost + (tokens - input) * outputPerMillion) / MILLION };
+}
+
+/** What a report counts against budgets. Throws an `InvalidDataError` if it is invalid. */
+export function acceptSpend(report: SpendReport): Required<Spend> {
+  const problem = findInvalidSpend(report);
+  if (problem !== null) throw new InvalidDataError(problem);
+  const { inputTokens = 0, outputTokens = 0, tokens = inputTokens + outputTokens, usd = 0 } = report;
+  return { tokens, usd };
 }
 
 function countOf(name: string, count: number | undefined): number {

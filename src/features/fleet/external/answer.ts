@@ -1,5 +1,7 @@
 /** What all external handlers share: their type, the metadata that they pass on, and how an answer becomes a result or messages. */
 import { describeValue, InvalidDataError, InvalidOptionError, messageOf, PayloadTooLargeError } from '../../../kernel/index.ts';
+import { activeTrace } from '../../../platform/tracing/spans.ts';
+import { type TraceContext, traceOf } from '../../../ports/trace-context.ts';
 import type { Contract, Validator } from '../../../protocol/index.ts';
 import { type AgentContext, NonRetryableError } from '../../flow/index.ts';
 
@@ -13,7 +15,7 @@ export function external(handle: (data: unknown, ctx: AgentContext) => Promise<u
   return handle as ExternalHandler;
 }
 
-export interface Metadata {
+export interface Metadata extends TraceContext {
   readonly agent: string;
   readonly contract: string;
   readonly messageId: string;
@@ -30,7 +32,14 @@ export function metadataOf({ runtime, message, idempotencyKey, attempt }: AgentC
     correlation: message.correlation,
     idempotencyKey,
     attempt,
+    ...traceFor(message),
   };
+}
+
+/** The parent for the other program's spans. A process that does not trace passes on the context of the message. */
+export function traceFor(message: AgentContext['message']): TraceContext {
+  const active = activeTrace();
+  return active.traceparent === undefined ? traceOf(message) : active;
 }
 
 /** The schema of the result that the caller of this message expects, if there is one. */

@@ -24,7 +24,7 @@ export function command(argv: readonly string[], options: CommandOptions = {}): 
   const who = `command ${spec.argv[0]}`;
   return external(async (data, ctx) => {
     ctx.signal.throwIfAborted();
-    const { agent, contract, messageId, correlation, idempotencyKey, attempt } = metadataOf(ctx);
+    const { agent, contract, messageId, correlation, idempotencyKey, attempt, traceparent, tracestate } = metadataOf(ctx);
     const env = {
       ...spec.env,
       SKEIN_AGENT: agent,
@@ -33,6 +33,7 @@ export function command(argv: readonly string[], options: CommandOptions = {}): 
       SKEIN_CORRELATION_ID: correlation,
       SKEIN_IDEMPOTENCY_KEY: idempotencyKey,
       SKEIN_ATTEMPT: String(attempt),
+      ...(traceparent === undefined ? {} : { TRACEPARENT: traceparent, TRACESTATE: tracestate }),
     };
     const chunks: Buffer[] = [];
     let bytes = 0;

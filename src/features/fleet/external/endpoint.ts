@@ -52,7 +52,7 @@ export function nameOf({ origin, pathname }: URL): string {
 }
 
 export async function headersOf(ctx: AgentContext, { headers = {} }: EndpointOptions): Promise<Headers> {
-  const { agent, contract, messageId, correlation, idempotencyKey, attempt } = metadataOf(ctx);
+  const { agent, contract, messageId, correlation, idempotencyKey, attempt, ...trace } = metadataOf(ctx);
   const own = typeof headers === 'function' ? await headers() : headers;
   const problem = findInvalidHeader(own, 'headers');
   if (problem !== null) throw new Error(problem);
@@ -63,6 +63,7 @@ export async function headersOf(ctx: AgentContext, { headers = {} }: EndpointOpt
     'skein-message-id': messageId,
     'skein-correlation-id': correlation,
     'skein-attempt': String(attempt),
+    ...trace,
   });
   for (const [name, value] of Object.entries(own)) all.set(name, value);
   return all;

@@ -1,8 +1,8 @@
 /** One attempt at a message in a worker process: turns the worker's lines into calls of the agent's context, and answers them. */
 import { describeValue, messageOf, NonDeterminismError, SkeinError } from '../../../kernel/index.ts';
 import type { Contract } from '../../../protocol/index.ts';
-import { type AgentContext, NonRetryableError, type Spend } from '../../flow/index.ts';
-import { checkResult, contractAmong, emitFor, excerpt, finalIfInvalid, metadataOf } from './answer.ts';
+import { type AgentContext, NonRetryableError, type SpendReport } from '../../flow/index.ts';
+import { checkResult, contractAmong, emitFor, excerpt, finalIfInvalid, metadataOf, traceFor } from './answer.ts';
 
 export const PROTOCOL_VERSION = 1;
 const REQUESTS_MAX = 10_000; // unanswered, for one attempt
@@ -47,7 +47,7 @@ export class WorkerAttempt {
     else if (type === 'error') this.outcome.reject(this.#errorOf(line));
     else if (type === 'emit') emitFor(this.#who, line['contract'], line['data'], ctx);
     else if (type === 'state') finalIfInvalid(() => ctx.setState(line['value'] ?? null));
-    else if (type === 'spend') finalIfInvalid(() => ctx.spend({ tokens: line['tokens'] ?? 0, usd: line['usd'] ?? 0 } as Spend));
+    else if (type === 'spend') finalIfInvalid(() => ctx.spend(spendIn(line)));
     else if (type === 'learn') finalIfInvalid(() => ctx.learn(line['memory'] as string));
     else if (type === 'step-done') this.#endStep(request).resolve(line['value'] ?? null);
     else if (type === 'step-error') this.#endStep(request).reject(this.#errorOf({ ...line, request: undefined }));
@@ -106,7 +106,7 @@ export class WorkerAttempt {
   #runStep(request: unknown, idempotencyKey: string): Promise<unknown> {
     const step = Promise.withResolvers<unknown>();
     this.#steps.set(request, step);
-    this.#send('run', { request, idempotencyKey });
+    this.#send('run', { request, idempotencyKey, ...traceFor(this.#ctx.message) });
     return step.promise;
   }
 
@@ -124,4 +124,10 @@ export class WorkerAttempt {
     const text = typeof message === 'string' && message !== '' ? excerpt(message) : `${this.#who} reported an error`;
     return retryable === false ? new NonRetryableError(text) : new Error(text);
   }
+}
+
+/** The context validates the values. */
+function spendIn(line: Line): SpendReport {
+  const fields = ['tokens', 'usd', 'inputTokens', 'outputTokens', 'model', 'provider'];
+  return Object.fromEntries(fields.map((name) => [name, line[name] ?? undefined]));
 }

@@ -1,6 +1,7 @@
 /** `ctx.call` to another fleet of the same database. The call is an input of that fleet, under a key that every attempt shares. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { CancelledError, SkeinError } from '../../../kernel/index.ts';
+import { activeTrace } from '../../../platform/tracing/spans.ts';
 import { InterruptedError } from '../../../runtime/embedded/index.ts';
 import type { Receipt } from '../../flow/index.ts';
 import { NonRetryableError } from '../../flow/index.ts';
@@ -43,7 +44,7 @@ export class FleetCalls {
   async #call(type: string, data: unknown, caller: Caller, signal: AbortSignal): ReturnType<RemoteCalls['call']> {
     const fleet = await this.#find(type, signal);
     const key = `shard/${caller.idempotencyKey}`;
-    const send = { op: 'send', type, data, key, token: key } as const;
+    const send = { op: 'send', type, data, key, token: key, ...activeTrace() } as const;
     let id: string | undefined;
     try {
       ({ id } = await this.#request<Receipt>(fleet, send, signal));

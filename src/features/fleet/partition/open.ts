@@ -3,6 +3,7 @@ import { setMaxListeners } from 'node:events';
 import { flow as contracts } from '../../../contracts/index.ts';
 import { ClosedError } from '../../../kernel/index.ts';
 import type { HostBackend } from '../../../platform/host-backend.ts';
+import { traceOf } from '../../../ports/trace-context.ts';
 import { type FlowClient, inputsOf } from '../../flow/client.ts';
 import type { FlowPlan, PartitionOptions } from '../../flow/core/index.ts';
 import { type FlowInternals, guarded } from '../../flow/describe.ts';
@@ -85,7 +86,7 @@ export async function openPartition(place: PartitionPlace): Promise<OpenPartitio
       onOutput(output) {
         const { type, correlation } = output.message;
         log.wake();
-        report?.({ kind: 'output', number: output.number, type, correlation });
+        report?.({ kind: 'output', number: output.number, type, correlation, ...traceOf(output.message) });
         return options.onOutput?.(output);
       },
       onApproval(request) {

@@ -6,7 +6,7 @@ import { type Contract, isContract } from '../../../protocol/index.ts';
 import type { ApprovalRequest } from '../../flow/approval-store.ts';
 import { acceptInput, anId, type FlowClient, inputFor, inputsOf } from '../../flow/client.ts';
 import { FLOW_ROOM, type FlowPlan, type FlowStatus, type Layout, OUTPUT_PARTITION } from '../../flow/core/index.ts';
-import type { Flow, FlowOutput, Receipt, ResultOptions } from '../../flow/index.ts';
+import type { Flow, FlowOutput, Receipt, ResultOptions, SendOptions } from '../../flow/index.ts';
 import { warnOfConflict } from '../../flow/key-conflict.ts';
 import { aName } from '../../flow/operations.ts';
 import { acceptPayload } from '../../flow/payloads.ts';
@@ -58,9 +58,9 @@ export class FleetRouter {
     this.#pollers = link.all.map((partition) => new ResultPoller(link, partition));
     this.log = this.#outputLog(plan.says.map(({ type }) => type));
     const methods: Record<keyof RoutedMethods, unknown> = {
-      send: (contract: Contract, data: unknown, key?: string) => this.#send(contract, data, key, false),
-      call: async (contract: Contract, data: unknown, key?: string) =>
-        this.#result((await this.#send(contract, data, key, true)).id),
+      send: (contract: Contract, data: unknown, how?: string | SendOptions) => this.#send(contract, data, how, false),
+      call: async (contract: Contract, data: unknown, how?: string | SendOptions) =>
+        this.#result((await this.#send(contract, data, how, true)).id),
       result: (id: string, options?: ResultOptions) =>
         resultWithin({ result: (one, signal) => this.#result(one, signal) }, id, options),
       signal: (id: string, signal: Contract | string, data?: unknown, key?: string) => this.#signal(id, signal, data, key),
@@ -81,10 +81,10 @@ export class FleetRouter {
     return this.#link.request(anId(id, 'id') === null ? this.#homeOf(id as string) : 0, { op: 'ask', room, question });
   }
 
-  async #send(given: Contract, data: unknown, key: string | undefined, isCall: boolean): Promise<Receipt> {
+  async #send(given: Contract, data: unknown, how: string | SendOptions | undefined, isCall: boolean): Promise<Receipt> {
     this.#link.closed.throwIfAborted();
     if (this.#stopping.aborted) throw new ClosedError('the node is stopping and accepts no more inputs');
-    const [, input] = acceptInput(this.#inputs, given, data, key, newId());
+    const [, input] = acceptInput(this.#inputs, given, data, how, newId());
     const receipt = await this.#sender.send(inputFor(this.#inputs, input.type), isCall ? { ...input, isCall } : input);
     if (receipt.conflict === true) warnOfConflict(input.type, receipt.id);
     return receipt;

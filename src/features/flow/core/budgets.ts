@@ -16,6 +16,7 @@ export const BUDGET_TIMER = '#budget';
 const SHARED_TIMER = '#budget-shared';
 const NANO = 1e9; // amounts are summed as whole nanodollars, so that ten times 0.1 is exactly 1
 const SPEND_MAX = 1e15; // keeps every sum finite
+const LABEL_CHARS_MAX = 256;
 const WINDOW_MS_MIN = 10;
 
 /** What a handler has used. */
@@ -180,9 +181,9 @@ export function findInvalidBudget(budget: unknown): string | null {
   return perMs !== undefined && perMs < WINDOW_MS_MIN ? `budget.perMs must be at least ${WINDOW_MS_MIN}, got ${perMs}` : null;
 }
 
-/** Why a value is not a `Spend`, or null if it is one. */
+/** Why a value is not an argument of `ctx.spend`, or null if it is one. */
 export function findInvalidSpend(spend: unknown): string | null {
-  return findInvalidAmounts(spend, 'spend', ['tokens', 'usd']);
+  return findInvalidAmounts(spend, 'spend', ['tokens', 'usd', 'inputTokens', 'outputTokens', 'model', 'provider']);
 }
 
 function findInvalidAmounts(value: unknown, what: string, fields: readonly string[]): string | null {
@@ -191,6 +192,10 @@ function findInvalidAmounts(value: unknown, what: string, fields: readonly strin
   for (const [name, amount] of Object.entries(value) as [string, unknown][]) {
     if (!fields.includes(name)) return `${what} has no field "${name}": use ${fields.join(', ')}`;
     if (amount === undefined) continue;
+    if (name === 'model' || name === 'provider') {
+      if (typeof amount === 'string' && amount.length <= LABEL_CHARS_MAX) continue;
+      return `${what}.${name} must be a string of at most ${LABEL_CHARS_MAX} characters`;
+    }
     if (typeof amount === 'number' && amount >= 0 && amount <= SPEND_MAX && (name === 'usd' || Number.isInteger(amount)))
       continue;
     const got = typeof amount === 'number' ? amount : `a value of type ${amount === null ? 'null' : typeof amount}`;

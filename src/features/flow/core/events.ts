@@ -19,6 +19,8 @@ export interface FlowEvent {
   readonly attempt: number;
   /** The error, or what it waits for. */
   readonly detail?: string;
+  /** For a traced message: the W3C `traceparent` of the handler's span, or else that of the message. */
+  readonly traceparent?: string;
 }
 
 export function eventKey(count: number): string {

@@ -6,6 +6,7 @@
 import { flow } from '../../../contracts/index.ts';
 import { assert, type Id, isId, type Json, type Millis } from '../../../kernel/index.ts';
 import type { ColdEffects, ColdRoom, ColdRoomInput, Context, RecordsInput, StoredRecord } from '../../../ports/index.ts';
+import { unpackTrace } from '../../../ports/index.ts';
 import type { Contract, Envelope } from '../../../protocol/index.ts';
 import { APPROVAL_TABLE, type ApprovalDecision } from './approvals.ts';
 import { EXPIRY, OUTPUT_TABLE, RANGE_TABLE, RESULT_AGE_TABLE, RESULT_TABLE } from './archive.ts';
@@ -273,7 +274,8 @@ export class FlowRoom implements ColdRoom<FlowQuestion, FlowAnswer> {
     const from = envelope.source === `${address}/${FLOW_ROOM}` && work.lines.has(subject) ? subject : undefined;
     const [, only] = envelope.audience.split(`/${FLOW_ROOM}/`);
     const source = from !== undefined && only === undefined && namesSenders === true ? work.sourceOf(from) : envelope.source;
-    const message: FlowMessage = { id, type, data: data as Json, source, time, correlation, causation, approvals };
+    const trace = unpackTrace(envelope.traceparent);
+    const message: FlowMessage = { id, type, data: data as Json, source, time, correlation, causation, approvals, ...trace };
     if (only === undefined) {
       if (!isOwn) out.answer(envelope.idempotencyKey === id ? id : receiptOf(id, type, data as Json)); // a duplicate gets the same answer, and so the id of the first
       return work.route(message, { from, only: to, resultId: isOwn ? undefined : id }, context, out);

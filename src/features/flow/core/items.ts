@@ -3,7 +3,7 @@
  * Its message and its step log are cold records, each written once.
  */
 import { type Id, type Json, type Millis, PassingMap } from '../../../kernel/index.ts';
-import type { Effects, Tried } from '../../../ports/index.ts';
+import { type Effects, NO_TRACE, type TraceContext, traceOf, type Tried, unpackTrace } from '../../../ports/index.ts';
 import { blobOf, type Contract, type Refusal } from '../../../protocol/index.ts';
 import { orderingKeyOf } from './layout.ts';
 import type { FlowMessage } from './speech.ts';
@@ -83,6 +83,8 @@ export class ItemRecord {
   origin: number | undefined = undefined;
   /** For a call from another partition: the agents and the ordering keys of the handlers that wait for it. */
   callers: readonly string[] | undefined = undefined;
+  /** The packed trace context of its latest run, once that has reported one. */
+  trace: string | undefined = undefined;
 }
 
 export class Item {
@@ -104,6 +106,11 @@ export class Item {
 
   get failures(): number {
     return this.record.tries.length + (this.record.unlisted ?? 0);
+  }
+
+  /** The trace context for what it emits and calls, and for its log entries. */
+  get trace(): TraceContext {
+    return this.record.trace === undefined ? traceOf(this.message ?? NO_TRACE) : unpackTrace(this.record.trace);
   }
 
   takeStaged(at: number): Json[] {

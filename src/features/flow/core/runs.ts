@@ -1,6 +1,14 @@
 /** The runs of handlers: when one starts, what it may request while it runs, and what its outcome does to its item. */
 import { assert, type Json, type Millis } from '../../../kernel/index.ts';
-import type { Activity, ColdEffects, Context, Outcome, Tried } from '../../../ports/index.ts';
+import {
+  type Activity,
+  type ColdEffects,
+  type Context,
+  type Outcome,
+  packTrace,
+  traceIds,
+  type Tried,
+} from '../../../ports/index.ts';
 import type { Refusal } from '../../../protocol/index.ts';
 import { nextRetry } from '../../../structures/index.ts';
 import { OUTPUT_AGENT } from './approvals.ts';
@@ -104,6 +112,7 @@ export class Runs {
     record.from = now;
     record.wait = undefined;
     record.run = (record.run ?? 0) + 1;
+    if (message.traceparent !== undefined) record.trace = undefined;
     work.items.save(item);
     const attempt = item.failures + (record.crashes?.alone ?? 0) + 1;
     const payload: { -readonly [K in keyof AgentPayload]: AgentPayload[K] } = {
@@ -114,6 +123,7 @@ export class Runs {
       ...work.approvals.stateOf(item.id),
     };
     if (edition !== undefined) payload.edition = edition;
+    if (record.trace !== undefined) payload.trace = record.trace;
     if (record.log !== undefined) payload.hasSteps = true;
     if (record.spends !== undefined) payload.spends = record.spends;
     if (record.resultId !== undefined || record.caller !== undefined || record.origin !== undefined) payload.hasResult = true;
@@ -143,7 +153,10 @@ export class Runs {
     }
     if (item?.record.running !== true || item.record.run !== report.run) return;
     if (item.record.cancelled === true || this.#inherited.has(item)) return;
+    item.record.trace = report.trace ?? item.record.trace;
     switch (report.do) {
+      case 'trace':
+        return;
       case 'store': {
         const { value, error } = report;
         return work.endOperation(item, report, error === undefined ? (value === undefined ? {} : { value }) : { error }, out);
@@ -187,6 +200,7 @@ export class Runs {
       return work.remove(item, out);
     }
     const value = outcome.status === 'done' ? (outcome.value as RunOutcome) : null;
+    record.trace = value?.trace ?? record.trace;
     const isSpent = line.agent.kind === 'once' && outcome.status !== 'refused'; // only a refused run has surely not begun
     // A run that outlived a reload of the actor counts only if it needs nothing that was kept in memory.
     const isWhole = value !== null && 'said' in value && value.staged === undefined && record.agent !== OUTPUT_AGENT;
@@ -299,7 +313,8 @@ export class Runs {
     }
     work.suspend(item, 'suspended');
     const on = waiting.map(({ kind, name }) => `${kind} ${name}`.trim());
-    out.audit({ kind: 'decision', body: { agent: record.agent, message: item.id, wait: waiting[0]!.kind, on } });
+    const ids = traceIds(item.trace.traceparent);
+    out.audit({ kind: 'decision', body: { agent: record.agent, message: item.id, wait: waiting[0]!.kind, on, ...ids } });
     work.event(item, 'waiting', on.join(', '), out);
   }
 
@@ -325,7 +340,9 @@ export class Runs {
     this.editions.judge(item, now - from, true, now, out);
     if (done.state !== undefined) this.states.change(`${agent}/${work.laneOf(item)}`, done.state, done.stateParts ?? 0, out);
     const said = emitted.slice(0, AUDITED_TYPES_MAX).map(({ type }) => type);
-    const body: Record<string, Json> = { agent, took, message: item.id, said, tries: item.failures + 1 };
+    const { trace } = item;
+    const ids = traceIds(trace.traceparent);
+    const body: Record<string, Json> = { agent, took, message: item.id, said, tries: item.failures + 1, ...ids };
     if (emitted.length > said.length) body['said_count'] = emitted.length;
     if (edition !== undefined) body['edition'] = edition;
     if (item.record.usage !== undefined) body['usage'] = item.record.usage;
@@ -342,9 +359,20 @@ export class Runs {
       if (contract.risk === 'gated') {
         this.gatedSent += 1;
         work.partition?.spans.linger(correlation, now, out);
-        out.send({ contract, data, audience: address, subject: agent, correlation, causation: correlation });
+        const traceparent = packTrace(trace);
+        out.send({ contract, data, audience: address, subject: agent, correlation, causation: correlation, traceparent });
       } else {
-        const message = { id: context.nextId(), type, data, source, time: now, correlation, causation: item.id, approvals: [] };
+        const message = {
+          id: context.nextId(),
+          type,
+          data,
+          source,
+          time: now,
+          correlation,
+          causation: item.id,
+          approvals: [],
+          ...trace,
+        };
         work.route(message, { from: agent, isHeld: held === true }, context, out);
       }
       const input = type === until?.type ? work.followed.get(correlation) : undefined;
@@ -367,7 +395,8 @@ export class Runs {
     const fallsBack = isLast && isFault && this.editions.isTrial(item) && agent.kind !== 'once';
     if (isLast && !fallsBack) return work.giveUp(item, refusal, context, out);
     const about = { agent: agent.name, took: record.type, message: item.id, attempt: item.failures + 1 };
-    out.audit({ kind: 'decision', body: { ...about, failed: refusal.reason, detail: refusal.detail } });
+    const ids = traceIds(item.trace.traceparent);
+    out.audit({ kind: 'decision', body: { ...about, failed: refusal.reason, detail: refusal.detail, ...ids } });
     work.event(item, 'failed', refusal.detail, out);
     listFailure(item, { ...refusal, at: now });
     record.spends = undefined;

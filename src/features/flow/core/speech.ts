@@ -1,12 +1,13 @@
 /** The input and the outcome of one run of a handler. */
 import type { Id, Json, Millis } from '../../../kernel/index.ts';
+import type { TraceContext } from '../../../ports/index.ts';
 import type { ApprovalState } from './approval-decision.ts';
 import type { FlowAgent } from './plan.ts';
 import type { StateChange, StatePart } from './state.ts';
 import type { Operation, StepEntry } from './steps.ts';
 
 /** A message in a flow. */
-export interface FlowMessage {
+export interface FlowMessage extends TraceContext {
   readonly id: Id;
   /** The type of its contract. */
   readonly type: string;
@@ -44,6 +45,8 @@ export interface AgentPayload {
   /** In a partition: it may have killed the process, so no suspect of another partition may run beside it. */
   readonly isSuspect?: true;
   readonly approval?: ApprovalState;
+  /** For a message without a trace context: `ItemRecord.trace`, so that all its runs are in one trace. */
+  readonly trace?: string;
   /** For a run without a host: the state as a value. The outcome then has `memory` instead of `state`. */
   readonly memory?: Json;
   /** For a run without a host: the stored state and step log. */
@@ -88,7 +91,8 @@ export interface Interrupted {
   readonly interrupted: true;
 }
 
-export type RunOutcome = Said | Suspended | Interrupted;
+/** `trace` becomes `ItemRecord.trace`. */
+export type RunOutcome = (Said | Suspended | Interrupted) & { readonly trace?: string };
 
 /** Why an agent may not emit this type; null if it may. */
 export function findUndeclared({ name, says }: FlowAgent, type: string): string | null {

@@ -50,7 +50,9 @@ export type StepRequest =
   | { readonly do: 'stage'; readonly at: number; readonly list: readonly Json[] }
   /** `discarded`: why the signal that ended this wait is invalid. */
   | { readonly do: 'forget'; readonly at: number; readonly discarded?: string }
-  | { readonly do: 'spend'; readonly spend: Spend };
+  | { readonly do: 'spend'; readonly spend: Spend }
+  /** Only delivers `Report.trace`. */
+  | { readonly do: 'trace' };
 
 /** The names of the signals of one message. */
 export interface SignalState {
@@ -59,8 +61,8 @@ export interface SignalState {
   readonly awaited: readonly string[];
 }
 
-/** A request with the item and the run that it comes from. */
-export type Report = StepRequest & { readonly key: string; readonly run: number };
+/** A request with the item and the run that it comes from. `trace` becomes `ItemRecord.trace`. */
+export type Report = StepRequest & { readonly key: string; readonly run: number; readonly trace?: string };
 
 /** The position under which a handler stages the messages that it emits. */
 export const EMITTED = -1;

@@ -6,7 +6,7 @@
  *               └───────┘
  */
 import { assert, type Id, type Json, type Millis, PassingMap } from '../../../kernel/index.ts';
-import type { ColdEffects, Context, Effects } from '../../../ports/index.ts';
+import { type ColdEffects, type Context, type Effects, packTrace, traceIds } from '../../../ports/index.ts';
 import { carryingBlobs, type Contract, makeEnvelope, type Refusal } from '../../../protocol/index.ts';
 import { Approvals, type Held, isHeld, OUTPUT_AGENT } from './approvals.ts';
 import { Archive } from './archive.ts';
@@ -283,9 +283,9 @@ export class Workload {
     if (list.length === 0) return this.endOperation(caller, operation, {}, out);
     this.items.append(caller, { is: 'begun', ...operation }, out);
     const source = this.sourceOf(caller.record.agent);
+    const about = { source, time: now, correlation, causation: caller.id, approvals: [], ...caller.trace };
     for (const [index, data] of list.entries()) {
-      const message = { id: context.nextId(), type, data, source, time: now, correlation, causation: caller.id, approvals: [] };
-      const callee = this.#add(agent, message, now, out);
+      const callee = this.#add(agent, { id: context.nextId(), type, data, ...about }, now, out);
       callee.record.caller = kind === 'call' ? { key: caller.key, at } : { key: caller.key, at, index };
       callee.record.deferred = true;
       if (index >= concurrency) callee.message = null;
@@ -419,9 +419,10 @@ export class Workload {
     out.put('count', agent, this.counters.add(agent, 'given_up') as unknown as Json);
     const spoken = { id: letter, source, time, subject: agent, audience: this.sourceOf(agent) };
     const idempotencyKey = `again ${letter}${item?.record.resultId === undefined ? '' : ` ${item.record.resultId}`}`;
-    const more = { correlation, causation: correlation, approvals, idempotencyKey };
+    const more = { correlation, causation: correlation, approvals, idempotencyKey, traceparent: packTrace(message) };
     out.bury(makeEnvelope(this.contracts.get(type)!, data, { ...spoken, ...more }), refusal, item?.record.tries ?? []);
-    const body = { agent, took: type, message: id, gave_up: refusal.reason, detail: refusal.detail };
+    const ids = traceIds((item?.trace ?? message).traceparent);
+    const body = { agent, took: type, message: id, gave_up: refusal.reason, detail: refusal.detail, ...ids };
     out.audit({ kind: 'decision', body: item?.record.usage === undefined ? body : { ...body, usage: item.record.usage } });
   }
 
@@ -437,7 +438,9 @@ export class Workload {
   event(item: Item, kind: FlowEvent['kind'], detail: string | undefined, out: Effects): void {
     if (this.options.hasEvents !== true) return;
     const { agent, type, correlation } = item.record;
-    const event = { kind, agent, id: item.id, correlation, type, attempt: item.failures + 1 };
+    const { traceparent } = item.trace;
+    const traced = traceparent === undefined ? {} : { traceparent };
+    const event = { kind, agent, id: item.id, correlation, type, attempt: item.failures + 1, ...traced };
     out.put(EVENT_TABLE, eventKey((this.#events += 1)), detail === undefined ? event : { ...event, detail });
   }
 

@@ -1,6 +1,7 @@
 /** The output of `skein up`: one line per event, for a person or as JSON. */
 import type { FleetDefinition, FleetEvent } from '../../../features/fleet/index.ts';
 import type { Problem } from '../../../platform/index.ts';
+import { type TraceContext, traceIds } from '../../../ports/trace-context.ts';
 import { styleOf, type Surface } from '../../shared/surface.ts';
 import { clean, plural, type Style, table } from '../../shared/terminal.ts';
 import { nameOf } from './running-fleet.ts';
@@ -18,6 +19,7 @@ type ProcessEvent =
   | { readonly kind: 'draining'; readonly signal: string; readonly timeoutMs: number }
   | { readonly kind: 'stopped'; readonly unfinished: number }
   | { readonly kind: 'unhandled-rejection'; readonly detail: string; readonly stack: string | null }
+  | { readonly kind: 'tracing'; readonly detail: string }
   | { readonly kind: 'aborted' };
 
 export type EventLog = (event: FleetEvent | ProcessEvent) => void;
@@ -43,7 +45,8 @@ export function eventLog(surface: Surface, json: boolean): EventLog {
 }
 
 function lineOf(event: Parameters<EventLog>[0]): Line | null {
-  const { kind: _kind, ...all } = event;
+  const { kind: _kind, traceparent, tracestate: _state, ...rest }: TraceContext & { readonly kind: string } = event;
+  const all = { ...rest, ...traceIds(traceparent) };
   const line = (level: Line['level'], message: string, fields: object = all): Line => ({ level, message, fields });
   switch (event.kind) {
     case 'started': {
@@ -77,6 +80,7 @@ function lineOf(event: Parameters<EventLog>[0]): Line | null {
     case 'crashed':
       return line('error', event.detail);
     case 'mesh':
+    case 'tracing':
       return line('warn', event.detail);
     case 'cluster': {
       const { level, detail, change, node, host } = event;

@@ -22,6 +22,9 @@ export interface FlowEvent {
   readonly type: string | null;
   readonly attempt: number | null;
   readonly detail: string;
+  /** Present for a traced message. */
+  readonly trace_id?: string;
+  readonly span_id?: string;
 }
 
 type Body = RecordedDecision['body'];
@@ -33,7 +36,9 @@ export function eventOf(fleet: string, { entry, at, body }: RecordedDecision): F
   if (event === 'other' && agent === null) return null;
   if (agent?.startsWith('skein-') === true && event !== 'failed' && event !== 'dead-letter') return null;
   const attempt = body['attempt'] ?? body['tries'];
-  return { fleet, entry, at, event, agent, message, type, attempt: typeof attempt === 'number' ? attempt : null, detail };
+  const { trace_id, span_id } = body;
+  const ids = typeof trace_id === 'string' && typeof span_id === 'string' ? { trace_id, span_id } : {};
+  return { fleet, entry, at, event, agent, message, type, attempt: typeof attempt === 'number' ? attempt : null, detail, ...ids };
 }
 
 function describe(body: Body): readonly [FlowEvent['event'], string] {

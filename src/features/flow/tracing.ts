@@ -1,0 +1,141 @@
+/**
+ * The spans of a flow: one for each input, for each run of a handler, and for each step that really runs. Names and attributes
+ * follow OpenTelemetry's messaging and GenAI conventions, and never include the data of a message.
+ */
+import { type Attributes, failWith, type Span, startSpan } from '../../platform/tracing/spans.ts';
+import { packTrace, type TraceContext, unpackTrace } from '../../ports/trace-context.ts';
+import type { SpendReport } from './context.ts';
+import { type AgentPayload, isSystemAgent, type RunOutcome } from './core/index.ts';
+import type { StepLink } from './execution.ts';
+
+/** Where a flow's spans come from. */
+export interface TraceSource {
+  /** The name of the fleet or flow. */
+  readonly name: string;
+  readonly partition: number | undefined;
+}
+
+/** Calls `send` with the context that the message is to carry. */
+export function traceSend<R extends { readonly id: string }>(
+  source: TraceSource | undefined,
+  input: TraceContext & { readonly id: string; readonly type: string },
+  send: (trace: TraceContext) => Promise<R>,
+): Promise<R> {
+  const span = source === undefined ? null : startSpan(`send ${input.type}`, 'producer', input);
+  if (span === null) return send(input);
+  const sent = send(span.context);
+  if (!span.isRecording) return sent;
+  span.set(messaging(source!, 'send', input.type));
+  void sent
+    .then(
+      ({ id }) => span.set({ 'messaging.message.id': id, 'skein.duplicate': id === input.id ? undefined : true }),
+      (error: unknown) => failWith(span, error),
+    )
+    .then(() => span.end());
+  return sent;
+}
+
+/** The span of one run of a handler. */
+export class RunTrace {
+  /** What the actor has to store as the parent of the run's messages. Absent if they can keep that of its own message. */
+  readonly packed: string | undefined;
+  readonly #span: Span;
+  readonly #used: Record<string, number> = {};
+
+  /** Null without a tracer provider. */
+  static start(source: TraceSource, agent: string, payload: AgentPayload): RunTrace | null {
+    const { message, trace, attempt, run, edition } = payload;
+    const parent = trace === undefined ? message : unpackTrace(trace);
+    const isSystem = isSystemAgent(agent);
+    const span = startSpan(isSystem ? `process ${message.type}` : `invoke_agent ${agent}`, 'consumer', parent);
+    if (span === null) return null;
+    if (span.isRecording) {
+      span.set({
+        ...messaging(source, 'process', message.type),
+        'messaging.consumer.group.name': agent,
+        'messaging.message.id': message.id,
+        'messaging.message.conversation_id': message.correlation,
+        'skein.attempt': attempt,
+        'skein.run': run,
+      });
+      if (!isSystem)
+        span.set({
+          'gen_ai.operation.name': 'invoke_agent',
+          'gen_ai.agent.name': agent,
+          'gen_ai.agent.id': `agent:${source.name}/${agent}`,
+          'gen_ai.agent.version': edition,
+        });
+    }
+    return new RunTrace(span, span.isRecording || parent.traceparent === undefined);
+  }
+
+  private constructor(span: Span, isStored: boolean) {
+    this.#span = span;
+    this.packed = isStored && span.context.traceparent !== undefined ? packTrace(span.context) : undefined;
+  }
+
+  /** Runs the handler in the span. The span also ends on a timeout or halt that the handler ignores. */
+  async run(handler: () => Promise<RunOutcome>, link: StepLink, signal: AbortSignal): Promise<RunOutcome> {
+    const [span, trace] = [this.#span, this.packed];
+    if (trace === undefined) return span.activate(handler);
+    const abort = (): void => {
+      failWith(span, signal.reason);
+      span.end();
+    };
+    signal.addEventListener('abort', abort, { once: true });
+    try {
+      const outcome = await span.activate(handler);
+      if ('waiting' in outcome) span.set({ 'skein.waiting': outcome.waiting[0]!.kind });
+      return { ...outcome, trace };
+    } catch (error) {
+      failWith(span, (error as Error).cause ?? error);
+      span.end();
+      // A failure has no outcome that could name the span for the log.
+      if (!signal.aborted) await link.request({ do: 'trace' }, 0).catch(() => {});
+      throw error;
+    } finally {
+      signal.removeEventListener('abort', abort);
+      span.end();
+    }
+  }
+
+  /** Runs the function of a step in a span of its own. */
+  async step<T>(name: string, run: () => T): Promise<Awaited<T>> {
+    const span = this.#span.isRecording ? startSpan(`step ${name}`, 'internal', this.#span.context) : null;
+    if (span === null) return await this.#span.activate(run);
+    span.set({ 'skein.step': name });
+    try {
+      return await span.activate(run);
+    } catch (error) {
+      failWith(span, error);
+      throw error;
+    } finally {
+      span.end();
+    }
+  }
+
+  /** Usage is summed on the run's span only, so that a backend counts it once. */
+  spend({ tokens, usd, inputTokens, outputTokens, model, provider }: SpendReport): void {
+    if (!this.#span.isRecording) return;
+    const amounts = {
+      'skein.usage.tokens': tokens,
+      'skein.usage.usd': usd,
+      'gen_ai.usage.input_tokens': inputTokens,
+      'gen_ai.usage.output_tokens': outputTokens,
+    };
+    for (const [name, amount] of Object.entries(amounts))
+      if (amount !== undefined) this.#used[name] = (this.#used[name] ?? 0) + amount;
+    this.#span.set({ ...this.#used, 'gen_ai.request.model': model, 'gen_ai.provider.name': provider });
+  }
+}
+
+function messaging({ name, partition }: TraceSource, operation: 'send' | 'process', type: string): Attributes {
+  return {
+    'messaging.system': 'skein',
+    'messaging.operation.name': operation,
+    'messaging.operation.type': operation,
+    'messaging.destination.name': type,
+    'messaging.destination.partition.id': partition?.toString(),
+    'skein.fleet': name,
+  };
+}

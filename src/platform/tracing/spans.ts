@@ -1,0 +1,135 @@
+/**
+ * Spans through `@opentelemetry/api`. The package is loaded only once a tracer provider is registered, and its types stay inside
+ * this file, because it is an optional peer. A provider that throws never fails the work that it traces.
+ */
+import { createRequire } from 'node:module';
+import type * as Otel from '@opentelemetry/api';
+import { messageOf } from '../../kernel/index.ts';
+import { NO_TRACE, parseTrace, type TraceContext } from '../../ports/trace-context.ts';
+
+/** Where every 1.x copy of the API keeps what is registered. Looking there needs no import. */
+const REGISTRY = Symbol.for('opentelemetry.js.api.1');
+const KINDS = { internal: 0, producer: 3, consumer: 4 } as const;
+const STATUS_CHARS_MAX = 1_000;
+
+export type Attributes = Readonly<Record<string, string | number | boolean | undefined>>;
+
+export interface Span {
+  /** The context for its children. */
+  readonly context: TraceContext;
+  /** False if the sampler has dropped it. */
+  readonly isRecording: boolean;
+  set(attributes: Attributes): void;
+  /** Calls a function with this span as the active one. */
+  activate<T>(run: () => T): T;
+  /** Sets the status to error. */
+  fail(type: string, message: string): void;
+  /** Only the first call counts. `time` is in milliseconds since the epoch; default: now. */
+  end(time?: number): void;
+}
+
+interface Loaded {
+  readonly api: typeof Otel;
+  readonly tracer: Otel.Tracer;
+}
+
+let current: { readonly provider: unknown; readonly loaded: Loaded | null } = { provider: undefined, loaded: null };
+let hasWarned = false;
+
+/** Whether this process has a tracer provider. */
+export function isTracing(): boolean {
+  return load() !== null;
+}
+
+/** The context of the active span, if there is one. */
+export function activeTrace(): TraceContext {
+  const span = load()?.api.trace.getActiveSpan();
+  return span === undefined ? NO_TRACE : contextOf(span);
+}
+
+/** Null without a provider. The active span is never the parent: a host runs work in the asynchronous context of unrelated callers. */
+export function startSpan(name: string, kind: keyof typeof KINDS, parent: TraceContext, startTime?: number): Span | null {
+  const loaded = load();
+  if (loaded === null) return null;
+  const { api, tracer } = loaded;
+  try {
+    const { traceparent, tracestate } = parent;
+    const outer =
+      traceparent === undefined
+        ? api.ROOT_CONTEXT
+        : api.trace.setSpanContext(api.ROOT_CONTEXT, {
+            traceId: traceparent.slice(3, 35),
+            spanId: traceparent.slice(36, 52),
+            traceFlags: Number.parseInt(traceparent.slice(53), 16),
+            isRemote: true,
+            ...(tracestate === undefined ? {} : { traceState: api.createTraceState(tracestate) }),
+          });
+    const options = startTime === undefined ? { kind: KINDS[kind] } : { kind: KINDS[kind], startTime };
+    return wrap(api, tracer.startSpan(name, options, outer));
+  } catch (error) {
+    warnOnce(error);
+    return null;
+  }
+}
+
+/** Exports the spans that the provider still holds, if it is one that can. */
+export async function flushSpans(): Promise<void> {
+  const provider = load()?.api.trace.getTracerProvider() as { getDelegate?(): { forceFlush?(): Promise<void> } } | undefined;
+  await provider?.getDelegate?.().forceFlush?.();
+}
+
+/** Sets the status of a span from what was thrown. */
+export function failWith(span: Span, thrown: unknown): void {
+  let type = '_OTHER';
+  try {
+    if (thrown instanceof Error) type = thrown.constructor.name;
+  } catch {
+    // A revoked proxy has no type.
+  }
+  span.fail(type, messageOf(thrown));
+}
+
+function wrap(api: typeof Otel, span: Otel.Span): Span {
+  return {
+    context: contextOf(span),
+    isRecording: span.isRecording(),
+    set: (attributes) => void (span.isRecording() && span.setAttributes(attributes)),
+    activate: (run) => api.context.with(api.trace.setSpan(api.ROOT_CONTEXT, span), run),
+    fail(type, message) {
+      if (!span.isRecording()) return;
+      span.setAttribute('error.type', type);
+      span.setStatus({ code: api.SpanStatusCode.ERROR, message: message.slice(0, STATUS_CHARS_MAX).toWellFormed() });
+    },
+    end(time) {
+      try {
+        if (span.isRecording()) span.end(time);
+      } catch (error) {
+        warnOnce(error);
+      }
+    },
+  };
+}
+
+function contextOf(span: Otel.Span): TraceContext {
+  const { traceId, spanId, traceFlags, traceState } = span.spanContext();
+  return parseTrace(`00-${traceId}-${spanId}-0${(traceFlags & 0xf).toString(16)}`, traceState?.serialize());
+}
+
+function load(): Loaded | null {
+  const provider = (globalThis as { [REGISTRY]?: { readonly trace?: unknown } })[REGISTRY]?.trace;
+  if (provider === current.provider) return current.loaded;
+  current = { provider, loaded: null };
+  if (provider === undefined) return null;
+  try {
+    const api = createRequire(import.meta.url)('@opentelemetry/api') as typeof Otel;
+    current = { provider, loaded: { api, tracer: api.trace.getTracer('skein') } };
+  } catch {
+    warnOnce('a tracer provider is registered, but Skein cannot load its API: npm install @opentelemetry/api');
+  }
+  return current.loaded;
+}
+
+function warnOnce(error: unknown): void {
+  if (!hasWarned) process.emitWarning(`tracing failed: ${messageOf(error)}`, 'SkeinWarning');
+  hasWarned = true;
+}
