@@ -21,7 +21,8 @@ export async function startApiServer(
   if (!regions.ok) return regions;
   const cluster = given.value ?? { security: securityOf(surface) ?? {}, regionStores: regions.value ?? {} };
   // The runs and the mesh are those beside a `.skein` that was named.
-  const cwd = flags.text('home') !== null && basename(home) === '.skein' ? dirname(home) : surface.cwd;
+  const hasRuns = flags.text('home') === null || basename(home) === '.skein';
+  const cwd = flags.text('home') !== null && hasRuns ? dirname(home) : surface.cwd;
   const pathOf = (flag: string): string | null => (flags.text(flag) === null ? null : resolve(surface.cwd, flags.text(flag)!));
   try {
     const access = await openAccess({
@@ -35,7 +36,7 @@ export async function startApiServer(
       file: pathOf('access'),
       log: (line) => surface.stderr.write(`skein: ${line}\n`),
     });
-    return { ok: true, value: await serveApi({ ...options, surface: { ...surface, cwd }, cluster, access }) };
+    return { ok: true, value: await serveApi({ ...options, surface: { ...surface, cwd }, hasRuns, cluster, access }) };
   } catch (error) {
     if (error instanceof SkeinError && error.code === 'missing-package')
       return refuse('missing', error.message, [], `skein help ${command}`);

@@ -10,6 +10,7 @@ import { type ClusterSettings, FleetLinks } from './fleet-links.ts';
 import { Resources } from './resources.ts';
 
 const COMMANDS_MAX = 16;
+const GIT_RETRY_MS = 5_000; // each look for a repository starts git
 
 export interface ContextOptions {
   /** Its `cwd` selects the repository and the mesh. */
@@ -17,6 +18,8 @@ export interface ContextOptions {
   /** The absolute path of the state directory, which need not exist. */
   readonly home: string;
   readonly cluster?: ClusterSettings;
+  /** False if the repository of `cwd` has nothing to do with `home`. */
+  readonly hasRuns?: boolean;
 }
 
 export interface ApiContext {
@@ -41,23 +44,27 @@ export interface ApiContext {
   shared<T>(key: string, create: () => T | Promise<T>): Promise<T>;
 }
 
-export function openContext({ surface, home, cluster = {} }: ContextOptions): ApiContext & { close(): Promise<void> } {
+export function openContext({ surface, home, cluster = {}, hasRuns = true }: ContextOptions): ApiContext & { close(): Promise<void> } {
   const resources = new Resources();
   const links = new FleetLinks(home, cluster, resources);
   const calls = new Calls(surface.cwd);
   const env = { ...surface.env, SKEIN_API_TOKEN: undefined, SKEIN_OIDC_CLIENT_SECRET: undefined, SKEIN_HOME: home, ...clusterVariables(cluster) };
   let commands = 0;
+  let noRepositoryUntil = 0;
   return {
     surface,
     home,
     state: () => resources.get('state', async () => unwrap(await surface.openFleet(surface.cwd, { home }))),
-    repository: () =>
-      resources
-        .get('repository', async () => unwrap(await surface.openFleet(surface.cwd)))
-        .catch((error: unknown) => {
-          if (error instanceof ApiError) return null;
-          throw error;
-        }),
+    async repository() {
+      if (!hasRuns || performance.now() < noRepositoryUntil) return null;
+      try {
+        return await resources.get('repository', async () => unwrap(await surface.openFleet(surface.cwd)));
+      } catch (error) {
+        if (!(error instanceof ApiError)) throw error;
+        noRepositoryUntil = performance.now() + GIT_RETRY_MS;
+        return null;
+      }
+    },
     clusterFleets: () => links.clusterFleets(),
     cluster: (fleet) => links.cluster(fleet),
     fleet: (name) => links.fleet(name),

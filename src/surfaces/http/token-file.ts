@@ -1,6 +1,6 @@
 /** The bearer tokens of a server. */
 import { randomBytes } from 'node:crypto';
-import { existsSync, linkSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, linkSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { InvalidOptionError } from '../../kernel/index.ts';
 
@@ -16,20 +16,26 @@ export function programToken(home: string, env: Readonly<Record<string, string |
   if (given !== '') return checked(given, 'SKEIN_API_TOKEN');
   if (!existsSync(home)) return null;
   const path = join(home, TOKEN_FILE);
-  if (!existsSync(path)) {
-    const draft = `${path}.${process.pid}`;
-    try {
-      writeFileSync(draft, `${newToken()}\n`, { mode: 0o600, flush: true });
-      linkSync(draft, path); // of two servers that start together, one wins
-    } catch (error) {
-      const { code = '' } = error as NodeJS.ErrnoException;
-      if (['EACCES', 'EROFS'].includes(code)) return null; // a read-only copy can still be viewed
-      if (code !== 'EEXIST') throw error;
-    } finally {
-      if (existsSync(draft)) rmSync(draft);
-    }
+  try {
+    if (!existsSync(path)) create(path);
+  } catch (error) {
+    // A read-only copy can still be viewed.
+    if (['EACCES', 'EROFS'].includes((error as NodeJS.ErrnoException).code ?? '')) return null;
+    throw error;
   }
   return checked(readFileSync(path, 'utf8').trim(), path);
+}
+
+function create(path: string): void {
+  const draft = `${path}.${process.pid}`;
+  writeFileSync(draft, `${newToken()}\n`, { mode: 0o600, flush: true });
+  try {
+    linkSync(draft, path); // of two servers that start together, one wins
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code !== 'EEXIST') renameSync(draft, path); // not every file system has hard links
+  } finally {
+    rmSync(draft, { force: true });
+  }
 }
 
 function checked(token: string, source: string): string {
