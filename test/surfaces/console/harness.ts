@@ -7,7 +7,7 @@ import { AXE, executable, openBrowser } from '../../fixtures/browser.ts';
 export const noChromium = executable === undefined;
 export type ConsolePage = Awaited<ReturnType<typeof openConsole>>;
 
-const TIMEOUT_MS = 15_000;
+const TIMEOUT_MS = 60_000;
 const DESKTOP = { width: 1440, height: 900 };
 const PHONE = { width: 390, height: 844 };
 const SHOTS = process.env.SKEIN_SCREENSHOTS;

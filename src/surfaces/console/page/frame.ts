@@ -93,7 +93,7 @@ function CurrentView({ areas, path }: Props & { readonly path: string }): View {
 
 /** A part that fails to draw leaves the rest of the page, and its halt button, usable. */
 function Contained({ children }: { readonly children: Content }): Content {
-  const [error, reset] = useErrorBoundary(reportError) as [unknown, () => void];
+  const [error, reset] = useErrorBoundary((thrown) => reportError(thrown)) as [unknown, () => void];
   if (error === undefined) return children;
   return html`<${Failure} problem=${{ ...problemOf(error), next: 'The console could not draw this part.' }}>
     <button type="button" class="button" onClick=${reset}>Try again</button>
