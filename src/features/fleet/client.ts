@@ -5,6 +5,7 @@ import { aContract, type Contract, isContract } from '../../protocol/index.ts';
 import type { FlowStatus } from '../flow/core/index.ts';
 import type { Receipt } from '../flow/flow.ts';
 import { warnOfConflict } from '../flow/key-conflict.ts';
+import { acceptSendOptions, type SendOptions } from '../flow/send-options.ts';
 import { CLUSTER_RULES, type ClusterOptions } from './cluster/options.ts';
 import { connectInHome, type FleetConnection } from './connection.ts';
 import { type MeshClient, meshOver } from './mesh/api.ts';
@@ -36,10 +37,10 @@ export interface FleetClient {
   send<T, I = never>(
     contract: Contract<T, unknown, I>,
     data: NoInfer<T | I>,
-    key?: string,
+    key?: string | SendOptions,
   ): Promise<{ readonly id: string; readonly conflict?: true }>;
   /** Sends a request to the agent that offers the contract, and resolves with its result. */
-  call<T, R, I = never>(contract: Contract<T, R, I>, data: NoInfer<T | I>, key?: string): Promise<R>;
+  call<T, R, I = never>(contract: Contract<T, R, I>, data: NoInfer<T | I>, key?: string | SendOptions): Promise<R>;
   /** Waits for the result of a message. Rejects with `MessageFailedError`, `CancelledError` or `TimeoutError`. */
   result(id: string, options?: { readonly timeoutMs?: number; readonly signal?: AbortSignal }): Promise<unknown>;
   /** Delivers a signal to the handler of a message. False if the message has ended or is unknown. */
@@ -83,10 +84,16 @@ export function clientOf(connection: FleetConnection): FleetClient {
   const client: FleetClient = {
     name: connection.fleet.name,
     mesh: meshOf(connection),
-    async send(contract, data, key) {
+    async send(contract, data, how) {
       checkArgument('send', 'contract', contract, aContract);
-      checkArgument('send', 'key', key, is.optional(is.string));
-      const request = { op: 'send', type: contract.type, data: copyJson(data, contract.type), token: randomUUID() } as const;
+      const { key, trace } = acceptSendOptions(how);
+      const request = {
+        op: 'send',
+        type: contract.type,
+        data: copyJson(data, contract.type),
+        token: randomUUID(),
+        ...trace,
+      } as const;
       const receipt = await connection.request<Receipt>(key === undefined ? request : { ...request, key });
       if (receipt.conflict === true) warnOfConflict(contract.type, receipt.id);
       return receipt;

@@ -98,7 +98,8 @@ export class CommandServer {
     return { name, pid: process.pid, ...this.#node, accepts, actions, outputs: outputs.map(({ type }) => type) };
   }
 
-  #send(flow: ServedFlow, { type, data, key, token }: Extract<FleetRequest, { op: 'send' }>): Promise<unknown> {
+  #send(flow: ServedFlow, request: Extract<FleetRequest, { op: 'send' }>): Promise<unknown> {
+    const { type, data, key, token, traceparent = '', tracestate } = request; // the active span here is not the client's
     const { name, inputs, offers } = this.#definition;
     const contract = [...inputs, ...offers].find((one) => one.type === type);
     if (contract === undefined)
@@ -106,9 +107,8 @@ export class CommandServer {
         `${type} is not an input of the fleet ${name}, which accepts ${this.#summary().accepts.join(', ')}`,
       );
     const hasOwnKey = contract.idempotency !== 'id' && Object.hasOwn(Object(data) as object, contract.idempotency);
-    const sending =
-      this.#sending.get(token) ??
-      flow.send(contract, data, key ?? (hasOwnKey ? undefined : token)).finally(() => this.#sending.delete(token));
+    const how = { key: key ?? (hasOwnKey ? undefined : token), traceparent, tracestate };
+    const sending = this.#sending.get(token) ?? flow.send(contract, data, how).finally(() => this.#sending.delete(token));
     this.#sending.set(token, sending);
     return sending;
   }

@@ -14,7 +14,7 @@ export async function runTimetable(
   while (!signal.aborted) {
     const now = Date.now();
     try {
-      const { id } = await flow.send(ClockReport, { schedule: timetable.name, now });
+      const { id } = await flow.send(ClockReport, { schedule: timetable.name, now }, { traceparent: '' }); // a trace of its own
       await flow.result(id);
     } catch {
       // A failed report is a dead letter, and leaves the stored time as it was: the next report covers its ticks.

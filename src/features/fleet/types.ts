@@ -1,5 +1,6 @@
 /** The public types of a fleet. */
 import type { Alert } from '../../governance/index.ts';
+import type { TraceContext } from '../../ports/index.ts';
 import type { Contract } from '../../protocol/index.ts';
 import type { Retention } from '../../runtime/embedded/store/retention.ts';
 import type { Agent, ApprovalRequest, Flow, FlowOptions, FlowReplayed } from '../flow/index.ts';
@@ -91,7 +92,7 @@ export interface OpenFleetOptions extends ClusterOptions {
 export type FleetEvent =
   | FlowEvent
   | ClusterEvent
-  | { readonly kind: 'output'; readonly number: number; readonly type: string; readonly correlation: string }
+  | ({ readonly kind: 'output'; readonly number: number; readonly type: string; readonly correlation: string } & TraceContext)
   | { readonly kind: 'approval'; readonly request: ApprovalRequest }
   | { readonly kind: 'alert'; readonly alert: Alert }
   /** A warning about the mesh, for example that a member is quarantined. */

@@ -12,6 +12,7 @@ import {
   SkeinError,
   TimeoutError,
 } from '../../kernel/index.ts';
+import type { SendOptions } from '../flow/send-options.ts';
 import type { MeshRequest } from './mesh/api.ts';
 import type { GatherWireRequest } from './mesh/gather-wire.ts';
 
@@ -27,7 +28,7 @@ export type FleetRequest =
   | GatherWireRequest
   | { readonly op: 'describe' | 'contracts' | 'status' }
   | { readonly op: 'results'; readonly ids: readonly string[]; readonly wait: boolean }
-  | { readonly op: 'send'; readonly type: string; readonly data: unknown; readonly key?: string; readonly token: string }
+  | ({ readonly op: 'send'; readonly type: string; readonly data: unknown; readonly token: string } & SendOptions)
   | { readonly op: 'result' | 'cancel' | 'signals'; readonly id: string }
   | { readonly op: 'signal'; readonly id: string; readonly name: string; readonly data: unknown; readonly token: string }
   | { readonly op: 'start'; readonly name: string; readonly from?: 'earliest' | 'latest' }

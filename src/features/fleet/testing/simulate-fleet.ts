@@ -1,6 +1,7 @@
 /** Runs a user's scenario against their own fleet, in virtual time and under seeded faults. */
 import { checkArgument, checkOptions, is, messageOf, SkeinError } from '../../../kernel/index.ts';
 import type { Contract } from '../../../protocol/index.ts';
+import { acceptSendOptions, type SendOptions } from '../../flow/index.ts';
 import { isFleet } from '../brand.ts';
 import type { FleetDefinition } from '../types.ts';
 import type { SimulatedProcess } from './process.ts';
@@ -71,17 +72,19 @@ function handleOf(world: World): SimulatedFleet {
   let keys = 0;
   const newKey = (): string => `simulated/${(keys += 1)}`;
   /** A repeated call needs a key. A contract with an idempotency field has its own. */
-  const keyFor = (contract: Contract, key: string | undefined): string | undefined =>
-    key ?? (contract?.idempotency === 'id' ? newKey() : undefined);
+  const keyFor = (contract: Contract, how: string | SendOptions | undefined): SendOptions => {
+    const { key, trace } = acceptSendOptions(how, false);
+    return { key: key ?? (contract?.idempotency === 'id' ? newKey() : undefined), ...trace };
+  };
   const handle: Record<keyof SimulatedFleet, unknown> = {
     get now(): number {
       return world.now;
     },
-    async send(contract: Contract, given: unknown, key?: string) {
+    async send(contract: Contract, given: unknown, key?: string | SendOptions) {
       const [data, own] = [contract.parse(given), keyFor(contract, key)];
       return deliver('send', (client) => client.send(contract, data, own));
     },
-    async call(contract: Contract, given: unknown, key?: string) {
+    async call(contract: Contract, given: unknown, key?: string | SendOptions) {
       const [data, own] = [contract.parse(given), keyFor(contract, key)];
       return deliver('call', (client) => client.call(contract, data, own));
     },

@@ -1,7 +1,7 @@
 /** `skein up`: runs a fleet file until a signal stops it. */
 import { fleetProbes } from '../../../../features/fleet/health.ts';
 import { messageOf } from '../../../../kernel/index.ts';
-import { makeHome, type Outcome, type Problem } from '../../../../platform/index.ts';
+import { makeHome, type Outcome, type Problem, startTraceExport } from '../../../../platform/index.ts';
 import type { ApiServer } from '../../../http/index.ts';
 import { type Parsed, usage } from '../../../shared/flags.ts';
 import { homeOf } from '../../../shared/home.ts';
@@ -34,6 +34,8 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
   if (!loaded.ok) return refused(loaded.problem);
 
   const log = eventLog(surface, json);
+  const resource = { 'service.name': loaded.value.name, 'service.instance.id': cluster.value?.node };
+  const flushTraces = await startTraceExport(resource, (detail) => log({ kind: 'tracing', detail }));
   const supervisor = new Supervisor({
     home: home.value,
     cluster: cluster.value,
@@ -56,6 +58,7 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
   } finally {
     process.off('unhandledRejection', onRejection);
     await served?.value.close();
+    await flushTraces();
     stopListening();
   }
 }
