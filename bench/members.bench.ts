@@ -1,0 +1,179 @@
+/**
+ * 30,000 members on six cluster nodes act at one instant. A seventh node is the root. Relays delay each node's messages, and each node
+ * has its own clock offset. All times come from the members' logs, on the machine's monotonic clock. Two baselines use the same relays
+ * and the same member code. They have no quorum, and the second one has perfect clocks. Needs PostgreSQL and `nats-server`.
+ */
+import { type ChildProcess, fork } from 'node:child_process';
+import { once } from 'node:events';
+import { chmodSync, mkdirSync, mkdtempSync, rmSync } from 'node:fs';
+import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { compiled } from '../tools/bench/command.ts';
+import type { Measurement } from '../tools/bench/measurement.ts';
+import type { Orders } from './members/node.ts';
+import { type Relay, startRelay } from './members/relay.ts';
+import type { NodeSettings, Workload } from './members/workload.ts';
+import { startNats, startPostgres } from './peers/servers.ts';
+
+const MEMBERS = 30_000;
+const LINKS = [
+  { delayMs: 5, offsetMs: 1700 },
+  { delayMs: 25, offsetMs: -40 },
+  { delayMs: 80, offsetMs: 300 },
+  { delayMs: 170, offsetMs: -2500 },
+  { delayMs: 320, offsetMs: 90 },
+  { delayMs: 500, offsetMs: -700 },
+];
+const jitterOf = (delayMs: number): number => 2 + delayMs / 20;
+const LINK_MS_MAX = Math.max(...LINKS.map(({ delayMs }) => delayMs + jitterOf(delayMs)));
+const [WINDOW_MS, MARGIN_MS, QUORUM] = [50, 100, 0.99];
+const [WARM_UPS, ROUNDS] = [2, 5];
+const SETTLE_MS = 5000; // for the pings that measure the clocks
+
+interface Cluster {
+  readonly root: ChildProcess;
+  readonly nodes: readonly ChildProcess[];
+}
+
+interface Round {
+  /** From the first to the 99th percentile of the action times. */
+  readonly spreadMs: number;
+  /** The percentage of all members that acted inside the window around T, or around the median if there is no T. */
+  readonly inside: number;
+  readonly toTargetMs: number;
+  /** The mean time from being prepared to acting. */
+  readonly waitingMs: number;
+}
+
+export default async function membersBench(): Promise<readonly Measurement[]> {
+  compiled();
+  const { PREPARE_MS_MAX } = await import('./members/workload.ts');
+  const few = await withCluster(2, idleBytes);
+  return withCluster(MEMBERS / LINKS.length, async (cluster) => {
+    const compare = async (workload: Workload): Promise<Record<'skein' | 'receipt' | 'fixed', Round>[]> => {
+      const safeMs = LINK_MS_MAX + PREPARE_MS_MAX[workload] + MARGIN_MS;
+      for (let round = 0; round < WARM_UPS; round++) await act(cluster, workload);
+      const rounds = [];
+      for (let round = 0; round < ROUNDS; round++)
+        rounds.push({
+          skein: await act(cluster, workload),
+          receipt: await broadcast(cluster, workload, null, safeMs),
+          fixed: await broadcast(cluster, workload, safeMs, safeMs),
+        });
+      return rounds;
+    };
+    const bytes = ((await idleBytes(cluster)) - few) / (MEMBERS - 2 * LINKS.length);
+    const [instant, mixed] = [await compare('instant'), await compare('mixed')];
+    const names = { receipt: 'act on receipt', fixed: 'fixed safe T' };
+    const row = (name: string, rounds: typeof mixed, key: keyof Round, baseline: keyof typeof names): Measurement => ({
+      name,
+      unit: key === 'inside' ? '%' : 'ms',
+      better: key === 'inside' ? 'higher' : 'lower',
+      samples: rounds.map((one) => one.skein[key]),
+      baseline: { name: names[baseline], samples: rounds.map((one) => one[baseline][key]) },
+    });
+    const rows = (label: string, rounds: typeof mixed): Measurement[] => [
+      { ...row(`${label}: spread of action times, p1 to p99`, rounds, 'spreadMs', 'receipt'), target: { ratio: 0.1 } },
+      { ...row(`${label}: members inside the window`, rounds, 'inside', 'fixed'), target: { value: 99 } },
+      row(`${label}: time to T`, rounds, 'toTargetMs', 'fixed'),
+      { ...row(`${label}: time prepared and waiting`, rounds, 'waitingMs', 'fixed'), target: { ratio: 0.5 } },
+    ];
+    return [
+      ...rows('Prepared in 20 ms to 3 s', mixed),
+      ...rows('Prepared at once', instant),
+      { name: 'Memory of an idle member, on all nodes', unit: 'B', samples: [bytes], target: { value: 2000 } },
+    ];
+  });
+}
+
+async function withCluster<T>(members: number, use: (cluster: Cluster) => Promise<T>): Promise<T> {
+  const { machineMs } = await import('./members/workload.ts');
+  const top = mkdtempSync(join(process.env.BENCH_DIRECTORY ?? '/var/tmp', 'skein-members-'));
+  chmodSync(top, 0o755); // PostgreSQL may run as another user
+  mkdirSync(join(top, 'data'));
+  const [postgres, broker] = [await startPostgres(join(top, 'data')), await startNats(join(top, 'nats'))];
+  const [store, epochMs] = [`postgres://postgres@127.0.0.1:${postgres.ports[0]}/postgres`, Date.now() - machineMs()];
+  const [children, relays]: [ChildProcess[], Relay[]] = [[], []];
+  const start = async (name: string, port: number, count: number, offsetMs: number): Promise<ChildProcess> => {
+    const nats = `nats://127.0.0.1:${port}`;
+    const settings: NodeSettings = { name, home: join(top, name), store, nats, members: count, clockMs: epochMs + offsetMs };
+    const child = fork(join(import.meta.dirname, 'members/node.ts'), [JSON.stringify(settings)], {
+      execArgv: ['--expose-gc'],
+      serialization: 'advanced',
+    });
+    children.push(child);
+    await replyOf(child);
+    return child;
+  };
+  try {
+    const root = await start('root', broker.ports[0]!, 0, 0);
+    const nodes = await Promise.all(
+      LINKS.map(async ({ delayMs, offsetMs }, index) => {
+        const relay = await startRelay(broker.ports[0]!, delayMs, jitterOf(delayMs));
+        relays.push(relay);
+        return start(`node${index}`, relay.port, members, offsetMs);
+      }),
+    );
+    while ((await order(root, 'members')) < members * LINKS.length) await sleep(1000);
+    await sleep(SETTLE_MS);
+    return await use({ root, nodes });
+  } finally {
+    await Promise.all(children.filter((child) => child.kill('SIGKILL')).map((child) => once(child, 'exit')));
+    for (const relay of relays) relay.close();
+    await Promise.all([postgres.stop(), broker.stop()]);
+    rmSync(top, { recursive: true, force: true });
+  }
+}
+
+function replyOf(child: ChildProcess): Promise<unknown> {
+  return new Promise((resolve, reject) => {
+    const ended = (): void => reject(new Error('a node has ended'));
+    child.once('exit', ended).once('message', (message) => (child.off('exit', ended), resolve(message)));
+  });
+}
+
+function order<K extends keyof Orders>(
+  child: ChildProcess,
+  name: K,
+  ...[argument]: Parameters<Orders[K]>
+): Promise<Awaited<ReturnType<Orders[K]>>> {
+  child.send({ order: name, argument });
+  return replyOf(child) as Promise<Awaited<ReturnType<Orders[K]>>>;
+}
+
+/** After one operation, so that what members keep of it counts. */
+async function idleBytes(cluster: Cluster): Promise<number> {
+  await act(cluster, 'instant');
+  await sleep(SETTLE_MS);
+  const sizes = await Promise.all([cluster.root, ...cluster.nodes].map((node) => order(node, 'heapBytes')));
+  return sizes.reduce((sum, size) => sum + size);
+}
+
+async function act(cluster: Cluster, workload: Workload): Promise<Round> {
+  const options = { quorum: QUORUM, windowMs: WINDOW_MS, marginMs: MARGIN_MS };
+  const { sentAt, at, committed } = await order(cluster.root, 'act', { workload, options });
+  const round = await roundOf(cluster, sentAt, at);
+  if (round.acted !== committed) throw new Error(`${committed} commits were reported, but ${round.acted} members acted`);
+  return round;
+}
+
+async function broadcast(cluster: Cluster, workload: Workload, leadMs: number | null, safeMs: number): Promise<Round> {
+  const { sentAt, at } = await order(cluster.root, 'broadcast', { workload, leadMs });
+  await sleep(safeMs + 1000);
+  return roundOf(cluster, sentAt, at);
+}
+
+async function roundOf({ nodes }: Cluster, sentAt: number, at: number | null): Promise<Round & { readonly acted: number }> {
+  const logs = await Promise.all(nodes.map((node) => order(node, 'takeLog')));
+  const all = logs.flatMap(({ preparedAt, actedAt }) => [...actedAt].map((time, i) => ({ time, waited: time - preparedAt[i]! })));
+  const acted = all.filter(({ time }) => !Number.isNaN(time)).toSorted((a, b) => a.time - b.time);
+  const quantile = (share: number): number => acted[Math.floor(share * (acted.length - 1))]?.time ?? NaN;
+  const target = at ?? quantile(0.5);
+  return {
+    acted: acted.length,
+    spreadMs: quantile(0.99) - quantile(0.01),
+    inside: (100 * acted.filter(({ time }) => Math.abs(time - target) <= WINDOW_MS).length) / all.length,
+    toTargetMs: target - sentAt,
+    waitingMs: acted.reduce((sum, { waited }) => sum + waited, 0) / acted.length,
+  };
+}

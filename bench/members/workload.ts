@@ -1,0 +1,49 @@
+/** What the processes of the `members` benchmark share. */
+import type * as Skein from '../../src/index.ts';
+
+export const skein = (await import(new URL('../../dist/index.js', import.meta.url).href)) as typeof Skein;
+const { defineContract, Type } = skein;
+
+/** The actions of members that are prepared at once, and of members that take from 20 ms to 3 s. */
+export const ACTIONS = {
+  instant: defineContract('instant', Type.Object({})),
+  mixed: defineContract('mixed', Type.Object({})),
+};
+export type Workload = keyof typeof ACTIONS;
+
+/** Of every 20 members. */
+const PREPARE_MS = [...Array<number>(10).fill(20), ...Array<number>(6).fill(300), 1000, 1000, 1000, 3000];
+const NOISE = 0.1;
+export const PREPARE_MS_MAX = { instant: 0, mixed: Math.max(...PREPARE_MS) * (1 + NOISE) };
+
+export function prepareMs(member: number): number {
+  return PREPARE_MS[member % PREPARE_MS.length]! * (1 + NOISE * (2 * Math.random() - 1));
+}
+
+/** The machine's monotonic clock, which all processes share. */
+export function machineMs(): number {
+  return Number(process.hrtime.bigint() / 1000n) / 1000;
+}
+
+export interface NodeSettings {
+  readonly name: string;
+  readonly home: string;
+  readonly store: string;
+  readonly nats: string;
+  readonly members: number;
+  /** Its clock is `machineMs()` plus this. */
+  readonly clockMs: number;
+}
+
+/** A baseline's message. Members prepare on receipt, and act at `at` on the machine's clock, or at once without it. */
+export interface Broadcast {
+  readonly workload: Workload;
+  readonly at: number | null;
+}
+export const BROADCAST_SUBJECT = 'baseline';
+
+/** By member, on the machine's clock. NaN if it did not happen. */
+export interface MemberLog {
+  readonly preparedAt: Float64Array;
+  readonly actedAt: Float64Array;
+}
