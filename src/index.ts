@@ -216,7 +216,8 @@ export type {
   GatherResult,
   HedgeOptions,
 } from './features/mesh/gather/types.ts';
-export { openMesh, type LiveMesh, type MeshOptions, type AskOptions, type WorkOptions } from './features/mesh/live-mesh.ts';
+export { openMesh } from './features/mesh/open.ts';
+export type { LiveMesh, MeshOptions, AskOptions, WorkOptions, AgentAnswer } from './features/mesh/live-mesh.ts';
 export type { AgentProgram, AgentCall } from './features/mesh/io/index.ts';
 
 // # Model servers
