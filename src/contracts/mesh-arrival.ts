@@ -101,10 +101,12 @@ const Begin = Type.Object(
     /** A person who said yes, where the mode of the mesh asks for one. */
     approved_by: Type.Optional(Who),
     timing: Type.Optional(Timing),
-    /** How long the slowest agents are waited for once `minimum` is reached, at least. Absent: until the deadline. */
+    /** How long the slowest agents are waited for once the quorum is reached, at least. Absent: until the deadline. */
     grace_ms: Type.Optional(Span),
-    /** Standby calls allowed, per thousand agents. Absent: as many as the plan needs. */
+    /** Standby calls allowed, per thousand agents. Always set for agents that run a module; synthetic ones need no budget. */
     hedge: Type.Optional(Permille),
+    /** Replaces `minimum` and the limits on conflicts: a share in millionths, or a number of agents. */
+    quorum: Type.Optional(Type.Object({ ppm: Type.Optional(Count), count: Type.Optional(Count) }, closed)),
   },
   closed,
 );

@@ -1,13 +1,22 @@
 /** The way from any terminal to the mesh that is alive on this machine: its control socket, one request and one answer. */
+import { resolve } from 'node:path';
+import { messageOf } from '../../kernel/index.ts';
 import { callHost, clearDeadHost, type ControlServer, placesOf, serveHost } from '../../runtime/embedded/index.ts';
 import { refuse } from '../../platform/problem.ts';
 import type { Outcome } from '../../platform/types.ts';
 import { Desk, type DeskAnswer, type DeskRequest } from './commands.ts';
 import type { LiveMesh } from './live-mesh.ts';
-import { taskMs, untilT } from './live/operations.ts';
+import { untilT } from './live/operations.ts';
+import { taskMs } from './live/timing.ts';
 import { formatDuration } from '../../kernel/duration.ts';
 
 const ANSWER_MS_MAX = 90_000; // an operation has a minute
+/** Commands that wait for a module, and the most phases that one of their strategies has. */
+const CALLING = ['delegate', 'say', 'ask', 'broadcast', 'calibrate'];
+const PHASES_MAX = 5;
+
+/** By place: the sockets that `offerMesh` serves. */
+const offered = new Map<string, MeshServer>();
 
 /** Where a mesh is served, from before it is up: nobody can start a second one here meanwhile. */
 export interface MeshServer extends ControlServer {
@@ -16,6 +25,7 @@ export interface MeshServer extends ControlServer {
 
 /** Answers requests until it is closed; until the mesh is `up` it says that it is starting. */
 export async function serveMesh(place: string, onDown: () => void): Promise<MeshServer> {
+  await withdraw(place); // a program that serves its mesh itself takes over
   const began = performance.now();
   let desk: Desk | null = null;
   const server = await serveHost(hostFileOf(place), async (request) => {
@@ -35,13 +45,33 @@ export async function serveMesh(place: string, onDown: () => void): Promise<Mesh
   return { ...server, up: (live) => void (desk = new Desk(live)) };
 }
 
+/** Serves a program's mesh until it is closed, unless a mesh is served at this place already. */
+export async function offerMesh(place: string, live: LiveMesh): Promise<void> {
+  if (meshIsLive(place)) return;
+  const down = (): void => void live.close().catch((error: unknown) => process.emitWarning(messageOf(error)));
+  const server = await serveMesh(place, down).catch((error: unknown) => {
+    if (meshIsLive(place)) return null; // started in the same moment
+    throw error;
+  });
+  if (server === null) return;
+  server.up(live);
+  offered.set(place, server);
+  live.afterClose = async () => (offered.get(place) === server ? withdraw(place) : undefined);
+}
+
+async function withdraw(place: string): Promise<void> {
+  const server = offered.get(resolve(place));
+  offered.delete(resolve(place));
+  await server?.close();
+}
+
 /** Whether a mesh lives here; what a killed one left is removed. */
 export function meshIsLive(place: string): boolean {
   return !clearDeadHost(hostFileOf(place));
 }
 
 export async function callMesh(place: string, request: DeskRequest): Promise<Outcome<DeskAnswer>> {
-  const task = ['delegate', 'say'].includes(request.verb) ? (request.stages?.length ?? 1) * taskMs(request.minutes) : 0;
+  const task = CALLING.includes(request.verb) ? (request.stages?.length ?? PHASES_MAX) * taskMs(request.minutes) : 0;
   const reply = await callHost(hostFileOf(place), { ...request }, ANSWER_MS_MAX + untilT(request.at) + task);
   if (reply.kind === 'answer')
     return reply.answer.ok

@@ -5,17 +5,18 @@ export { Desk, type DeskAnswer, type DeskRequest, type MeshLive, type MeshTop } 
 export { escalatedText, isSynthetic, type Line, panel, SYNTHETIC as MESH_SYNTHETIC } from './format.ts';
 export { programsFor, type Programs } from './programs.ts';
 export {
+  type AgentAnswer,
   type AskOptions,
   type Begun,
   type Cascade,
   LiveMesh,
   type MeshFigures,
   type MeshOptions,
-  openMesh,
   type Told,
   type Where,
   type WorkOptions,
 } from './live-mesh.ts';
+export { openMesh } from './open.ts';
 export type { Kpi, Kpis } from './kpis.ts';
 export { ARRIVAL, AGENT_STATES, type ClassPicture, type OperationPicture, ARRIVAL as MESH_ARRIVAL } from './picture.ts';
 export type { MeshReport, Moment, Said } from './report.ts';

@@ -40,7 +40,17 @@ import { readinessOf, readOperations } from './live/monitoring.ts';
 import { anAgentList, aNumber, checkMeshOptions, checkOperation } from './live/options.ts';
 import { Halts } from './live/halts.ts';
 
-export type { AskOptions, Begun, Cascade, MeshFigures, MeshOptions, Told, Where, WorkOptions } from './live/types.ts';
+export type {
+  AgentAnswer,
+  AskOptions,
+  Begun,
+  Cascade,
+  MeshFigures,
+  MeshOptions,
+  Told,
+  Where,
+  WorkOptions,
+} from './live/types.ts';
 
 const LAG_SAMPLE_MS = 5;
 const MOMENTS_MAX = 6;
@@ -48,18 +58,8 @@ const MOMENTS_MAX = 6;
 const MEASURED = 5;
 const ROUNDS_MAX = 1_000_000;
 
-/**
- * Starts a mesh in this process. Its agents are table rows in worker threads. Resolves once they are running and
- * measured.
- * @throws InvalidOptionError if an option is unknown or invalid.
- * @throws If a worker thread, the `work` module or the state directory cannot be opened.
- * @example
- * const mesh = await openMesh({ agents: 600 });
- * const { result } = await mesh.broadcast('market closed early today');
- * console.log(result.status);
- * await mesh.close();
- */
-export async function openMesh(options: MeshOptions = {}): Promise<LiveMesh> {
+/** `openMesh` without the command socket. */
+export async function startLiveMesh(options: MeshOptions = {}): Promise<LiveMesh> {
   checkMeshOptions(options);
   let live: LiveMesh | null = null;
   const parts = await startMesh(options, (detail) => void live?.alarm(detail).catch(() => {})); // fails only during shutdown
@@ -74,10 +74,11 @@ export async function openMesh(options: MeshOptions = {}): Promise<LiveMesh> {
     await caughtUp;
     counters.gauges(() => [
       ['skein_mesh_agents', picture.state.length],
+      ['skein_mesh_synthetic_agents', hosts.module === null ? picture.state.length : 0],
       ['skein_mesh_lost_permille', Math.round((1_000 * picture.lost) / picture.state.length)],
     ]);
     if (options.measured !== false) {
-      await live.measure(MEASURED);
+      await (options.measured === true ? live.measure(MEASURED) : live.measurePaths(MEASURED));
       await live.settled();
     }
     return live;
@@ -86,6 +87,8 @@ export async function openMesh(options: MeshOptions = {}): Promise<LiveMesh> {
     throw error;
   }
 }
+
+export { startLiveMesh as openMesh };
 
 /** A running mesh. Create one with `openMesh`, and call `close` when done. */
 export class LiveMesh {
@@ -99,6 +102,9 @@ export class LiveMesh {
   readonly startedAt: number = Date.now();
   readonly #moments: Moment[] = [];
   #health: HealthServer | null = null;
+  #closed: Promise<void> | null = null;
+  /** @internal Runs last in `close`. */
+  afterClose: () => Promise<void> = () => Promise.resolve();
 
   /** Internal: use `openMesh`. */
   constructor(parts: MeshParts) {
@@ -111,8 +117,8 @@ export class LiveMesh {
   }
 
   /**
-   * Sends a message to all agents and counts those that processed it by the target time. A `work` module runs on receipt,
-   * before that time. Agents that miss it get it later, unless `options.where` was set.
+   * Sends a message to all agents and counts those that processed it. A `work` module's default export runs on receipt, and
+   * its `commit` at the target time. Agents that miss it get it later, unless `options.where` was set.
    * @throws If the mesh is closed, or reports no result within a minute after the target time.
    */
   async broadcast(text: string, options: AskOptions = {}): Promise<Told> {
@@ -122,7 +128,7 @@ export class LiveMesh {
 
   /**
    * Asks a question without side effects and groups identical answers. Asks a sample (default: 100 agents), or all
-   * selected agents if a strategy is set. Answers are cut to 200 characters.
+   * selected agents if a strategy is set. A module's answers are returned whole, as soon as `quorum` is reached.
    */
   async ask(text: string, given: AskOptions & { readonly sample?: number } = {}): Promise<Told> {
     checkOperation('ask', text, given);
@@ -225,6 +231,11 @@ export class LiveMesh {
   /** What agents run: `none`, `pace` or a module path. */
   get work(): string {
     return this.#parts.work;
+  }
+
+  /** True if the agents run no user code: `work` is `none` or `pace`. */
+  get synthetic(): boolean {
+    return this.#parts.hosts.module === null;
   }
 
   /** Capabilities that have an external program. */
@@ -373,10 +384,20 @@ export class LiveMesh {
     return kpisOf({ ...this.ledger(), service, accuracy, calibration, clockBoundsMs, jobs });
   }
 
-  /** Measures every agent's latency with this many rounds of the question `measure`. */
+  /** Measures every agent's latency with this many rounds of the question `measure`. A `work` module is called. */
   async measure(rounds: number): Promise<number> {
     checkArgument('mesh.measure', 'rounds', rounds, is.integer(0, ROUNDS_MAX));
-    await measureAgents(this.#operations, this.#parts.places, rounds);
+    return this.#measure(rounds, 'called');
+  }
+
+  /** Like `measure`, but measures only the path to each agent, and calls no user code. */
+  async measurePaths(rounds: number): Promise<number> {
+    checkArgument('mesh.measurePaths', 'rounds', rounds, is.integer(0, ROUNDS_MAX));
+    return this.#measure(rounds, 'skipped');
+  }
+
+  async #measure(rounds: number, module: 'called' | 'skipped'): Promise<number> {
+    await measureAgents(this.#operations, this.#parts.places, rounds, this.synthetic ? null : module);
     // Being late before the first measurement is not a failure, so reset the breakers.
     await this.operate({ action: 'reset', target: 'mesh' });
     return rounds;
@@ -445,8 +466,8 @@ export class LiveMesh {
   }
 
   /** Agent counts, mode, frozen targets and running operations. */
-  status(): Promise<MeshStatus> {
-    return this.#ask({ ask: 'status' });
+  async status(): Promise<MeshStatus & { readonly synthetic: boolean }> {
+    return { ...(await this.#ask<MeshStatus>({ ask: 'status' })), synthetic: this.synthetic };
   }
 
   /** Status of a sector, or null if it does not exist. */
@@ -552,7 +573,11 @@ export class LiveMesh {
    * Saves the agents' state, then stops all threads and programs. Pending operations reject.
    * @throws StorageError if the state cannot be saved. The mesh is stopped all the same.
    */
-  async close(): Promise<void> {
+  close(): Promise<void> {
+    return (this.#closed ??= this.#close());
+  }
+
+  async #close(): Promise<void> {
     const { root, hosts, clean, running } = this.#parts;
     this.#lag.disable();
     await this.#health?.close();
@@ -569,6 +594,7 @@ export class LiveMesh {
         await running.close();
         await hosts.close();
         clean();
+        await this.afterClose();
       }
     }
   }

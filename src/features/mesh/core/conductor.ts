@@ -15,6 +15,7 @@ import { criticalTau } from './estimator.ts';
 import { allowedIn, type Mode, RESTRICTIONS } from './modes.ts';
 import type { Places } from './places.ts';
 import { decideBeforeT, type QuorumRule, trinaryQuorum } from './quorum.ts';
+import { decisionMs, isTwoPhase, REPORT_MS, sumOfOutcomes } from './two-phase.ts';
 
 /** Under way at a time; more are answered at once that they have to wait their turn. */
 export const RUNS_MAX = 64;
@@ -37,12 +38,18 @@ const PLANNING_MS = 0.003;
 const PLANNED_AT_ONCE = 10_000;
 /** So long a coordinator may take until it counts somebody, where T is far enough. */
 const HEARD_MS_MAX = 500;
+/** With a given T, the decision to commit is made no earlier than this before its last instant. */
+const DECIDE_WITHIN_MS = 1_000;
+/** With an automatic T, the least that the slowest prepares are waited for after the quorum. */
+const PREPARE_GRACE_MS = 1_000;
+const DECISION_SLACK_MS_MAX = 2_000;
 
 interface PhaseRule {
   readonly name: string;
   readonly where: mesh.Where;
   readonly needs: mesh.Begin['needs'];
   readonly minimum: number;
+  readonly quorum: mesh.Begin['quorum'];
   /** How far from T a commit may be. */
   readonly windowMs: number;
   /** From the beginning of the phase to the last instant at which a commit counts. */
@@ -70,7 +77,8 @@ interface Current {
   /** When T was moved last: until everybody can have answered, a tally for the old one says nothing. */
   turnedAt: Millis;
   slides: number;
-  stage: 'hear' | 'decide' | 'gather';
+  /** `vote` and `await` are for operations with a `timing`, which follow the tallies instead of a prediction. */
+  stage: 'hear' | 'decide' | 'gather' | 'vote' | 'await';
   /** When it wanted to be called next. */
   wakes: Millis;
   /** When the last answers are looked at; later than that once at most. */
@@ -112,6 +120,8 @@ export interface View {
   best(capability: string): number;
   /** The clock of a coordinator minus ours. */
   offsetMs(region: number, now: Millis): number;
+  /** The whole answer of a pipeline stage, where tallies carry only stand-ins; null: too large to pass on. */
+  readonly stageAnswer?: ((phase: string) => string | null) | undefined;
 }
 
 export class Conductor {
@@ -231,6 +241,7 @@ export class Conductor {
     const committed = isOld ? 0 : tally.committed;
     const [readyAt, heardAt] = [tally.ready_at - offset, tally.heard_at - offset];
     current.tallies.set(key, { ...tally, committed, ready_at: readyAt, heard_at: heardAt });
+    if (run.begin.timing !== undefined) return this.#follow(run, current, now, out);
     const sum = sumOf(current);
     const { invited, abstained } = sum;
     // Before T nobody has committed; but where nobody will, nobody waits for it.
@@ -255,6 +266,9 @@ export class Conductor {
     const { current } = run;
     this.#lateMs = Math.max(Math.min(now - current.wakes, EXCUSED_MS_MAX), Math.floor(LATE_KEPT * this.#lateMs)); // whole: T is recorded
     switch (current.stage) {
+      case 'vote':
+      case 'await':
+        return this.#follow(run, current, now, out);
       case 'hear':
         return this.#hear(run, current, now, out);
       case 'decide':
@@ -343,7 +357,11 @@ export class Conductor {
     const { weight = 0, tokens = 0 } = begin;
     const isFree = begin.target === undefined && begin.timeout_ms === undefined;
     const most = isFree ? Math.max(timeoutMs, LEVEL_MS_MAX) + this.#planningMs(rule.where, begin) : timeoutMs;
-    const target = begin.target ?? this.#chooseTarget(rule, begin, now, most - windowMs);
+    const { timing, hedge } = begin;
+    const deadline = now + rule.timeoutMs + 2 * this.#decisionLead(rule);
+    const target =
+      begin.target ??
+      (timing === undefined ? this.#chooseTarget(rule, begin, now, most - windowMs) : timing === 'at-once' ? now : deadline);
     const id = `${begin.operation}#${phases.length}`;
     const payload = carried === null ? begin.payload : { ...(begin.payload as object), before: carried };
     const order: mesh.Instruct = {
@@ -359,6 +377,8 @@ export class Conductor {
       where,
       priority: begin.priority ?? 1,
       ...(rule.needs === undefined ? {} : { needs: rule.needs }),
+      ...(timing === undefined ? {} : { timing }),
+      ...(hedge === undefined ? {} : { hedge }),
     };
     const { alive, silent } = this.#view.regions(now);
     const samples = this.#samples(order, alive);
@@ -388,6 +408,12 @@ export class Conductor {
     run.current = current;
     for (const [region, each] of current.asked) this.#instruct([region], each, now, out);
     if (silent.length > 0 && where.sample === undefined) this.#handOver(current, silent, now, out);
+    if (timing !== undefined) {
+      current.stage = timing === 'at-once' ? 'await' : 'vote';
+      const lastDecision = target - Math.min(decisionMs(treeMs), (target - now) >> 1);
+      current.due = timing === 'decided' ? lastDecision : now + (timing === 'at-once' ? windowMs : rule.timeoutMs);
+      return this.#wake(run, current, Math.max(now + 1, current.due - DECIDE_WITHIN_MS), out);
+    }
     // Who has not counted anything by then is taken for lost; with a T too near for that there is nothing to be done about it.
     const patience = Math.max(4 * treeMs, Math.min((target - now) / 3, HEARD_MS_MAX)) + this.#planningMs(where, begin);
     this.#wake(run, current, Math.min(now + Math.floor(patience), this.#decideAt(current)), out);
@@ -502,7 +528,7 @@ export class Conductor {
         slidesMax,
         readyAt: Math.min(sum.readyAt + treeMs + DECIDE_EARLY + 2 * this.#lateMs, current.began + current.rule.timeoutMs),
       },
-      ruleOf(current.rule),
+      ruleOf(current.rule, sum.invited),
     );
     // Not enough to be sure, and no time left: what is ready goes ahead and is counted. Only conflicts stop it.
     const { decision } = verdict;
@@ -522,6 +548,57 @@ export class Conductor {
     current.stage = 'gather';
     current.due = Math.max(sum.heardAt, current.target + current.order.window_ms) + 2 * treeMs;
     this.#wake(run, current, current.due, out);
+  }
+
+  /** Moves an operation with a `timing` on, after each tally and when it is due. */
+  #follow(run: Run, current: Current, now: Millis, out: Effects): void {
+    const sum = sumOf(current);
+    const isCounted = [...current.asked.keys()].every((region) => heardOf(current, region));
+    const needed = neededOf(current.rule, sum.invited);
+    if (current.stage === 'vote') return this.#vote(run, current, isCounted ? sum : null, now, out);
+    const { timing, grace_ms: grace, verb } = run.begin;
+    if (timing !== 'at-once') {
+      const isReported = isCounted && sum.unheard === 0;
+      return isReported || now >= current.due
+        ? this.#endPhase(run, current, now, out)
+        : this.#wake(run, current, current.due, out);
+    }
+    const open = sum.invited - sum.committed - sum.outside - sum.conflict - sum.abstained;
+    if (isCounted && grace !== undefined && sum.committed >= needed)
+      current.due = Math.min(current.due, grace === 0 ? now : now + Math.max(grace, now - current.began));
+    const isHopeless = grace === 0 && verb === 'observe' && sum.committed + open < needed;
+    if (now < current.due && !(isCounted && (open <= 0 || isHopeless))) return this.#wake(run, current, current.due, out);
+    const quorum = quorumOf(current);
+    if (verb === 'sync' && quorum.decision !== 'PROCEED' && sum.conflict > sum.invited - needed) current.aborted = quorum.reason;
+    // Nobody needs the remaining answers to a question. Other work goes on until its deadline.
+    if (open > 0 && (verb === 'observe' || current.aborted !== '')) this.#turn(current, 'ABORT', now, out);
+    current.forecast = sum.committed;
+    this.#endPhase(run, current, now, out);
+  }
+
+  /** Decides a two-phase operation: commit only if the quorum is prepared. `sum` is null until all coordinators have counted. */
+  #vote(run: Run, current: Current, sum: Sum | null, now: Millis, out: Effects): void {
+    const { invited = 0, ready = 0, transit = 0 } = sum ?? {};
+    const needed = neededOf(current.rule, invited);
+    const isOpen = run.begin.timing === 'decided-open';
+    const hasQuorum = ready >= needed;
+    if (hasQuorum && isOpen) current.due = Math.min(current.due, now + Math.max(PREPARE_GRACE_MS, now - current.began));
+    const early = isOpen ? (transit === 0 ? now : current.due) : current.due - DECIDE_WITHIN_MS;
+    const decideAt = hasQuorum ? early : sum !== null && ready + transit < needed ? now : current.due;
+    if (now < decideAt) return this.#wake(run, current, decideAt, out);
+    if (hasQuorum && isOpen) current.target = Math.min(current.target, now + this.#decisionLead(current.rule));
+    if (!hasQuorum) current.aborted = `${ready} of ${invited} agents were prepared, but the quorum is ${needed}`;
+    if (!hasQuorum && isOpen) current.target = now;
+    current.forecast = hasQuorum ? ready : 0;
+    current.stage = 'await';
+    current.due = (hasQuorum ? current.target : now) + REPORT_MS;
+    this.#turn(current, hasQuorum ? 'COMMIT' : 'ABORT', now, out);
+    this.#follow(run, current, now, out);
+  }
+
+  /** From the decision to an automatic T. A wide window asks for tolerance, so it also gives the decision more time. */
+  #decisionLead({ windowMs }: PhaseRule): number {
+    return decisionMs(this.#view.places.treeMs) + 2 * this.#lateMs + Math.min(windowMs, DECISION_SLACK_MS_MAX);
   }
 
   #wake({ begin }: Run, current: Current, at: Millis, out: Effects): void {
@@ -546,15 +623,23 @@ export class Conductor {
     const quorum = quorumOf(current);
     // Not every place has agents of every class.
     const isEmpty = invited === 0 && strategy.endsAs === 'COMPLETE';
-    const status = current.aborted !== '' ? 'ABORTED' : quorum.decision === 'PROCEED' || isEmpty ? 'SUCCESS' : 'PARTIAL';
+    const status = isEmpty
+      ? 'SUCCESS'
+      : current.aborted !== ''
+        ? 'ABORTED'
+        : quorum.decision === 'PROCEED'
+          ? 'SUCCESS'
+          : 'PARTIAL';
+    const outcomes = isTwoPhase(begin) ? sumOfOutcomes(current.tallies.values()) : null;
     phases.push({
       name: current.rule.name,
       status,
       target: current.target,
       took_ms: now - current.began,
-      minimum: current.rule.minimum,
+      minimum: Math.round(1_000 * shareOf(current.rule, invited)),
       ...sum,
       forecast: current.forecast,
+      ...(outcomes === null ? {} : { outcomes }),
       why: [current.aborted || (status === 'SUCCESS' ? '' : quorum.reason), ...whys].filter((each) => each !== '').join('; '),
     });
     // A pipeline says what its last stage said.
@@ -565,15 +650,23 @@ export class Conductor {
       else if (run.answers.size < ANSWERS_MAX) run.answers.set(answer, { count, example });
     }
     run.current = null;
-    run.carried = begin.strategy === 'pipeline' ? (answers[0]?.answer ?? '') : null;
+    if (begin.strategy === 'pipeline' && status === 'SUCCESS' && phases.length < strategy.phases.length) {
+      run.carried = this.#view.stageAnswer === undefined ? (answers[0]?.answer ?? '') : this.#view.stageAnswer(current.id);
+      const why = `the answer of ${current.rule.name} is larger than 256 KiB, the most that a stage can pass on`;
+      if (run.carried === null) return this.#finish(run, 'PARTIAL', why, quorum, now, out);
+    }
     if (status !== 'SUCCESS') {
       // What is known to be the cause says more than what the counts suggest.
       const known = outside > abstained ? [] : whys;
       const decision = status === 'ABORTED' ? 'RESOLVE_CONFLICTS' : quorum.decision; // nobody else can have done it
-      const advice = known.join('; ') || adviceOn(decision, { ...sum, unheard, outside }, current);
+      const advice =
+        outcomes === null
+          ? known.join('; ') || adviceOn(decision, { ...sum, unheard, outside }, current)
+          : [...whys, current.aborted || outcomeText(outcomes, outside, current.order.window_ms)].join('; ');
       run.advice.push(strategy.phases.length === 1 ? advice : `${current.rule.name}: ${advice}`);
     }
-    const failsAs = status === 'SUCCESS' ? null : strategy.failsAs[phases.length - 1]!;
+    const isVoid = outcomes !== null && status === 'ABORTED' && strategy.phases.length === 1;
+    const failsAs = status === 'SUCCESS' ? null : isVoid ? 'ABORTED' : strategy.failsAs[phases.length - 1]!;
     if (failsAs === null && phases.length < strategy.phases.length) {
       if (!this.#view.isFrozen('mesh')) return this.#startPhase(run, now, out);
       return this.#finish(
@@ -659,6 +752,7 @@ export function strategyOf(begin: Pick<mesh.Begin, 'strategy'> & Partial<mesh.Be
     },
     needs,
     minimum: minimum ?? least,
+    quorum: begin.quorum,
     windowMs: window ?? windowMs,
     timeoutMs: timeout ?? timeoutMs + Math.max(0, (window ?? 0) - windowMs), // a wider window leaves as much time until T
   });
@@ -725,8 +819,25 @@ function isTask({ strategy }: Pick<mesh.Begin, 'strategy'>): boolean {
   return strategy === 'direct' || strategy === 'pipeline';
 }
 
-function ruleOf({ minimum }: PhaseRule): QuorumRule {
-  return { readyMin: minimum / 1_000, conflictMax: 0.05, transitMax: 0.1 };
+/** The quorum as a number of agents. */
+function neededOf({ minimum, quorum }: PhaseRule, invited: number): number {
+  return Math.max(1, quorum?.count ?? Math.ceil(((quorum?.ppm ?? 1_000 * minimum) * invited) / 1e6));
+}
+
+function shareOf({ minimum, quorum }: PhaseRule, invited: number): number {
+  if (quorum?.count !== undefined) return Math.min(1, quorum.count / Math.max(1, invited));
+  return (quorum?.ppm ?? 1_000 * minimum) / 1e6;
+}
+
+function ruleOf(rule: PhaseRule, invited: number): QuorumRule {
+  if (rule.quorum === undefined) return { readyMin: rule.minimum / 1_000, conflictMax: 0.05, transitMax: 0.1 };
+  const readyMin = (neededOf(rule, invited) - 0.5) / Math.max(1, invited); // half an agent, against rounding
+  return { readyMin, conflictMax: Math.max(0, 1 - readyMin), transitMax: 1 };
+}
+
+function outcomeText({ committed, missed, failed, unknown }: mesh.Outcomes, outside: number, windowMs: number): string {
+  const late = `${outside} of them more than ${windowMs} ms from the target time`;
+  return `${committed} agents committed (${late}), ${missed} missed it, ${failed} failed and ${unknown} did not report; check before you retry`;
 }
 
 /** About how many agents that is: for what a mode allows. */
@@ -754,7 +865,7 @@ function quorumOf(current: Current): ReturnType<typeof trinaryQuorum> {
   // A late joiner may have made it after all.
   const transit = Math.max(0, invited - committed - conflict - late - abstained);
   const tally = { invited, ready: committed, conflict: Math.min(conflict, invited - committed), transit };
-  return trinaryQuorum(tally, ruleOf(current.rule));
+  return trinaryQuorum(tally, ruleOf(current.rule, invited));
 }
 
 function runIdOf(phase: string): string {
@@ -824,7 +935,15 @@ function adviceOn(
   { rule, order }: Current,
 ): string {
   if (invited === 0) return 'no agent was selected; check the capability and `skein status mesh`';
-  if (decision === 'RESOLVE_CONFLICTS') return `${conflict} of ${invited} agents rejected it; see \`skein mesh conflicts\``;
+  const isRejected = order.timing === 'at-once' && conflict > 0 && conflict > invited - neededOf(rule, invited);
+  if (decision === 'RESOLVE_CONFLICTS' || isRejected)
+    return `${conflict} of ${invited} agents rejected it; see \`skein mesh conflicts\``;
+  if (neededOf(rule, invited) > invited)
+    return `the quorum is ${neededOf(rule, invited)} agents, but only ${invited} were selected`;
+  if (order.timing === 'at-once' && transit + outside > abstained) {
+    const check = order.verb === 'act' ? 'check for partial work, then ' : '';
+    return `${transit + outside} of ${invited} agents did not finish within ${order.window_ms} ms; ${check}retry with a longer time limit`;
+  }
   if (order.window_ms >= PATIENT_WINDOW_MS && transit + late > abstained)
     return 'an agent is still working on it (see `skein top`); a retry would run it twice';
   const most = Math.max(late, abstained, conflict, transit, unheard, outside);

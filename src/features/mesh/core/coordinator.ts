@@ -17,6 +17,7 @@ import type { ConflictLog } from './conflicts.ts';
 import { Dispatch, type Field } from './dispatch.ts';
 import type { Estimator } from './estimator.ts';
 import { History } from './history.ts';
+import { PrepareTimes } from './module-plan.ts';
 import { hostPart, type Places } from './places.ts';
 import type { Recovery } from './recovery.ts';
 import { ACTIVE, OFFLINE, type Registry } from './registry.ts';
@@ -53,6 +54,7 @@ export class Coordinator implements Field {
   readonly estimator: Estimator;
   readonly breakers: Breakers;
   readonly accuracy: AccuracyCounts = new AccuracyCounts();
+  readonly prepareTimes: PrepareTimes = new PrepareTimes();
   readonly planArrival: typeof planArrival;
   readonly conflicts: ConflictLog;
   readonly recovery: Recovery;

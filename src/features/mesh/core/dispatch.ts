@@ -11,13 +11,24 @@ import type { Effects } from '../../../ports/index.ts';
 import { type AccuracyCounts, NEAR_MS } from './accuracy.ts';
 import { freezeIfCoordinated } from './anomaly.ts';
 import type { NoMatch } from '../../../structures/index.ts';
-import { ABSTAIN, HOLD_COST, HOLD_POLICY, LATE_JOIN, PATIENT_WINDOW_MS, planArrival, SUBSTITUTED } from './arrival.ts';
+import {
+  ABSTAIN,
+  type ArrivalPlan,
+  HOLD_COST,
+  HOLD_POLICY,
+  LATE_JOIN,
+  PATIENT_WINDOW_MS,
+  planArrival,
+  SUBSTITUTED,
+} from './arrival.ts';
 import type { Breakers } from './breakers.ts';
 import { CLASSES, HUMAN, unitsOf } from './classes.ts';
 import { criticalTau, type Estimator, type Observation, TAUS } from './estimator.ts';
+import { planCalls, type PrepareTimes } from './module-plan.ts';
 import { Operation } from './operation.ts';
 import { type Places, runsOf } from './places.ts';
 import { OFFLINE, SETTLED_AFTER } from './registry.ts';
+import { decisionMs, isTwoPhase, OutcomeCounts, REPORT_MS } from './two-phase.ts';
 
 /** Agents planned, and learned from, in one input: half a millisecond each, and a few before the engine has compiled it. */
 const SLICE_AGENTS = 1_024;
@@ -53,6 +64,12 @@ const ANSWERS_MAX = 31; // and one for all others
 const FOR_EACH: readonly mesh.Instruct['verb'][] = ['sync', 'record', 'act'];
 const FOR_EACH_PLAN = { hedge: false, policy: HOLD_POLICY.map(() => 'park' as const) };
 const OTHERS = '(others)';
+/** A just-in-time prepare should end this long before the last instant for the decision. */
+const PREPARED_EARLY_MS = 800;
+/** A service time up to this is the default, or that of calls that did nothing. */
+const UNMEASURED_MS = 2;
+/** A host lets a module's call run this long after the window around T. */
+const OVERTIME_MS = 1_000;
 
 /** What a dispatch needs to know of its mesh. */
 export interface Field {
@@ -60,6 +77,7 @@ export interface Field {
   readonly estimator: Estimator;
   readonly breakers: Breakers;
   readonly accuracy: AccuracyCounts;
+  readonly prepareTimes: PrepareTimes;
   /** Itself, or a stopwatch around it. */
   readonly planArrival: typeof planArrival;
   /** Of this coordinator among all. */
@@ -175,6 +193,12 @@ export class Dispatch {
   #lateMs = 0;
   /** The slowest way back of those who were invited, ms. */
   #reverseMs = 0;
+  /** Of a two-phase operation; otherwise null. */
+  readonly #outcomes: OutcomeCounts | null;
+  #decision: 'COMMIT' | 'ABORT' | null = null;
+  /** When an agent's prepare is sent; any time in the past means at once. */
+  #sendAt: (agent: number) => number = () => 0;
+  #hasHedged = false;
 
   constructor(order: mesh.Instruct, conductor: string, field: Field, now: number) {
     this.order = order;
@@ -195,6 +219,30 @@ export class Dispatch {
       if (field.places.regionOf(sector) === this.#region && (wanted === null || wanted.has(sector))) this.#todo.push(sector);
     const slices = (this.#todo.length * topology.shape.clustersPerSector * topology.shape.agentsPerCluster) / SLICE_AGENTS;
     this.#sliceMs = Math.min(SLICE_MS, SLICES_MS_MAX / slices);
+    this.#outcomes = isTwoPhase(order) ? new OutcomeCounts() : null;
+    if (this.#outcomes !== null) this.#timePrepares(now);
+  }
+
+  /** Lets all prepares end together: shortly before a given T, or when the slowest of the measured agents can. */
+  #timePrepares(now: number): void {
+    const { topology, treeMs } = this.#field.places;
+    const leadOf = this.#field.prepareTimes.leads();
+    let readyBy = this.#target - decisionMs(treeMs) - PREPARED_EARLY_MS;
+    if (this.order.timing === 'decided-open') {
+      const classes = this.#classes();
+      const leads = this.#todo
+        .flatMap((sector) => topology.clustersOf(sector).flatMap((cluster) => topology.members(cluster)))
+        .filter((agent) => classes[topology.classOf[agent]!] === 1 && this.#selected?.[agent] !== 0)
+        .map((agent) => leadOf(agent) ?? 0)
+        .toSorted((a, b) => a - b);
+      readyBy = Math.min(readyBy, now + (leads[Math.floor(0.95 * leads.length)] ?? 0));
+    }
+    this.#sendAt = (agent) => readyBy - (leadOf(agent) ?? Infinity);
+  }
+
+  /** Whether the agents run a user's module. */
+  get #isModule(): boolean {
+    return this.order.hedge !== undefined;
   }
 
   /** Does what is due and answers when it wants to be called next; null: it is over. */
@@ -209,8 +257,8 @@ export class Dispatch {
     if (this.isPlanning && now >= this.#planAt) this.#plan(now);
     if (this.#recounting > 0 || (now >= this.#askAt && this.#mayRecount)) this.#recount(now, out);
     const isHeard = now >= this.#heardAt + LINGER_MS && (now >= this.#target + PATIENCE_MS || this.#unheard === 0);
-    const isOver = this.#recounting === 0 && (isHeard || (this.#isPatient && this.#isWhole));
-    if (!isOver && !this.#isAborted) this.#send(now, out);
+    const isOver = this.#isLearning || (this.#recounting === 0 && (isHeard || this.#isComplete));
+    if (!isOver && !this.#isAborted && this.#decision !== 'ABORT') this.#send(now, out);
     if (this.isPlanning) return Math.max(now, Math.ceil(this.#planAt));
     if (this.#dirty && !this.#isLearning && (isOver || now - this.#talliedAt >= TALLY_EVERY)) this.#tally(now, out);
     if (isOver || this.#isAborted) {
@@ -223,7 +271,8 @@ export class Dispatch {
     let next = this.#mayRecount ? this.#askAt : this.#heardAt + LINGER_MS;
     if (next <= now && !this.#mayRecount) next = now + PATIENT_LOOK_MS;
     if (this.#dirty) next = Math.min(next, this.#talliedAt + TALLY_EVERY);
-    for (const slice of this.#slices) next = Math.min(next, slice.operation.nextHedgeAt, nextSendOf(slice));
+    if (this.#decision !== 'ABORT')
+      for (const slice of this.#slices) next = Math.min(next, slice.operation.nextHedgeAt, nextSendOf(slice));
     return Math.max(now, Math.ceil(next));
   }
 
@@ -233,22 +282,36 @@ export class Dispatch {
   }
 
   get #isPatient(): boolean {
-    return this.order.window_ms >= PATIENT_WINDOW_MS;
+    return this.order.window_ms >= PATIENT_WINDOW_MS || this.order.timing !== undefined;
+  }
+
+  /** Nothing more is expected from any agent. */
+  get #isComplete(): boolean {
+    if (this.#outcomes === null) return this.#isPatient && this.#isWhole;
+    return this.#outcomes.pending.size === 0 && !this.#hasUnsent;
+  }
+
+  get #hasUnsent(): boolean {
+    return this.isPlanning || (this.#decision !== 'ABORT' && this.#slices.some((slice) => nextSendOf(slice) < Infinity));
   }
 
   /** When hosts are asked for what is missing. */
   get #askAt(): number {
+    // Also before T, because an agent that is lost while it prepares must not hold up the decision.
+    if (this.#outcomes !== null) return Math.max(this.#began, this.#askedAt) + ASK_AGAIN_MS;
     return this.#isPatient ? Math.max(this.#target, this.#askedAt) + ASK_AGAIN_MS : this.#heardAt;
   }
 
   /** When the last commit of this T should be known. */
   get #heardAt(): number {
+    if (this.#outcomes !== null) return this.#target + this.order.window_ms + REPORT_MS;
     const again = this.#recounts * (2 * this.#reverseMs + 2 * TALLY_EVERY);
     return Math.ceil(this.#target + this.order.window_ms + 1.5 * this.#reverseMs + TALLY_EVERY + this.#lateMs + again);
   }
 
   /** Who is parked commits at T whatever its host is busy with: so many reports are on their way, unless a host took them along. */
   get #unheard(): number {
+    if (this.#outcomes !== null) return this.#outcomes.pending.size + Number(this.#hasUnsent);
     const { layout } = this.#field.places;
     if (this.#isLearning || layout.hosts.some((_, host) => this.#field.endedSince(host, this.#began))) return 0;
     return this.#slices.reduce((sum, { operation }) => {
@@ -258,6 +321,7 @@ export class Dispatch {
   }
 
   get #mayRecount(): boolean {
+    if (this.#outcomes !== null) return !this.isPlanning && !this.#isLearning;
     return !this.#isWhole && !this.#isAborted && (this.#isPatient || this.#recounts < RECOUNTS_MAX) && !this.isPlanning;
   }
 
@@ -272,7 +336,8 @@ export class Dispatch {
     const { operation } = this.#slices[at]!;
     const { invited } = operation.plan;
     const missing = this.#byHost(); // a standby lives where its owner does
-    for (let slot = 0; slot < invited.length; slot++) if (operation.isMissing(slot)) this.#add(missing, invited[slot]!);
+    for (let slot = 0; slot < invited.length; slot++)
+      if (this.#outcomes?.pending.has(invited[slot]!) ?? operation.isMissing(slot)) this.#add(missing, invited[slot]!);
     if (this.#isWhole && missing.some((owners) => owners.length > 0)) {
       this.#isWhole = false;
       if (!this.#isPatient) this.#recounts += 1;
@@ -288,15 +353,28 @@ export class Dispatch {
 
   turn({ action, epoch, target }: mesh.Turn, now: number, out: Effects): void {
     if (epoch <= this.#epoch && action === 'SLIDE') return;
-    if (action === 'ABORT') this.#isAborted = true;
-    else [this.#target, this.#epoch] = [target, epoch];
-    for (const { operation } of this.#slices)
-      if (action === 'ABORT') operation.abort();
-      else operation.slide(target, epoch);
-    for (const [host, audience] of this.#field.places.layout.hosts.entries()) {
-      const data: mesh.Retime = { operation: this.order.operation, action, epoch, target: this.#on(host, target, now) };
-      out.send({ contract: mesh.RetimeIntent, data, audience, subject: this.order.operation, priority: 3 });
+    if (this.#outcomes !== null && action !== 'SLIDE') this.#decide(action, action === 'COMMIT' ? target : now);
+    else {
+      if (action === 'ABORT') this.#isAborted = true;
+      else [this.#target, this.#epoch] = [target, epoch];
+      for (const { operation } of this.#slices)
+        if (action === 'ABORT') operation.abort();
+        else operation.slide(target, epoch);
     }
+    for (const host of this.#field.places.layout.hosts.keys()) this.#retime(host, action, epoch, target, now, out);
+  }
+
+  #decide(decision: 'COMMIT' | 'ABORT', at: number): void {
+    [this.#decision, this.#target, this.#dirty] = [decision, at, true];
+    if (decision === 'ABORT') this.#todo.splice(0);
+    for (const { operation } of this.#slices) operation.target = at;
+  }
+
+  #retime(host: number, action: mesh.Turn['action'], epoch: number, target: number, now: number, out: Effects): void {
+    const { operation, timing } = this.order;
+    const data: mesh.Retime = { operation, action, epoch, target: this.#on(host, target, now) };
+    const audience = this.#field.places.layout.hosts[host]!;
+    out.send({ contract: mesh.RetimeIntent, data, audience, subject: operation, priority: timing === undefined ? 3 : 2 });
   }
 
   /** An instant of ours on the clock of a host. */
@@ -318,12 +396,14 @@ export class Dispatch {
       const slice = this.#sliceFor(owner);
       const { operation } = slice;
       if (conflicts?.has(i) === true) {
+        this.#outcomes?.record(agent, 'failed');
+        if (this.#isModule && agent !== owner) operation.dropStandby(slot);
         for (const each of operation.refused(slot, agent)) told.push({ slice, slot: each });
         this.#dirty = true;
         continue;
       }
       const isFirst = !operation.isReady(slot);
-      if (!operation.prepared(slot, agent, boundMs)) continue;
+      if (!operation.prepared(slot, agent, this.#isModule ? 0 : boundMs)) continue; // a module's threads share our clock
       this.#dirty = true;
       if (data.answers !== undefined && isFirst) this.#answer(agent, data.answers[i] ?? '');
       if (agent === operation.plan.invited[slot] && slice.total[slot] === 0) {
@@ -336,6 +416,7 @@ export class Dispatch {
         // Nobody worked longer than we waited for it; what is left of the time was the way back.
         slice.total[slot] = Math.max(0.01, Math.min(Math.max(forward, 0) + wait + service, now - sentAt + 1));
         slice.reverse[slot] = Math.max(0, now - sentAt - slice.total[slot]);
+        if (this.#outcomes !== null) this.#field.prepareTimes.observe(agent, slice.total[slot]);
       }
       const loser = operation.loserOf(slot);
       if (loser === -1) continue;
@@ -357,15 +438,33 @@ export class Dispatch {
       const at = this.#target + data.off_us[i]! / 1_000;
       const counted = slice.operation.committed(slot, agent, at, boundMs, data.epoch);
       if (counted !== 'already-committed') this.#dirty = true; // also what is outside the window is heard of
+      this.#outcomes?.record(agent, 'committed');
     }
-    for (const owner of data.nothing ?? []) {
-      const slot = this.#slotFor(owner);
-      if (slot === -1 || !this.#sliceFor(owner).operation.isMissing(slot)) continue;
-      this.#sliceFor(owner).operation.stop(slot);
-      if (this.#field.isStopped(owner)) this.#frozen += 1;
-      else this.#gone += 1;
-      this.#dirty = true;
-    }
+    for (const outcome of ['aborted', 'missed', 'failed'] as const)
+      for (const agent of data[outcome] ?? []) {
+        if (this.#outcomes?.record(agent, outcome) !== true) continue;
+        this.#dirty = true;
+        if (!this.#sliceFor(agent).operation.isReady(this.#slotFor(agent))) this.#field.prepareTimes.forget(agent);
+        if (this.#decision === null || this.#field.isStopped(agent)) this.#stop(agent);
+      }
+    // A module's calls are aborted at the deadline, which does not mean that their agents are gone.
+    const deadline = this.#target + this.order.window_ms + (this.order.timing === undefined ? OVERTIME_MS : 0);
+    if (this.#isModule && this.#outcomes === null && now >= deadline) return;
+    // A thread that ended after T may have committed without reporting it.
+    const isUnknown = this.#decision === 'COMMIT' && now >= this.#target && this.#field.endedSince(host, this.#began);
+    for (const owner of data.nothing ?? [])
+      if (this.#outcomes?.record(owner, isUnknown ? 'unknown' : 'missed') !== false) this.#stop(owner);
+  }
+
+  /** Nothing more will come from this agent. */
+  #stop(agent: number): void {
+    const slot = this.#slotFor(agent);
+    this.#dirty ||= this.#outcomes !== null;
+    if (slot === -1 || !this.#sliceFor(agent).operation.isMissing(slot)) return;
+    this.#sliceFor(agent).operation.stop(slot);
+    if (this.#field.isStopped(agent)) this.#frozen += 1;
+    else this.#gone += 1;
+    this.#dirty = true;
   }
 
   // ---- planning -----------------------------------------------------------------------------------------------------
@@ -401,10 +500,11 @@ export class Dispatch {
           return routed.ok ? routed.agents : [];
         };
         // Tasks that are given together go to several, while there are any.
-        const busy = this.#isPatient ? this.#field.atTask() : new Set<number>();
+        const isTask = this.#isPatient && this.order.verb === 'act';
+        const busy = isTask ? this.#field.atTask() : new Set<number>();
         chosen = route((agent) => !busy.has(agent) && isWanted(agent));
         if (chosen.length === 0 && busy.size > 0) chosen = route(isWanted);
-        if (this.#isPatient) this.picked = chosen;
+        if (isTask) this.picked = chosen;
       }
     } else if (sample !== undefined) chosen = this.#spread(sample, isMeant);
     else {
@@ -493,6 +593,12 @@ export class Dispatch {
     this.#dirty = true;
     if (invited.length === 0) return;
     const { target, window_ms: windowMs } = this.order;
+    if (this.#isModule) {
+      const delayOf = (agent: number): number => Math.max(0, Math.floor(this.#sendAt(agent) - now));
+      const plan = planCalls(registry, { now, windowMs, invited: Uint32Array.from(invited) }, delayOf);
+      estimator.leadsInto(plan.leadMs, plan.invited, now, this.#units, this.#tau);
+      return this.#addSlice(plan, sectors, now);
+    }
     const planned = this.#field.planArrival(estimator, {
       now,
       target,
@@ -507,11 +613,16 @@ export class Dispatch {
       if (planned.reason === 'nobody-healthy') this.#unplanned.abstained += invited.length;
       else this.#unplanned.late += invited.length;
       if (planned.reason === 'target-too-soon')
-        this.#why = `the target time was too soon: the agents need ${planned.earliest - now} ms; set a later one, or omit it if you gave one`;
+        this.#why = `the target time was too soon: the agents need ${planned.earliest - now} ms; retry, or set a later one`;
       else this.#why = WHY_NOT[planned.reason] ?? planned.reason;
       return;
     }
-    const { plan } = planned;
+    this.#addSlice(planned.plan, sectors, now);
+  }
+
+  #addSlice(plan: ArrivalPlan, sectors: readonly number[], now: number): void {
+    const { estimator } = this.#field;
+    const { registry } = estimator;
     const slots = plan.invited.length;
     const column = (): Float32Array => new Float32Array(slots);
     const slice: Slice = {
@@ -525,7 +636,7 @@ export class Dispatch {
       reverse: column(),
       total: column(),
     };
-    if (this.#epoch !== this.order.epoch || this.#target !== target) slice.operation.slide(this.#target, this.#epoch);
+    if (this.#epoch !== this.order.epoch || this.#target !== plan.target) slice.operation.slide(this.#target, this.#epoch);
     this.#slices.push(slice);
     for (const sector of sectors) this.#sliceOf.set(sector, slice);
     for (let slot = 0; slot < slots; slot++) {
@@ -560,10 +671,38 @@ export class Dispatch {
       }
       if (slice.operation.nextHedgeAt <= now) for (const slot of slice.operation.hedgesDue(now)) standing.push({ slice, slot });
     }
+    this.#hedgeSlowest(standing);
     for (const [host, agents] of own.entries()) if (agents.length > 0) this.#prepare(host, agents, null, now, out);
     if (standing.length > 0) {
       this.#tellStandbys(standing, now, out);
       this.#dirty = true;
+    }
+  }
+
+  /** Once the unanswered calls to a module fit the budget, each of them gets a standby. */
+  #hedgeSlowest(standing: { readonly slice: Slice; readonly slot: number }[]): void {
+    const { hedge = 0 } = this.order;
+    if (hedge === 0 || this.#hasHedged || this.isPlanning) return;
+    const tallies = this.#slices.map(({ operation }) => operation.tally());
+    const sum = (key: 'invited' | 'transit'): number => tallies.reduce((total, tally) => total + tally[key], 0);
+    if (sum('transit') > Math.min(hedge / 1_000, 0.5) * sum('invited')) return;
+    this.#hasHedged = true;
+    const { state, topology } = this.#field.estimator.registry;
+    const taken = new Set<number>();
+    for (const slice of this.#slices) {
+      const { operation } = slice;
+      const isFree = (agent: number): boolean =>
+        state[agent]! < OFFLINE &&
+        !taken.has(agent) &&
+        !this.#field.isStopped(agent) &&
+        (this.#slotFor(agent) === -1 || operation.isReady(this.#slotFor(agent)));
+      for (const [slot, agent] of operation.plan.invited.entries()) {
+        const standby = operation.isMissing(slot) && !operation.isReady(slot) ? topology.standbyOf(agent, isFree) : -1;
+        if (standby === -1) continue;
+        taken.add(standby);
+        operation.hedge(slot, standby);
+        standing.push({ slice, slot });
+      }
     }
   }
 
@@ -590,9 +729,12 @@ export class Dispatch {
   }
 
   #prepare(host: number, agents: readonly number[], owners: readonly number[] | null, now: number, out: Effects): void {
-    const { operation, verb, payload, weight, tokens, window_ms: windowMs, priority } = this.order;
+    const { operation, verb, payload, weight, tokens, window_ms: windowMs, priority, timing } = this.order;
+    for (const agent of agents) this.#outcomes?.pending.add(agent);
     const [epoch, target, sent] = [this.#epoch, this.#on(host, this.#target, now), this.#on(host, now, now)];
     const audience = this.#field.places.layout.hosts[host]!;
+    // With a timing, all messages to a host share one lane, so that none overtakes the prepare that it is about.
+    const level = timing === undefined ? (Math.max(2, priority) as 2 | 3) : 2;
     // At most so many runs as rows: also when no two of them are neighbours.
     for (let from = 0; from < agents.length; from += mesh.ROWS_MAX / 2) {
       const part = agents.slice(from, from + mesh.ROWS_MAX / 2);
@@ -609,9 +751,11 @@ export class Dispatch {
         tokens,
         runs: runsOf(part),
         ...stands,
+        ...(timing === undefined ? {} : { timing }),
       };
-      out.send({ contract: mesh.PrepareIntent, data, audience, subject: operation, priority: Math.max(2, priority) as 2 | 3 });
+      out.send({ contract: mesh.PrepareIntent, data, audience, subject: operation, priority: level });
     }
+    if (this.#decision === 'COMMIT') this.#retime(host, 'COMMIT', epoch, this.#target, now, out);
   }
 
   #standDown(losers: { readonly agents: readonly number[]; readonly stands_for: readonly number[] }, out: Effects): void {
@@ -673,6 +817,7 @@ export class Dispatch {
       ready_at: readyAt,
       heard_at: this.#heardAt,
       unheard: this.#unheard,
+      ...(this.#outcomes === null ? {} : { outcomes: this.#outcomes.of(sum.invited) }),
       ...(answers.length > 0 ? { answers } : {}),
       ...(why === '' ? {} : { why }),
     };
@@ -788,9 +933,10 @@ export class Dispatch {
       const expected = estimator.centralMs(agent, depth[slot]!, this.#units[classOf[agent]!]!) * median;
       residuals.push(Math.abs(total[slot]! - expected) < MOVED_MS ? 0 : naturalLog(total[slot]! / expected));
     }
-    if (this.#isAborted) return; // cut short: silence says nothing
+    if (this.#isAborted && !this.#isModule) return; // cut short: silence says nothing
     this.#field.onOpened(breakers.record(cluster, done, failed, now));
-    const moved = isBusy ? 'steady' : freezeIfCoordinated(estimator, cluster, residuals);
+    // A module's calls take as long as its work does, so a shift says nothing about the cluster.
+    const moved = isBusy || this.#isModule ? 'steady' : freezeIfCoordinated(estimator, cluster, residuals);
     if (moved === 'frozen') this.#field.onCoordinated(cluster, now, out);
     const seen = this.#seen;
     for (let slot = from; slot < next; slot++) {
@@ -809,6 +955,9 @@ export class Dispatch {
         const expected = slice.half * estimator.centralMs(seen.agent, seen.depthBucket, seen.units);
         accuracy.near(Math.abs(total[slot]! - expected) <= NEAR_MS);
       }
+      // The first real call replaces what was assumed from measuring the path alone.
+      if (this.#isModule && registry.serviceMs[seen.agent]! <= UNMEASURED_MS && seen.serviceMs > 10 * UNMEASURED_MS)
+        [registry.serviceMs[seen.agent], registry.observations[seen.agent]] = [seen.serviceMs, 0];
       if (moved === 'steady') estimator.observe(seen);
     }
   }

@@ -91,3 +91,4 @@ export type * from './members/machines.ts';
 export type { Frame, MeshFailure, SectorToHost } from './members/messages.ts';
 export { Root } from './members/root.ts';
 export type * from './members/types.ts';
+export { MODULE_FAULT } from './operator-actions.ts';

@@ -45,6 +45,7 @@ export interface MeshRoomOptions {
   readonly me: string;
   /** A stopwatch around `planArrival`, where somebody wants to know what it takes. */
   readonly plan?: typeof planArrival;
+  readonly stageAnswer?: View['stageAnswer'];
 }
 
 export type MeshQuestion =
@@ -212,7 +213,7 @@ export class MeshRoom implements Room<RoomInput, MeshQuestion, MeshAnswer> {
   readonly #escalated: mesh.Escalated[] = [];
   readonly #results = new Map<string, mesh.Result>();
 
-  constructor({ layout, me, plan }: MeshRoomOptions) {
+  constructor({ layout, me, plan, stageAnswer }: MeshRoomOptions) {
     this.#places = new Places(layout);
     this.#me = me;
     this.#isRoot = layout.root === me;
@@ -235,6 +236,7 @@ export class MeshRoom implements Room<RoomInput, MeshQuestion, MeshAnswer> {
       leadMs: (classes, sectors, share) => this.#leadMs(classes, sectors, share),
       best: (capability) => this.#best(capability),
       offsetMs: (number, now) => this.#regions[number]!.clock.at(now)?.offsetMs ?? 0,
+      stageAnswer,
     };
     this.#conductor = new Conductor(view);
   }

@@ -57,6 +57,20 @@ export class Operation {
     return this.#tell(slot) ? [slot] : [];
   }
 
+  /** Gives a slot a standby that was not planned. */
+  hedge(slot: number, standby: number): void {
+    this.plan.standby[slot] = standby;
+    this.#tell(slot);
+  }
+
+  /** The standby failed, so the slot depends on its own agent again. */
+  dropStandby(slot: number): void {
+    this.#standing[this.#standingOf(slot)]! -= 1;
+    this.#state[slot]! &= ~STANDBY_TOLD;
+    this.#standing[this.#standingOf(slot)]! += 1;
+    this.plan.standby[slot] = -1;
+  }
+
   /** Slots whose standby must be told now. */
   hedgesDue(now: number): readonly number[] {
     const due: number[] = [];

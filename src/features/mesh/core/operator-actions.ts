@@ -11,6 +11,9 @@ import type { Capabilities } from './capabilities.ts';
 import type { Restores } from './restores.ts';
 import type { ConflictHandler } from './conflict-handler.ts';
 
+/** The `by` of a request to quarantine an agent whose module failed outside a call. */
+export const MODULE_FAULT = 'module-fault';
+
 export class OperatorActions {
   readonly #region: Region;
   readonly #restores: Restores;
@@ -95,7 +98,13 @@ export class OperatorActions {
         break;
       }
       case 'route-around':
-        for (const agent of agents) this.#region.quarantine(agent, `routed around by ${by}`, now, out);
+        for (const agent of agents) this.#region.quarantine(agent, note ?? `routed around by ${by}`, now, out);
+        if (by === MODULE_FAULT)
+          this.#region.reportIncident(
+            { failure: 'AGENT_CRASH', where: target, agents: 1, done: `quarantined: ${note}` },
+            now,
+            out,
+          );
         break;
       case 'resolve': {
         const conflict = this.#region.conflicts.open.get(target.slice('conflict/'.length));

@@ -7,11 +7,12 @@ import { Broadcasts } from '../broadcasts.ts';
 import { stoppedAfter } from '../cascade.ts';
 import type { AskOptions, Told } from './types.ts';
 import type { MeshParts } from './start.ts';
-import type { Operations } from './operations.ts';
+import { CATCH_UP, type Operations } from './operations.ts';
 
 export const SETTLED_MS_MAX = 5_000;
 const RECOVERY_POLL_MS = 250;
 const SAVE_DELAY_MS = 1_000;
+const BUSY_RETRY_MS = 1_000;
 
 export class Broadcaster {
   readonly #parts: MeshParts;
@@ -25,6 +26,8 @@ export class Broadcaster {
   #recovered: Promise<void> | null = null;
   #saveTimer: NodeJS.Timeout | null = null;
   #saved: Promise<void> = Promise.resolve();
+  #catchUpTimer: NodeJS.Timeout | null = null;
+  #isClosed = false;
 
   constructor(parts: MeshParts, operations: Operations, status: () => Promise<MeshStatus>) {
     this.#parts = parts;
@@ -74,6 +77,8 @@ export class Broadcaster {
 
   async close(): Promise<void> {
     const { home, started } = this.#parts;
+    this.#isClosed = true;
+    if (this.#catchUpTimer !== null) clearTimeout(this.#catchUpTimer);
     if (this.#saveTimer !== null) clearTimeout(this.#saveTimer);
     await this.#saved;
     keepSnapshot(home, started, this.snapshot());
@@ -90,7 +95,7 @@ export class Broadcaster {
     // Recipients commit at T even if a busy machine has not reported it yet, unless the operation was aborted before T.
     const isVoid = told.result.phases.every(({ status }) => status === 'ABORTED');
     if (told.picture === null || (isVoid && told.picture.committed === 0)) return told;
-    if (stoppedAfter(told.result, options.strategy) !== null) {
+    if ((isVoid && !told.timed) || stoppedAfter(told.result, options.strategy) !== null) {
       this.#rollBack(before, text);
       return told;
     }
@@ -115,6 +120,13 @@ export class Broadcaster {
       this.#saveTimer = null;
       this.#saved = keepSnapshotNow(home, started, this.snapshot()).catch(() => {}); // the store reports a full disk
     }, SAVE_DELAY_MS);
+  }
+
+  #catchUpSoon(): void {
+    this.#catchUpTimer ??= setTimeout(() => {
+      this.#catchUpTimer = null;
+      if (!this.#isClosed) void withTimeout(this.#enqueue(() => this.#deliverMissed(false)));
+    }, BUSY_RETRY_MS).unref();
   }
 
   /** A degraded mesh rejects non-urgent operations, so wait until it has recovered. */
@@ -150,20 +162,20 @@ export class Broadcaster {
     const isKnown = (each: number): boolean => each === this.#history.context || this.#history.missedBy(each) !== null;
     for (const agent of healed) if (!isKnown(context[agent]!)) context[agent] = 0;
     // Busy agents are caught up afterwards.
-    const behind = this.#behind().filter((agent) => !this.#unreachable.has(agent) && !this.#parts.hosts.goesOn(agent));
+    const reachable = this.#behind().filter((agent) => !this.#unreachable.has(agent));
+    const behind = reachable.filter((agent) => !this.#parts.hosts.isBusy(agent));
+    if (behind.length < reachable.length) this.#catchUpSoon();
     const told = [...Map.groupBy(behind, (agent) => context[agent]!)].flatMap(([knows, agents]) => {
       const missed = this.#history.missedBy(knows);
       if (missed === null) return [];
       const parts = Array.from({ length: Math.ceil(agents.length / mesh.ROWS_MAX) }, (_, part) =>
         agents.slice(part * mesh.ROWS_MAX, (part + 1) * mesh.ROWS_MAX),
       );
-      return parts.map((part) =>
-        this.#operations.run('sync', 'parallel', { ...missed }, { where: { agents: part } }, 'catch-up'),
-      );
+      return parts.map((part) => this.#operations.run('sync', 'parallel', { ...missed }, { where: { agents: part } }, CATCH_UP));
     });
     await Promise.allSettled(told); // failures are retried with the next broadcast
     for (const agent of behind) if (context[agent] !== this.#history.context) this.#unreachable.add(agent);
-    if (behind.length > 0) this.#saveSoon();
+    if (behind.length > 0 && !this.#isClosed) this.#saveSoon();
   }
 }
 

@@ -5,7 +5,8 @@ import { JOB_ROOM, type Job, type JobQuestion, type OnCallPerson } from '../core
 import type { AskOptions, WorkOptions, Told, Begun } from './types.ts';
 import { agentsIn } from './targets.ts';
 import type { MeshParts } from './start.ts';
-import { JOB_MINUTES, type Operations, taskMs } from './operations.ts';
+import type { Operations } from './operations.ts';
+import { JOB_MINUTES } from './timing.ts';
 
 /** Pipeline jobs whose next stage is remembered. */
 const STAGES_KEPT = 1_000;
@@ -33,12 +34,11 @@ export class Jobs {
     { stages, ...options }: WorkOptions & { readonly stages?: readonly string[] } = {},
   ): Promise<Begun> {
     if (stages?.some((each) => this.#parts.programs.includes(each)) === true) return this.#stage(text, '', stages, options);
-    const windowMs = taskMs(options.minutes);
     if (stages !== undefined)
-      return { ...(await this.#operations.run('act', 'pipeline', { text }, { windowMs, ...options, stages })), jobs: [] };
+      return { ...(await this.#operations.run('act', 'pipeline', { text }, { ...options, stages })), jobs: [] };
     const capability = options.capability ?? this.#parts.programs[0];
     const needs = capability === undefined ? {} : { capability };
-    const told = await this.#operations.run('act', 'direct', { text }, { windowMs, ...options, ...needs });
+    const told = await this.#operations.run('act', 'direct', { text }, { ...options, ...needs });
     return { ...told, jobs: await this.#startJobs(text, capability, told, options) };
   }
 
@@ -119,7 +119,7 @@ export class Jobs {
     text: string,
     capability: string | undefined,
     { picture }: Told,
-    { minutes = JOB_MINUTES }: WorkOptions,
+    { minutes = JOB_MINUTES, timeoutMs = minutes * 60_000 }: WorkOptions,
   ): Promise<readonly Job[]> {
     if (picture === null || capability === undefined || !this.#parts.programs.includes(capability)) return [];
     const { clusterOf, sectorOf } = this.#parts.places.topology;
@@ -128,7 +128,7 @@ export class Jobs {
       const cluster = clusterOf[agent]!;
       const scopes = [`agent/${agent}`, `cluster/${cluster}`, `sector/${sectorOf[cluster]!}`];
       // oxlint-disable-next-line no-await-in-loop -- in their order
-      const job = await this.#assign({ text, capability, agent, scopes, answer_by: Date.now() + minutes * 60_000 });
+      const job = await this.#assign({ text, capability, agent, scopes, answer_by: Date.now() + timeoutMs });
       if (typeof job === 'string') continue;
       begun.push(job);
       // The host's next heartbeat reports the agent as busy, so routing prefers others.

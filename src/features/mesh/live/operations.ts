@@ -2,17 +2,16 @@
 import { randomBytes } from 'node:crypto';
 import { mesh } from '../../../contracts/index.ts';
 import { ClosedError, type Json, TIMER_MS_MAX, TimeoutError } from '../../../kernel/index.ts';
-import { HORIZON_MS } from '../core/index.ts';
+import { HORIZON_MS, strategyOf } from '../core/index.ts';
 import type { AskOptions, Told } from './types.ts';
 import type { MeshParts } from './start.ts';
+import { timingOf } from './timing.ts';
 
 /** Every operation reports a result within this time, whatever happens to it. */
 const RESULT_MS_MAX = 60_000;
 /** How long an operation may wait for a degraded mesh. Crashed agents are normally back within 5 s. */
 const WAITS_MS = 10_000;
-/** Default time limits for a program (also the maximum for a module) and for a person's answer. */
-export const JOB_MINUTES = 30;
-const WINDOW_MS = 50;
+export const CATCH_UP = 'catch-up';
 
 export class Operations {
   readonly #parts: MeshParts;
@@ -26,20 +25,29 @@ export class Operations {
   async run(
     verb: mesh.Begin['verb'],
     usual: mesh.Begin['strategy'],
-    payload: Json,
+    payload: Readonly<Record<string, Json>>,
     options: AskOptions & { readonly stages?: readonly string[] },
     name: string = verb,
   ): Promise<Told> {
     const { strategy = usual, stages, where, capability, priority, at, approvedBy, lateCost } = options;
-    // Parallel operations use the standard window unless the caller chose the strategy.
-    const { windowMs = options.strategy === undefined && usual === 'parallel' ? WINDOW_MS : undefined } = options;
-    const { root, waiting, failed, picture } = this.#parts;
+    const { root, hosts, waiting, answers, failed, picture } = this.#parts;
+    // Agents that catch up on a broadcast need no new decision.
+    const module = name === CATCH_UP && hosts.module !== null ? { twoPhase: false } : hosts.module;
+    const timing = timingOf(module, verb, usual, options);
     const operation = `${name}-${randomBytes(6).toString('hex')}`;
     const { promise, resolve } = Promise.withResolvers<mesh.Result>();
     waiting.set(operation, resolve);
     const timer = Promise.withResolvers<never>();
     timer.promise.catch(() => {}); // it can fire while `say` still waits for the disk
-    const within = RESULT_MS_MAX + untilT(at) + (stages?.length ?? 1) * (windowMs ?? 0);
+    answers.open(operation, (answer) => {
+      try {
+        void Promise.resolve(options.onAnswer?.(answer)).catch(timer.reject);
+      } catch (error) {
+        timer.reject(error);
+      }
+    });
+    const phases = stages?.length ?? strategyOf({ strategy })?.phases.length ?? 1; // the contract rejects an unknown strategy
+    const within = RESULT_MS_MAX + untilT(at) + phases * ((timing.window_ms ?? 0) + (timing.timeout_ms ?? 0));
     const timeout = setTimeout(
       () =>
         timer.reject(
@@ -54,22 +62,30 @@ export class Operations {
         operation,
         strategy,
         verb,
-        payload,
+        payload: options.data === undefined ? payload : { ...payload, data: JSON.stringify(options.data) },
         waits_ms: WAITS_MS,
+        ...timing,
         ...(stages === undefined ? {} : { stages: stages.map((each) => [{ capability: each }]) }),
         ...(where === undefined ? {} : { where }),
         ...(capability === undefined ? {} : { needs: [{ capability }] }),
         ...(priority === undefined ? {} : { priority }),
         ...(at === undefined ? {} : { target: at }),
-        ...(windowMs === undefined ? {} : { window_ms: windowMs }),
         ...(lateCost === undefined ? {} : { late_cost: lateCost }),
         ...(approvedBy === undefined ? {} : { approved_by: approvedBy }),
       });
-      const result = await Promise.race([promise, failed, this.#closed.promise, timer.promise]);
-      return { result, picture: picture.operation(operation) };
+      const result = await Promise.race([timer.promise, promise, failed, this.#closed.promise]);
+      hosts.flushAnswers();
+      await Promise.race([timer.promise, Promise.resolve()]); // `onAnswer` may just have thrown
+      return {
+        result: module === null ? result : { ...result, answers: answers.grouped(operation, strategy === 'pipeline') },
+        picture: picture.operation(operation),
+        synthetic: module === null,
+        timed: timing.timing !== 'at-once',
+      };
     } finally {
       clearTimeout(timeout);
       waiting.delete(operation);
+      answers.close(operation);
     }
   }
 
@@ -82,9 +98,4 @@ export class Operations {
 /** Milliseconds until the target time, capped at the planning horizon. */
 export function untilT(at: number = 0): number {
   return Math.min(HORIZON_MS, Math.max(0, at - Date.now()));
-}
-
-/** How long a caller waits for a delegated task, in milliseconds. */
-export function taskMs(minutes: number = JOB_MINUTES): number {
-  return Math.min(minutes, JOB_MINUTES) * 60_000;
 }

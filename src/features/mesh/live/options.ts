@@ -1,7 +1,16 @@
 /** The rules for the options of `openMesh` and of its operations. Their contracts check the finer points of an operation. */
-import { checkArgument, checkOptions, is, type OptionRule, type OptionRules } from '../../../kernel/index.ts';
+import {
+  checkArgument,
+  checkOptions,
+  InvalidOptionError,
+  is,
+  messageOf,
+  type OptionRule,
+  type OptionRules,
+} from '../../../kernel/index.ts';
 import { AGENTS_MAX } from '../core/index.ts';
 import type { ProgramLimits } from '../spending.ts';
+import { taskMs } from './timing.ts';
 import type { AskOptions, MeshOptions } from './types.ts';
 
 const THREADS_MAX = 64;
@@ -28,6 +37,13 @@ const MESH: OptionRules<MeshOptions> = {
   home: is.path,
 };
 
+const aQuorum = is.rule('a share above 0 and up to 1, or { count }', (value) => {
+  if (typeof value === 'number') return value > 0 && value <= 1;
+  const { count = 0, ...others } = (value ?? {}) as { count?: number };
+  return Number.isSafeInteger(count) && count >= 1 && Object.keys(others).length === 0;
+});
+const aBudget = is.shape<{ budget?: number }>({ budget: is.number(0, 1) });
+
 const ASK: OptionRules<AskOptions> = {
   strategy: is.string,
   where: is.object,
@@ -37,10 +53,17 @@ const ASK: OptionRules<AskOptions> = {
   windowMs: is.number(0),
   lateCost: is.number(0),
   approvedBy: is.string,
+  quorum: aQuorum,
+  timeoutMs: is.integer(1, taskMs()),
+  minutes: is.number(0),
+  data: is.anything,
+  onAnswer: is.function,
+  idempotent: is.boolean,
+  hedge: (value, name) => (typeof value === 'boolean' ? null : aBudget(value, name)),
 };
 
 /** One list for all operations, because callers pass the same options to several. */
-const OPERATION: OptionRules = { ...ASK, sample: is.integer(0), minutes: is.number(0), stages: is.listOf(is.string) };
+const OPERATION: OptionRules = { ...ASK, sample: is.integer(0), stages: is.listOf(is.string) };
 
 /** Any number: one that names nothing gets the answer for an unknown agent, sector or job. */
 export const aNumber: OptionRule = is.rule('a number', (value) => typeof value === 'number');
@@ -58,4 +81,19 @@ export function checkMeshOptions(options: MeshOptions): void {
 export function checkOperation(method: string, text: unknown, options: unknown): void {
   checkArgument(`mesh.${method}`, 'text', text, is.string);
   checkOptions(`mesh.${method}`, options, OPERATION);
+  const { hedge = false, idempotent = false, at, data } = options as AskOptions;
+  const reject = (why: string): never => {
+    throw new InvalidOptionError(`mesh.${method}: ${why}`);
+  };
+  if (hedge !== false && (method !== 'ask' || at !== undefined)) reject('hedge is only for ask without a target time');
+  if (hedge !== false && !idempotent) reject('hedge asks some questions twice, so it requires idempotent: true');
+  if (data === undefined) return;
+  if (method === 'broadcast') reject('data is not kept for agents that restart; put it into the text as JSON');
+  let json: string | undefined;
+  try {
+    json = JSON.stringify(data);
+  } catch (error) {
+    reject(`data must be a JSON value: ${messageOf(error)}`);
+  }
+  if (json === undefined) reject('data must be a JSON value');
 }

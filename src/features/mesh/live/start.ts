@@ -10,6 +10,7 @@ import {
   type MeshLayout,
   MeshRoom,
   mixOf,
+  MODULE_FAULT,
   Places,
   type Shape,
   SHAPE,
@@ -26,6 +27,7 @@ import { MeshPrograms } from '../programs.ts';
 import { RootCost } from '../root-cost.ts';
 import { machineLoad } from '../report.ts';
 import { Observed, Picture } from '../picture.ts';
+import { Answers } from './answers.ts';
 import type { MeshOptions } from './types.ts';
 
 export const MESH = 'mesh'; // the actor's name
@@ -41,6 +43,7 @@ export interface MeshParts {
   readonly picture: Picture;
   readonly counters: Metrics;
   readonly waiting: Map<string, (result: mesh.Result) => void>;
+  readonly answers: Answers;
   readonly jobs: JobWaiters;
   readonly programs: readonly string[];
   readonly running: MeshPrograms;
@@ -62,7 +65,7 @@ export async function startMesh(options: MeshOptions, onAlarm: (detail: string) 
   const home = options.home ?? mkdtempSync(join(tmpdir(), 'skein-mesh-'));
   const shape = shapeOf(agents);
   const me = meshAddress(0);
-  const usual = usualMs(work);
+  const usual = usualMs(work) ?? usualMs('none')!; // a module's time is learned from its real calls
   const layout: MeshLayout = {
     shape,
     classCounts: mixOf(agents),
@@ -70,7 +73,7 @@ export async function startMesh(options: MeshOptions, onAlarm: (detail: string) 
     regions: [me],
     treeMs: treeMs(),
     skills: skillsWith(Object.keys(programs)),
-    ...(usual === null ? {} : { expected: { forwardMs: usual.map(() => FORWARD_MS), serviceMs: usual } }),
+    expected: { forwardMs: usual.map(() => FORWARD_MS), serviceMs: usual },
     hosts: Array.from({ length: count }, (_, index) => meshAddress(index + 1)),
   };
   const places = new Places(layout);
@@ -79,13 +82,19 @@ export async function startMesh(options: MeshOptions, onAlarm: (detail: string) 
   classOf.set(places.topology.classOf.subarray(0, agents));
   const counters = new Metrics();
   let root: OpenHost | null = null;
+  const answers = new Answers();
   const hosts = await AgentHosts.open({
     hosts: count,
     agentsOn: (host) => places.agentsOn(host),
     classOf,
     work,
+    onAnswers: (batch) => answers.add(batch),
     onUndelivered: ({ type, reason, count: times }) =>
       counters.measure(`skein_mesh_undelivered_messages_total{contract="${type}",reason="${reason}"}`, times),
+    onFault({ agent, why }) {
+      const request: mesh.Operate = { action: 'route-around', target: `agent/${agent}`, by: MODULE_FAULT, note: why };
+      root?.say(mesh.OperateIntent, request).catch(() => {}); // fails only during shutdown
+    },
     onEnded({ host, why, agent }) {
       counters.measure('skein_mesh_host_restarts_total', 1);
       const said: mesh.HostEnded = { host, why: why.slice(0, 500), ...(agent === null ? {} : { agent }) };
@@ -95,6 +104,11 @@ export async function startMesh(options: MeshOptions, onAlarm: (detail: string) 
   const waiting = new Map<string, (result: mesh.Result) => void>();
   const picture = new Picture(places);
   const cost = new RootCost();
+  const wholeAnswer = (phase: string): string | null => {
+    hosts.flushAnswers();
+    return answers.ofStage(phase);
+  };
+  const stageAnswer = hosts.module === null ? undefined : wholeAnswer;
   const jobs = new JobWaiters();
   const failed = Promise.withResolvers<never>();
   failed.promise.catch(() => {}); // reported to callers that await a result
@@ -116,7 +130,7 @@ export async function startMesh(options: MeshOptions, onAlarm: (detail: string) 
       bus: hosts.bus,
       home,
       directory: storeDirectory(home, agents),
-      rooms: [() => new Observed(new MeshRoom({ layout, me, plan: cost.plan }), picture, cost), () => new JobRoom()],
+      rooms: [() => new Observed(new MeshRoom({ layout, me, plan: cost.plan, stageAnswer }), picture, cost), () => new JobRoom()],
       activities: running.activities,
       // The user named these programs when starting the mesh.
       rules: [{ kind: 'effect', name: `${JOB_ROOM}.*` }],
@@ -150,6 +164,7 @@ export async function startMesh(options: MeshOptions, onAlarm: (detail: string) 
       picture,
       counters,
       waiting,
+      answers,
       jobs,
       programs: Object.keys(programs),
       running,

@@ -25,7 +25,10 @@ export interface MeshOptions {
   readonly tell?: string;
   /** Working directory of programs. Default: the current directory. */
   readonly place?: string;
-  /** Measure every agent five times at start-up; a `work` module is called with the text `measure`. Default: true. */
+  /**
+   * By default, start-up measures the path to every agent and calls no user code. `true` also calls a `work` module five
+   * times per agent with the text `measure`; `false` measures nothing.
+   */
   readonly measured?: boolean;
   /** State directory, from which the next mesh of the same size resumes. Default: a temporary one that `close` removes. */
   readonly home?: string;
@@ -58,6 +61,37 @@ export interface AskOptions {
   readonly lateCost?: number;
   /** Name of the approving person, which a severely degraded mesh requires. */
   readonly approvedBy?: string;
+  /**
+   * How many agents are enough: a share above 0 and up to 1, or `{ count }`. Calls to a module without a target time return
+   * as soon as it is reached. Default: the strategy's share, and the remaining agents are waited for.
+   */
+  readonly quorum?: number | { readonly count: number };
+  /**
+   * Time limit for a module's calls, or for its prepares with an automatic target time, in milliseconds; at most 30 minutes.
+   * Default: 2 minutes for a question, 10 for prepares, 30 for `delegate`, and otherwise 30 seconds.
+   */
+  readonly timeoutMs?: number;
+  /** The time limit in minutes, if `timeoutMs` is not set. */
+  readonly minutes?: number;
+  /** Any JSON value, which a module receives as `data`. Not for `broadcast`. */
+  readonly data?: unknown;
+  /** Called with each answer of a module as it arrives. If it throws, the operation's promise rejects. */
+  readonly onAnswer?: (answer: AgentAnswer) => unknown;
+  /** Declares that a module may be asked the same question twice, which `hedge` requires. Default: false. */
+  readonly idempotent?: boolean;
+  /**
+   * For `ask` without `at`: gives the slowest calls to a standby agent too, and takes the first answer. `budget` is the
+   * largest share of extra calls (default: 0.1). Default: false.
+   */
+  readonly hedge?: boolean | { readonly budget?: number };
+}
+
+/** One whole answer of a module. */
+export interface AgentAnswer {
+  /** The number of the agent that answered. */
+  readonly agent: number;
+  /** The returned string, or the JSON of any other value. */
+  readonly answer: string;
 }
 
 /** Options of `delegate`. */
@@ -71,6 +105,10 @@ export interface Told {
   readonly result: mesh.Result;
   /** Timing details of the last phase. */
   readonly picture: OperationPicture | null;
+  /** True if the agents run no user code. */
+  readonly synthetic: boolean;
+  /** False if there was no target time, because a module's calls were simply awaited. */
+  readonly timed: boolean;
 }
 
 /** The outcome of delegated work, with the jobs that it started for external programs. */

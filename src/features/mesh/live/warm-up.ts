@@ -24,11 +24,19 @@ export async function untilAllReported(status: () => Promise<MeshStatus>, places
   }
 }
 
-export async function measureAgents(operations: Operations, places: Places, rounds: number): Promise<void> {
+/** `module`: what happens to a user's module; null if the agents are synthetic. */
+export async function measureAgents(
+  operations: Operations,
+  places: Places,
+  rounds: number,
+  module: 'called' | 'skipped' | null,
+): Promise<void> {
+  const payload = module === 'skipped' ? { text: 'measure', probe: true } : { text: 'measure' };
   for (let round = 0; round < rounds; round++) {
-    const options = round < COLD_ROUNDS ? { at: Date.now() + COLD_MS + Math.ceil(COLD_AGENT_MS * places.topology.agents) } : {};
+    const isCold = module === null && round < COLD_ROUNDS;
+    const options = isCold ? { at: Date.now() + COLD_MS + Math.ceil(COLD_AGENT_MS * places.topology.agents) } : {};
     // oxlint-disable-next-line no-await-in-loop -- each round uses the previous measurements
-    await operations.run('observe', 'parallel', { text: 'measure' }, options, MEASURE);
+    await operations.run('observe', 'parallel', payload, options, MEASURE);
   }
 }
 

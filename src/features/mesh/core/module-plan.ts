@@ -1,0 +1,75 @@
+/**
+ * Plans calls to a user's module. Its duration is not known in advance, so no agent is ever left out as too slow: each is
+ * called at once, or for a two-phase operation as late as its own earlier prepares allow.
+ */
+import { ABSTAIN, type ArrivalPlan, SEND } from './arrival.ts';
+import { OFFLINE, type Registry } from './registry.ts';
+
+const SAMPLES_KEPT = 1_024;
+const COVERED = 0.995;
+const SAFETY = 1.25;
+/** Added to both sides of a ratio, so that scheduling noise on very short prepares does not dominate it. */
+const NOISE_MS = 20;
+const GAIN = 0.5;
+
+/** How long agents took to prepare, from the sending of the message to the return of `prepare`. */
+export class PrepareTimes {
+  readonly #usualMs = new Map<number, number>();
+  readonly #durations = new Recent();
+  /** Measured over predicted, of all agents. */
+  readonly #ratios = new Recent();
+
+  observe(agent: number, tookMs: number): void {
+    const usual = this.#usualMs.get(agent);
+    this.#durations.add(tookMs);
+    if (usual !== undefined) this.#ratios.add((tookMs + NOISE_MS) / (usual + NOISE_MS));
+    this.#usualMs.set(agent, usual === undefined ? tookMs : usual + GAIN * (tookMs - usual));
+  }
+
+  /** For an agent that was not prepared in time: its next prepare is sent at once. */
+  forget(agent: number): void {
+    this.#usualMs.delete(agent);
+  }
+
+  /** Returns a function from an agent to its lead in milliseconds, or to null if it was not measured. */
+  leads(): (agent: number) => number | null {
+    const [ratio, slowest] = [this.#ratios.high(), this.#durations.high() ?? 0];
+    return (agent) => {
+      const usual = this.#usualMs.get(agent);
+      if (usual === undefined) return null;
+      // One sample does not show whether a duration belongs to the agent or to chance.
+      return SAFETY * (ratio === null ? Math.max(usual, slowest) : (usual + NOISE_MS) * Math.max(1, ratio));
+    };
+  }
+}
+
+class Recent {
+  readonly #values: number[] = [];
+  #added = 0;
+
+  add(value: number): void {
+    this.#values[this.#added++ % SAMPLES_KEPT] = value;
+  }
+
+  high(): number | null {
+    return this.#values.toSorted((a, b) => a - b)[Math.floor(COVERED * this.#values.length)] ?? null;
+  }
+}
+
+/** A plan without standbys, in which every running agent is called after `delayOf(agent)` milliseconds. */
+export function planCalls(
+  { state }: Registry,
+  { now, windowMs, invited }: Pick<ArrivalPlan, 'now' | 'windowMs' | 'invited'>,
+  delayOf: (agent: number) => number,
+): ArrivalPlan {
+  const slots = invited.length;
+  const fate = Uint8Array.from(invited, (agent) => (state[agent]! >= OFFLINE ? ABSTAIN : SEND));
+  const sendInMs = Float32Array.from(invited, (agent, slot) => (fate[slot] === SEND ? delayOf(agent) : Infinity));
+  const order = Uint32Array.from(invited.keys())
+    .filter((slot) => fate[slot] === SEND)
+    .toSorted((a, b) => sendInMs[a]! - sendInMs[b]!);
+  const counts = new Int32Array(4);
+  [counts[SEND], counts[ABSTAIN]] = [order.length, slots - order.length];
+  const [leadMs, standby, hedgeInMs] = [new Float32Array(slots), new Int32Array(slots).fill(-1), new Float32Array(0)];
+  return { now, target: now, windowMs, invited, fate, leadMs, sendInMs, standby, hedgeInMs, order, counts };
+}

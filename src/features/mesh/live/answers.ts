@@ -1,0 +1,64 @@
+/** Collects the whole answers of a module, which arrive beside the bus because a message holds only short ones. */
+import type { mesh } from '../../../contracts/index.ts';
+import { STRING_BYTES_MAX } from '../../../protocol/index.ts';
+import type { AgentAnswer } from './types.ts';
+
+interface Batch {
+  /** `<operation>#<phase>` */
+  readonly operation: string;
+  readonly agents: readonly number[];
+  /** For standbys: the agents that they answer for. */
+  readonly owners?: readonly number[] | undefined;
+  readonly answers: readonly string[];
+}
+
+interface Collected {
+  /** By phase, then by the agent that was invited. */
+  readonly phases: Map<string, Map<number, AgentAnswer>>;
+  readonly onAnswer: (answer: AgentAnswer) => void;
+}
+
+export class Answers {
+  readonly #operations = new Map<string, Collected>();
+
+  open(operation: string, onAnswer: Collected['onAnswer']): void {
+    this.#operations.set(operation, { phases: new Map(), onAnswer });
+  }
+
+  close(operation: string): void {
+    this.#operations.delete(operation);
+  }
+
+  add({ operation: phase, agents, owners = agents, answers }: Batch): void {
+    const collected = this.#collectedFor(phase);
+    if (collected === undefined) return;
+    const known = collected.phases.get(phase) ?? new Map<number, AgentAnswer>();
+    collected.phases.set(phase, known);
+    for (const [i, agent] of agents.entries()) {
+      if (known.has(owners[i]!)) continue;
+      const answer = { agent, answer: answers[i]! };
+      known.set(owners[i]!, answer);
+      collected.onAnswer({ ...answer });
+    }
+  }
+
+  /** The answer of a pipeline stage, for the next stage; null if no message can carry it. */
+  ofStage(phase: string): string | null {
+    const [first] = this.#collectedFor(phase)?.phases.get(phase)?.values() ?? [];
+    const answer = first?.answer.toWellFormed() ?? '';
+    return Buffer.byteLength(answer) > STRING_BYTES_MAX ? null : answer;
+  }
+
+  /** Equal answers with their counts, the most frequent first. A pipeline has only those of the last stage that answered. */
+  grouped(operation: string, isPipeline: boolean): mesh.Result['answers'] {
+    const phases = [...(this.#operations.get(operation)?.phases.values() ?? [])];
+    const all = (isPipeline ? phases.slice(-1) : phases).flatMap((each) => [...each.values()]);
+    return [...Map.groupBy(all, ({ answer }) => answer)]
+      .map(([answer, equal]) => ({ answer, count: equal.length, example: equal[0]!.agent }))
+      .toSorted((a, b) => b.count - a.count);
+  }
+
+  #collectedFor(phase: string): Collected | undefined {
+    return this.#operations.get(phase.slice(0, phase.lastIndexOf('#')));
+  }
+}

@@ -1,0 +1,53 @@
+/** Turns the caller's options into the timing, deadline and quorum of an operation. */
+import type { mesh } from '../../../contracts/index.ts';
+import type { AskOptions } from './types.ts';
+
+/** Default time limits for a program (also the maximum for a module) and for a person's answer. */
+export const JOB_MINUTES = 30;
+const WINDOW_MS = 50;
+const QUESTION_MS = 120_000;
+const FAN_OUT_MS = 30_000;
+const PREPARE_MS = 600_000;
+/** The least that the slowest agents are waited for after the default quorum, if the caller set no time limit. */
+const GRACE_MS: Readonly<Partial<Record<mesh.Begin['verb'], number>>> = { observe: 5_000, act: FAN_OUT_MS };
+const GRACE_MS_MIN = 1_000;
+const HEDGE_BUDGET = 0.1;
+
+type Timing = Pick<mesh.Begin, 'timing' | 'window_ms' | 'timeout_ms' | 'grace_ms' | 'hedge' | 'quorum'>;
+
+/** `module` is null for synthetic agents. `usual` is the method's default strategy. */
+export function timingOf(
+  module: { readonly twoPhase: boolean } | null,
+  verb: mesh.Begin['verb'],
+  usual: mesh.Begin['strategy'],
+  options: AskOptions,
+): Timing {
+  const { at, windowMs, timeoutMs, minutes, quorum, hedge = false } = options;
+  const isTask = usual === 'direct' || usual === 'pipeline';
+  const limit = timeoutMs ?? (minutes === undefined ? undefined : taskMs(minutes));
+  // Parallel operations use the standard window unless the caller chose the strategy.
+  const standard = options.strategy === undefined && usual === 'parallel' ? WINDOW_MS : undefined;
+  const window = windowMs ?? (isTask ? (limit ?? taskMs()) : standard);
+  const timed: Timing = {
+    ...(window === undefined ? {} : { window_ms: window }),
+    ...(quorum === undefined ? {} : { quorum: typeof quorum === 'number' ? { ppm: Math.floor(1e6 * quorum + 1e-6) } : quorum }),
+  };
+  if (module === null) return timed;
+  if (module.twoPhase && verb !== 'observe' && (!isTask || at !== undefined))
+    return { ...timed, hedge: 0, timing: at === undefined ? 'decided-open' : 'decided', timeout_ms: limit ?? PREPARE_MS };
+  if (at !== undefined) return { ...timed, hedge: 0 };
+  const budget = hedge === false ? 0 : hedge === true ? HEDGE_BUDGET : (hedge.budget ?? HEDGE_BUDGET);
+  const grace = quorum === undefined ? (limit === undefined ? (GRACE_MS[verb] ?? GRACE_MS_MIN) : undefined) : 0;
+  return {
+    ...timed,
+    timing: 'at-once',
+    window_ms: isTask ? window! : (limit ?? Math.max(windowMs ?? 0, verb === 'observe' ? QUESTION_MS : FAN_OUT_MS)),
+    hedge: Math.floor(1_000 * budget),
+    ...(grace === undefined ? {} : { grace_ms: grace }),
+  };
+}
+
+/** How long a caller waits for a delegated task, in milliseconds. */
+export function taskMs(minutes: number = JOB_MINUTES): number {
+  return Math.round(Math.min(minutes, JOB_MINUTES) * 60_000);
+}

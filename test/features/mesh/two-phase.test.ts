@@ -1,0 +1,95 @@
+/** The root's decision for a module with prepare, commit and abort, judged by the module's own log. */
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterAll, beforeAll, beforeEach, expect, test, vi } from 'vitest';
+import { type LiveMesh, openMesh, type Told } from '../../../src/index.ts';
+
+const MODULE = `import { appendFileSync, existsSync } from 'node:fs';
+import { setTimeout as after } from 'node:timers/promises';
+const log = (what, agent) => appendFileSync(new URL('./log', import.meta.url), what + ' ' + agent + ' ' + Date.now() + '\\n');
+export async function prepare({ agent, data, signal }) {
+  log('prepare', agent);
+  const waits = () => data?.slow?.includes(agent) && !existsSync(new URL('./gate', import.meta.url));
+  while (waits()) await after(20, null, { signal });
+  if (data?.failing?.includes(agent)) throw new Error('no');
+}
+export function commit({ agent, data }) {
+  if (data?.broken?.includes(agent)) throw new Error('no');
+  log('commit', agent);
+}
+export const abort = ({ agent }) => log('abort', agent);
+`;
+const WIDE = { windowMs: 60_000 };
+const NONE = { committed: 0, aborted: 0, missed: 0, failed: 0, unknown: 0 };
+const place = mkdtempSync(join(tmpdir(), 'skein-two-phase-'));
+let mesh: LiveMesh;
+let agents: number[];
+
+/** The times at which the module logged this. */
+const logged = (what: string) =>
+  readFileSync(join(place, 'log'), 'utf8')
+    .split('\n')
+    .filter((line) => line.startsWith(what))
+    .map((line) => Number(line.split(' ')[2]));
+const outcomes = ({ result }: Told) => result.phases[0]!.outcomes!;
+const until = (isSo: () => boolean) => vi.waitUntil(isSo, { timeout: 60_000, interval: 10 });
+const prepared = () => mesh.picture.operations[0]!.prepared;
+
+beforeAll(async () => {
+  writeFileSync(join(place, 'agent.mjs'), MODULE);
+  mesh = await openMesh({ agents: 60, hosts: 1, work: join(place, 'agent.mjs'), measured: false });
+  agents = [...mesh.agentsOf('mesh')].filter((agent) => mesh.classOf(agent) !== 'F');
+}, 60_000);
+beforeEach(() => {
+  writeFileSync(join(place, 'log'), '');
+  rmSync(join(place, 'gate'), { force: true });
+});
+afterAll(async () => {
+  await mesh.close();
+  rmSync(place, { recursive: true, force: true });
+});
+
+test('an automatic T follows the slowest prepare, also in the first operation', async () => {
+  const acting = mesh.everybody('switch', { ...WIDE, quorum: 1, data: { slow: [agents[0]] } });
+  await until(() => logged('prepare').length === agents.length);
+  const opened = Date.now();
+  writeFileSync(join(place, 'gate'), '');
+  const told = await acting;
+  const { target } = told.result.phases[0]!;
+  expect([told.result.status, outcomes(told)]).toEqual(['SUCCESS', { ...NONE, committed: agents.length }]);
+  expect([target > opened, told.picture!.target - target < 60_000]).toEqual([true, true]);
+  expect(logged('commit')).toHaveLength(agents.length);
+  expect(Math.min(...logged('commit'))).toBeGreaterThan(opened);
+});
+
+test('nobody commits without the quorum', async () => {
+  const acting = mesh.everybody('switch', { ...WIDE, quorum: 1, data: { slow: [agents[0]], failing: [agents[0]] } });
+  await until(() => logged('prepare').length === agents.length && prepared() === agents.length - 1);
+  writeFileSync(join(place, 'gate'), '');
+  const told = await acting;
+  expect([told.result.status, outcomes(told)]).toEqual(['ABORTED', { ...NONE, aborted: agents.length - 1, failed: 1 }]);
+  expect(told.result.recommendation).toContain('55 of 56 agents were prepared, but the quorum is 56');
+  expect(logged('commit')).toEqual([]);
+  expect(logged('abort').length).toBeGreaterThanOrEqual(agents.length - 1);
+});
+
+test('with a quorum, an agent that hangs is missed and a commit that throws is failed', async () => {
+  const data = { slow: [agents[0]], broken: [agents[1]] };
+  const told = await mesh.everybody('switch', { ...WIDE, quorum: { count: agents.length - 1 }, data });
+  expect(outcomes(told)).toEqual({ ...NONE, committed: agents.length - 2, missed: 1, failed: 1 });
+  expect([told.result.status, logged('commit').length]).toEqual(['PARTIAL', agents.length - 2]);
+});
+
+test('prepares that outlast the time limit abort the operation', async () => {
+  const told = await mesh.everybody('switch', { timeoutMs: 200, data: { slow: agents } });
+  expect([told.result.status, outcomes(told)]).toEqual(['ABORTED', { ...NONE, missed: agents.length }]);
+});
+
+test('an agent that is lost while it prepares does not hold up the decision', async () => {
+  const acting = mesh.everybody('switch', { quorum: 1, data: { slow: [agents[0]] } });
+  await until(() => logged('prepare').length === agents.length);
+  mesh.kill(Uint32Array.of(agents[0]!));
+  expect((await acting).result.status).toBe('ABORTED');
+  expect(logged('commit')).toEqual([]);
+});
