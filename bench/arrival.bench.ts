@@ -4,8 +4,8 @@
  * draws: each message is sent early by its predicted latency, and the agent acts on receipt.
  */
 import { CLASSES, SHAPE, TAUS } from '../src/features/mesh/core/index.ts';
+import { PlannerRounds as Fleet, type Round, WINDOW_MS } from '../src/features/mesh/simulation/planner.ts';
 import type { Measurement } from '../tools/bench/measurement.ts';
-import { Fleet, type Round, WINDOW_MS } from './arrival/fleet.ts';
 import { operationRows } from './arrival/operations.ts';
 
 const MILLION = { sectors: 1_000, clustersPerSector: 34, agentsPerCluster: 30 };

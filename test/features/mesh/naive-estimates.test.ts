@@ -20,7 +20,7 @@ import {
   trinaryQuorum,
 } from '../../../src/features/mesh/core/index.ts';
 import { CircuitBreaker } from '../../../src/structures/index.ts';
-import { Fleet, TAU } from '../../../bench/arrival/fleet.ts';
+import { PlannerRounds as Fleet, TAU } from '../../../src/features/mesh/simulation/planner.ts';
 import { Truth, TRUTH } from '../../../src/features/mesh/simulation/truth.ts';
 
 /** The naive formulas. */
