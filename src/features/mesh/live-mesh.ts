@@ -88,8 +88,6 @@ export async function startLiveMesh(options: MeshOptions = {}): Promise<LiveMesh
   }
 }
 
-export { startLiveMesh as openMesh };
-
 /** A running mesh. Create one with `openMesh`, and call `close` when done. */
 export class LiveMesh {
   readonly #parts: MeshParts;
