@@ -23,7 +23,7 @@ export interface GatherMethod {
 }
 
 export function gatherFrom(source: GatherSource, closed?: AbortSignal): GatherMethod {
-  return (given: Contract | string, payload: unknown, options?: GatherOptions): Gather<never> => {
+  return (given: Contract | string, payload: unknown, options?: GatherOptions<never>): Gather<never> => {
     const contract = typeof given === 'string' ? undefined : given;
     const request = (): GatherRequest => {
       if (typeof given !== 'string') checkArgument('gather', 'contract', given, aContract);
@@ -31,7 +31,7 @@ export function gatherFrom(source: GatherSource, closed?: AbortSignal): GatherMe
       return { id: randomUUID(), type, data: acceptPayload(payload, type, contract) };
     };
     const accept = (answer: unknown, member: string): never => acceptAnswer(answer, member, contract) as never;
-    return startGather({ request, source, accept, closed }, options);
+    return startGather<never>({ request, source, accept, closed }, options);
   };
 }
 

@@ -1,0 +1,27 @@
+// A scripted OpenAI-compatible endpoint on loopback, so that the example needs no API key. It replies by the reviewer's role.
+import { once } from 'node:events';
+import { createServer } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import { text } from 'node:stream/consumers';
+
+/** The operations reviewer is missing: its model never replies. */
+const SCRIPT = [
+  { role: 'product', afterMs: 100, content: 'approve\nCustomers stay logged in longer.' },
+  { role: 'security', afterMs: 200, content: 'reject\nA stolen token would be valid for a year.' },
+  { role: 'privacy', afterMs: 300, content: 'reject\nShared computers would stay logged in.' },
+  { role: 'compliance', afterMs: 400, content: 'reject\nAccess has to be reviewed more often than that.' },
+];
+
+export async function startMockEndpoint(): Promise<string> {
+  const server = createServer((request, response) => {
+    void text(request).then((body) => {
+      const reply = SCRIPT.find(({ role }) => body.includes(`You are the ${role} reviewer`));
+      if (reply === undefined) return;
+      const choices = [{ index: 0, message: { role: 'assistant', content: reply.content }, finish_reason: 'stop' }];
+      const completion = JSON.stringify({ choices, usage: { prompt_tokens: 60, completion_tokens: 12 } });
+      setTimeout(() => response.setHeader('content-type', 'application/json').end(completion), reply.afterMs);
+    });
+  });
+  await once(server.listen(0, '127.0.0.1').unref(), 'listening');
+  return `http://127.0.0.1:${(server.address() as AddressInfo).port}/v1`;
+}

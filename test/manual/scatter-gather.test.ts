@@ -1,0 +1,16 @@
+import { expect, test } from 'vitest';
+import { agent, defineContract, fleet, Type } from '../../src/index.ts';
+import { opened } from '../features/fleet/running-fleets.ts';
+import { blockOf, blocksOf, scratchProject } from './examples.ts';
+
+const page = blocksOf('docs/guides/scatter-gather.md');
+
+test.each([
+  ['Quick start', 'vote.ts'],
+  ['Members', 'search.ts'],
+])('the example under "%s" prints what the page says', async (heading, file) => {
+  const idle = agent('idle', { inputs: [defineContract('nothing', Type.Object({}))] }, () => {});
+  const env = file === 'vote.ts' ? {} : { SKEIN_HOME: (await opened(fleet({ name: 'search', agents: [idle] }))).home };
+  const { code, stdout, stderr } = await scratchProject().run(blockOf(page, { file }), { env });
+  expect([code, stdout], stderr).toEqual([0, blockOf(page, { heading, language: 'text' }).text]);
+});
