@@ -238,6 +238,42 @@ describe('agents as rows', () => {
     expect(conflicts.map(({ expected, received }) => `${expected}: ${received}`)).toEqual(['one: never', 'one: never']);
   });
 
+  test('a call is told T, and is aborted and abandoned a second after the window', async () => {
+    const seen = [];
+    const rows = rowsOf({ ms: () => 0, call: (call) => new Promise(() => void seen.push(call)) }, 1);
+    rows.prepare(prepare({ runs: [0, 1] }), 'root', 1_000);
+    until(rows, 2_100);
+    expect(seen).toMatchObject([{ at: 1_100, signal: { aborted: false } }]);
+    until(rows, 2_200);
+    await new Promise((resolve) => setImmediate(resolve));
+    until(rows, 2_300);
+    expect([seen[0].signal.aborted, rows.inHand(5), rows.depth[0], said]).toEqual([true, [], 0, []]);
+  });
+
+  test('a broadcast that returns after its signal was aborted still counts, and one that hangs is skipped in the end', async () => {
+    const slow = Promise.withResolvers();
+    const rows = rowsOf({ ms: () => 0, call: ({ agent }) => (agent === 0 ? slow.promise : new Promise(() => {})) }, 2);
+    const wait = async (ms) => {
+      until(rows, now + ms);
+      await new Promise((resolve) => setImmediate(resolve));
+      until(rows, now + 20);
+    };
+    rows.prepare(prepare({ verb: 'sync', payload: { text: 'one', context: 0 }, runs: [0, 2] }), 'root', now);
+    await wait(30_000);
+    slow.resolve();
+    await wait(0);
+    await wait(35_000);
+    const one = nextContext(0, 'one');
+    expect([...rows.context]).toEqual([one, 0]);
+    const payload = { texts: ['one'], context: 0, left_out: 0 };
+    rows.prepare(prepare({ operation: 'p', verb: 'sync', payload, target: now, timing: 'at-once', runs: [1, 1] }), 'root', now);
+    await wait(61_000);
+    expect([...rows.context]).toEqual([one, one]);
+    expect(said.flatMap(({ data }) => (data.agents ? [] : data.conflicts))).toMatchObject([
+      { agent: 1, received: 'the call did not return within its time limit' },
+    ]);
+  });
+
   test('asked again, a host says who committed and of whom nothing will come, and nothing of who is at it', () => {
     const rows = rowsOf({ ms: (agent) => (agent === 2 ? 5_000 : 5), call: null }, 5);
     rows.prepare(prepare({ runs: [0, 4] }), 'root', 1_000); // the last one never heard of it

@@ -1,0 +1,23 @@
+import { expect, test } from 'vitest';
+import { ANSWER_BYTES_MAX, digestOf, encodeAnswer, excerptOf } from './answers.ts';
+
+test.for([
+  [undefined, ''],
+  [{ text: 'yes' }, 'yes'],
+  [{ text: 'yes', score: 1 }, '{"text":"yes","score":1}'],
+  [[0, false, null], '[0,false,null]'],
+  [0, '0'],
+])('the answer of %j is %j', ([value, answer]) => expect(encodeAnswer(value)).toBe(answer));
+
+test('the size limit counts bytes, and names itself', () => {
+  expect(encodeAnswer('x'.repeat(ANSWER_BYTES_MAX))).toHaveLength(ANSWER_BYTES_MAX);
+  expect(() => encodeAnswer('é'.repeat(ANSWER_BYTES_MAX))).toThrow('has 2097152 bytes; the limit is 1048576');
+});
+
+test('shortened texts never end in half a character, and digests differ if the answers do', () => {
+  for (const length of [179, 199, 998, 999]) {
+    const [a, b] = ['a', 'b'].map((end) => `${'x'.repeat(length)}😀${'y'.repeat(50)}${end}`);
+    expect([digestOf(a).isWellFormed(), digestOf(a).length <= 200, excerptOf(a).isWellFormed()]).toEqual([true, true, true]);
+    expect(digestOf(a)).not.toBe(digestOf(b));
+  }
+});

@@ -1,0 +1,12 @@
+import { expect, test } from 'vitest';
+import { culpritOf } from './blame.ts';
+
+const blamed = (...agents) => culpritOf(agents.map((agent) => (agent === null ? null : { agent, textHash: 0 })))?.agent;
+
+test('a blocked thread is blamed on an agent only if that agent keeps running', () => {
+  expect(blamed(1, 2, 0, 0, 0, 0)).toBe(0);
+  expect(blamed(7, 8, 7, 8, 7, 8)).toBe(7);
+  expect(blamed(1, 2, 3, 4, 5, 6)).toBeUndefined();
+  expect(blamed(null, null, null, 1)).toBeUndefined();
+  expect(blamed()).toBeUndefined();
+});
