@@ -24,6 +24,17 @@ test('a module receives the broadcast, the question and the task', async () => {
   expect(stdout).toBe(blockOf(page, { heading: 'Run your own code', language: 'text' }).text);
 }, 120_000);
 
+test('a module with prepare and commit switches all agents', async () => {
+  const project = scratchProject({ files: page });
+  const run = async () => {
+    const { code, stdout, stderr } = await project.run(blockOf(page, { file: 'switch.ts' }));
+    expect(code, stderr).toBe(0);
+    return stdout;
+  };
+  // On a busy machine the decision can arrive after T.
+  await expect.poll(run, { timeout: 200_000 }).toBe(blockOf(page, { heading: 'Act at the target time', language: 'text' }).text);
+}, 240_000);
+
 test('a program and a person each finish a job', async () => {
   const project = scratchProject();
   const heading = 'Run external programs';

@@ -1,7 +1,7 @@
 /**
- * The agents of one host as rows: columns of numbers, no object, promise or timer for an idle agent. Takes what coordinators say,
- * lets each agent prepare by its work, parks it, and has the gate commit the parked ones at T. Speaks in columns: all that became ready
- * in 10 ms is one message. Works in slices of 1 ms, so that the host's loop stays free whatever is asked of 30,000 agents at once.
+ * The agents of one host as rows of typed arrays, so that an idle agent has no object, promise or timer. An agent prepares by its
+ * synthetic work or its module's default export, and the gate commits it at T. Reports are batched, and work runs in slices of 1 ms.
+ * Modules with their own `commit` are run by `TwoPhase`.
  *
  *   prepare ─▶ waiting ─▶ at work ─▶ parked ─┄ T ┄─▶ committed        a dead or halted agent says nothing: its leader notices
  *                 └──────────┴───────────┴─ halted ─▶ nothing           also when it may go on before T
