@@ -304,6 +304,7 @@ export class AgentHosts {
     worker.on('error', (error) => (said = error instanceof Error ? error.message : String(error))); // `exit` follows
     return new Promise((resolve, reject) => {
       worker.on('message', (answer: LocalAnswer) => {
+        if (typeof answer !== 'object' || answer === null) return; // a module can post to this port too
         if ('ready' in answer) {
           this.module = answer.ready;
           [line.isUp, line.beatAt] = [true, performance.now()];
