@@ -3,13 +3,12 @@ import { join } from 'node:path';
 import type { PolicyAction, SelectiveGate } from '../../../governance/index.ts';
 import { ruleGate } from '../../../host/index.ts';
 import { type Json, messageOf } from '../../../kernel/index.ts';
-import { ownScopes } from '../../../platform/halt/host-halts.ts';
-import { hostAddress } from '../../../platform/host-address.ts';
+import { hostAddress, hostId } from '../../../platform/host-address.ts';
 import { CannotStart } from '../../../platform/open-host.ts';
-import { gateInForce } from '../../../platform/policy/gate.ts';
+import { gateInForce } from '../../../platform/policy/policy.ts';
 import { withAncestors } from '../../../protocol/halt-order.ts';
 import { LEASE_LIFE } from '../../../protocol/index.ts';
-import { HaltRegister, PolicyFiles } from '../../../runtime/embedded/index.ts';
+import { HaltRegister, PolicyFiles, watchHalts } from '../../../runtime/embedded/index.ts';
 import { fleetRestriction } from '../../flow/approval-setup.ts';
 import { FLOW_REALM } from '../../flow/inspect.ts';
 import { agentAddress } from '../names.ts';
@@ -32,6 +31,7 @@ export class MemberGuard {
   readonly #fleetScopes: readonly string[];
   readonly #agentScopes: ReadonlyMap<string, readonly string[]>;
   readonly #hasLease: () => boolean;
+  #watch: ReturnType<typeof watchHalts> | undefined;
 
   /** @throws CannotStart if the active policy cannot be read. */
   constructor({ name, agents, inputs, outputs, policy }: FleetDefinition, home: string, hasLease: () => boolean) {
@@ -41,7 +41,9 @@ export class MemberGuard {
     const own = fleetRestriction({ name, address, agents: agents.map(({ plan }) => plan), inputs, outputs, restriction: policy });
     this.#gates = [active.value as SelectiveGate, ...(own === null ? [] : [own])];
     this.#fleet = name;
-    this.#fleetScopes = withAncestors(['global', 'mesh', `agent/${name}`, ...ownScopes(FLOW_REALM, name, undefined)]);
+    const id = hostId(FLOW_REALM, name);
+    const hosts = [`host/${id}`, `host/${FLOW_REALM}/${id}`, `host/${FLOW_REALM}/${name}`];
+    this.#fleetScopes = withAncestors(['global', `agent/${name}`, ...hosts]);
     this.#agentScopes = new Map(agents.map(({ plan }) => [plan.name, withAncestors(plan.scopes)]));
     this.#hasLease = hasLease;
     this.#halts = new HaltRegister({ path: join(home, 'halt.db') });
@@ -73,8 +75,21 @@ export class MemberGuard {
     return `${typeof halts === 'string' ? halts : [...halts.keys()].join(' ')} ${this.#gates[0]!.policy}`;
   }
 
-  close(): void {
+  /** Tells `skein halt` when its target is a joined member, which no host knows of. */
+  acknowledgeFor(isJoined: (name: string) => boolean): void {
+    this.#watch ??= watchHalts(
+      { path: this.#halts.path, who: `members ${this.#fleet}` },
+      {
+        halt: ({ scope }) => [scope.replace(`agent/${this.#fleet}:`, '').replace(/^agent\//, '')].filter((name) => isJoined(name)),
+        left: () => [],
+        blind() {}, // `vetoOf` finds that by itself
+      },
+    );
+  }
+
+  async close(): Promise<void> {
     this.#halts.close();
+    await this.#watch?.close();
   }
 
   /** A description of each halt by its scope, or why nobody may act. */

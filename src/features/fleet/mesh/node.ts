@@ -100,6 +100,7 @@ export class MeshNode implements Sector {
 
   accept(socket: Socket): void {
     if (socket.destroyed) return;
+    this.guard.acknowledgeFor((name) => this.#coordinator.members({ members: [name] }, this.clock()).some(({ labels }) => !(AGENT_LABEL in labels)));
     const connection = new MemberConnection(socket, this);
     this.#connections.add(connection);
     socket.once('close', () => this.#connections.delete(connection));
@@ -184,7 +185,7 @@ export class MeshNode implements Sector {
     this.#driver.close();
     for (const { reject } of [...this.#acts.values(), ...this.#surveys.values()]) reject(this.#closed);
     this.#acts.clear();
-    this.guard.close();
+    await this.guard.close();
     await (await this.#log?.catch(() => null))?.close();
     return { aborted };
   }

@@ -142,7 +142,7 @@ test('a line client hears the decision early, and its outcomes are counted as it
   const { at } = await client.next('commit');
   await dying.next('commit');
   dying.socket.destroy();
-  await command(app.home, 'halt', 'agent:edge/halted');
+  expect((await command(app.home, 'halt', 'agent:edge/halted')).code).toBe(0);
   expect((await client.next('abort')).members).toEqual(['halted']);
   client.send({ type: 'aborted', run, member: 'halted' });
   client.send({ type: 'committed', run, member: 'done', at: at + 7 });
