@@ -80,7 +80,8 @@ export class MemberGuard {
     this.#watch ??= watchHalts(
       { path: this.#halts.path, who: `members ${this.#fleet}` },
       {
-        halt: ({ scope }) => [scope.replace(`agent/${this.#fleet}:`, '').replace(/^agent\//, '')].filter((name) => isJoined(name)),
+        halt: ({ scope }) =>
+          [scope.replace(`agent/${this.#fleet}:`, '').replace(/^agent\//, '')].filter((name) => isJoined(name)),
         left: () => [],
         blind() {}, // `vetoOf` finds that by itself
       },

@@ -100,7 +100,9 @@ export class MeshNode implements Sector {
 
   accept(socket: Socket): void {
     if (socket.destroyed) return;
-    this.guard.acknowledgeFor((name) => this.#coordinator.members({ members: [name] }, this.clock()).some(({ labels }) => !(AGENT_LABEL in labels)));
+    this.guard.acknowledgeFor((name) =>
+      this.#coordinator.members({ members: [name] }, this.clock()).some(({ labels }) => !(AGENT_LABEL in labels)),
+    );
     const connection = new MemberConnection(socket, this);
     this.#connections.add(connection);
     socket.once('close', () => this.#connections.delete(connection));
