@@ -46,7 +46,9 @@ async function demonstrate(): Promise<number> {
   console.log('\nSwitching to version 2. The gateways need between 10 and 500 ms to prepare.');
   const switched = await mesh.act(Switch, { version: 2, upstream: 'green' }, { quorum: 1, marginMs: MARGIN_MS });
   show(switched);
-  const committed = gateways.filter(({ name }) => switched.members.some((one) => one.name === name && one.outcome === 'committed'));
+  const committed = gateways.filter(({ name }) =>
+    switched.members.some((one) => one.name === name && one.outcome === 'committed'),
+  );
   const lines = await Promise.all(committed.map((gateway) => gateway.waitFor(/^switched to version 2 at (\d+)$/)));
   const times = lines.map(([, nanoseconds]) => Number(nanoseconds) / 1e6);
   const spread = times.length === 0 ? '' : `, within ${(Math.max(...times) - Math.min(...times)).toFixed(2)} ms of each other`;
@@ -63,5 +65,7 @@ async function demonstrate(): Promise<number> {
 function show({ decision, counts, members }: ActResult): void {
   console.log(`Decision: ${decision}. ${counts.committed} of ${counts.invited} members committed.`);
   for (const { name, outcome, lateMs, reason } of members)
-    console.log(`  ${name}: ${outcome}${lateMs === undefined ? ` (${reason})` : ` at T ${lateMs < 0 ? '' : '+'}${lateMs.toFixed(2)} ms`}`);
+    console.log(
+      `  ${name}: ${outcome}${lateMs === undefined ? ` (${reason})` : ` at T ${lateMs < 0 ? '' : '+'}${lateMs.toFixed(2)} ms`}`,
+    );
 }

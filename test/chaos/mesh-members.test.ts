@@ -28,7 +28,7 @@ const names = (list) => list.map(({ name }) => name).toSorted();
 
 describe.skipIf(!hasCluster)('with PostgreSQL and NATS, members on three nodes', { timeout: 300_000 }, () => {
   const servers = useCluster();
-  const [nodes, joined] = [{}, []];
+  const [nodes, killed, joined] = [{}, [], []];
   /** What the joined members wait for in the present operation. A gate gets the name of their node. */
   let gates = {};
   let cluster, database, mesh, file, log;
@@ -52,7 +52,8 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, members on three nodes',
       .filter((commit) => commit.id === id);
   /** The lease is long, so that no slow machine loses it. This stands in for its expiry. */
   const expire = (node) => database.query('UPDATE skein.cluster_node SET expires_at = now() WHERE name = $1', [node]);
-  const kill = async (node) => (await nodes[node].kill('SIGKILL'), expire(node));
+  const crash = (node) => (killed.push(node), nodes[node].kill('SIGKILL'));
+  const kill = async (node) => (await crash(node), expire(node));
   const once = (task) => {
     let running;
     return () => (running ??= task());
@@ -102,7 +103,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, members on three nodes',
       const measuredMs = commits.find(({ member }) => member === name).at - (at - NODE_OFFSETS[root]);
       expect(measuredMs, name).toBeGreaterThanOrEqual(Math.max(0, lateMs) - clockBoundMs - SLACK_MS);
     }
-    return logged.toSorted();
+    return logged;
   }
 
   /**
@@ -111,7 +112,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, members on three nodes',
    */
   async function operate(script, marginMs = 300) {
     for (; ; marginMs *= 2) {
-      await Promise.all(NODES.map(async (node) => (await Promise.race([nodes[node].ended, 'up'])) === 'up' || start(node)));
+      await Promise.all(killed.splice(0).map(start));
       await whole();
       const [root, idempotencyKey] = [await rootNode(), `operation-${(operations += 1)}`];
       const [caller, third] = NODES.filter((node) => node !== root);
@@ -121,17 +122,17 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, members on three nodes',
       const through = await connectFleet({ home: nodes[caller].home, timeoutMs: 200_000 });
       const [result] = await Promise.all([through.mesh.act(Switch, {}, options), meanwhile?.()]);
       gates = {};
-      expect(await through.mesh.act(Switch, {}, options)).toEqual(result);
+      expect(await mesh.act(Switch, {}, options)).toEqual(result);
       const logged = await check(result, root);
-      if (hasHit(result, logged)) return { result, logged, root, third };
+      if (hasHit(result, logged)) return { result, logged, firstRoot: root, other: third };
     }
   }
 
   it('measure their clocks and all commit', async () => {
-    const { logged, root } = await operate(() => ({ hasHit: ({ counts }) => counts.committed === 9 }));
+    const { logged, firstRoot } = await operate(() => ({ hasHit: ({ counts }) => counts.committed === 9 }));
     expect(logged).toHaveLength(9);
     for (const { name, kind, clockOffsetMs, clockBoundMs } of await mesh.members()) {
-      const offset = (kind === 'agent' ? NODE_OFFSETS : JOINED_OFFSETS)[nodeOf(name)] - NODE_OFFSETS[root];
+      const offset = (kind === 'agent' ? NODE_OFFSETS : JOINED_OFFSETS)[nodeOf(name)] - NODE_OFFSETS[firstRoot];
       expect(Math.abs(clockOffsetMs - offset), name).toBeLessThanOrEqual(clockBoundMs + SLACK_MS);
     }
   });
@@ -145,13 +146,13 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, members on three nodes',
   });
 
   it('commit without a root if it is killed between the decision and T', async () => {
-    const { result, root } = await operate(({ root, id }) => {
+    const { result, firstRoot } = await operate(({ root, id }) => {
       let [killedAt, decision] = [0, null];
       return {
         async meanwhile() {
           decision = await until(() => storedDecision(id));
           await until(() => Date.now() + NODE_OFFSETS[root] > decision.at - 250);
-          await nodes[root].kill('SIGKILL');
+          await crash(root);
           killedAt = Date.now() + NODE_OFFSETS[root];
           await until(() => Date.now() + NODE_OFFSETS[root] > decision.at + 100);
           await expire(root); // only now can there be a new root
@@ -160,24 +161,24 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, members on three nodes',
       };
     }, 600);
     expect(result.counts.unknown).toBe(3);
-    expect(commitsOf(result.id).map(({ member }) => member)).not.toContain(`gateway@${root}`);
+    expect(commitsOf(result.id).map(({ member }) => member)).not.toContain(`gateway@${firstRoot}`);
   });
 
   it('report to the new root if it is killed after T', async () => {
-    const { result, root } = await operate(({ root, caller }) => {
+    const { result, firstRoot } = await operate(({ root, caller }) => {
       const strike = once(() => kill(root));
       return { commit: (node) => node === caller && strike(), hasHit: ({ counts }) => counts.committed === 6 };
     });
-    expect([result.counts.unknown, result.unreachable]).toEqual([3, [root]]);
+    expect([result.counts.unknown, result.unreachable]).toEqual([3, [firstRoot]]);
   });
 
   it('go on with a quorum if another node is killed', async () => {
-    const { result, third } = await operate(({ third }) => {
+    const { result, other } = await operate(({ third }) => {
       const strike = once(() => kill(third));
       const hasHit = ({ counts }, logged) => counts.invited === 9 && counts.committed === 6 && logged.length === 6;
       return { quorum: 0.6, prepare: (node) => node === third && strike(), hasHit };
     });
-    expect([result.decision, result.unreachable]).toEqual(['commit', [third]]);
+    expect([result.decision, result.unreachable]).toEqual(['commit', [other]]);
   });
 
   it('all commit although NATS is restarted while they prepare', async () => {

@@ -13,7 +13,11 @@ const RecordEntry: Contract<{ readonly entry: unknown }> = defineContract(
 
 /** Resolves once the entry is durable. A repeat with the same key adds nothing. */
 export async function appendToLedger(node: ClusterNode, idempotencyKey: string, entry: Json, signal: AbortSignal): Promise<void> {
-  const answer = await node.ask({ host: partitionHost(node.fleet.name, 0) }, { verb: 'mesh-entry', idempotencyKey, entry }, { signal });
+  const answer = await node.ask(
+    { host: partitionHost(node.fleet.name, 0) },
+    { verb: 'mesh-entry', idempotencyKey, entry },
+    { signal },
+  );
   if (!answer.ok) throw new Error(answer.detail);
 }
 

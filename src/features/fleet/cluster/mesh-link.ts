@@ -34,8 +34,14 @@ export class ClusterMeshLink implements MeshLink {
   readonly #clock: MeshClock;
   readonly #retention: Retention | undefined;
   readonly #closed = new AbortController();
-  readonly #elect = oneAtATime(() => this.#followLease(), (error) => this.#report("reading the lease of the mesh's root", error));
-  readonly #record = oneAtATime(() => this.#recordAndPrune(), (error) => this.#report('recording an operation of the mesh', error));
+  readonly #elect = oneAtATime(
+    () => this.#followLease(),
+    (error) => this.#report("reading the lease of the mesh's root", error),
+  );
+  readonly #record = oneAtATime(
+    () => this.#recordAndPrune(),
+    (error) => this.#report('recording an operation of the mesh', error),
+  );
   #started: { readonly tables: MeshTables; readonly handlers: LinkHandlers } | null = null;
   #starting: Promise<void> | null = null;
   #lease: RootLease | null = null;
@@ -156,7 +162,12 @@ export class ClusterMeshLink implements MeshLink {
     for (const id of await tables.unrecorded()) {
       const records = await tables.store(id, {}, null);
       for (const part of PARTS)
-        await appendToLedger(this.#node, `mesh/${records.begin!.run}/${part}`, ledgerEntry(id, part, records), this.#closed.signal);
+        await appendToLedger(
+          this.#node,
+          `mesh/${records.begin!.run}/${part}`,
+          ledgerEntry(id, part, records),
+          this.#closed.signal,
+        );
       await tables.markRecorded(id);
     }
     if (this.#retention === undefined || performance.now() - this.#prunedAt < PRUNE_EVERY_MS) return;

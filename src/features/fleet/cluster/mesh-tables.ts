@@ -101,7 +101,7 @@ export class MeshTables {
   }
 
   async prune(maxAgeMs: number): Promise<void> {
-    const old = "fleet = $1 AND recorded AND finished_at < to_timestamp(greatest(0, extract(epoch FROM now()) - $2::float8))";
+    const old = 'fleet = $1 AND recorded AND finished_at < to_timestamp(greatest(0, extract(epoch FROM now()) - $2::float8))';
     await this.#database.query(`DELETE FROM skein.mesh_operation WHERE ${old}`, [this.#fleet, maxAgeMs / 1000]);
   }
 

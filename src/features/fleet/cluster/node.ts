@@ -76,7 +76,12 @@ export class Node implements ClusterNode {
     this.#heartbeat = new Heartbeat({
       database: parts.heartbeatDatabase,
       fleet,
-      entry: () => ({ ...entryOf(parts), ...this.#holder.offer, ...this.#sector, state: this.#holder.isLeaving ? 'draining' : 'up' }),
+      entry: () => ({
+        ...entryOf(parts),
+        ...this.#holder.offer,
+        ...this.#sector,
+        state: this.#holder.isLeaving ? 'draining' : 'up',
+      }),
       onRenewed: (renewed, wasCutOff) => this.#renewed(renewed, wasCutOff),
       onLost: (why) => {
         this.#holder.loseAll();
