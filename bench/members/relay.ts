@@ -13,7 +13,7 @@ export async function startRelay(target: number, delayMs: number, jitterMs: numb
     const queue: { readonly dueAt: number; readonly chunk: Buffer }[] = [];
     const flush = (): void => {
       while (queue.length > 0 && queue[0]!.dueAt <= performance.now()) to.write(queue.shift()!.chunk);
-      if (queue.length > 0) setTimeout(flush, queue[0]!.dueAt - performance.now());
+      if (queue.length > 0) setTimeout(flush, Math.max(1, queue[0]!.dueAt - performance.now()));
     };
     from.on('data', (chunk: Buffer) => {
       if (queue.push({ dueAt: performance.now() + delayMs + Math.random() * jitterMs, chunk }) === 1) flush();
