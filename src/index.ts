@@ -218,7 +218,7 @@ export type {
 } from './features/mesh/gather/types.ts';
 export { openMesh } from './features/mesh/open.ts';
 export type { LiveMesh, MeshOptions, AskOptions, WorkOptions, AgentAnswer } from './features/mesh/live-mesh.ts';
-export type { AgentProgram, AgentCall } from './features/mesh/io/index.ts';
+export type { AgentProgram, AgentActions, AgentCall } from './features/mesh/io/index.ts';
 
 // # Model servers
 export { openModels, type ModelsOptions, type ModelServers, type ModelServer } from './features/models/open.ts';

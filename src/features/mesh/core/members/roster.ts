@@ -29,9 +29,17 @@ export function isQuarantined(member: Member): boolean {
   return member.faults >= FAULTS_BEFORE_QUARANTINE;
 }
 
+/**
+ * Members whose usual times for an action are within a factor of e. A stall of 100 ms triples a short `prepare` and hardly changes a
+ * long one, so they must not share a ratio.
+ */
+function groupOf(action: string, usualMs: number): string {
+  return `${Math.floor(naturalLog(usualMs + NOISE_MS))} ${action}`;
+}
+
 export class Roster {
   readonly #members = new Map<string, Member>();
-  /** By action, the tracked quantile of log(measured / usual), which its members share. */
+  /** By `groupOf`, the tracked quantile of log(measured / usual), which the members of a group share. */
   readonly #spreads = new Map<string, { logRatio: number; samples: number }>();
 
   /** False if the name is taken. */
@@ -64,12 +72,13 @@ export class Roster {
 
   /** How long before it must be prepared each member starts; null if nothing is known. */
   leadsMs(members: readonly Member[], action: string): (number | null)[] {
-    const spread = this.#spreads.get(action);
-    const ratio = spread === undefined ? PRIOR_RATIO : naturalExp(spread.logRatio);
     return members.map((member) => {
       const measuredMs = member.measuredMs[member.actions.indexOf(action)]!;
       const usualMs = Number.isNaN(measuredMs) ? member.declaredMs : measuredMs;
-      return usualMs === undefined ? null : Math.ceil((usualMs + NOISE_MS) * ratio - NOISE_MS);
+      if (usualMs === undefined) return null;
+      const spread = this.#spreads.get(groupOf(action, usualMs));
+      const ratio = spread === undefined ? PRIOR_RATIO : naturalExp(spread.logRatio);
+      return Math.ceil((usualMs + NOISE_MS) * ratio - NOISE_MS);
     });
   }
 
@@ -92,9 +101,10 @@ export class Roster {
   /** Returns the member's new usual time. */
   #learn(action: string, usualMs: number, sampleMs: number): number {
     if (Number.isNaN(usualMs)) return sampleMs;
+    const group = groupOf(action, usualMs);
     const residual = naturalLog((sampleMs + NOISE_MS) / (usualMs + NOISE_MS));
-    const spread = this.#spreads.get(action) ?? { logRatio: naturalLog(PRIOR_RATIO), samples: 0 };
-    this.#spreads.set(action, spread);
+    const spread = this.#spreads.get(group) ?? { logRatio: naturalLog(PRIOR_RATIO), samples: 0 };
+    this.#spreads.set(group, spread);
     const step = Math.max(0.02, 1 / (10 + spread.samples++ / 10));
     spread.logRatio = Math.max(0, clampLog(spread.logRatio + quantileStep(TAU, residual <= spread.logRatio, step), 3));
     // Starting late costs more than starting early, so a slower sample is followed faster.
