@@ -17,3 +17,9 @@ it('simulates a mesh, in which committing at T beats acting on receipt', async (
   expect(result.operations.map(({ inWindow, onReceipt }) => inWindow > onReceipt)).toEqual(Array(6).fill(true));
   expect(stderr).toContain('"done":18,"total":18');
 });
+
+it('simulates the whole protocol of a mesh', async () => {
+  const { code, stdout, stderr } = await scratchProject().run('skein simulate mesh --protocol --agents 600 --warm-up 0 --operations 1');
+  expect(code, stderr).toBe(0);
+  expect(JSON.parse(stdout).operations).toMatchObject([{ invited: 560, onReceipt: null }]);
+});

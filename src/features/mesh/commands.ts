@@ -1,6 +1,6 @@
 /** Routes each command for a running mesh to its group in `commands/`, and keeps a history for the report. */
 import type { Said } from './report.ts';
-import { incidentLines, isSynthetic, refused } from './format.ts';
+import { incidentLines, refused } from './format.ts';
 import type { LiveMesh } from './live-mesh.ts';
 import { Sentences } from './sentences.ts';
 import type { DeskRequest, DeskAnswer } from './commands/types.ts';
@@ -63,7 +63,7 @@ export class Desk {
     }
     // External programs and people do real work, whatever the agents that stand for them.
     const isOfJobs = answer.jobs !== undefined || OF_JOBS.has(request.verb);
-    return { synthetic: isSynthetic(this.#mesh) && !isOfJobs, ...answer };
+    return { synthetic: this.#mesh.synthetic && !isOfJobs, ...answer };
   }
 
   async #answer(request: DeskRequest): Promise<DeskAnswer> {

@@ -17,10 +17,6 @@ export type { Line };
 /** Shown with every figure of a mesh whose agents run no module. */
 export const SYNTHETIC = 'synthetic agents: they run none of your code, so these figures measure only Skein';
 
-export function isSynthetic({ work }: { readonly work: string }): boolean {
-  return work === 'none' || work === 'pace';
-}
-
 /** Named one by one; more of them are a number. */
 export const SHOWN = 5;
 
@@ -163,10 +159,18 @@ export function busy(
   ];
 }
 
-export function arrivalLines({ result, picture }: Told): readonly Line[] {
+export function arrivalLines({ result, picture, timed }: Told): readonly Line[] {
   if (picture === null) return [];
   const invited = sum(result, (phase) => phase.invited);
   const { committed, inWindow, windowMs, offUs, target, at, conflicts } = picture;
+  const rejected: Line[] =
+    conflicts === 0 ? [] : [{ text: `${many(conflicts, 'agent')} rejected it; see \`skein mesh conflicts\``, tone: 'conflict' }];
+  if (!timed) {
+    const done = sum(result, (phase) => phase.committed);
+    const text = `${count(done)} of ${count(invited)} received it in ${formatDuration(result.took_ms)} (${percent(done, invited)})`;
+    return [{ text, tone: 'strong' }, ...rejected];
+  }
+  if (result.status === 'ABORTED' && committed === 0) return rejected;
   return [
     {
       text: `${count(inWindow)} of ${count(invited)} received it within ${windowMs} ms of the target time T (${percent(inWindow, invited)})`,
@@ -176,15 +180,18 @@ export function arrivalLines({ result, picture }: Told): readonly Line[] {
       text: `sent ${formatDuration(target - at)} before T; ${count(committed)} acknowledged${offUs === null ? '' : `; commit delay after T: p50 ${formatDuration(offUs.p50 / 1_000)}, p99 ${formatDuration(offUs.p99 / 1_000)}`}`,
       tone: 'dim',
     },
-    ...(conflicts > 0
-      ? [
-          {
-            text: `${many(conflicts, 'agent')} rejected it; see \`skein mesh conflicts\``,
-            tone: 'conflict',
-          } as const,
-        ]
-      : []),
+    ...rejected,
   ];
+}
+
+/** What the `prepare`, `commit` and `abort` of a module did. */
+export function outcomeLines({ phases }: mesh.Result): readonly Line[] {
+  return phases.flatMap(({ name, outcomes }) => {
+    if (outcomes === undefined) return [];
+    const counts = Object.entries(outcomes).filter(([outcome, agents]) => agents > 0 || outcome === 'committed');
+    const text = counts.map(([outcome, agents]) => `${count(agents)} ${outcome}`).join(', ');
+    return [{ text: phases.length === 1 ? text : `${name}: ${text}` }];
+  });
 }
 
 /** Agents who are there and do not know what all are to know. */

@@ -2,7 +2,7 @@
 export { STRATEGIES, STRATEGIES as MESH_STRATEGIES } from './cascade.ts';
 export { callMesh, meshIsLive, serveMesh } from './control.ts';
 export { Desk, type DeskAnswer, type DeskRequest, type MeshLive, type MeshTop } from './commands.ts';
-export { escalatedText, isSynthetic, type Line, panel, SYNTHETIC as MESH_SYNTHETIC } from './format.ts';
+export { escalatedText, type Line, panel, SYNTHETIC as MESH_SYNTHETIC } from './format.ts';
 export { programsFor, type Programs } from './programs.ts';
 export {
   type AgentAnswer,

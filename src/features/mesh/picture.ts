@@ -55,6 +55,8 @@ export interface OperationPicture {
   readonly at: number;
   readonly target: number;
   readonly windowMs: number;
+  /** False without a target time: `target` is then the start, and `windowMs` the time limit. */
+  readonly timed?: boolean;
   /** Also who was frozen, late or gone; until the result is there those who were told. */
   readonly invited: number;
   /** Messages to hosts and their agents; one more for each standby. */
@@ -211,6 +213,7 @@ export class Picture {
         at: sent,
         target,
         windowMs,
+        timed: timing !== 'at-once',
         invited: null,
         told: 0,
         prepared: 0,
@@ -351,6 +354,7 @@ function pictureOf(drawn: Drawn): OperationPicture {
     at,
     target,
     windowMs,
+    timed: drawn.timed !== false,
     invited: drawn.invited ?? all,
     told: all,
     prepared,

@@ -8,7 +8,6 @@ import {
   AGENT_STATES,
   type Calibration,
   escalatedText,
-  isSynthetic,
   MESH_ARRIVAL,
   type MeshReport,
   type Moment,
@@ -51,14 +50,16 @@ const clockOf = (at: number): string => new Date(at).toISOString().slice(11, 19)
 export function meshPage(data: MeshReport): string {
   const { status, moments, operations, story, kpis } = data;
   // The page is about the largest thing that was said to everybody; measurements are asked and not told.
-  const told = operations.filter(({ verb, told: sent }) => verb === 'sync' && sent > status.agents / 2);
-  const main = told[0] ?? operations[0] ?? null;
+  // Its charts show times relative to T, which a call without a target time does not have.
+  const timed = operations.filter((operation) => operation.timed !== false);
+  const told = timed.filter(({ verb, told: sent }) => verb === 'sync' && sent > status.agents / 2);
+  const main = told[0] ?? timed[0] ?? null;
   // The worst moment and the end tell the story; the others are there for whoever asks.
   const worst = moments.toSorted((a, b) => b.counts[LOST]! - a.counts[LOST]!)[0]!;
   const shown = moments.filter((moment) => moment === moments.at(-1) || (moment === worst && worst.counts[LOST]! > 0));
   const folded = moments.filter((moment) => !shown.includes(moment));
   const invited = main?.invited ?? 0;
-  const agents = isSynthetic(data) ? 'synthetic agents' : 'agents';
+  const agents = data.work === 'none' || data.work === 'pace' ? 'synthetic agents' : 'agents';
   const headline =
     main === null ? `${count(status.agents)} ${agents}` : `${count(main.inWindow)} ${agents} committed at the same instant`;
   const body = markup`<a class="skip" href="#top">Skip to the report</a>

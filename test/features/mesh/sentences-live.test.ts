@@ -1,6 +1,9 @@
 /** Sentences to a running mesh, with the grammar and with a model on loopback. */
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { Desk, openMesh } from '../../../src/index.ts';
+import { meshFrame } from '../../../src/surfaces/cli/mesh/view.ts';
+import { meshPage } from '../../../src/surfaces/report/mesh-page.ts';
+import { styleFor } from '../../../src/surfaces/shared/terminal.ts';
 import { calls, endpoint, fails, says } from '../../runtime/model-agent/endpoint.ts';
 
 let mesh;
@@ -31,6 +34,14 @@ test('an exception spares its sector, and the answer is labelled synthetic', asy
   });
   await say('do it');
   expect(await frozen()).toEqual(['sector/0']);
+});
+
+test('top, the KPIs and the report say that the agents are synthetic', async () => {
+  const desk = new Desk(mesh);
+  const { data: top } = await desk.answer({ verb: 'top' });
+  expect(meshFrame(top, top.at, styleFor({ isTTY: false, columns: 80, colors: 1 }, {}, 'linux'))[0]).toContain('600 synthetic agents');
+  expect(await desk.answer({ verb: 'kpis' })).toMatchObject({ synthetic: true });
+  expect(meshPage((await desk.answer({ verb: 'report' })).data)).toMatch(/<h1>\d+ synthetic agents/);
 });
 
 test('a freeze or a thaw that would have no effect is refused', async () => {

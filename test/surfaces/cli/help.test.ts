@@ -47,8 +47,9 @@ describe.each(Object.entries(COMMANDS))('skein help %s', (name, command) => {
       expect(program).toBe('skein');
       const parsed = parseFlags(used, args, COMMANDS[used].flags, COMMANDS[used].argumentsMax);
       expect(parsed.problem, line).toBeUndefined();
-      const isSentenceOrFile = /^"|\.ts$/.test(parsed.value.words[0] ?? '');
-      if (subcommandsOf(used).length > 0 && !isSentenceOrFile) expect(subcommandsOf(used), line).toContain(parsed.value.words[0]);
+      const [word = ''] = parsed.value.words;
+      // Not a sentence or a file.
+      if (subcommandsOf(used).length > 0 && /^[a-z-]+$/.test(word)) expect(subcommandsOf(used), line).toContain(word);
       if ('max-minutes' in COMMANDS[used].flags) expect(settingsOf(parsed.value, {}, {}).problem, line).toBeUndefined();
     }
   });

@@ -51,7 +51,7 @@ describe.skipIf(executable === undefined)('the console in a browser (chromium)',
 
   it('shows the mesh as it changes, and what can be done for a sector', async ({ annotate }) => {
     await annotate('a mesh and a browser');
-    await expect.poll(() => page.textContent('h1')).toBe('60 of 60 agents active');
+    await expect.poll(() => page.textContent('h1')).toBe('60 of 60 synthetic agents active');
     await mesh.operate({ action: 'freeze', target: 'sector/0' });
     await expect.poll(() => page.textContent('.notes')).toContain('frozen: sector/0');
     await page.click('.map rect');

@@ -208,7 +208,7 @@ export class AdminCommands {
       await new Promise((resolve) => void setTimeout(resolve, POLL_MS));
     const heardMs = performance.now() - began;
     await this.#mesh.catchUp();
-    await this.#mesh.measure(MEASURED_TIMES);
+    await this.#mesh.measurePaths(MEASURED_TIMES);
     const clustersText = done.newClusters === 0 ? 'existing clusters' : many(done.newClusters, 'new cluster');
     return {
       ok: true,
@@ -217,7 +217,7 @@ export class AdminCommands {
           text: `agents ${done.firstAgent} to ${done.firstAgent + agents - 1} joined ${clustersText}; all reported in after ${formatDuration(heardMs)}`,
           tone: 'strong',
         },
-        { text: `measured each agent ${MEASURED_TIMES} times, for routing`, tone: 'dim' },
+        { text: `measured the path to each agent ${MEASURED_TIMES} times, for routing`, tone: 'dim' },
       ],
       data: { ...done, agents, size: this.#mesh.size },
     };

@@ -11,6 +11,7 @@ import type { JobCommands } from './jobs.ts';
 
 /** How long a broadcast may queue behind an earlier one. */
 const WAITED_MS = 10_000;
+const ANSWERS_SHOWN = 10;
 
 export class MessagingCommands {
   readonly #mesh: LiveMesh;
@@ -87,10 +88,11 @@ export class MessagingCommands {
       { text: `${many(heard, 'response')} in ${formatDuration(told.result.took_ms)}`, tone: 'strong' },
       ...answers
         .toSorted((a, b) => b.count - a.count)
-        .slice(0, 10)
+        .slice(0, ANSWERS_SHOWN)
         .map((each) => ({
           text: `  ${many(each.count, 'agent')}: ${each.answer || '(empty)'}   (for example agent ${each.example})`,
         })),
+      ...(answers.length > ANSWERS_SHOWN ? [{ text: `  and ${many(answers.length - ANSWERS_SHOWN, 'other answer')}; --json lists all` }] : []),
       ...(conflict > 0 ? [{ text: `  ${many(conflict, 'agent')} in conflict`, tone: 'conflict' } as const] : []),
       ...(isCascade(strategy) ? phaseLines(told.result) : []),
     ];
@@ -111,10 +113,10 @@ export class MessagingCommands {
       return this.#reply(told, isIdle ? [...says, this.#idleReason] : says, request);
     }
     if (strategy === 'pipeline')
-      return this.#pipeline(text, stages ?? [], { ...optionsOf(request, where), ...(minutes === undefined ? {} : { minutes }) });
+      return this.#pipeline(text, stages ?? [], optionsOf(request, where));
     if (capability !== undefined && (await this.#jobs.isForPeople(capability)))
       return this.#jobs.askPerson(text, capability, minutes);
-    const told = await this.#mesh.delegate(text, { ...optionsOf(request, where), ...(minutes === undefined ? {} : { minutes }) });
+    const told = await this.#mesh.delegate(text, optionsOf(request, where));
     if (told.jobs.length > 0) return this.#jobs.startedJobs(told);
     const [answer] = told.result.answers;
     const agent = told.picture?.agents[0] ?? answer?.example; // later operations evict the picture
@@ -188,8 +190,12 @@ function rejectStrategyForPrograms(capability: string): DeskAnswer {
   return refused(why, `skein ask "..." --capability ${capability} --sample 3`);
 }
 
-function optionsOf({ strategy, capability, priority, at, approvedBy }: DeskRequest, where: mesh.Where | undefined): AskOptions {
+function optionsOf(request: DeskRequest, where: mesh.Where | undefined): AskOptions {
+  const { strategy, capability, priority, at, approvedBy, minutes, quorum, hedge } = request;
   return {
+    ...(minutes === undefined ? {} : { minutes }),
+    ...(quorum === undefined ? {} : { quorum }),
+    ...(hedge === true ? { hedge, idempotent: true } : {}),
     ...(isCascade(strategy) ? { strategy } : {}),
     ...(where === undefined ? {} : { where }),
     ...(capability === undefined ? {} : { capability }),

@@ -1,5 +1,5 @@
 /** Helpers that several groups of commands share. */
-import { refused } from '../format.ts';
+import { outcomeLines, refused } from '../format.ts';
 import type { LiveMesh } from '../live-mesh.ts';
 import type { Told } from '../live/types.ts';
 import type { Line, DeskAnswer } from './types.ts';
@@ -10,7 +10,7 @@ export function answerOf({ result, picture }: Told, says: readonly Line[]): Desk
   const more: Line[] = ok ? [] : [{ text: `${status}${recommendation === '' ? '' : `: ${recommendation}`}`, tone: 'alarm' }];
   // The operation succeeded although some agents were missing.
   if (ok && recommendation !== '') more.push({ text: `note: ${recommendation}`, tone: 'conflict' });
-  return { ok, says: status === 'REFUSED' ? more : [...says, ...more], data: { result, picture } };
+  return { ok, says: status === 'REFUSED' ? more : [...says, ...outcomeLines(result), ...more], data: { result, picture } };
 }
 
 export function unknownTarget(target: string): DeskAnswer {

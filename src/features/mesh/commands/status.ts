@@ -12,7 +12,6 @@ import {
   busy,
   count,
   incidentText,
-  isSynthetic,
   kpiLines,
   many,
   panel,
@@ -159,12 +158,13 @@ export class StatusCommands {
             told: shown.invited,
             inWindow: shown.inWindow,
             windowMs: shown.windowMs,
-            lateMs: shown.offUs === null ? null : shown.offUs.p50 / 1_000,
+            timed: shown.timed !== false,
+            lateMs: shown.offUs === null || shown.timed === false ? null : shown.offUs.p50 / 1_000,
           };
     const top: MeshTop = {
       at: Date.now(),
       startedAt: this.#mesh.startedAt,
-      synthetic: isSynthetic(this.#mesh),
+      synthetic: this.#mesh.synthetic,
       status,
       figures,
       inHand,
@@ -194,7 +194,7 @@ export class StatusCommands {
 
   async live(): Promise<MeshLive> {
     const [status, incidents, asked] = [await this.#mesh.status(), await this.#mesh.incidents(10), await this.#openQuestions()];
-    const [startedAt, synthetic] = [this.#mesh.startedAt, isSynthetic(this.#mesh)];
+    const { startedAt, synthetic } = this.#mesh;
     return {
       at: Date.now(),
       startedAt,

@@ -4,7 +4,7 @@ import type { Incident, Job, MeshStatus } from '../core/index.ts';
 import type { InHand } from '../io/index.ts';
 import type { Moment } from '../report.ts';
 import type { OperationPicture } from '../picture.ts';
-import type { MeshFigures, SectorHealth } from '../live/types.ts';
+import type { AskOptions, MeshFigures, SectorHealth } from '../live/types.ts';
 
 /** One line of output. `alarm` marks rejections, open breakers and halts; `conflict` is informational. */
 export interface Line {
@@ -47,6 +47,10 @@ export interface DeskRequest {
   readonly reason?: string;
   /** Time limit in minutes. */
   readonly minutes?: number;
+  /** How many agents are enough: a share above 0 and up to 1, or a count. */
+  readonly quorum?: AskOptions['quorum'];
+  /** For a question to a module: repeat the slowest calls on standbys, which declares the question idempotent. */
+  readonly hedge?: boolean;
   readonly job?: number;
   /** On-call entry: the person, their hours, and the capabilities they approve in advance. */
   readonly name?: string;
@@ -87,6 +91,8 @@ export interface MeshTop {
     readonly told: number;
     readonly inWindow: number;
     readonly windowMs: number;
+    /** False if it had no target time: `inWindow` then counts the calls that returned within the time limit. */
+    readonly timed?: boolean;
     /** Median commit time after the target time. */
     readonly lateMs: number | null;
   } | null;

@@ -1,5 +1,7 @@
 /** Runs the mesh's scheduler against the latency model of `truth.ts`, in virtual time. The same options give the same result. */
 import { InvariantError } from '../../../kernel/index.ts';
+import { provideChecking } from '../../../protocol/index.ts';
+import { schemaLibrary } from '../../../runtime/embedded/checking.ts';
 import { SHAPE, type Shape } from '../core/index.ts';
 import { PlannerRounds, WINDOW_MS } from './planner.ts';
 import { runMesh } from './world.ts';
@@ -66,6 +68,7 @@ function runPlanner(shape: Shape, seed: string, record: Recorder): void {
 }
 
 function runProtocol(shape: Shape, hosts: number, { seed, warmUp, operations }: MeshSimulationOptions, record: Recorder): void {
+  provideChecking(schemaLibrary); // the simulated hosts validate their messages
   let isOpen = true;
   const { result } = runMesh({
     seed,

@@ -11,6 +11,7 @@ import {
 import { meshPlace, type Problem } from '../../../platform/index.ts';
 import { type Parsed, usage } from '../../shared/flags.ts';
 import { instantOf } from './instant.ts';
+import { QUORUM_WANTED, quorumOf } from './member-flags.ts';
 import { meshFrame, meshNews } from './view.ts';
 import { refusalToLoosen } from '../confirmation.ts';
 import { hint } from '../../shared/nearest.ts';
@@ -48,6 +49,8 @@ export async function askAgents(request: DeskRequest, flags: Parsed, surface: Su
   if (minutes !== null && !(minutes > 0)) return wrong('minutes', 'a positive number of minutes');
   if (priority !== null && !/^[0-3]$/.test(priority))
     return wrong('priority', '0 (background), 1 (normal), 2 (urgent) or 3 (critical)');
+  const quorum = flags.text('quorum') === null ? null : quorumOf(flags.text('quorum')!);
+  if (quorum === null && flags.text('quorum') !== null) return wrong('quorum', QUORUM_WANTED);
   const [target, capability] = [targetWord(flags.text('to') ?? undefined), flags.text('capability')];
   const at = flags.text('at') === null ? null : instantOf(flags.text('at')!, surface.now());
   if (at === null && flags.text('at') !== null) return wrong('at', 'a time such as 14:30, 14:30:05 or +30s');
@@ -66,6 +69,9 @@ export async function askAgents(request: DeskRequest, flags: Parsed, surface: Su
       usage(`--stages requires the pipeline strategy, not ${strategy}`, `skein help ${request.verb}`).problem,
     );
   if (stages?.includes('') === true) return wrong('stages', 'a list of capabilities such as database,reasoning');
+  if (quorum !== null && request.verb === 'delegate' && [undefined, 'direct', 'pipeline'].includes(strategy))
+    return fail(surface, json, usage('--quorum needs a --strategy that addresses every agent', 'skein help delegate').problem);
+  if (flags.on('hedge') && at !== null) return fail(surface, json, usage('--hedge excludes --at', 'skein help ask').problem);
   const asked: DeskRequest = {
     ...request,
     text: flags.words.join(' '),
@@ -75,6 +81,8 @@ export async function askAgents(request: DeskRequest, flags: Parsed, surface: Su
     ...(strategy === undefined ? {} : { strategy: strategy as DeskRequest['strategy'] & {} }),
     ...(stages === undefined ? {} : { stages }),
     ...(minutes === null ? {} : { minutes }),
+    ...(quorum === null ? {} : { quorum }),
+    ...(flags.on('hedge') ? { hedge: true } : {}),
     ...(priority === null ? {} : { priority: Number(priority) as 0 | 1 | 2 | 3 }),
     ...(at === null ? {} : { at }),
     ...(flags.on('yes') ? { approvedBy: surface.env['USER'] ?? 'operator' } : {}),

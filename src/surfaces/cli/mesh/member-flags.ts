@@ -28,7 +28,7 @@ export function quorumOf(text: string): number | { readonly count: number } | nu
   return share > 0 && share <= 1 ? share : null;
 }
 
-export const QUORUM_WANTED = 'a share such as 95% or 0.95, or a number of answers';
+export const QUORUM_WANTED = 'a share such as 95% or 0.95, or a whole number';
 
 /** By option: its flag, how to read the flag's text, and what to say if that gives null. */
 type Readers = Readonly<Record<string, readonly [flag: string, read: (text: string) => unknown, wanted: string]>>;

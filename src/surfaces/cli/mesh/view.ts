@@ -98,10 +98,10 @@ export function meshNews(before: MeshTop | null, after: MeshTop, style: Style): 
   return news;
 }
 
-function lastText({ verb, text, told, inWindow, windowMs, lateMs }: NonNullable<MeshTop['last']>): string {
+function lastText({ verb, text, told, inWindow, windowMs, lateMs, timed }: NonNullable<MeshTop['last']>): string {
   const said = text === '' ? verb : `${verb} "${clean(text).slice(0, 60)}"`;
   const half = lateMs === null || told < FEW ? '' : `, median ${lateMs.toFixed(1)} ms after T`;
-  return `${said}: ${whole(inWindow)} of ${whole(told)} within ${windowMs} ms${half}`;
+  return `${said}: ${whole(inWindow)} of ${whole(told)} ${timed === false ? 'completed' : `within ${windowMs} ms${half}`}`;
 }
 
 /** A cell for each sector, or for several where there are too many; rows of fifty. */

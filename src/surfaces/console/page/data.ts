@@ -13,6 +13,7 @@ export interface Operation {
   readonly text: string;
   readonly target: number;
   readonly windowMs: number;
+  readonly timed?: boolean;
   readonly invited: number;
   readonly inWindow: number;
   /** Agents by when they committed: half a millisecond each, from 10 ms before T. */

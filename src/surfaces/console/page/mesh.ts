@@ -30,7 +30,8 @@ export function MeshView({ mesh, boot, dark }: { readonly mesh: Mesh; readonly b
             strong(last.text.slice(0, 60)),
             ': ',
             strong(`${percent(last.inWindow, last.invited)} %`),
-            ` committed within ${last.windowMs} ms of the target time T, ${formatDuration(mesh.at - last.target)} ago`,
+            last.timed === false ? ' completed' : ` committed within ${last.windowMs} ms of the target time T`,
+            `, ${formatDuration(mesh.at - last.target)} ago`,
           ];
   const notes = [
     ...(status.openClusters > 0 ? [`${whole(status.openClusters)} clusters have an open circuit breaker`] : []),
@@ -59,7 +60,7 @@ export function MeshView({ mesh, boot, dark }: { readonly mesh: Mesh; readonly b
             <dd class=${status.conflictsHour > 0 ? 'conflict' : ''}>${whole(status.conflictsHour)}</dd>
           </div>
           ${
-            last?.offUs != null &&
+            last?.offUs != null && last.timed !== false &&
             html`<div>
               <dt>Median delay after T</dt>
               <dd>${(last.offUs.p50 / 1000).toFixed(2)} ms</dd>
@@ -79,7 +80,7 @@ export function MeshView({ mesh, boot, dark }: { readonly mesh: Mesh; readonly b
       </ul>
       <${MeshMap} moment=${moment} boot=${boot} dark=${dark} chosen=${chosen} choose=${choose} />
       ${
-        last !== null &&
+        last !== null && last.timed !== false &&
         html`<div class="strips">
           <figure>
             <figcaption><b>Dispatch</b> when each class was sent the message, and when it was ready</figcaption>

@@ -3,7 +3,6 @@ import { writeFile } from 'node:fs/promises';
 import { join, resolve as path } from 'node:path';
 import {
   callMesh,
-  isSynthetic,
   meshIsLive,
   type MeshReport,
   openMesh,
@@ -280,7 +279,7 @@ async function up(flags: Parsed, surface: Surface): Promise<ExitCode> {
   try {
     const style = styleOf(surface, surface.stderr);
     surface.stderr.write(
-      `${style.paint('dim', `starting ${agents} agents in ${hosts} host threads and measuring each five times`)}\n`,
+      `${style.paint('dim', `starting ${agents} agents in ${hosts} host threads and measuring the path to each`)}\n`,
     );
     const live = await openMesh({
       agents,
@@ -306,7 +305,7 @@ async function up(flags: Parsed, surface: Surface): Promise<ExitCode> {
     }
     server.up(live);
     const forget = surface.onSignal(() => end());
-    const synthetic = isSynthetic(live);
+    const { synthetic } = live;
     const document = { schema: 'skein.mesh-up.v1', agents: live.size, synthetic, hosts, work, pid: process.pid, place, address };
     emit(surface, json, document, (look) => [
       `${look.paint('strong', `${live.size} ${synthetic ? 'synthetic ' : ''}agents are up`)}  ${look.paint('dim', 'in another terminal: skein status mesh, skein broadcast "...", skein ask "...", skein mesh down')}`,
