@@ -183,6 +183,11 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a region with a database
     expect(await run('us', 'verify')).toMatchObject({ code: 1, sound: false });
     expect([regionOf(await run('eu', 'doctor')), regionOf(await run('us', 'doctor'))]).toEqual(['fit', 'less']);
 
+    const given = await run('us', 'status', '--region-store', `eu=${eu}`);
+    expect([given.unreached, given.partitions[1].deadLetters]).toEqual([[], 1]);
+    const id = await (await node.memory({ region: 'eu' })).learn({ text: 'soon forgotten' });
+    expect(await run('eu', 'memory', 'forget', id)).toMatchObject({ code: 0, erased: [id] });
+
     const prune = async (link) => (await pruneCluster(link, { host: null, before: Date.now(), dryRun: false })).value;
     expect((await prune(partial)).at(-1)).toMatchObject({ name: 'host/flow/clinic/1', error: expect.stringMatching(unread) });
     expect((await prune(whole)).at(-1)).toMatchObject({ name: 'host/flow/clinic/1', error: null });
