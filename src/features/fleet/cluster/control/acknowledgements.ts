@@ -31,7 +31,7 @@ export function acknowledger(database: Queryable, register: HaltRegister, fleet:
       const here = log.hereOf(order.epoch)!;
       const ended = done.has(here) ? null : halted(here);
       if (ended === null) continue;
-      const answer: Answer = { ...ended, unknown: scopesIfUnmatched(register, order.scope) };
+      const answer: Answer = { ...ended, unknown: ended.stopped.length > 0 ? null : scopesIfUnmatched(register, order.scope) };
       const values = [order.epoch, fleet, node, JSON.stringify(answer)];
       await database.query('INSERT INTO skein.control_ack VALUES ($1, $2, $3, $4) ON CONFLICT DO NOTHING', values);
       done.add(here);
