@@ -88,7 +88,7 @@ async function withCall<Options>(
   if (!options.ok) return stop(options.problem);
   const data = await jsonArgument(text);
   if (!data.ok) return stop(data.problem);
-  return withFleet(`mesh ${command}`, flags, surface, async (connection, json) => {
+  return withFleet('mesh', flags, surface, async (connection, json) => {
     const members = word.includes('.') ? null : await meshOf(connection).members();
     const known = members?.flatMap((member) => (command === 'act' ? member.actions : member.offers)) ?? [word];
     const role = `${command === 'act' ? 'an action' : 'an offer'} of a member of ${connection.fleet.name}`;

@@ -24,7 +24,7 @@ export async function hasFleet(flags: Parsed, surface: Surface): Promise<boolean
 }
 
 export function listMembers(flags: Parsed, surface: Surface): Promise<ExitCode> {
-  return withFleet('mesh members', flags, surface, async (connection, json) => {
+  return withFleet('mesh', flags, surface, async (connection, json) => {
     const { name: fleet } = connection.fleet;
     const members = await meshOf(connection).members();
     emit(surface, json, { schema: 'skein.mesh-members.v1', fleet, synthetic: false, members }, (style) =>
