@@ -7,12 +7,15 @@ import { callMesh, meshIsLive } from '../../../src/features/mesh/index.ts';
 import { type LiveMesh, openMesh, type Told } from '../../../src/index.ts';
 import { skein } from '../../surfaces/cli/fake.ts';
 
-/** Agents listed in `data.slow` wait until the test opens the gate, or their call is aborted. */
+/** Agents listed in `data.slow` wait until the test opens the gate, or their call is aborted. `together` holds the others until all began. */
 const MODULE = `import { appendFileSync, existsSync } from 'node:fs';
 import { setTimeout as after } from 'node:timers/promises';
 const log = (line) => appendFileSync(new URL('./log', import.meta.url), line + '\\n');
+let begun = 0;
 export default async ({ agent, text, data, before, signal }) => {
   log('call ' + agent);
+  if (data?.together) begun += 1;
+  while (data?.together && !data.slow.includes(agent) && begun % data.together !== 0) await after(5);
   if (data?.failing?.includes(agent) || (text === 'reject' && agent % 2 === 0)) throw new Error('no');
   if (data?.slow?.includes(agent)) {
     signal.addEventListener('abort', () => log('aborted ' + agent));
@@ -90,7 +93,7 @@ test.for(['ask', 'everybody'] as const)('%s streams answers, waits for slow agen
 });
 
 test.for([0.75, { count: 42 }])('a question returns at a quorum of %j and aborts the other calls', async (quorum) => {
-  const told = await mesh.ask('q', { ...FAR, quorum, data: { slow: agents.slice(42) } });
+  const told = await mesh.ask('q', { ...FAR, quorum, data: { slow: agents.slice(42), together: agents.length } });
   expect([agents.length, told.result.status, answered(told)]).toEqual([56, 'SUCCESS', 42]);
   await until(() => logged('aborted').length === 14);
   expect((await mesh.conflicts({})).total).toBe(0);
