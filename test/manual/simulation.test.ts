@@ -19,7 +19,9 @@ it('simulates a mesh, in which committing at T beats acting on receipt', async (
 });
 
 it('simulates the whole protocol of a mesh', async () => {
-  const { code, stdout, stderr } = await scratchProject().run('skein simulate mesh --protocol --agents 600 --warm-up 0 --operations 1');
+  const { code, stdout, stderr } = await scratchProject().run(
+    'skein simulate mesh --protocol --agents 600 --warm-up 0 --operations 1',
+  );
   expect(code, stderr).toBe(0);
   expect(JSON.parse(stdout).operations).toMatchObject([{ invited: 560, onReceipt: null }]);
 });

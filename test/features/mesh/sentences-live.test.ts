@@ -39,7 +39,9 @@ test('an exception spares its sector, and the answer is labelled synthetic', asy
 test('top, the KPIs and the report say that the agents are synthetic', async () => {
   const desk = new Desk(mesh);
   const { data: top } = await desk.answer({ verb: 'top' });
-  expect(meshFrame(top, top.at, styleFor({ isTTY: false, columns: 80, colors: 1 }, {}, 'linux'))[0]).toContain('600 synthetic agents');
+  expect(meshFrame(top, top.at, styleFor({ isTTY: false, columns: 80, colors: 1 }, {}, 'linux'))[0]).toContain(
+    '600 synthetic agents',
+  );
   expect(await desk.answer({ verb: 'kpis' })).toMatchObject({ synthetic: true });
   expect(meshPage((await desk.answer({ verb: 'report' })).data)).toMatch(/<h1>\d+ synthetic agents/);
 });

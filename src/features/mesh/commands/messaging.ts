@@ -92,7 +92,9 @@ export class MessagingCommands {
         .map((each) => ({
           text: `  ${many(each.count, 'agent')}: ${each.answer || '(empty)'}   (for example agent ${each.example})`,
         })),
-      ...(answers.length > ANSWERS_SHOWN ? [{ text: `  and ${many(answers.length - ANSWERS_SHOWN, 'other answer')}; --json lists all` }] : []),
+      ...(answers.length > ANSWERS_SHOWN
+        ? [{ text: `  and ${many(answers.length - ANSWERS_SHOWN, 'other answer')}; --json lists all` }]
+        : []),
       ...(conflict > 0 ? [{ text: `  ${many(conflict, 'agent')} in conflict`, tone: 'conflict' } as const] : []),
       ...(isCascade(strategy) ? phaseLines(told.result) : []),
     ];
@@ -112,8 +114,7 @@ export class MessagingCommands {
       const isIdle = !this.#hasWork && stoppedAfter(told.result, strategy) === null;
       return this.#reply(told, isIdle ? [...says, this.#idleReason] : says, request);
     }
-    if (strategy === 'pipeline')
-      return this.#pipeline(text, stages ?? [], optionsOf(request, where));
+    if (strategy === 'pipeline') return this.#pipeline(text, stages ?? [], optionsOf(request, where));
     if (capability !== undefined && (await this.#jobs.isForPeople(capability)))
       return this.#jobs.askPerson(text, capability, minutes);
     const told = await this.#mesh.delegate(text, optionsOf(request, where));

@@ -84,7 +84,11 @@ export class Planner {
         return this.commands(`cancel job ${job}: ${found.text.split('\n')[0]}`, [{ verb: 'cancel', job }], []);
       }
       case 'calibrate':
-        return this.commands('measure every agent again, which calls its module if it has one', [{ verb: 'calibrate', target: 'mesh' }], []);
+        return this.commands(
+          'measure every agent again, which calls its module if it has one',
+          [{ verb: 'calibrate', target: 'mesh' }],
+          [],
+        );
     }
   }
 

@@ -26,7 +26,12 @@ const DELIVERY: Flags = {
     help: 'Time at which the agents act: 14:30, 14:30:05 or +30s',
     default: 'as soon as enough agents are ready',
   },
-  quorum: { type: 'string', value: 'SHARE', help: 'Share of the agents that is enough, such as `95%`, or their number', default: "the strategy's" },
+  quorum: {
+    type: 'string',
+    value: 'SHARE',
+    help: 'Share of the agents that is enough, such as `95%`, or their number',
+    default: "the strategy's",
+  },
   priority: {
     type: 'string',
     value: '0..3',
@@ -190,11 +195,18 @@ export const MESH: Commands = {
     usage: '<text>',
     argumentsMax: 1000,
     summary: 'Send a message to every agent of the mesh',
-    description: ["Delivers the text to every agent, and counts who received it. A module's `commit` runs at the target time; its default export runs on receipt."],
+    description: [
+      "Delivers the text to every agent, and counts who received it. A module's `commit` runs at the target time; its default export runs on receipt.",
+    ],
     flags: {
       strategy: { type: 'string', value: 'NAME', choices: STRATEGIES, help: `Delivery order: ${STRATEGY_HELP}` },
       ...DELIVERY,
-      minutes: { type: 'string', value: 'N', help: "Time limit in minutes for a module's calls", default: '0.5, or 10 for `prepare`' },
+      minutes: {
+        type: 'string',
+        value: 'N',
+        help: "Time limit in minutes for a module's calls",
+        default: '0.5, or 10 for `prepare`',
+      },
     },
     examples: [["skein broadcast 'Use the new price list' --at +30s", 'Take effect in 30 seconds']],
     guide: 'guides/mesh.md',
@@ -219,7 +231,10 @@ export const MESH: Commands = {
       minutes: { type: 'string', value: 'N', help: 'Time limit in minutes', default: '2 for a module, 30 for a program' },
       hedge: { type: 'boolean', help: "Repeat a module's slowest calls on standbys; only if a second call does no harm" },
     },
-    examples: [["skein ask 'Which schema version do you use?' --sample 500", 'Ask 500 agents'], ["skein ask 'Approve the release?' --quorum 95% --minutes 5", 'Stop when 95 % have answered']],
+    examples: [
+      ["skein ask 'Which schema version do you use?' --sample 500", 'Ask 500 agents'],
+      ["skein ask 'Approve the release?' --quorum 95% --minutes 5", 'Stop when 95 % have answered'],
+    ],
     guide: 'guides/mesh.md',
     load: () => import('../mesh/commands/ask.ts'),
   },

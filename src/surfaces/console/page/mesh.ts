@@ -60,7 +60,8 @@ export function MeshView({ mesh, boot, dark }: { readonly mesh: Mesh; readonly b
             <dd class=${status.conflictsHour > 0 ? 'conflict' : ''}>${whole(status.conflictsHour)}</dd>
           </div>
           ${
-            last?.offUs != null && last.timed !== false &&
+            last?.offUs != null &&
+            last.timed !== false &&
             html`<div>
               <dt>Median delay after T</dt>
               <dd>${(last.offUs.p50 / 1000).toFixed(2)} ms</dd>
@@ -80,7 +81,8 @@ export function MeshView({ mesh, boot, dark }: { readonly mesh: Mesh; readonly b
       </ul>
       <${MeshMap} moment=${moment} boot=${boot} dark=${dark} chosen=${chosen} choose=${choose} />
       ${
-        last !== null && last.timed !== false &&
+        last !== null &&
+        last.timed !== false &&
         html`<div class="strips">
           <figure>
             <figcaption><b>Dispatch</b> when each class was sent the message, and when it was ready</figcaption>
