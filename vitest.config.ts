@@ -12,8 +12,9 @@ for (const name of Object.keys(process.env)) if (name.startsWith('SKEIN_EMBEDDIN
 /** Not in a plain `npm test`: mostly whole runs, many processes or real waits. CI runs them, and so does `npm test -- <path>`. */
 const SLOW = [
   'examples/{ai-sdk,support-desk}/fleet.test.ts',
+  'examples/quorum-vote/main.test.ts',
   'test/public-api/{full-disk,hostile-values}.test.ts',
-  'test/features/fleet/{calls,client,memory,schedules,external/*,partition/partitions}.test.ts',
+  'test/features/fleet/{calls,client,gather,memory,schedules,external/*,partition/partitions}.test.ts',
   'test/features/flow/{approvals,calls,data,recovery,retention,steps,storm-handlers}.test.ts',
   'test/runtime/store/prune.test.ts',
   'test/features/shards/{halts,requests}.test.ts',
@@ -26,7 +27,7 @@ const SLOW = [
   'src/features/run/goals/types/truth.test.ts',
   'test/features/backup/backup.test.ts',
   'test/features/ledger/logs.test.ts',
-  'test/features/memory/{aged,configurations,forget,instances,model,places,processes,recall-store,runs,scale,secrecy,semantic,sync,vectors}.test.ts',
+  'test/features/memory/{aged,configurations,forget,instances,model,places,processes,recall-store,runs,scale,secrecy,semantic,sync,uncommitted-learns,vectors}.test.ts',
   'test/features/fleet/mesh/{act,join}.test.ts',
   'test/features/mesh/{awaited-calls,isolation,live,module,sentences-live,two-phase}.test.ts',
   'test/features/models/run.test.ts',

@@ -47,7 +47,9 @@ describe.skipIf(!hasCluster)("with PostgreSQL and NATS, a fleet's memory", { tim
     const { node, store, memory } = await replica(cluster, 'a');
     await store.pending.put('c'.repeat(64), { text: 'the xylophone code' });
     const id = await memory.learn({ text: 'the xylophone code' });
-    expect((await memory.forget([id])).kept).toEqual([{ id, reason: 'pending', message: expect.stringContaining('skein.memory_pending') }]);
+    expect((await memory.forget([id])).kept).toEqual([
+      { id, reason: 'pending', message: expect.stringContaining('skein.memory_pending') },
+    ]);
     await cluster.open(notes);
     await until(async () => (await count(node.database, 'memory_pending')) === 0);
   });

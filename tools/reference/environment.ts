@@ -77,7 +77,11 @@ export const SECTIONS: readonly Section[] = [
   {
     title: 'Directories and sandbox',
     variables: [
-      ['SKEIN_MESH_MODEL', 'The model that translates `skein mesh` sentences: `PROVIDER/NAME`, or a model agent of skein.yaml', 'none'],
+      [
+        'SKEIN_MESH_MODEL',
+        'The model that translates `skein mesh` sentences: `PROVIDER/NAME`, or a model agent of skein.yaml',
+        'none',
+      ],
       [
         'SKEIN_HOME',
         'State directory of the operating commands and of `skein up`; `--home` takes precedence. Runs always use `.skein` in their repository',

@@ -79,8 +79,9 @@ export class SweptRequests {
   /** Sweeps now, and then until the partition stops. What earlier processes stored and did not commit, they never will. */
   async sweep(partition: SweptPartition): Promise<void> {
     const { stopping } = partition;
-    const pause = (ms: number, signal: AbortSignal): Promise<void> => sleep(ms, undefined, { signal, ref: false }).catch(() => {});
-    for (let fullAt = 0; !stopping.aborted; ) {
+    const pause = (ms: number, signal: AbortSignal): Promise<void> =>
+      sleep(ms, undefined, { signal, ref: false }).catch(() => {});
+    for (let fullAt = 0; !stopping.aborted;) {
       const isFull = performance.now() >= fullAt;
       try {
         await this.#sweepOnce(partition, isFull);
@@ -124,7 +125,7 @@ export class SweptRequests {
 async function committedKeys(host: SweptPartition['host']): Promise<ReadonlySet<string>> {
   const keys = new Set<string>();
   for (const [room, table, prefix] of PLACES)
-    for (let after: string | undefined = ''; after !== undefined; ) {
+    for (let after: string | undefined = ''; after !== undefined;) {
       const page: Awaited<ReturnType<typeof host.read>> = await host.read(room, { table, prefix, after, limit: PAGE });
       for (const { value } of page) for (const [key] of JSON.stringify(value).matchAll(/[0-9a-f]{64}/g)) keys.add(key);
       after = page[PAGE - 1]?.key;

@@ -35,27 +35,31 @@ test('forget lists what a crash left of a learn, and the next start deletes it',
   expect(filesHolding(home, 'Zorblaxian')).toEqual([]);
 });
 
-test('a request stays while it may commit or is a dead letter, and goes when its message is cancelled', { timeout: 120_000 }, async () => {
-  const app = await open(newHome());
-  const learn = vi.spyOn(FleetMemory.prototype, 'learn').mockRejectedValue(new NonRetryableError('not now'));
-  await app.call(Note, { text: 'dead' });
-  await expect.poll(() => app.deadLetters(), FAR).toHaveLength(1);
-  learn.mockRestore();
+test(
+  'a request stays while it may commit or is a dead letter, and goes when its message is cancelled',
+  { timeout: 120_000 },
+  async () => {
+    const app = await open(newHome());
+    const learn = vi.spyOn(FleetMemory.prototype, 'learn').mockRejectedValue(new NonRetryableError('not now'));
+    await app.call(Note, { text: 'dead' });
+    await expect.poll(() => app.deadLetters(), FAR).toHaveLength(1);
+    learn.mockRestore();
 
-  // This handler waits between storing its request and its commit.
-  const original = Object.getOwnPropertyDescriptor(PendingLearns.prototype, 'put').value;
-  const gate = Promise.withResolvers();
-  vi.spyOn(PendingLearns.prototype, 'put').mockImplementation(async function (...args) {
-    await original.apply(this, args);
-    await gate.promise;
-  });
-  const { id } = await app.send(Note, { text: 'cancelled' });
-  await expect.poll(() => readdirSync(pendingIn(app.home)).filter((name) => name.length === 64), FAR).toHaveLength(2);
-  await app.cancel(id);
-  gate.resolve();
-  await expect.poll(() => readdirSync(pendingIn(app.home)), FAR).toHaveLength(1);
+    // This handler waits between storing its request and its commit.
+    const original = Object.getOwnPropertyDescriptor(PendingLearns.prototype, 'put').value;
+    const gate = Promise.withResolvers();
+    vi.spyOn(PendingLearns.prototype, 'put').mockImplementation(async function (...args) {
+      await original.apply(this, args);
+      await gate.promise;
+    });
+    const { id } = await app.send(Note, { text: 'cancelled' });
+    await expect.poll(() => readdirSync(pendingIn(app.home)).filter((name) => name.length === 64), FAR).toHaveLength(2);
+    await app.cancel(id);
+    gate.resolve();
+    await expect.poll(() => readdirSync(pendingIn(app.home)), FAR).toHaveLength(1);
 
-  await app.retry((await app.deadLetters())[0].key);
-  await expect.poll(() => readdirSync(pendingIn(app.home)), FAR).toEqual([]);
-  expect((await app.memory()).engrams()).toMatchObject([{ text: 'the Zorblaxian kettle' }]);
-});
+    await app.retry((await app.deadLetters())[0].key);
+    await expect.poll(() => readdirSync(pendingIn(app.home)), FAR).toEqual([]);
+    expect((await app.memory()).engrams()).toMatchObject([{ text: 'the Zorblaxian kettle' }]);
+  },
+);

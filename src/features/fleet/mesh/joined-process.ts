@@ -50,7 +50,15 @@ export class JoinedProcess {
     this.#onError =
       guarded('onError of joinMesh', options.onError) ?? ((error) => process.emitWarning(error.message, 'SkeinWarning'));
     this.#driver = new Driver(new MemberHost({ incarnation: this.#id }), clock, (effect) => this.#perform(effect), 'exact');
-    this.#answers = new JoinedAnswers(options, (line) => this.#send(line));
+    this.#answers = new JoinedAnswers(options, (line) => {
+      // The answers of one turn of the event loop share a write.
+      const socket = this.#socket;
+      if (socket?.writableCorked === 0) {
+        socket.cork();
+        setImmediate(() => socket.uncork());
+      }
+      this.#send(line);
+    });
     this.#runner = new Runner({
       handlers: { commit() {}, ...options },
       actions,

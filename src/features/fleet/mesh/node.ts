@@ -18,7 +18,7 @@ import { type AgentHost, hostAgent } from './agent-host.ts';
 import { type MeshClock, systemClock } from './alarm.ts';
 import type { Answerers } from './answerers.ts';
 import { Driver } from './driver.ts';
-import { MemberGuard } from './guard.ts';
+import { type Deed, MemberGuard, type Veto } from './guard.ts';
 import type { MeshLink } from './link.ts';
 import { MemberConnection } from './member-connection.ts';
 import { AGENT_LABEL, byName, handlingMember, HOST_LABEL, publicMember } from './member-info.ts';
@@ -57,6 +57,7 @@ export class MeshNode implements Sector {
   readonly #surveys = new Map<number, PromiseWithResolvers<readonly protocol.MemberInfo[]>>();
   /** The connection of each member that `answerers` has listed. */
   readonly #listed = new WeakMap<MeshMember, MemberConnection | undefined>();
+  #veto: { readonly id: string; readonly of: Veto } | null = null;
   #log: Promise<OperationLog> | null = null;
   #count = 0;
   #closed: ClosedError | null = null;
@@ -168,7 +169,7 @@ export class MeshNode implements Sector {
       const connection = this.#listed.get(member);
       if (connection === undefined || !this.#connections.has(connection)) throw new Error('its process has left the mesh');
       const deed = { id, type, payload };
-      const veto = this.guard.vetoOf(deed)(member.name);
+      const veto = this.#vetoInThisTick(deed)(member.name);
       if (veto !== null) throw new Error(veto);
       signal.throwIfAborted();
       return connection.ask(member.name, deed, signal);
@@ -190,6 +191,13 @@ export class MeshNode implements Sector {
     await this.guard.close();
     await (await this.#log?.catch(() => null))?.close();
     return { aborted };
+  }
+
+  /** The calls of a gather are made together, so they share one reading of the halts. */
+  #vetoInThisTick(deed: Deed): Veto {
+    if (this.#veto?.id === deed.id) return this.#veto.of;
+    queueMicrotask(() => (this.#veto = null));
+    return (this.#veto = { id: deed.id, of: this.guard.vetoOf(deed) }).of;
   }
 
   #perform(effect: protocol.CoordinatorEffect): void {

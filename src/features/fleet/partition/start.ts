@@ -77,7 +77,8 @@ export async function startPartitions(
     onNotice: (detail) => node.report('warn', detail),
   });
   const calls = new FleetCalls((type) => tables.findOfferer(type), services.connect);
-  const compose = (until: AbortSignal, own: RecallStore = memory): ComposedFleet => definition.compose({ memory: own, remote: calls.until(until) });
+  const compose = (until: AbortSignal, own: RecallStore = memory): ComposedFleet =>
+    definition.compose({ memory: own, remote: calls.until(until) });
   const router = new FleetRouter({
     link,
     layout,
