@@ -2,7 +2,7 @@
 import { randomUUID } from 'node:crypto';
 import { setMaxListeners } from 'node:events';
 import { ClosedError, type Json, SkeinError } from '../../../kernel/index.ts';
-import type { Agent } from '../../flow/agent.ts';
+import type { Agent } from '../../flow/index.ts';
 import { acceptPayload } from '../../flow/payloads.ts';
 import type { GatherRequest, GatherTarget } from '../../mesh/gather/types.ts';
 import type { ClusterNode } from '../cluster/types.ts';
