@@ -40,7 +40,7 @@ const fleet = await skein.fleet({ name: 'bench', agents: [gateway] }).open({
   partitions: 1,
   leaseMs: 60_000,
   clock: () => machineMs() + clockMs,
-} as Parameters<ReturnType<typeof skein.fleet>['open']>[0]);
+});
 
 function receive({ workload, at }: Broadcast): void {
   const waiting: number[] = [];

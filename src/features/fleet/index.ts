@@ -8,7 +8,7 @@ export { type ClusterClient, connectCluster, type ConnectClusterOptions, openDat
 export { connectToNodes } from './cluster/fleet-connection.ts';
 export { readRecord, recordPaths } from './cluster/home.ts';
 export type { ClusterLink, FleetSettings, NodeInfo } from './cluster/types.ts';
-export { connectInHome, type FleetConnection } from './connection.ts';
+export { connectInHome, type FleetConnection, findFleet } from './connection.ts';
 export type { ClusterEvent, ClusterOptions, Labels } from './cluster/options.ts';
 export { type SecurityOptions, SECURITY_VARIABLES } from './cluster/security/options.ts';
 export { fleet } from './definition.ts';
@@ -31,9 +31,10 @@ export { pullPolicy, pushPolicy, activePolicy } from './cluster/control/policy-m
 export { rotateKeys } from './cluster/security/keyring.ts';
 export { createToken, listMembers, revokeNode, unlockFleet } from './cluster/security/members.ts';
 export { askNodes, readClusterStatus, readOutlines, type ClusterStatus, type NodeReply } from './cluster/control/status.ts';
-export type { SignalState } from './wire.ts';
 export type { AnswerContext, JoinedMesh, JoinMeshOptions } from './mesh/join-types.ts';
 export type { ActCounts, ActOptions, ActResult, FleetMesh, MemberOutcome, MemberSelector, MeshMember } from './mesh/types.ts';
 export { joinMesh } from './mesh/join.ts';
 export { checkRegion, missingUrl, readRegions, type Region } from './cluster/regions/registry.ts';
 export { storedFleets } from './cluster/settings.ts';
+export type { SignalState } from './wire.ts';
+export { gatherThrough } from './mesh/gather-client.ts';

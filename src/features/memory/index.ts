@@ -33,3 +33,4 @@ export { hostNames, listMemories, type StoredMemory } from './stored.ts';
 export { anEmbeddings } from './embeddings.ts';
 export { type Cipher, openValue, sealValue, passphraseCipher } from './shared/cipher.ts';
 export type { SharedRows } from './shared/rows.ts';
+export { type Unlearned, pendingDirectory, pendingFiles } from './unlearned.ts';

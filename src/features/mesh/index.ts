@@ -25,4 +25,12 @@ export type { Calibration } from './core/mesh-room.ts';
 export { type SentenceModel, translateSentence } from './sentences/model.ts';
 export { type SimulatedOperation, simulateMesh } from './simulate.ts';
 export { startGather } from './gather/engine.ts';
-export type { Gather, GatherOptions, GatherRequest, GatherSource, GatherTarget } from './gather/types.ts';
+export type {
+  Gather,
+  GatherOptions,
+  GatherRequest,
+  GatherSource,
+  GatherTarget,
+  GatherOutcome,
+  GatherResult,
+} from './gather/types.ts';

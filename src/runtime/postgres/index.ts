@@ -7,9 +7,19 @@ export { readActiveRecords, readLedger, readRecords } from './records.ts';
 export { PostgresStore } from './store.ts';
 export { migrateStore } from './store-tables.ts';
 export { postgresBlobs } from './blobs.ts';
-export { type FleetStores, type LocatedHead, locatedHeads, type UnreachedRegion } from './fleet-stores.ts';
+export { type FleetStores, type LocatedHead, locatedHeads, type UnreachedRegion, unreachedLedgers } from './fleet-stores.ts';
 export { indexHistory } from './history-index.ts';
-export { inSnapshot, type LedgerHead, readableHeads, fleetHeads, type CipherSource, ledgerName, headOf } from './history-rows.ts';
+export {
+  inSnapshot,
+  type LedgerHead,
+  readableHeads,
+  fleetHeads,
+  type CipherSource,
+  ledgerName,
+  headOf,
+  FLEET_REALM,
+  OF_FLEET,
+} from './history-rows.ts';
 export { migrateHistory } from './history-tables.ts';
 export { applyPrunings, planPrune } from './prune.ts';
 export { sweepBlobs } from './prune-blobs.ts';

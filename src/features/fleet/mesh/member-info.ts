@@ -1,5 +1,5 @@
 /** Members as users see them. The protocol knows only labels, so the rest of a member's declaration travels in labels with a `$`. */
-import type { Agent } from '../../flow/agent.ts';
+import type { Agent } from '../../flow/index.ts';
 import type { MemberInfo } from '../../mesh/core/index.ts';
 import type { MeshMember } from './types.ts';
 

@@ -29,7 +29,18 @@ export { type Decided, decideRelease, type Release, type Tally } from './canary.
 export { EVENT_TABLE, type FlowEvent } from './events.ts';
 export { type FlowQuestion, FlowRoom } from './flow-room.ts';
 export { ITEM_TABLE, type ItemRecord, messageFrom, PAYLOAD_TABLE } from './items.ts';
-export { FLOW_ROOM, type FlowAgent, type FlowPlan, isSystemAgent, misfits, type NextEdition, WHOLE } from './plan.ts';
+export {
+  FLOW_ROOM,
+  type FlowAgent,
+  type FlowPlan,
+  isSystemAgent,
+  misfits,
+  type NextEdition,
+  WHOLE,
+  findAmbiguity,
+  offerersOf,
+  ADDRESSED_PREFIX,
+} from './plan.ts';
 export { destinationOf, type Layout, orderingKeyOf, OUTPUT_PARTITION, ownerOf, spread } from './layout.ts';
 export type { SharedLimits } from './line.ts';
 export type { PartitionOptions } from './partition.ts';

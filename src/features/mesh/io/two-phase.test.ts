@@ -24,9 +24,9 @@ function host(own = {}) {
       origin = outer;
     }
   };
-  const logged = (name) => (call, prepared) => {
+  const logged = (name) => (call, value) => {
     // The agent that would be blamed if this call blocked the thread.
-    log.push(`${name} ${origin.agent} at ${now}${prepared === undefined ? '' : ` with ${prepared}`}`);
+    log.push(`${name} ${origin.agent} at ${now}${value === undefined ? '' : ` with ${value}`}`);
     signals[call.agent] = call.signal;
     return own[name]?.(call) ?? `${name}-${call.agent}`;
   };
@@ -48,7 +48,7 @@ function host(own = {}) {
     columns,
     answers,
     signals,
-    calls: (name) => log.filter((line) => line.startsWith(name)).toSorted(),
+    calls: (name) => log.filter((line) => line.startsWith(name)).toSorted((a, b) => a.localeCompare(b)),
     offUs: () => of(mesh.CommittedEvent, 'off_us'),
     errors: () => of(mesh.ConflictEvent, 'conflicts').map(({ agent, received }) => `${agent}: ${received}`),
     outcomes: () =>
@@ -96,7 +96,7 @@ describe('a module with prepare, commit and abort', () => {
     expect(h.calls('prepare')).toHaveLength(3);
     expect(h.calls('commit')).toEqual([0, 1, 2].map((agent) => `commit ${agent} at ${T} with prepare-${agent}`));
     expect([h.calls('abort'), h.outcomes()]).toEqual([[], { committed: [0, 1, 2] }]);
-    expect(h.answers.toSorted()).toEqual(['commit-0', 'commit-1', 'commit-2']);
+    expect(h.answers.toSorted((a, b) => a.localeCompare(b))).toEqual(['commit-0', 'commit-1', 'commit-2']);
     expect([...h.columns.context]).toEqual(Array(3).fill(nextContext(0, 'go')));
     expect([...h.columns.depth, ...h.columns.calls]).toEqual(Array(6).fill(0));
   });
