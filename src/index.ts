@@ -216,8 +216,9 @@ export type {
   GatherResult,
   HedgeOptions,
 } from './features/mesh/gather/types.ts';
-export { openMesh, type LiveMesh, type MeshOptions, type AskOptions, type WorkOptions } from './features/mesh/live-mesh.ts';
-export type { AgentProgram, AgentCall } from './features/mesh/io/index.ts';
+export { openMesh } from './features/mesh/open.ts';
+export type { LiveMesh, MeshOptions, AskOptions, WorkOptions, AgentAnswer } from './features/mesh/live-mesh.ts';
+export type { AgentProgram, AgentActions, AgentCall } from './features/mesh/io/index.ts';
 
 // # Model servers
 export { openModels, type ModelsOptions, type ModelServers, type ModelServer } from './features/models/open.ts';

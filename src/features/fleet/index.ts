@@ -8,7 +8,7 @@ export { type ClusterClient, connectCluster, type ConnectClusterOptions, openDat
 export { connectToNodes } from './cluster/fleet-connection.ts';
 export { readRecord, recordPaths } from './cluster/home.ts';
 export type { ClusterLink, FleetSettings, NodeInfo } from './cluster/types.ts';
-export { connectInHome, type FleetConnection } from './connection.ts';
+export { connectInHome, type FleetConnection, findFleet } from './connection.ts';
 export type { ClusterEvent, ClusterOptions, Labels } from './cluster/options.ts';
 export { type SecurityOptions, SECURITY_VARIABLES } from './cluster/security/options.ts';
 export { fleet } from './definition.ts';
@@ -40,3 +40,5 @@ export type { ActCounts, ActOptions, ActResult, FleetMesh, MemberOutcome, Member
 export { joinMesh } from './mesh/join.ts';
 export { checkRegion, missingUrl, readRegions, type Region } from './cluster/regions/registry.ts';
 export { storedFleets } from './cluster/settings.ts';
+export type { SignalState } from './wire.ts';
+export { gatherThrough } from './mesh/gather-client.ts';

@@ -2,20 +2,21 @@
 export { STRATEGIES, STRATEGIES as MESH_STRATEGIES } from './cascade.ts';
 export { callMesh, meshIsLive, serveMesh } from './control.ts';
 export { Desk, type DeskAnswer, type DeskRequest, type MeshLive, type MeshTop } from './commands.ts';
-export { escalatedText, isSynthetic, type Line, panel, SYNTHETIC as MESH_SYNTHETIC } from './format.ts';
+export { escalatedText, type Line, panel, SYNTHETIC as MESH_SYNTHETIC } from './format.ts';
 export { programsFor, type Programs } from './programs.ts';
 export {
+  type AgentAnswer,
   type AskOptions,
   type Begun,
   type Cascade,
   LiveMesh,
   type MeshFigures,
   type MeshOptions,
-  openMesh,
   type Told,
   type Where,
   type WorkOptions,
 } from './live-mesh.ts';
+export { openMesh } from './open.ts';
 export type { Kpi, Kpis } from './kpis.ts';
 export { ARRIVAL, AGENT_STATES, type ClassPicture, type OperationPicture, ARRIVAL as MESH_ARRIVAL } from './picture.ts';
 export type { MeshReport, Moment, Said } from './report.ts';
@@ -23,3 +24,13 @@ export { restoreBackup } from './backup.ts';
 export type { Calibration } from './core/mesh-room.ts';
 export { type SentenceModel, translateSentence } from './sentences/model.ts';
 export { type SimulatedOperation, simulateMesh } from './simulate.ts';
+export { startGather } from './gather/engine.ts';
+export type {
+  Gather,
+  GatherOptions,
+  GatherRequest,
+  GatherSource,
+  GatherTarget,
+  GatherOutcome,
+  GatherResult,
+} from './gather/types.ts';
