@@ -23,6 +23,7 @@ const PARTS: readonly (readonly [PartKind, RegExp])[] = [
   ['file', /^shard-payloads\/\d{1,15}-[0-9a-f]{8}-[0-9a-f]{64}\.json$/],
   ['file', /^(?:policy|mesh\/jobs\/\d{1,15})\/./],
   ['soft', /-(?:wal|shm)$|\.[0-9a-f-]{36}$|\.(?:new|now|\d+)$/], // of databases, and of what is being written
+  ['soft', /^(?:api\.token$|passkeys\/)/], // a restore must not bring back a revoked credential
   ['soft', /\/socket-directory$/], // of an open host
   [
     'soft',
