@@ -1,18 +1,26 @@
 /** The request rate and the failed sign-ins of each client of a server, in bounded memory. */
 import { hash } from 'node:crypto';
+import { GcraTable, type RateLimit } from '../../structures/gcra.ts';
 
 const CLIENTS_MAX = 4_096;
-const BURST_SECONDS = 4;
-const FAILURES_MAX = 20;
-const FAILURES_PER_SECOND = 0.5;
 const CREDENTIALS_MAX = 16;
+const PENDING_MS = 40_000; // a stream stays open, and a response that is queued behind another may never close
+const BURST_SECONDS = 4;
+const [ANONYMOUS, AUTHENTICATED, FAILURES] = [0, 1, 2];
 
 export class Clients {
   readonly #byAddress = new Map<string, Client>();
+  readonly #limits: readonly RateLimit[];
+
+  constructor(anonymousPerSecond: number, authenticatedPerSecond: number) {
+    const rates = [anonymousPerSecond, authenticatedPerSecond];
+    const requests = rates.map((count) => ({ count, perMs: 1000, burst: count * BURST_SECONDS }));
+    this.#limits = [...requests, { count: 1, perMs: 2000, burst: 20 }];
+  }
 
   /** Forgets the client that has been silent the longest. */
   of(address: string): Client {
-    const client = this.#byAddress.get(address) ?? new Client();
+    const client = this.#byAddress.get(address) ?? new Client(this.#limits);
     this.#byAddress.delete(address);
     this.#byAddress.set(address, client);
     trim(this.#byAddress, CLIENTS_MAX);
@@ -21,16 +29,19 @@ export class Clients {
 }
 
 class Client {
-  readonly #requests = { anonymous: new LeakyBucket(), authenticated: new LeakyBucket() };
-  readonly #failures = new LeakyBucket();
+  readonly #rates: GcraTable;
   readonly #accepted = new Set<string>();
   readonly #rejected = new Set<string>();
+  /** New credentials whose requests are unanswered, and since when. They count as failures, or many could be tried at once. */
+  readonly #pending = new Map<string, number>();
 
-  take(kind: 'anonymous' | 'authenticated', perSecond: number): boolean {
-    const bucket = this.#requests[kind];
-    if (bucket.drain(perSecond) + 1 > perSecond * BURST_SECONDS) return false;
-    bucket.level += 1;
-    return true;
+  constructor(limits: readonly RateLimit[]) {
+    this.#rates = new GcraTable(limits.length, limits, 0);
+    for (const key of limits.keys()) this.#rates.setLimit(key, key);
+  }
+
+  take(isAuthenticated: boolean): boolean {
+    return this.#rates.take(isAuthenticated ? AUTHENTICATED : ANONYMOUS, now()) === 0;
   }
 
   /**
@@ -39,28 +50,24 @@ class Client {
    */
   attempt(credential: string): ((status: number) => void) | null {
     const digest = hash('sha256', credential, 'base64');
-    const isKnown = this.#accepted.has(digest) || this.#rejected.has(digest);
-    if (!isKnown && this.#failures.drain(FAILURES_PER_SECOND) + 1 > FAILURES_MAX) return null;
+    if (![this.#accepted, this.#rejected, this.#pending].some((known) => known.has(digest))) {
+      for (const [old, since] of this.#pending) if (now() - since >= PENDING_MS) this.#pending.delete(old);
+      if (this.#rates.left(FAILURES, now()) <= this.#pending.size) return null;
+      this.#pending.set(digest, now());
+    }
     return (status) => {
+      this.#pending.delete(digest);
       if (status < 400) trim(this.#accepted.add(digest), CREDENTIALS_MAX);
       if (status !== 401 || this.#rejected.has(digest)) return;
       this.#accepted.delete(digest);
       trim(this.#rejected.add(digest), CREDENTIALS_MAX);
-      this.#failures.level = this.#failures.drain(FAILURES_PER_SECOND) + 1;
+      this.#rates.take(FAILURES, now());
     };
   }
 }
 
-class LeakyBucket {
-  level = 0;
-  #at = performance.now();
-
-  drain(perSecond: number): number {
-    const now = performance.now();
-    this.level = Math.max(0, this.level - ((now - this.#at) / 1000) * perSecond);
-    this.#at = now;
-    return this.level;
-  }
+function now(): number {
+  return Math.floor(performance.now());
 }
 
 function trim(entries: Set<string> | Map<string, unknown>, max: number): void {

@@ -19,8 +19,8 @@ export interface GuardOptions {
   readonly requestsPerSecond?: number;
   /** Requests with valid credentials have a rate limit of their own, which anonymous requests cannot exhaust. */
   readonly isAuthenticated?: (request: IncomingMessage) => boolean;
-  /** Whether a request without an `Authorization` header is a sign-in, which has failed if its status is 401. */
-  readonly isSignIn?: (request: IncomingMessage) => boolean;
+  /** What a request signs in with; it has failed if the status is 401. Default: its `Authorization` header. */
+  readonly credentialOf?: (request: IncomingMessage) => string | undefined;
   /** Exempts a request from the Host check. Default: all, if neither a loopback address nor `publicUrl` tells the server's name. */
   readonly anyHost?: (request: IncomingMessage) => boolean;
   /** Writes an error. Default: `{"error": message}`. */
@@ -40,12 +40,13 @@ export function createGuardedServer(
   const { host, tls = null, bodyBytesMax = 2 ** 20, requestMsMax = 30_000, requestsPerSecond = 500, refuse = refuseInJson } = options;
   const publicUrl = URL.parse(options.publicUrl ?? '');
   const { anyHost = () => publicUrl === null && !isLoopback(host) } = options;
+  const { credentialOf = ({ headers }) => headers.authorization } = options;
   const listening = host.includes(':') ? `[${host}]` : host.toLowerCase();
   const names = new Set([publicUrl?.hostname ?? listening, listening, 'localhost', '127.0.0.1', '[::1]']);
-  const clients = new Clients();
+  const clients = new Clients(requestsPerSecond, AUTHENTICATED_PER_SECOND);
 
   function refusalOf(request: IncomingMessage, response: ServerResponse): readonly [number, string] | null {
-    const { origin, authorization, 'content-length': length } = request.headers;
+    const { origin, 'content-length': length } = request.headers;
     const authority = (request.headers.host ?? '').toLowerCase();
     // A site whose DNS name was pointed at this address sends its own name.
     if (!names.has(authority.replace(/:\d+$/, '')) && !anyHost(request))
@@ -54,17 +55,15 @@ export function createGuardedServer(
     if (origin !== undefined && origin !== own && origin !== publicUrl?.origin)
       return [403, 'requests from the pages of other sites are not allowed'];
     const client = clients.of(addressOf(request, options.behindProxy === true));
-    const credential = authorization ?? (options.isSignIn?.(request) === true ? request.url : undefined);
+    const credential = credentialOf(request);
     if (credential !== undefined) {
       const settle = client.attempt(credential);
       if (settle === null) return [429, 'too many failed sign-ins from this address; try again in a few seconds'];
       response.once('close', () => settle(response.statusCode));
     }
-    const [kind, rate] =
-      options.isAuthenticated?.(request) === true
-        ? (['authenticated', AUTHENTICATED_PER_SECOND] as const)
-        : (['anonymous', requestsPerSecond] as const);
-    if (!client.take(kind, rate)) return [429, `more than ${rate} requests per second from this address`];
+    const isAuthenticated = options.isAuthenticated?.(request) === true;
+    if (!client.take(isAuthenticated))
+      return [429, `more than ${isAuthenticated ? AUTHENTICATED_PER_SECOND : requestsPerSecond} requests per second from this address`];
     return Number(length) > bodyBytesMax ? [413, `the request body exceeds ${bodyBytesMax} bytes`] : null;
   }
 

@@ -104,6 +104,7 @@ export async function serveModels(options: FrontOptions): Promise<ModelFront> {
     bodyBytesMax: BODY_BYTES_MAX,
     requestMsMax: ARRIVAL_MS_MAX,
     requestsPerSecond: REQUESTS_PER_SECOND,
+    credentialOf: () => undefined, // keys are for the model servers to check
     refuse: (response, status, message) => refuse(response, status === 421 ? 403 : status, message),
   };
   const server = createGuardedServer(guard, (request, response) => front.answer(request, response));

@@ -32,7 +32,7 @@ export interface AccessOptions extends TransportOptions {
 }
 
 export interface Access {
-  readonly guard: Transport & Pick<GuardOptions, 'isAuthenticated' | 'isSignIn'>;
+  readonly guard: Transport & Pick<GuardOptions, 'isAuthenticated' | 'credentialOf'>;
   /** Adds the middleware and the routes that come before all others. */
   install(app: Hono<HttpEnv>): void;
   /** Null without valid credentials. Called again from time to time while a stream is open. */
@@ -69,7 +69,7 @@ export async function openAccess(options: AccessOptions): Promise<Access> {
     guard: {
       ...transport,
       isAuthenticated: (request) => personOf(request) !== null,
-      isSignIn: ({ url = '' }) => url.startsWith(CALLBACK),
+      credentialOf: ({ url = '', headers }) => (url.startsWith(CALLBACK) ? url : headers.authorization),
     },
     install(app) {
       app.use(async (http, next) => {
