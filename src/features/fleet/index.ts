@@ -40,5 +40,4 @@ export type { ActCounts, ActOptions, ActResult, FleetMesh, MemberOutcome, Member
 export { joinMesh } from './mesh/join.ts';
 export { checkRegion, missingUrl, readRegions, type Region } from './cluster/regions/registry.ts';
 export { storedFleets } from './cluster/settings.ts';
-export type { SignalState } from './wire.ts';
 export { gatherThrough } from './mesh/gather-client.ts';

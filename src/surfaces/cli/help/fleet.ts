@@ -1,6 +1,5 @@
 /** The commands that run a fleet of durable agents and talk to it. */
-import { type Flags, HOME } from '../../shared/flags.ts';
-import { ACCESS } from './access-flags.ts';
+import { ACCESS, type Flags, HOME } from '../../shared/flags.ts';
 import { CLUSTER } from './cluster-flags.ts';
 import type { Commands } from './command.ts';
 
