@@ -10,7 +10,9 @@ import { palette } from './theme.ts';
 const EXTENSION = import.meta.url.endsWith('.ts') ? 'ts' : 'js';
 const LIBRARY = 'htm/preact/standalone';
 /** The graph layout needs only `assert` of the kernel, most of which does not run in a browser. */
-const IMPORTS = JSON.stringify({ imports: { [LIBRARY]: '/library', [`/kernel/index.${EXTENSION}`]: `/kernel/assert.${EXTENSION}` } });
+const IMPORTS = JSON.stringify({
+  imports: { [LIBRARY]: '/library', [`/kernel/index.${EXTENSION}`]: `/kernel/assert.${EXTENSION}` },
+});
 const MODULE = /^\/(page(?:\/[a-z][a-z\d-]*)+|kernel\/(?:duration|assert)|structures\/(?:dag|layered))\.(?:ts|js)$/;
 
 export const PAGE_POLICY = [

@@ -22,7 +22,12 @@ const routes = [
     live: 100,
     query: Type.Object({ ...PAGE, q: Type.Optional(Type.String()) }),
     response: Page(Type.Object({ id: Type.String() })),
-    handle: ({ query }) => paginate([...items].filter((id) => id.includes(query.q ?? '')).map((id) => ({ id })), query, ({ id }) => [id]),
+    handle: ({ query }) =>
+      paginate(
+        [...items].filter((id) => id.includes(query.q ?? '')).map((id) => ({ id })),
+        query,
+        ({ id }) => [id],
+      ),
   }),
   route({
     id: 'removeItem',
@@ -47,14 +52,17 @@ describe.skipIf(noChromium)('with Chromium, the frame of the console', { timeout
   const ids = () => ui.page.locator('tbody td:first-child').allInnerTexts();
   const rowsAre = (...wanted: string[]) => ui.until(async () => expect(await ids()).toEqual(wanted));
   const focusIs = (selector: string) =>
-    ui.until(async () => expect(await ui.page.evaluate((one) => document.activeElement.matches(one), selector), selector).toBe(true));
+    ui.until(async () =>
+      expect(await ui.page.evaluate((one) => document.activeElement.matches(one), selector), selector).toBe(true),
+    );
   const type = async (...keys: string[]) => {
     for (const key of keys) await ui.page.keyboard.press(key);
   };
 
   beforeAll(async () => {
     const gallery = readFileSync(new URL('gallery.mjs', import.meta.url), 'utf8');
-    const serveGallery = ({ app }) => void app.get('/page/views/index.ts', (http) => http.body(gallery, 200, { 'Content-Type': 'text/javascript' }));
+    const serveGallery = ({ app }) =>
+      void app.get('/page/views/index.ts', (http) => http.body(gallery, 200, { 'Content-Type': 'text/javascript' }));
     api = await startApi({ routes, mounts: [serveGallery] });
     ui = await openConsole(api.url);
   }, 120_000);
@@ -158,7 +166,11 @@ describe.skipIf(noChromium)('with Chromium, the frame of the console', { timeout
         Object.defineProperty(document, 'hidden', { value: hidden, configurable: true });
         document.dispatchEvent(new Event('visibilitychange'));
       }, value);
-    for (const [hidden, open] of [[false, 3], [true, 0], [false, 3]]) {
+    for (const [hidden, open] of [
+      [false, 3],
+      [true, 0],
+      [false, 3],
+    ]) {
       await setHidden(hidden);
       await ui.until(async () => expect(streams.size).toBe(open));
     }
@@ -206,5 +218,6 @@ describe.skipIf(noChromium)('with Chromium, the frame of the console', { timeout
     const tab = await ui.context.newPage();
     await tab.goto(`${ui.origin}/#/inbox?q=f`);
     expect(await tab.innerText('tbody td')).toBe('f');
+    await tab.close();
   });
 });

@@ -1,5 +1,5 @@
-// Runs in the browser in place of the console's views: every component, on the routes of frame.test.ts.
-import * as ui from '/page/ui.ts';
+// Served in place of the page's views/index.ts: every component, on the routes of frame.test.ts.
+import * as ui from '../ui.ts';
 
 const { html, link, path } = ui;
 const MARKUP = '<img src=x onerror=alert(1)>';
@@ -15,36 +15,86 @@ function List({ query }) {
     {
       title: '',
       cell: (item) =>
-        html`<${ui.Action} label="Remove…" role="approver" kind="danger" run=${remove(item)} done="Removed" confirm=${{ title: `Remove ${item.id}?`, body: 'It cannot be restored.', comment: 'optional' }} />`,
+        html`<${ui.Action}
+          label="Remove…"
+          role="approver"
+          kind="danger"
+          run=${remove(item)}
+          done="Removed"
+          confirm=${{ title: `Remove ${item.id}?`, body: 'It cannot be restored.', comment: 'optional' }}
+        />`,
     },
   ];
   return html`<${ui.PageHeader} title="Items" lede="A list that changes." />
-    <div class="row"><${ui.Search} label="Search items" /><${ui.Select} label="State" param="state" options=${[['', 'All'], 'held']} /></div>
-    <${ui.Table} label="Items" paged=${items} columns=${columns} rowKey=${(item) => item.id} href=${(item) => link(path`/inbox/${item.id}`)} empty=${html`<${ui.Empty} title="No items" command="skein run">Nothing matches.<//>`} />`;
+    <div class="row">
+      <${ui.Search} label="Search items" /><${ui.Select} label="State" param="state" options=${[['', 'All'], 'held']} />
+    </div>
+    <${ui.Table}
+      label="Items"
+      paged=${items}
+      columns=${columns}
+      rowKey=${(item) => item.id}
+      href=${(item) => link(path`/inbox/${item.id}`)}
+      empty=${html`<${ui.Empty} title="No items" command="skein run">Nothing matches.<//>`}
+    />`;
 }
 
 function Item({ params, query }) {
   const live = [1, 2, 3, 4, 5, 6, 7].map((limit) => ui.useLive(`/items?limit=${limit}`));
   if (query.tab === 'broken') throw new Error('the planted fault');
   const tones = ['ok', 'busy', 'review', 'bad', 'idle'];
-  const nodes = [...tones, 'alone'].map((id, i) => ({ id, label: id, lines: [MARKUP], tone: tones[i], href: ui.linkHere({ node: id }) }));
-  const edges = ['ok busy', 'ok review', 'busy bad', 'review bad', 'bad idle', 'bad busy', 'idle idle', 'ok missing'].map((pair) => {
-    const [from, to] = pair.split(' ');
-    return { from, to, label: 'Ticket', strong: pair === 'ok busy' };
-  });
-  const lanes = tones.map((tone, i) => ({ label: tone, depth: i % 2, bars: [{ from: i * 900, to: i * 1000 + 800, tone, label: tone }] }));
-  const value = { text: `${MARKUP}\u202e`, long: 'x'.repeat(1_000_000), list: Array.from({ length: 100_000 }, (_, i) => i), nested: { ok: true } };
-  const aside = html`<h2>Input</h2><${ui.Facts} of=${{ Id: params.id, Owner: 'support/triage' }} /><${ui.Json} value=${value} /><${ui.Code} text="exit 1" />`;
-  const stats = [{ label: 'Spent', value: ui.formatDollars(1.86), note: 'of $5.00', share: 0.37 }, { label: 'Failed', value: 2, tone: 'bad' }];
-  return html`<${ui.PageHeader} title=${params.id} trail=${[['Items', link('/inbox')]]} status=${html`<${ui.Badge} tone="busy">running<//>`}>
+  const nodes = [...tones, 'alone'].map((id, i) => ({
+    id,
+    label: id,
+    lines: [MARKUP],
+    tone: tones[i],
+    href: ui.linkHere({ node: id }),
+  }));
+  const edges = ['ok busy', 'ok review', 'busy bad', 'review bad', 'bad idle', 'bad busy', 'idle idle', 'ok missing'].map(
+    (pair) => {
+      const [from, to] = pair.split(' ');
+      return { from, to, label: 'Ticket', strong: pair === 'ok busy' };
+    },
+  );
+  const lanes = tones.map((tone, i) => ({
+    label: tone,
+    depth: i % 2,
+    bars: [{ from: i * 900, to: i * 1000 + 800, tone, label: tone }],
+  }));
+  const value = {
+    text: `${MARKUP}\u202e`,
+    long: 'x'.repeat(1_000_000),
+    list: Array.from({ length: 100_000 }, (_, i) => i),
+    nested: { ok: true },
+  };
+  const aside = html`<h2>Input</h2>
+    <${ui.Facts} of=${{ Id: params.id, Owner: 'support/triage' }} /><${ui.Json} value=${value} /><${ui.Code} text="exit 1" />`;
+  const stats = [
+    { label: 'Spent', value: ui.formatDollars(1.86), note: 'of $5.00', share: 0.37 },
+    { label: 'Failed', value: 2, tone: 'bad' },
+  ];
+  return html`<${ui.PageHeader}
+      title=${params.id}
+      trail=${[['Items', link('/inbox')]]}
+      status=${html`<${ui.Badge} tone="busy">running<//>`}
+    >
       <${ui.Action} label="Retry" role="operator" kind="primary" run=${() => ui.api.post('/items/missing')} />
     <//>
     <${ui.Stats} items=${stats} />
-    <${ui.Tabs} tabs=${[{ id: 'graph', label: 'Graph', count: 6 }, { id: 'broken', label: 'Broken' }]} />
+    <${ui.Tabs}
+      tabs=${[
+        { id: 'graph', label: 'Graph', count: 6 },
+        { id: 'broken', label: 'Broken' },
+      ]}
+    />
     <${ui.Split} label="Details" aside=${aside}>
-      <${ui.Panel} title="Agents"><${ui.Graph} label="Agents" width=${130} nodes=${nodes} edges=${edges} current=${query.node} /><//>
+      <${ui.Panel} title="Agents"
+        ><${ui.Graph} label="Agents" width=${130} nodes=${nodes} edges=${edges} current=${query.node}
+      /><//>
       <${ui.Timeline} label="Steps" lanes=${lanes} />
-      <div class="row">${live.map((one) => html`<${ui.Load} of=${one}>${({ items }) => html`<span class="first">${items[0].id}</span>`}<//>`)}</div>
+      <div class="row">
+        ${live.map((one) => html`<${ui.Load} of=${one}>${({ items }) => html`<span class="first">${items[0].id}</span>`}<//>`)}
+      </div>
     <//>`;
 }
 

@@ -29,7 +29,7 @@ function injectFaults() {
   };
   globalThis.fetch = async (url, init = {}) => {
     const faultOf = () => sessionStorage.getItem('fault');
-    const isData = String(url).startsWith('/api/v1/') && url !== '/api/v1/server';
+    const isData = typeof url === 'string' && url.startsWith('/api/v1/') && url !== '/api/v1/server';
     if (isData) while (faultOf() === 'hold') await changed.promise;
     if (faultOf() === 'cut') throw new TypeError('Failed to fetch');
     if (isData && faultOf() === 'fail') return Response.json({ code: 'storage', detail: 'the planted failure' }, { status: 500 });
@@ -41,7 +41,12 @@ function injectFaults() {
 /** `url` is the address that the server prints. `close` fails if the page logged an error or broke its security policy. */
 export async function openConsole(url: string, contextOptions = {}) {
   const browser = await openBrowser();
-  const context = await browser.newContext({ viewport: DESKTOP, colorScheme: 'light', reducedMotion: 'reduce', ...contextOptions });
+  const context = await browser.newContext({
+    viewport: DESKTOP,
+    colorScheme: 'light',
+    reducedMotion: 'reduce',
+    ...contextOptions,
+  });
   context.setDefaultTimeout(TIMEOUT_MS);
   await context.addInitScript(injectFaults);
   const page = await context.newPage();
@@ -100,7 +105,9 @@ export async function openConsole(url: string, contextOptions = {}) {
     await shot(`${name}-dark`);
     await page.setViewportSize(PHONE);
     await shot(`${name}-phone`);
-    expect(await page.evaluate(() => document.documentElement.scrollWidth), 'the width on a phone').toBeLessThanOrEqual(PHONE.width);
+    expect(await page.evaluate(() => document.documentElement.scrollWidth), 'the width on a phone').toBeLessThanOrEqual(
+      PHONE.width,
+    );
     await page.setViewportSize(DESKTOP);
     await setTheme('light');
   }

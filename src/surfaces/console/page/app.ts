@@ -21,7 +21,12 @@ function App(): View {
 
 function SignedIn(): View {
   const server = useData<Session>('/server', SESSION_MS);
-  if (server.data === undefined) return html`<main class="gate"><${Brand} /><h1 class="hidden">Console</h1><${Load} of=${server}>${() => null}<//></main>`;
+  if (server.data === undefined)
+    return html`<main class="gate">
+      <${Brand} />
+      <h1 class="hidden">Console</h1>
+      <${Load} of=${server}>${() => null}<//>
+    </main>`;
   session.set(server.data);
   endSignIn();
   return html`<${Frame} areas=${areas} />`;
@@ -34,15 +39,27 @@ function SignIn(): View {
   }, []);
   const submit = (event: Event): void => {
     event.preventDefault();
-    setToken((event.target as HTMLFormElement).querySelector('input')!.value.trim().replace(/^.*[#?&]k=/, ''));
+    setToken(
+      (event.target as HTMLFormElement)
+        .querySelector('input')!
+        .value.trim()
+        .replace(/^.*[#?&]k=/, ''),
+    );
   };
   const form = html`<form class="stack" onSubmit=${submit}>
-    <p>The token is missing or no longer valid. Open or paste the URL that <code>skein console</code> or <code>skein up</code> printed.</p>
+    <p>
+      The token is missing or no longer valid. Open or paste the URL that <code>skein console</code> or
+      <code>skein up</code> printed.
+    </p>
     <label class="field">URL or token<input type="password" autocomplete="off" required /></label>
     <button type="submit" class="button primary">Sign in</button>
   </form>`;
   const Custom = areas.find((area) => area.SignIn !== undefined)?.SignIn;
-  return html`<main class="gate"><${Brand} /><h1>Sign in</h1>${Custom === undefined ? form : html`<${Custom}>${form}<//>`}</main>`;
+  return html`<main class="gate">
+    <${Brand} />
+    <h1>Sign in</h1>
+    ${Custom === undefined ? form : html`<${Custom}>${form}<//>`}
+  </main>`;
 }
 
 const sheet = new CSSStyleSheet();

@@ -29,5 +29,8 @@ export function plural(count: number, one: string, many = `${one}s`): string {
 
 /** Shows control and text-direction characters as escapes, so that text cannot pass for other text. */
 export function visible(text: string): string {
-  return text.replaceAll(/(?![\t\n]|\r\n)[\p{Cc}\u202a-\u202e\u2066-\u2069]/gu, (char) => `\\u${char.charCodeAt(0).toString(16).padStart(4, '0')}`);
+  return text.replaceAll(
+    /(?![\t\n]|\r\n)[\p{Cc}\u202a-\u202e\u2066-\u2069]/gu,
+    (char) => `\\u${char.charCodeAt(0).toString(16).padStart(4, '0')}`,
+  );
 }

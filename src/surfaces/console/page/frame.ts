@@ -53,7 +53,9 @@ export function Frame({ areas }: Props): View {
   useShortcut('j', 'Next row', () => moveRow(1));
   useShortcut('k', 'Previous row', () => moveRow(-1));
   useShortcut('/', 'Search', () => main.current!.querySelector<HTMLElement>('input[type=search]')?.focus());
-  useShortcut('Escape', 'Close a dialog, or go up one level', () => main.current!.querySelector<HTMLElement>('.trail a:last-child')?.click());
+  useShortcut('Escape', 'Close a dialog, or go up one level', () =>
+    main.current!.querySelector<HTMLElement>('.trail a:last-child')?.click(),
+  );
   const skip = (event: Event): void => {
     event.preventDefault(); // the fragment belongs to the router
     main.current!.focus();
@@ -67,7 +69,10 @@ export function Frame({ areas }: Props): View {
       ${
         lostAt !== null &&
         html`<div class="notice tone-busy row lost" role="alert">
-          <span><b>Disconnected since ${clock(lostAt)}.</b> The server has stopped or is unreachable, so this page may be out of date. Reconnecting…</span>
+          <span
+            ><b>Disconnected since ${clock(lostAt)}.</b> The server has stopped or is unreachable, so this page may be out of
+            date. Reconnecting…</span
+          >
           <button type="button" class="button" onClick=${reconnect}>Retry now</button>
         </div>`
       }
@@ -88,7 +93,9 @@ function CurrentView({ areas, path }: Props & { readonly path: string }): View {
     .filter(([pattern]) => match(pattern, path) !== null)
     .toSorted(([a], [b]) => fixedParts(b) - fixedParts(a));
   if (found !== undefined) return html`<${found[1]} params=${match(found[0], path)} query=${query} />`;
-  return html`<${PageHeader} title="Not found" /><${Empty} title="The console has no such page">Choose a section, or check the link.<//>`;
+  return html`<${PageHeader} title="Not found" /><${Empty} title="The console has no such page"
+      >Choose a section, or check the link.<//
+    >`;
 }
 
 /** A part that fails to draw leaves the rest of the page, and its halt button, usable. */
@@ -120,8 +127,18 @@ function TopBar({ areas, isLost }: Props & { readonly isLost: boolean }): View {
   return html`<header class="top">
     <${Brand} />
     <span class="where" title=${directory}>${directory.split('/').at(-1)}</span>
-    <span class=${`connection tone-${isLost ? 'bad' : 'ok'}`} data-state=${isLost ? 'disconnected' : 'connected'}>${isLost ? 'disconnected' : 'live'}</span>
-    <button type="button" class="tool keys" aria-label="Keyboard shortcuts" title="Keyboard shortcuts" onClick=${() => open('help')}><${Icon} name="help" /></button>
+    <span class=${`connection tone-${isLost ? 'bad' : 'ok'}`} data-state=${isLost ? 'disconnected' : 'connected'}
+      >${isLost ? 'disconnected' : 'live'}</span
+    >
+    <button
+      type="button"
+      class="tool keys"
+      aria-label="Keyboard shortcuts"
+      title="Keyboard shortcuts"
+      onClick=${() => open('help')}
+    >
+      <${Icon} name="help" />
+    </button>
     <button type="button" class="tool" aria-label=${theme} title=${theme} onClick=${toggleTheme}><${Icon} name="theme" /></button>
     <button type="button" class="tool person" title=${`Signed in as ${person.name}`} onClick=${() => open('account')}>
       <${Icon} name="person" /><span>${person.name} <span class="dim">${person.roles.join(', ')}</span></span>
@@ -131,7 +148,9 @@ function TopBar({ areas, isLost }: Props & { readonly isLost: boolean }): View {
     ${
       dialog === 'account' &&
       html`<${Dialog} title=${person.name} onClose=${close}>
-        <${Facts} of=${{ Roles: person.roles.join(', '), 'Signed in with': person.how, Repository: repository, 'State directory': home, Cluster: cluster.join(', '), Version: version }} />
+        <${Facts}
+          of=${{ Roles: person.roles.join(', '), 'Signed in with': person.how, Repository: repository, 'State directory': home, Cluster: cluster.join(', '), Version: version }}
+        />
         ${areas.map(({ Account }) => Account && html`<${Account} />`)}${closeButton}
       <//>`
     }
@@ -140,13 +159,27 @@ function TopBar({ areas, isLost }: Props & { readonly isLost: boolean }): View {
 
 function Shortcuts(): View {
   return html`<dl class="facts">
-    ${useStore(shortcuts).map(({ keys, title }) => html`<dt>${keys.split(' ').map((key) => html`<kbd>${key}</kbd> `)}</dt><dd>${title}</dd>`)}
+    ${useStore(shortcuts).map(
+      ({ keys, title }) =>
+        html`<dt>${keys.split(' ').map((key) => html`<kbd>${key}</kbd> `)}</dt>
+          <dd>${title}</dd>`,
+    )}
   </dl>`;
 }
 
 export function Brand(): View {
-  const birds = [[22, 10, 2.6], [15, 7.4, 2], [15, 12.6, 2], [8.6, 5, 1.6], [8.6, 15, 1.6], [3, 2.8, 1.2], [3, 17.2, 1.2]];
+  const birds = [
+    [22, 10, 2.6],
+    [15, 7.4, 2],
+    [15, 12.6, 2],
+    [8.6, 5, 1.6],
+    [8.6, 15, 1.6],
+    [3, 2.8, 1.2],
+    [3, 17.2, 1.2],
+  ];
   return html`<b class="brand">
-    <svg viewBox="0 0 28 20" width="28" height="20" aria-hidden="true">${birds.map(([x, y, r]) => html`<circle cx=${x} cy=${y} r=${r} />`)}</svg>skein
+    <svg viewBox="0 0 28 20" width="28" height="20" aria-hidden="true">
+      ${birds.map(([x, y, r]) => html`<circle cx=${x} cy=${y} r=${r} />`)}</svg
+    >skein
   </b>`;
 }

@@ -3,7 +3,19 @@ import { act, Said } from './act.ts';
 import { send } from './api.ts';
 import type { Answer, Now } from './data.ts';
 import { Store, useStore } from './store.ts';
-import { type Area, Dialog, HoldButton, html, Icon, useEffect, useRefusal, useShortcut, useState, type View, whole } from './ui.ts';
+import {
+  type Area,
+  Dialog,
+  HoldButton,
+  html,
+  Icon,
+  useEffect,
+  useRefusal,
+  useShortcut,
+  useState,
+  type View,
+  whole,
+} from './ui.ts';
 
 const LOOK_MS = 5000;
 const state = new Store<Now | null>(null);
@@ -13,7 +25,7 @@ export const HALT: Area = { Toolbar: HaltButton, Banner: HaltBanner };
 async function look(): Promise<void> {
   const reader = (await send('/live')).body!.pipeThrough(new TextDecoderStream()).getReader();
   let text = '';
-  for (let done = false; !done && !text.includes('\n'); ) {
+  for (let done = false; !done && !text.includes('\n');) {
     const part = await reader.read();
     [done, text] = [part.done, text + (part.value ?? '')];
   }
@@ -25,7 +37,8 @@ function HaltBanner(): View | null {
   const halts = useStore(state)?.halts ?? [];
   if (halts.length === 0) return null;
   return html`<p class="notice tone-bad halted" role="alert">
-    ${halts.map(({ id, scope, level }) => `${scope} is ${level} (${id})`).join(', ')}. To resume, run in a terminal: <code>skein resume ${halts[0]!.id}</code>
+    ${halts.map(({ id, scope, level }) => `${scope} is ${level} (${id})`).join(', ')}. To resume, run in a terminal:
+    <code>skein resume ${halts[0]!.id}</code>
   </p>`;
 }
 
@@ -38,7 +51,9 @@ function HaltButton(): View {
     refresh();
     return () => clearInterval(timer);
   }, [isOpen]);
-  return html`<button type="button" class="button danger halt" onClick=${() => setOpen(true)}><${Icon} name="stop" />Halt…</button>
+  return html`<button type="button" class="button danger halt" onClick=${() => setOpen(true)}>
+      <${Icon} name="stop" />Halt…
+    </button>
     ${isOpen && html`<${HaltDialog} close=${() => setOpen(false)} />`}`;
 }
 
@@ -55,7 +70,9 @@ function HaltDialog({ close }: { readonly close: () => void }): View {
     ...(scope === 'all' && mesh !== null ? [`${whole(mesh.status.active)} in the mesh`] : []),
   ];
   const choice = (name: string, value: string, current: string, set: (value: string) => void, text: View | string): View =>
-    html`<label><input type="radio" name=${name} checked=${current === value} onChange=${() => set(value)} /><span>${text}</span></label>`;
+    html`<label
+      ><input type="radio" name=${name} checked=${current === value} onChange=${() => set(value)} /><span>${text}</span></label
+    >`;
   return html`<${Dialog} title="Halt work here?" onClose=${close}>
     <fieldset>
       <legend>Level</legend>
@@ -67,11 +84,16 @@ function HaltDialog({ close }: { readonly close: () => void }): View {
       ${choice('scope', 'all', scope, setScope, 'everything in this directory')}
       ${running !== null && choice('scope', `run/${running.run}`, scope, setScope, `run ${running.run}`)}
     </fieldset>
-    <p class="dim">${reached.length > 0 && `Affected agents: ${reached.join(', ')}. `}To resume, you need a terminal and your signing key. ${refusal}</p>
+    <p class="dim">
+      ${reached.length > 0 && `Affected agents: ${reached.join(', ')}. `}To resume, you need a terminal and your signing key.
+      ${refusal}
+    </p>
     ${done !== null && html`<${Said} answer=${done} />`}
     <div class="row end">
       <button type="button" class="button" onClick=${close}>${done === null ? 'Keep running' : 'Close'}</button>
-      <${HoldButton} disabled=${refusal !== '' || done?.ok === true} onHeld=${() => void act([verb, scope]).then(setDone)}>Hold to ${verb}<//>
+      <${HoldButton} disabled=${refusal !== '' || done?.ok === true} onHeld=${() => void act([verb, scope]).then(setDone)}
+        >Hold to ${verb}<//
+      >
     </div>
   <//>`;
 }

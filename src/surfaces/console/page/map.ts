@@ -85,6 +85,7 @@ function paint(canvas: HTMLCanvasElement, { width, height, pixels }: CellMap, pa
     const rgb = Number.parseInt(color.slice(1), 16);
     return 0xff000000 | ((rgb & 0xff) << 16) | (rgb & 0xff00) | (rgb >> 16); // as bytes lie in memory
   });
+  colors[0] = 0; // the background shows through
   const out = new Uint32Array(image.data.buffer);
   for (let i = 0; i < pixels.length; i++) out[i] = colors[pixels[i]!]!;
   context.putImageData(image, 0, 0);

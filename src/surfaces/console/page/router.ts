@@ -11,8 +11,8 @@ export interface Place {
 export const place = new Store<Place>(readPlace());
 
 export function readPlace(): Place {
-  const [, path = '', search = ''] = /^#?(\/[^?]*)?\??(.*)$/.exec(location.hash)!;
-  return { path: path.replace(/\/+$/, ''), query: Object.fromEntries(new URLSearchParams(search)) };
+  const [, given = '', search = ''] = /^#?(\/[^?]*)?\??(.*)$/.exec(location.hash)!;
+  return { path: given.replace(/\/+$/, ''), query: Object.fromEntries(new URLSearchParams(search)) };
 }
 
 /** A template that percent-encodes its values: path`/fleets/${name}`. For API paths and for links. */
@@ -56,7 +56,9 @@ export function match(pattern: string, actual: string): Record<string, string> |
   const [wanted, given] = [pattern.split('/'), actual.split('/')];
   if (wanted.length !== given.length || wanted.some((part, i) => !part.startsWith(':') && part !== given[i])) return null;
   try {
-    return Object.fromEntries(wanted.flatMap((part, i) => (part.startsWith(':') ? [[part.slice(1), decodeURIComponent(given[i]!)]] : [])));
+    return Object.fromEntries(
+      wanted.flatMap((part, i) => (part.startsWith(':') ? [[part.slice(1), decodeURIComponent(given[i]!)]] : [])),
+    );
   } catch {
     return null; // malformed percent-encoding
   }

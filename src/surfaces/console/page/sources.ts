@@ -59,7 +59,7 @@ export class Source extends Store<Loaded<unknown>> {
 
   /** Hidden tabs keep no connection. */
   onVisibility(): void {
-    if (this.#pace !== 'once' || this.value.state !== 'ready') this.reload();
+    if (this.#pace !== 'once') this.reload();
   }
 
   /** An open stream reports changes by itself. */
@@ -70,7 +70,7 @@ export class Source extends Store<Loaded<unknown>> {
   reload(): void {
     this.#stop.abort();
     this.#stop = new AbortController();
-    if (this.#users > 0 && !document.hidden) void this.#run(this.#stop.signal);
+    if (this.#users > 0 && (this.#pace === 'once' || !document.hidden)) void this.#run(this.#stop.signal);
   }
 
   async #run(signal: AbortSignal): Promise<void> {
@@ -104,7 +104,8 @@ export class Source extends Store<Loaded<unknown>> {
     try {
       heard();
       const response = await send(`/api/v1${this.#path}`, { signal, headers: mayStream ? { accept: 'text/event-stream' } : {} });
-      if (response.headers.get('content-type')?.startsWith('text/event-stream') !== true) return this.#succeed(await response.json());
+      if (response.headers.get('content-type')?.startsWith('text/event-stream') !== true)
+        return this.#succeed(await response.json());
       this.#isStreaming = true;
       for await (const { event, data } of eventsOf(response, heard))
         if (event === 'problem') this.#fail(data as Problem);
@@ -124,7 +125,11 @@ export class Source extends Store<Loaded<unknown>> {
   }
 
   #fail(problem: Problem): void {
-    this.set({ state: problem.status === 0 ? 'disconnected' : 'error', data: isTransient(problem) ? this.value.data : undefined, problem });
+    this.set({
+      state: problem.status === 0 ? 'disconnected' : 'error',
+      data: isTransient(problem) ? this.value.data : undefined,
+      problem,
+    });
     updateConnection();
   }
 }

@@ -7,6 +7,9 @@ const RETURN_TO = 'skein-return-to';
 /** Reaches only tabs of the same origin, which includes the port. */
 const tabs = new BroadcastChannel(TOKEN);
 
+/** A hidden tab may keep offering a token that has expired. */
+const refused = new Set<string>();
+
 export const token = new Store(sessionStorage.getItem(TOKEN) ?? '');
 
 export function setToken(value: string): void {
@@ -27,12 +30,13 @@ export function followAddress(home: string): void {
   addEventListener('hashchange', read);
   tabs.addEventListener('message', ({ data }: MessageEvent<string | null>) => {
     if (data === null && token.value !== '') tabs.postMessage(token.value);
-    if (data !== null && sessionStorage.getItem(RETURN_TO) !== null) setToken(data);
+    if (data !== null && !refused.has(data) && sessionStorage.getItem(RETURN_TO) !== null) setToken(data);
   });
 }
 
 /** Remembers the view, and asks the other tabs for their token, so that a link opens in a new tab. */
 export function beginSignIn(): void {
+  refused.add(token.value);
   setToken('');
   sessionStorage.setItem(RETURN_TO, location.hash);
   tabs.postMessage(null);

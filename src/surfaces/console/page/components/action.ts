@@ -37,7 +37,16 @@ export function Action<T>(props: ActionProps<T>): View {
     else if (confirm === undefined) void start(() => perform(props, {}));
     else overlay.set(html`<${Confirm} action=${props} />`);
   };
-  return html`<button type="button" class=${`button ${kind}`} title=${reason || undefined} aria-disabled=${reason !== ''} aria-busy=${isPending} onClick=${press}>${label}</button>
+  return html`<button
+      type="button"
+      class=${`button ${kind}`}
+      title=${reason || undefined}
+      aria-disabled=${reason !== ''}
+      aria-busy=${isPending}
+      onClick=${press}
+    >
+      ${label}
+    </button>
     ${problem !== null && html`<${Failure} problem=${problem} />`}`;
 }
 
@@ -86,12 +95,20 @@ function Confirm<T>({ action }: { readonly action: ActionProps<T> }): View {
       ${typeof body === 'string' ? html`<p>${body}</p>` : body}
       ${
         comment !== undefined &&
-        html`<label class="field">${comment === 'optional' ? 'Comment (optional)' : 'Comment'}<textarea name="comment" rows="3" required=${comment === 'required'}></textarea></label>`
+        html`<label class="field"
+          >${comment === 'optional' ? 'Comment (optional)' : 'Comment'}<textarea
+            name="comment"
+            rows="3"
+            required=${comment === 'required'}
+          ></textarea>
+        </label>`
       }
       ${problem !== null && html`<${Failure} problem=${problem} />`}
       <div class="row end">
         <button type="button" class="button" onClick=${close}>Close</button>
-        <button type="submit" class=${`button ${action.kind ?? 'primary'}`} aria-busy=${isPending}>${action.label.replace(/…$/, '')}</button>
+        <button type="submit" class=${`button ${action.kind ?? 'primary'}`} aria-busy=${isPending}>
+          ${action.label.replace(/…$/, '')}
+        </button>
       </div>
     </form>
   <//>`;

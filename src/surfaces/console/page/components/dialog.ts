@@ -11,7 +11,10 @@ export function Dialog(props: { readonly title: string; readonly onClose: () => 
   useLayoutEffect(() => {
     const opener = document.activeElement as HTMLElement | null;
     dialog.current!.showModal();
-    return () => queueMicrotask(() => (opener?.isConnected === true ? opener : document.querySelector('main'))?.focus({ preventScroll: true }));
+    return () =>
+      queueMicrotask(() =>
+        (opener?.isConnected === true ? opener : document.querySelector('main'))?.focus({ preventScroll: true }),
+      );
   }, []);
   return html`<dialog ref=${dialog} aria-label=${props.title} onClose=${props.onClose}>
     <h2>${props.title}</h2>

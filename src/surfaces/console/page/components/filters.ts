@@ -14,7 +14,13 @@ export function Search(props: { readonly label: string; readonly param?: string;
     navigate(linkHere({ [param]: input.current!.value.trim() }));
   };
   return html`<form class="search" onSubmit=${apply}>
-    <input ref=${input} type="search" aria-label=${label} placeholder=${placeholder} onInput=${(event: Event) => input.current!.value === '' && apply(event)} />
+    <input
+      ref=${input}
+      type="search"
+      aria-label=${label}
+      placeholder=${placeholder}
+      onInput=${(event: Event) => input.current!.value === '' && apply(event)}
+    />
   </form>`;
 }
 

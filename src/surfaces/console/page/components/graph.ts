@@ -48,22 +48,35 @@ export function Graph({ label, nodes, edges: given, current, width: namedWidth =
     const [column, row] = places.get(id)!;
     return [MARGIN + column * (width + across), MARGIN + row * (height + down)];
   };
+  const size = { width: columns * (width + across) - across + 2 * MARGIN, height: rows * (height + down) - down + 2 * MARGIN };
   const line = (edge: GraphEdge): View => {
     const [[fromX, fromY], [x2, toY]] = [cornerOf(edge.from), cornerOf(edge.to)];
     const [x1, y1, y2] = [fromX + width, fromY + height / 2, toY + height / 2];
     const isBack = x2 < x1;
-    const [middle, low] = [(x1 + x2) / 2, Math.max(fromY, toY) + height + 8];
-    const d = isBack ? `M${x1} ${y1}h10V${low}H${x2 - 14}V${y2}H${x2}` : `M${x1} ${y1}C${middle} ${y1} ${middle} ${y2} ${x2} ${y2}`;
-    return html`<path class=${edge.strong === true ? 'strong' : ''} stroke-dasharray=${isBack ? '4 3' : undefined} d=${isNamed ? `${d}m-5-4l5 4-5 4` : d} />
+    const [middle, low] = [(x1 + x2) / 2, edge.from === edge.to ? fromY + height + 8 : size.height - 7];
+    const d = isBack
+      ? `M${x1} ${y1}h10V${low}H${x2 - 14}V${y2}H${x2}`
+      : `M${x1} ${y1}C${middle} ${y1} ${middle} ${y2} ${x2} ${y2}`;
+    return html`<path
+        class=${edge.strong === true ? 'strong' : ''}
+        stroke-dasharray=${isBack ? '4 3' : undefined}
+        d=${isNamed ? `${d}m-5-4l5 4-5 4` : d}
+      />
       ${isNamed && edge.label !== undefined && html`<text x=${middle} y=${isBack ? low + 4 : (y1 + y2) / 2 - 5} text-anchor="middle">${edge.label}</text>`}`;
   };
   const box = (node: GraphNode): View => {
     const [left, top] = places.has(node.id) ? cornerOf(node.id) : [];
-    return html`<${node.href === undefined ? 'div' : 'a'} key=${node.id} class=${`node tone-${node.tone ?? 'idle'}`} href=${node.href} title=${node.label} aria-current=${node.id === current} style=${{ left, top, width, height }}>
+    return html`<${node.href === undefined ? 'div' : 'a'}
+      key=${node.id}
+      class=${`node tone-${node.tone ?? 'idle'}`}
+      href=${node.href}
+      title=${node.label}
+      aria-current=${node.id === current}
+      style=${{ left, top, width, height }}
+    >
       ${isNamed && html`<b>${node.label}</b>`}${isNamed && node.lines?.map((text) => html`<span>${text}</span>`)}
     <//>`;
   };
-  const size = { width: columns * (width + across) - across + 2 * MARGIN, height: rows * (height + down) - down + 2 * MARGIN };
   const drawn = edges.filter((edge, i) => i < EDGES_MAX || edge.strong === true);
   return html`<div class=${`graph ${isNamed ? '' : 'dense'}`} role="group" aria-label=${label} tabindex="0">
     ${
@@ -83,10 +96,18 @@ function layOut(edges: readonly GraphEdge[]): { places: Map<string, [number, num
   const index = new Map(ids.map((id, i) => [id, i]));
   let pairs = edges.map(({ from, to }) => [index.get(from)!, index.get(to)!] as const).filter(([from, to]) => from !== to);
   for (;;) {
-    const built = buildDag(ids.length, pairs.map(([from]) => from), pairs.map(([, to]) => to));
+    const built = buildDag(
+      ids.length,
+      pairs.map(([from]) => from),
+      pairs.map(([, to]) => to),
+    );
     if (built.ok) {
       const { layer, row, rows, layers, sizes } = layered(built.dag);
-      return { places: new Map(ids.map((id, i) => [id, [layer[i]!, row[i]! + (rows - sizes[layer[i]!]!) / 2]])), columns: layers, rows };
+      return {
+        places: new Map(ids.map((id, i) => [id, [layer[i]!, row[i]! + (rows - sizes[layer[i]!]!) / 2]])),
+        columns: layers,
+        rows,
+      };
     }
     // In each cycle, leave out the edge that returns to its earliest node.
     const closing = built.cycles.map((cycle) => {

@@ -4,7 +4,11 @@ import type { Content, View } from '../figures.ts';
 
 const HOLD_MS = 800;
 
-export function HoldButton(props: { readonly onHeld: () => void; readonly disabled?: boolean; readonly children: Content }): View {
+export function HoldButton(props: {
+  readonly onHeld: () => void;
+  readonly disabled?: boolean;
+  readonly children: Content;
+}): View {
   const [isHeld, setHeld] = useState(false);
   const latest = useRef(props);
   latest.current = props;
@@ -24,5 +28,7 @@ export function HoldButton(props: { readonly onHeld: () => void; readonly disabl
     onPointerLeave=${release}
     onKeyUp=${release}
     onBlur=${release}
-  >${props.children}</button>`;
+  >
+    ${props.children}
+  </button>`;
 }

@@ -19,7 +19,10 @@ export function PageHeader({ title, trail = [], status, lede, children }: PageHe
   return html`<div class="page-head">
     <div>
       ${trail.length > 0 && html`<nav class="trail" aria-label="Breadcrumb">${trail.map(([label, href]) => html`<a href=${href}>${label}</a>`)}</nav>`}
-      <div class="row"><h1>${title}</h1>${status}</div>
+      <div class="row">
+        <h1>${title}</h1>
+        ${status}
+      </div>
       ${lede != null && html`<p class="lede">${lede}</p>`}
     </div>
     <div class="row">${children}</div>
@@ -52,12 +55,21 @@ export function Stats({ items }: { readonly items: readonly (Stat | false | null
 /** Labels and values. Values that are undefined, null, false or empty are left out. */
 export function Facts({ of }: { readonly of: Readonly<Record<string, Content>> }): View {
   const given = Object.entries(of).filter(([, value]) => value != null && value !== false && value !== '');
-  return html`<dl class="facts">${given.map(([label, value]) => html`<dt>${label}</dt><dd>${value}</dd>`)}</dl>`;
+  return html`<dl class="facts">
+    ${given.map(
+      ([label, value]) =>
+        html`<dt>${label}</dt>
+          <dd>${value}</dd>`,
+    )}
+  </dl>`;
 }
 
 export function Panel(props: { readonly title: Content; readonly actions?: Content; readonly children: Content }): View {
   return html`<section class="panel">
-    <div class="panel-head"><h2>${props.title}</h2><div class="row">${props.actions}</div></div>
+    <div class="panel-head">
+      <h2>${props.title}</h2>
+      <div class="row">${props.actions}</div>
+    </div>
     ${props.children}
   </section>`;
 }
@@ -87,7 +99,12 @@ export interface Tab {
 }
 
 /** Links between the parts of a view. `current` defaults to the query parameter, else to the first tab. */
-export function Tabs(props: { readonly tabs: readonly Tab[]; readonly param?: string; readonly current?: string; readonly label?: string }): View {
+export function Tabs(props: {
+  readonly tabs: readonly Tab[];
+  readonly param?: string;
+  readonly current?: string;
+  readonly label?: string;
+}): View {
   const { tabs, param = 'tab', label = 'Tabs' } = props;
   const given = useQuery()[param];
   const current = props.current ?? (tabs.find(({ id }) => id === given) ?? tabs[0])?.id;

@@ -14,7 +14,9 @@ export interface LoadProps<T> {
 /** `children` is called while drawing, so it must not use hooks itself. */
 export function Load<T>({ of, empty, children }: LoadProps<T>): View {
   const { state, data, problem, reload } = of;
-  const isEmpty = empty !== undefined && (data === null || ((data as { items?: [] } | undefined)?.items ?? (data as [] | undefined))?.length === 0);
+  const isEmpty =
+    empty !== undefined &&
+    (data === null || ((data as { items?: [] } | undefined)?.items ?? (data as [] | undefined))?.length === 0);
   return html`<div class="load" data-state=${state}>
     ${state === 'loading' && html`<div class="skeleton" role="status"><span class="hidden">Loading</span><i></i><i></i><i></i></div>`}
     ${
@@ -33,7 +35,8 @@ export function Load<T>({ of, empty, children }: LoadProps<T>): View {
 export function Empty(props: { readonly title: string; readonly command?: string; readonly children?: Content }): View {
   return html`<div class="empty">
     <b>${props.title}</b>
-    ${props.children !== undefined && html`<p>${props.children}</p>`} ${props.command !== undefined && html`<code>${props.command}</code>`}
+    ${props.children !== undefined && html`<p>${props.children}</p>`}
+    ${props.command !== undefined && html`<code>${props.command}</code>`}
   </div>`;
 }
 

@@ -50,7 +50,8 @@ export function Pager(props: {
   const button = (label: string, go: (() => void) | null): View =>
     html`<button type="button" class="button" aria-disabled=${go === null} onClick=${() => go?.()}>${label}</button>`;
   return html`<div class="pager">
-    <span class="dim">${props.children}</span>${button(knowsPrevious ? 'Previous' : 'First page', previous)}${button('Next', next)}
+    <span class="dim">${props.children}</span
+    >${button(knowsPrevious ? 'Previous' : 'First page', previous)}${button('Next', next)}
   </div>`;
 }
 
@@ -62,12 +63,20 @@ function grid<T>({ label, columns, rowKey, href, isCurrent }: TableProps<T>, row
   return html`<div class="table" role="group" aria-label=${label} tabindex="0">
     <table>
       <thead>
-        <tr>${columns.map(({ title, kind }) => html`<th scope="col" class=${kind}>${title || html`<span class="hidden">Actions</span>`}</th>`)}</tr>
+        <tr>
+          ${columns.map(({ title, kind }) => html`<th scope="col" class=${kind}>${title || html`<span class="hidden">Actions</span>`}</th>`)}
+        </tr>
       </thead>
       <tbody>
         ${rows.map(
           (row, i) =>
-            html`<tr key=${rowKey?.(row) ?? i} data-row class=${href && 'linked'} aria-current=${isCurrent?.(row)} onClick=${(event: MouseEvent) => open(event, row)}>
+            html`<tr
+              key=${rowKey?.(row) ?? i}
+              data-row
+              class=${href && 'linked'}
+              aria-current=${isCurrent?.(row)}
+              onClick=${(event: MouseEvent) => open(event, row)}
+            >
               ${columns.map(({ cell, kind }, at) => html`<td class=${kind}>${at === 0 && href ? html`<a href=${href(row)}>${cell(row)}</a>` : cell(row)}</td>`)}
             </tr>`,
         )}

@@ -34,18 +34,33 @@ export function Timeline({ label, lanes }: { readonly label: string; readonly la
   const draw = (bar: Bar): View => {
     const title = `${bar.label === undefined ? '' : `${bar.label}: `}${formatDuration(endOf(bar) - bar.from)}, from +${formatDuration(bar.from - start)}`;
     const style = { left: share(bar.from - start), width: share(endOf(bar) - bar.from) };
-    return html`<${bar.href === undefined ? 'span' : 'a'} class=${`bar tone-${bar.tone ?? 'ok'}`} href=${bar.href} title=${title} style=${style}>${bar.label}<//>`;
+    return html`<${bar.href === undefined ? 'span' : 'a'}
+      class=${`bar tone-${bar.tone ?? 'ok'}`}
+      href=${bar.href}
+      title=${title}
+      style=${style}
+      >${bar.label}<//
+    >`;
   };
   return html`<div class="timeline" role="group" aria-label=${label}>
     <div class="lane axis">
-      <span></span><div>${[0, 0.5, 1].map((part) => html`<span>${part === 0 ? '0' : formatDuration(span * part)}</span>`)}</div><span></span>
+      <span></span>
+      <div>${[0, 0.5, 1].map((part) => html`<span>${part === 0 ? '0' : formatDuration(span * part)}</span>`)}</div>
+      <span></span>
     </div>
     ${lanes.slice(0, shown).map(
       (lane) =>
         html`<div class="lane" data-row aria-current=${lane.current}>
-          <${lane.href === undefined ? 'span' : 'a'} href=${lane.href} title=${lane.label} style=${{ paddingLeft: Math.min(8, lane.depth ?? 0) * 12 }}>${lane.label}<//>
+          <${lane.href === undefined ? 'span' : 'a'}
+            href=${lane.href}
+            title=${lane.label}
+            style=${{ paddingLeft: Math.min(8, lane.depth ?? 0) * 12 }}
+            >${lane.label}<//
+          >
           <div>${lane.bars.map(draw)}</div>
-          <span class="dim">${lane.bars.length > 0 && formatDuration(lane.bars.reduce((sum, bar) => sum + endOf(bar) - bar.from, 0))}</span>
+          <span class="dim"
+            >${lane.bars.length > 0 && formatDuration(lane.bars.reduce((sum, bar) => sum + endOf(bar) - bar.from, 0))}</span
+          >
         </div>`,
     )}
     ${lanes.length > shown && html`<button type="button" class="more" onClick=${() => setShown(shown * 2)}>Show more (${whole(lanes.length - shown)} left)</button>`}

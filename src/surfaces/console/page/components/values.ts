@@ -23,9 +23,14 @@ function Entry({ name, value, depth }: { readonly name?: string; readonly value:
   const [shown, setShown] = useState(ENTRIES_PER_STEP);
   const label = name !== undefined && html`<span class="dim"><${Clipped} text=${name} chars=${STRING_CHARS} />: </span>`;
   if (keys.length === 0)
-    return html`<div>${label}<span class=${`json-${typeof value}`}><${Clipped} text=${JSON.stringify(value) ?? 'none'} chars=${STRING_CHARS} /></span></div>`;
+    return html`<div>
+      ${label}<span class=${`json-${typeof value}`}
+        ><${Clipped} text=${JSON.stringify(value) ?? 'none'} chars=${STRING_CHARS}
+      /></span>
+    </div>`;
   const size = Array.isArray(value) ? `[${plural(keys.length, 'item')}]` : `{${plural(keys.length, 'key')}}`;
-  const entry = (key: string): View => html`<${Entry} key=${key} name=${key} value=${(value as Record<string, unknown>)[key]} depth=${depth + 1} />`;
+  const entry = (key: string): View =>
+    html`<${Entry} key=${key} name=${key} value=${(value as Record<string, unknown>)[key]} depth=${depth + 1} />`;
   return html`<details open=${isOpen} onToggle=${(event: Event) => setOpen((event.target as HTMLDetailsElement).open)}>
     <summary>${name !== undefined && `${visible(name.slice(0, STRING_CHARS))}: `}${size}</summary>
     ${isOpen && keys.slice(0, shown).map(entry)}
@@ -61,7 +66,12 @@ function Copy({ text, label }: { readonly text: () => string; readonly label: st
 
 const tick = new Store(0);
 setInterval(() => document.hidden || tick.set(tick.value + 1), 5000);
-const UNITS = [['d', 86_400_000], ['h', 3_600_000], ['min', 60_000], ['s', 1000]] as const;
+const UNITS = [
+  ['d', 86_400_000],
+  ['h', 3_600_000],
+  ['min', 60_000],
+  ['s', 1000],
+] as const;
 
 /** `5 min ago` or `in 2 h`, with the exact time as its tooltip. `at` is epoch milliseconds or ISO 8601. */
 export function Time({ at }: { readonly at: number | string | null | undefined }): View {
@@ -72,5 +82,9 @@ export function Time({ at }: { readonly at: number | string | null | undefined }
   const [unit, ms] = UNITS.find(([, size]) => Math.abs(ago) >= size) ?? UNITS[3];
   const amount = `${whole(Math.floor(Math.abs(ago) / ms))} ${unit}`;
   const text = Math.abs(ago) < 5000 ? 'just now' : ago > 0 ? `${amount} ago` : `in ${amount}`;
-  return html`<time datetime=${date.toISOString()} title=${date.toLocaleString(undefined, { dateStyle: 'medium', timeStyle: 'long' })}>${text}</time>`;
+  return html`<time
+    datetime=${date.toISOString()}
+    title=${date.toLocaleString(undefined, { dateStyle: 'medium', timeStyle: 'long' })}
+    >${text}</time
+  >`;
 }
