@@ -3,6 +3,7 @@
  * and only to who asked for this machine by a name of its own, so that no page in a browser can read it. Holds no state.
  */
 import type { IncomingMessage, Server, ServerResponse } from 'node:http';
+import { createGuardedServer, refuseInJson } from './http-guard.ts';
 
 /** ready: takes work. degraded: it does, and something is wrong. not-ready: nothing new starts. */
 export interface Readiness {
@@ -15,7 +16,6 @@ export interface HealthServer {
   close(): Promise<void>;
 }
 
-const NAMES: ReadonlySet<string> = new Set(['127.0.0.1', 'localhost']);
 const CONNECTIONS_MAX = 32; // a scraper, a supervisor and some curious people
 const REQUEST_MS_MAX = 5_000;
 
@@ -46,19 +46,10 @@ export function answerHealth(
   }
 }
 
-/** Whether it was asked for by a name of this machine: a page in a browser that was sent here by a name of its own was not. */
-export function isAskedHere(request: IncomingMessage): boolean {
-  return NAMES.has((request.headers.host ?? '').replace(/:\d+$/, ''));
-}
-
 /** Port 0 takes any that is free. Rejects with words for a person where the port is taken. */
 export function serveHealth(port: number, metrics: () => string, readiness: () => Readiness): Promise<HealthServer> {
-  // An import of it also loads what Node has for browsers: 50 ms of every start, whether anybody listens or not.
-  const { createServer } = process.getBuiltinModule('node:http');
-  const server: Server = createServer({ requestTimeout: REQUEST_MS_MAX }, (request, response) => {
-    const refuse = (code: number, error: string): void =>
-      void response.writeHead(code, { 'content-type': 'application/json' }).end(`${JSON.stringify({ error })}\n`);
-    if (!isAskedHere(request)) return refuse(421, 'the Host header must be 127.0.0.1 or localhost');
+  const server = createGuardedServer({ host: '127.0.0.1', requestMsMax: REQUEST_MS_MAX }, (request, response) => {
+    const refuse = (code: number, error: string): void => refuseInJson(response, code, error);
     if (request.method !== 'GET') return refuse(405, 'GET only');
     if (!answerHealth(request, response, metrics, readiness))
       refuse(404, 'not found: the endpoints are /metrics, /healthz and /readyz');

@@ -152,7 +152,7 @@ export {
 export { type CommandStream, commandStream, type TwoWay } from './command-stream.ts';
 export { exposition, type Measured, Metrics } from './metrics.ts';
 export { makeHome } from './home.ts';
-export { type Readiness, serveHealth, type HealthServer, answerHealth, isAskedHere, listen } from './health-server.ts';
+export { type Readiness, serveHealth, type HealthServer, answerHealth, listen } from './health-server.ts';
 export { PureThread } from './pure.ts';
 export { SqliteRegister, type SqliteRegisterOptions } from './register.ts';
 export { SqliteQuery } from './query.ts';
