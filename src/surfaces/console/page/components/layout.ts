@@ -78,7 +78,7 @@ export function Panel(props: { readonly title: Content; readonly actions?: Conte
 export function Split(props: { readonly aside: Content; readonly label: string; readonly children: Content }): View {
   return html`<div class="split">
     <div class="stack">${props.children}</div>
-    ${Boolean(props.aside) && html`<section class="panel side" aria-label=${props.label}>${props.aside}</section>`}
+    ${Boolean(props.aside) && html`<section class="panel side" aria-label=${props.label} tabindex="0">${props.aside}</section>`}
   </div>`;
 }
 

@@ -27,10 +27,12 @@ export function Timeline({ label, lanes }: { readonly label: string; readonly la
   const [shown, setShown] = useState(LANES_PER_STEP);
   const now = Date.now();
   const endOf = ({ from, to }: Bar): number => Math.max(from, to ?? now);
-  const bars = lanes.flatMap((lane) => lane.bars);
-  const start = bars.reduce((first, { from }) => Math.min(first, from), Infinity);
-  const span = bars.reduce((most, bar) => Math.max(most, endOf(bar) - start), 1);
-  const share = (ms: number): string => `${(100 * ms) / span}%`;
+  const extentOf = (bars: readonly Bar[]): [start: number, span: number] => {
+    const first = bars.reduce((least, { from }) => Math.min(least, from), Infinity);
+    return [first, bars.reduce((most, bar) => Math.max(most, endOf(bar) - first), 0)];
+  };
+  const [start, span] = extentOf(lanes.flatMap((lane) => lane.bars));
+  const share = (ms: number): string => `${(100 * ms) / (span || 1)}%`;
   const draw = (bar: Bar): View => {
     const title = `${bar.label === undefined ? '' : `${bar.label}: `}${formatDuration(endOf(bar) - bar.from)}, from +${formatDuration(bar.from - start)}`;
     const style = { left: share(bar.from - start), width: share(endOf(bar) - bar.from) };
@@ -59,7 +61,7 @@ export function Timeline({ label, lanes }: { readonly label: string; readonly la
           >
           <div>${lane.bars.map(draw)}</div>
           <span class="dim"
-            >${lane.bars.length > 0 && formatDuration(lane.bars.reduce((sum, bar) => sum + endOf(bar) - bar.from, 0))}</span
+            >${lane.bars.length > 0 && formatDuration(extentOf(lane.bars)[1])}</span
           >
         </div>`,
     )}

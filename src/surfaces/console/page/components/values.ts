@@ -7,6 +7,8 @@ import { toast } from './dialog.ts';
 const ENTRIES_PER_STEP = 100;
 const STRING_CHARS = 500;
 const TEXT_CHARS = 20_000;
+/** A rest that is shorter than its button is shown instead. */
+const BUTTON_CHARS = 32;
 const OPEN_DEPTH = 2;
 const OPEN_ENTRIES_MAX = 20;
 
@@ -47,7 +49,8 @@ export function Code({ text, label = 'Text' }: { readonly text: string; readonly
 
 /** The beginning of a text, and a button for more. */
 export function Clipped({ text, chars }: { readonly text: string; readonly chars: number }): View {
-  const [shown, setShown] = useState(chars);
+  const [wanted, setShown] = useState(chars);
+  const shown = text.length - wanted > BUTTON_CHARS ? wanted : text.length;
   const more = (): void => setShown(Math.max(TEXT_CHARS, shown * 4));
   return html`${visible(text.slice(0, shown))}${text.length > shown && html`<button type="button" class="more" onClick=${more}>Show more (${whole(text.length - shown)} characters left)</button>`}`;
 }
