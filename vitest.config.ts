@@ -49,6 +49,7 @@ const SLOW = [
 
 /** Only in `npm run test:chaos` and CI, each file in a process of its own: outside programs, killed processes, live meshes. */
 const LONG = [
+  'test/features/fleet/tracing/*.test.ts',
   'examples/delegation/demonstration.test.ts',
   'examples/incident/main.test.ts',
   'examples/trading/main.test.ts',

@@ -100,6 +100,8 @@ export {
   type AgentRuntime,
   type FlowEvent,
 } from './features/flow/index.ts';
+export type { SendOptions, SpendReport } from './features/flow/index.ts';
+export type { TraceContext } from './ports/index.ts';
 export { aiUsage, type TokenPrice } from './features/flow/usage.ts';
 export type { ApprovalRequest } from './features/flow/approval-store.ts';
 export type { ModelUsage } from './features/flow/usage.ts';

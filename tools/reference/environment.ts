@@ -103,6 +103,14 @@ export const SECTIONS: readonly Section[] = [
     ],
   },
   {
+    title: 'Tracing',
+    introduction: '[Tracing](../guides/tracing.md#configuration) lists the other standard `OTEL_*` variables.',
+    variables: [
+      ['OTEL_EXPORTER_OTLP_ENDPOINT', 'The OTLP/HTTP endpoint to which `skein up`, `run` and `resume` export traces'],
+      ['TRACEPARENT TRACESTATE', 'The W3C context that the trace of a run continues'],
+    ],
+  },
+  {
     title: 'Terminal',
     variables: [
       ['NO_COLOR', 'Any non-empty value disables color, as does `TERM=dumb`'],
@@ -153,6 +161,7 @@ export const SECTIONS: readonly Section[] = [
       ['SKEIN_CORRELATION_ID', 'The id that the message shares with those that caused it'],
       ['SKEIN_IDEMPOTENCY_KEY', 'A key that is the same for every attempt'],
       ['SKEIN_ATTEMPT', 'The number of the attempt, from 1'],
+      ['TRACEPARENT TRACESTATE', 'The W3C trace context, if the message is traced'],
     ],
   },
   {

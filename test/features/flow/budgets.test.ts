@@ -140,7 +140,7 @@ describe('a fleet with a budget', { timeout: 60_000 }, () => {
 });
 
 it('aiUsage counts what is missing as zero, and refuses what is not usage', () => {
-  expect(aiUsage({ inputTokens: undefined, outputTokens: 5 })).toEqual({ tokens: 5, usd: 0 });
+  expect(aiUsage({ inputTokens: undefined, outputTokens: 5 })).toEqual({ tokens: 5, usd: 0, inputTokens: 0, outputTokens: 5 });
   expect(() => aiUsage(Promise.resolve({}))).toThrow('await');
   expect(() => aiUsage({ inputTokens: 1 }, { input: 3 })).toThrow('inputPerMillion');
 });
