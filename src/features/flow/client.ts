@@ -15,6 +15,7 @@ import {
   RESULT_TABLE,
   type ResultRecord,
   type SaidOutside,
+  sessionOf,
   type StreamTotals,
 } from './core/index.ts';
 import { ADDRESSED_PREFIX } from './core/plan.ts';
@@ -48,6 +49,7 @@ export interface Input extends TraceContext {
   readonly idempotencyKey: string;
   /** The only agent that gets it. It has to offer the contract. */
   readonly to?: string;
+  readonly person?: string;
 }
 
 /** The contracts that may be sent to a flow, by type. */
@@ -72,7 +74,8 @@ export function acceptInput(
   const value = acceptPayload(data, type, contract);
   const field = contract.idempotency === 'id' ? undefined : (value as Readonly<Record<string, Json>>)[contract.idempotency];
   const idempotencyKey = boundedKey(key ?? (field === undefined ? id : `${type}/${JSON.stringify(field)}`));
-  return [contract, { type, value, id, idempotencyKey, ...trace }];
+  const input = { type, value, id, idempotencyKey, ...trace };
+  return [contract, typeof how === 'object' && how.person !== undefined ? { ...input, person: how.person } : input];
 }
 
 export class FlowClient {
@@ -155,13 +158,13 @@ export class FlowClient {
     return this.guard(() => this.#ask({ ask: 'pending', id }) as Promise<boolean>);
   }
 
-  signal(id: string, signal: Contract | string, data: unknown = true, key?: string): Promise<boolean> {
+  signal(id: string, signal: Contract | string, data: unknown = true, key?: string, person?: string): Promise<boolean> {
     return this.guard(async () => {
       const name = isContract(signal) ? signal.type : signal;
       checkArgument('signal', 'id', id, anId);
       checkArgument('signal', 'signal', name, aName);
       checkArgument('signal', 'key', key, is.optional(is.string));
-      const spoken = key === undefined ? CONTROL : { ...CONTROL, idempotencyKey: boundedKey(`${id}/${key}`) };
+      const spoken = { ...controlOnce(key === undefined ? key : boundedKey(`${id}/${key}`)), session: sessionOf(person) };
       const what = `the signal ${name}`;
       const named = isContract(signal)
         ? [signal]
@@ -181,10 +184,10 @@ export class FlowClient {
   }
 
   /** A repeated `key` gets the answer of the first request. */
-  cancel(id: string, key?: string): Promise<boolean> {
+  cancel(id: string, key?: string, person?: string): Promise<boolean> {
     return this.guard(async () => {
       checkArgument('cancel', 'id', id, anId);
-      return (await this.#port.say(contracts.CancelIntent, { id }, controlOnce(key))) !== 0;
+      return (await this.#port.say(contracts.CancelIntent, { id }, { ...controlOnce(key), session: sessionOf(person) })) !== 0;
     });
   }
 
@@ -322,7 +325,8 @@ export class FlowClient {
 
   async #commit(contract: Contract, input: Input, causation: Id | null, traceparent: string): Promise<Receipt> {
     const { type, value, id, idempotencyKey, to } = input;
-    const spoken = { id, idempotencyKey, causation, traceparent, subject: to === undefined ? '' : ADDRESSED_PREFIX + to };
+    const subject = to === undefined ? '' : ADDRESSED_PREFIX + to;
+    const spoken = { id, idempotencyKey, causation, traceparent, subject, session: sessionOf(input.person) };
     const isPlain = staysInline(value, contract) && this.#sends.isIdle;
     const stored = isPlain ? value : await this.#sends.add(() => storePayload(this.#port.blobs, value, type, contract));
     if (this.#isStopping) throw closing();

@@ -54,4 +54,4 @@ export type { FlowHalt } from './halt-state.ts';
 export { aName } from './operations.ts';
 export { aTimeout, newId, resultWithin } from './real-time.ts';
 export type { Acting, ActingOptions, ActionContext, ActionHandlers } from './actions.ts';
-export { acceptSendOptions, type SendOptions } from './send-options.ts';
+export { acceptSendOptions, type OnBehalf, type SendOptions } from './send-options.ts';

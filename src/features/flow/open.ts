@@ -16,7 +16,7 @@ import { DEFINITION_RULES, describeFlow, type FlowEngine, type FlowInternals, gu
 import type { Drained, DrainOptions, Flow, FlowDefinition, FlowOptions, ResultOptions } from './flow.ts';
 import { FLOW_REALM } from './inspect.ts';
 import { aTimeout, newId, resultWithin } from './real-time.ts';
-import type { SendOptions } from './send-options.ts';
+import type { OnBehalf, SendOptions } from './send-options.ts';
 
 export {
   type Agent,
@@ -195,8 +195,9 @@ function handleOf(name: string, host: OpenHost, engine: FlowEngine, approvals: F
     tell: async (contract: Contract, data: unknown, key?: string) => void (await client.send(contract, data, key)),
     result: (id: string, options?: ResultOptions) => resultWithin(client, id, options),
     call: (contract: Contract, data: unknown, how?: string | SendOptions) => client.call(contract, data, how),
-    signal: (id: string, signal: string, data?: unknown, key?: string) => client.signal(id, signal, data, key),
-    cancel: (id: string) => client.cancel(id),
+    signal: (id: string, signal: string, data?: unknown, key?: string, by?: OnBehalf) =>
+      client.signal(id, signal, data, key, by?.person),
+    cancel: (id: string, by?: OnBehalf) => client.cancel(id, undefined, by?.person),
     settled: () => client.settled(),
     status: () => client.status(),
     outputs: (after?: number, limit?: number) => client.outputs(after, limit),

@@ -11,9 +11,16 @@ export interface SendOptions {
   readonly traceparent?: string | undefined;
   /** The W3C `tracestate` that came with `traceparent`. */
   readonly tracestate?: string | undefined;
+  /** @internal Who sends it, for the ledger. */
+  readonly person?: string | undefined;
 }
 
-const RULES = { key: is.string, traceparent: is.string, tracestate: is.string };
+/** The last argument of `signal` and `cancel`, for the command socket. An object, so that `ids.map(flow.cancel)` names nobody. */
+export interface OnBehalf {
+  readonly person?: string | undefined;
+}
+
+const RULES = { key: is.string, traceparent: is.string, tracestate: is.string, person: is.string };
 
 /** Validates the argument. `isTraced`: whether the active span counts, which it must not in a simulation. */
 export function acceptSendOptions(

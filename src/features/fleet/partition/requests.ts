@@ -2,6 +2,7 @@
 import type { Json } from '../../../kernel/index.ts';
 import type { Input } from '../../flow/client.ts';
 import type { TransferBatch } from '../../flow/core/index.ts';
+import type { OnBehalf } from '../../flow/index.ts';
 import type { WireError } from '../wire.ts';
 
 /** Of the variable part of a request or an answer. One value that is larger goes alone. */
@@ -17,8 +18,8 @@ export type PartitionRequest =
   | { readonly op: 'send'; readonly inputs: readonly SentInput[]; readonly via: readonly number[] }
   /** Answers with those that have ended: as soon as one has, or after a moment. */
   | { readonly op: 'results'; readonly ids: readonly string[] }
-  | { readonly op: 'signal'; readonly id: string; readonly name: string; readonly data: Json; readonly key: string }
-  | { readonly op: 'cancel'; readonly id: string; readonly key: string }
+  | ({ readonly op: 'signal'; readonly id: string; readonly name: string; readonly data: Json; readonly key: string } & OnBehalf)
+  | ({ readonly op: 'cancel'; readonly id: string; readonly key: string } & OnBehalf)
   | { readonly op: 'retry'; readonly letter: string; readonly key: string }
   | { readonly op: 'ask'; readonly room: string; readonly question: unknown }
   | { readonly op: 'status' | 'settled' | 'approvals' | 'dead-letters' | 'flush-outputs' }

@@ -6,7 +6,7 @@ import { type Contract, isContract } from '../../../protocol/index.ts';
 import type { ApprovalRequest } from '../../flow/approval-store.ts';
 import { acceptInput, anId, type FlowClient, inputFor, inputsOf } from '../../flow/client.ts';
 import { FLOW_ROOM, type FlowPlan, type FlowStatus, type Layout, OUTPUT_PARTITION } from '../../flow/core/index.ts';
-import type { Flow, FlowOutput, Receipt, ResultOptions, SendOptions } from '../../flow/index.ts';
+import type { Flow, FlowOutput, OnBehalf, Receipt, ResultOptions, SendOptions } from '../../flow/index.ts';
 import { warnOfConflict } from '../../flow/key-conflict.ts';
 import { aName } from '../../flow/operations.ts';
 import { acceptPayload } from '../../flow/payloads.ts';
@@ -63,8 +63,9 @@ export class FleetRouter {
         this.#result((await this.#send(contract, data, how, true)).id),
       result: (id: string, options?: ResultOptions) =>
         resultWithin({ result: (one, signal) => this.#result(one, signal) }, id, options),
-      signal: (id: string, signal: Contract | string, data?: unknown, key?: string) => this.#signal(id, signal, data, key),
-      cancel: (id: string) => this.#cancel(id),
+      signal: (id: string, signal: Contract | string, data?: unknown, key?: string, by?: OnBehalf) =>
+        this.#signal(id, signal, data, key, by?.person),
+      cancel: (id: string, by?: OnBehalf) => this.#cancel(id, by?.person),
       settled: () => this.#settled(),
       status: async () => mergeStatus(await this.#askAll<FlowStatus>({ op: 'status' })),
       outputs: (after?: number, limit?: number) => this.#outputs(after, limit),
@@ -95,13 +96,19 @@ export class FleetRouter {
     return this.#pollers[this.#homeOf(id)]!.result(id, signal);
   }
 
-  async #signal(id: string, signal: Contract | string, data: unknown = true, key: string = randomUUID()): Promise<boolean> {
+  async #signal(
+    id: string,
+    signal: Contract | string,
+    data: unknown = true,
+    key: string = randomUUID(),
+    person?: string,
+  ): Promise<boolean> {
     const name = isContract(signal) ? signal.type : signal;
     checkArgument('signal', 'id', id, anId);
     checkArgument('signal', 'signal', name, aName);
     checkArgument('signal', 'key', key, is.string);
     const value = acceptPayload(data, `the signal ${name}`, isContract(signal) ? signal : undefined);
-    const send = (): Promise<boolean> => this.#whereOpen(id, { op: 'signal', id, name, data: value, key });
+    const send = (): Promise<boolean> => this.#whereOpen(id, { op: 'signal', id, name, data: value, key, person });
     const sent = this.#signals.get(id)?.then(send, send) ?? send();
     this.#signals.set(id, sent);
     try {
@@ -111,9 +118,9 @@ export class FleetRouter {
     }
   }
 
-  async #cancel(id: string): Promise<boolean> {
+  async #cancel(id: string, person?: string): Promise<boolean> {
     checkArgument('cancel', 'id', id, anId);
-    return this.#whereOpen(id, { op: 'cancel', id, key: randomUUID() });
+    return this.#whereOpen(id, { op: 'cancel', id, key: randomUUID(), person });
   }
 
   /** The partition of an input reaches all its work, except a retried dead letter. That, or an emitted message, can be anywhere. */

@@ -81,9 +81,9 @@ export class PartitionServer {
       case 'blob':
         return receiveBlob(this.#served.blobs, request.value);
       case 'signal':
-        return client.signal(request.id, request.name, request.data, request.key);
+        return client.signal(request.id, request.name, request.data, request.key, request.person);
       case 'cancel':
-        return client.cancel(request.id, request.key);
+        return client.cancel(request.id, request.key, request.person);
       case 'retry':
         return client.retry(request.letter, request.key);
       case 'ask':

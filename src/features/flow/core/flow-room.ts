@@ -8,6 +8,7 @@ import { assert, type Id, isId, type Json, type Millis } from '../../../kernel/i
 import type { ColdEffects, ColdRoom, ColdRoomInput, Context, RecordsInput, StoredRecord } from '../../../ports/index.ts';
 import { unpackTrace } from '../../../ports/index.ts';
 import type { Contract, Envelope } from '../../../protocol/index.ts';
+import { personOf } from './person.ts';
 import { APPROVAL_TABLE, type ApprovalDecision } from './approvals.ts';
 import { EXPIRY, OUTPUT_TABLE, RANGE_TABLE, RESULT_AGE_TABLE, RESULT_TABLE } from './archive.ts';
 import { Arrivals } from './arrivals.ts';
@@ -219,15 +220,17 @@ export class FlowRoom implements ColdRoom<FlowQuestion, FlowAnswer> {
   #command(envelope: Envelope, context: Context, out: ColdEffects): void {
     const { type, data } = envelope;
     const work = this.#work;
+    const by = personOf(envelope, this.#options.address);
     if (type === flow.ReportIntent.type) {
       for (const report of (data as { readonly requests: readonly Report[] }).requests) this.#runs.report(report, context, out);
     } else if (type === flow.SignalIntent.type) {
       const { id, name, data: value } = data as flow.Signal;
       const outcome = work.partition?.spans.isBranch(id) === true ? 'not-open' : work.waits.signal(id, name, value as Json, out);
-      if (outcome === 'taken') out.audit({ kind: 'decision', body: { message: id, signal: name } });
+      if (outcome === 'taken')
+        out.audit({ kind: 'decision', body: { message: id, signal: name, ...(by === undefined ? {} : { by }) } });
       out.answer(envelope.idempotencyKey === envelope.id ? outcome : receiptOf(outcome, name, value as Json));
     } else if (type === flow.CancelIntent.type) {
-      out.answer(work.cancelInput((data as flow.Cancel).id as Id, context, out));
+      out.answer(work.cancelInput((data as flow.Cancel).id as Id, context, out, by));
     } else if (type === flow.TransferIntent.type) {
       const { from, ...batch } = data as TransferBatch & { readonly from: number };
       out.answer(new Arrivals(work, work.partition!).receive(from, batch, context, out) as unknown as Json);
@@ -271,6 +274,8 @@ export class FlowRoom implements ColdRoom<FlowQuestion, FlowAnswer> {
     const ambiguity = isOwn || to !== undefined ? null : findAmbiguity(type, offerers);
     if (ambiguity !== null) return out.answer({ refused: ambiguity });
     if (!isOwn) work.follow(correlation, context.now);
+    const person = personOf(envelope, address);
+    if (person !== undefined) out.audit({ kind: 'decision', body: { message: id, sent_by: person } });
     const from = envelope.source === `${address}/${FLOW_ROOM}` && work.lines.has(subject) ? subject : undefined;
     const [, only] = envelope.audience.split(`/${FLOW_ROOM}/`);
     const source = from !== undefined && only === undefined && namesSenders === true ? work.sourceOf(from) : envelope.source;

@@ -73,3 +73,4 @@ export { type FlowRoomOptions } from './workload.ts';
 export { namesSignal } from './waits.ts';
 export { answerIn, isReceiptForOther } from './receipt.ts';
 export type { SignalState } from './steps.ts';
+export { sessionOf } from './person.ts';

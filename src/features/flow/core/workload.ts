@@ -364,10 +364,11 @@ export class Workload {
   }
 
   /** Cancels a message, or an input with all that it has caused. Returns 0 if nothing was open. */
-  cancelInput(id: Id, context: Context, out: ColdEffects): number {
+  cancelInput(id: Id, context: Context, out: ColdEffects, by?: string): number {
     const count = this.cancel([...this.items.causedBy(id)], context, out);
     const isOpenElsewhere = this.partition?.spans.cancel(id, out) === true;
-    if (count > 0 || isOpenElsewhere) out.audit({ kind: 'decision', body: { message: id, cancelled: count } });
+    if (count > 0 || isOpenElsewhere)
+      out.audit({ kind: 'decision', body: { message: id, cancelled: count, ...(by === undefined ? {} : { by }) } });
     return Math.max(count, Number(isOpenElsewhere));
   }
 
