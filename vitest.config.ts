@@ -67,6 +67,7 @@ const LONG = [
   'test/surfaces/a2a/{a2a-work,a2a}.test.ts',
   'test/surfaces/console/console.test.ts',
   'test/surfaces/console/frame.test.ts',
+  'test/surfaces/{console,http}/inbox.test.ts',
   'test/surfaces/mcp/mcp.test.ts',
   'test/surfaces/http/{cluster,messages}.test.ts',
   'test/surfaces/report/browser.test.ts',

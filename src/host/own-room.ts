@@ -80,7 +80,9 @@ export class OwnRoom {
     if (letter === null)
       return { reason: 'not-found', detail: `dead letter ${key} does not exist: it may already have been retried or dropped` };
     const drops = envelope.type === host.DropDead.type;
-    const body = { letter: key, done: drops ? 'dropped' : 'retried', by: envelope.source };
+    // The host's own command names the person in the subject. A peer speaks only for itself.
+    const by = envelope.source === envelope.audience && envelope.subject !== '' ? envelope.subject : envelope.source;
+    const body = { letter: key, done: drops ? 'dropped' : 'retried', by };
     batch.audit({ kind: 'decision', body }, this.#desk.nextId(), host.messageIn(letter) ?? envelope.id, now);
     if (!drops) return this.retry(letter, now, batch);
     letters.remove(key, batch);

@@ -25,22 +25,25 @@ export function deadLettersOf(store: string): readonly host.DeadLetter[] {
 /** Does for an open host what `settleLetter` asks, in this process or another. */
 export function letterCommands(say: OpenHost['say']): HostCommands {
   return {
-    'dead-letter': async ({ action, key }) => {
+    'dead-letter': async ({ action, key, person }) => {
       if (typeof key !== 'string' || (action !== 'retry' && action !== 'drop'))
         return { ok: false, detail: 'dead-letter takes an action, retry or drop, and a key' };
-      await say(action === 'retry' ? host.RetryDead : host.DropDead, { key }, { priority: 0 });
+      const subject = typeof person === 'string' ? person : '';
+      await say(action === 'retry' ? host.RetryDead : host.DropDead, { key }, { priority: 0, subject });
       return { ok: true };
     },
   };
 }
 
+/** The ledger names `person`, if there is one. */
 export async function settleLetter(
   at: { readonly run: string; readonly store: string },
   key: string,
   action: 'retry' | 'drop',
+  person?: string,
 ): Promise<Outcome<DeadLetterDone>> {
   const next = `skein dlq show ${key} --run ${at.run}`;
-  const answer = await askHost(at.store, { verb: 'dead-letter', action, key });
+  const answer = await askHost(at.store, { verb: 'dead-letter', action, key, person: person ?? null });
   if (typeof answer !== 'string') {
     if (answer.ok) return { ok: true, value: action === 'retry' ? 'handed-in' : 'dropped' };
     return refuse('refused', answer.detail, [], next);
@@ -53,7 +56,7 @@ export async function settleLetter(
       if (record === undefined) return null;
       const letter = JSON.parse(record.value) as host.DeadLetter;
       const value = action === 'drop' ? null : canonicalJson({ ...letter, retry: true });
-      return { write: { ...record, value }, body: { letter: key, done, by: 'operator' }, causation: host.messageIn(letter) };
+      return { write: { ...record, value }, body: { letter: key, done, by: person ?? 'operator' }, causation: host.messageIn(letter) };
     });
     if (isDone) return { ok: true, value: done };
     return refuse('refused', `dead letter ${key} does not exist: it may already have been retried or dropped`, [], 'skein dlq');

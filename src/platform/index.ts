@@ -1,5 +1,5 @@
 /** What every feature builds on: opening a host, membership, dead letters, halts and policy. */
-export { operatorKey, Halts, openHome, isHomeBusy } from './halt/halts.ts';
+export { operatorKey, Halts, haltsIn, openHome, isHomeBusy } from './halt/halts.ts';
 export type { Left } from './residence.ts';
 export { type KeptRecords, openKeptRecords } from './kept-records.ts';
 export { allHosts, CannotStart, type HostOptions, type HostPlan, type HostRule, openHost, type OpenHost } from './open-host.ts';
@@ -56,16 +56,17 @@ export { askHost, changeStored, type HostCommands, serveCommands } from './host-
 export { schemaLibrary } from '../runtime/embedded/checking.ts';
 export { listen } from '../runtime/embedded/health-server.ts';
 export { createGuardedServer, type GuardOptions, isLoopback } from '../runtime/embedded/http-guard.ts';
+export { readStore } from '../runtime/embedded/store/reading.ts';
 export { makeHome } from '../runtime/embedded/home.ts';
 export { isAlive, type ProcessIdentity, identityOf } from '../runtime/embedded/process-identity.ts';
-export { prometheusRules } from '../governance/alerts.ts';
+export { ALERT_RULES, prometheusRules, RUNBOOK } from '../governance/alerts.ts';
 export { drill } from './halt/drill.ts';
 export { loadRestriction, type Vocabulary } from './policy/restriction.ts';
 export { guarded, warn } from './callbacks.ts';
 export { withoutNulls } from './host-options.ts';
 export { NewerPolicyFormatError, PolicyFiles } from './policy/state.ts';
 export { type RecordedDecision, readDecisions, decisionsAmong } from './host-decisions.ts';
-export { type OrderRecord, changeOperators, resumeHalt, rowOf, freezesOf, operatorsOf } from './halt/orders.ts';
+export { type OrderRecord, changeOperators, onBehalfOf, resumeHalt, rowOf, freezesOf, operatorsOf } from './halt/orders.ts';
 export { CLUSTER_NODE } from './halt/automatic-halts.ts';
 export { activeTrace, type Attributes, failWith, isTracing, type Span, startSpan } from './tracing/spans.ts';
 export { startTraceExport } from './tracing/export.ts';

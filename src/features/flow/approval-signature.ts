@@ -31,15 +31,16 @@ export function approversOf({ signers }: HaltAuthority): Approvers {
   return signers.filter(({ role }) => role !== HALTS_ONLY);
 }
 
-/** `by` is the operator's role, or the login name for the default role, followed by the name of the key. */
+/** `by` is the person, else the operator's role, or the login name for the default role, followed by the name of the key. */
 export function signDecision(
   terms: Omit<ApprovalDecision, 'by' | 'publicKey' | 'signature'>,
   operator: Operator,
   role: string,
+  person?: string,
 ): ApprovalDecision {
   const signed = {
     ...terms,
-    by: `${role === 'operator' ? loginName() : role} (${operator.name})`,
+    by: `${person ?? (role === 'operator' ? loginName() : role)} (${operator.name})`,
     publicKey: operator.publicKey,
   };
   return { ...signed, signature: hex(operator.key.sign('approval', utf8(canonicalJson(signed)))) };

@@ -155,6 +155,8 @@ export interface DecisionOptions {
   readonly comment?: string;
   /** The file of an operator's key. Default: the key of the state directory. */
   readonly key?: string | null;
+  /** The person for whom a server signs. */
+  readonly person?: string;
 }
 
 export type Decider = (flow: FlowApprovals, record: ApprovalRecord) => Promise<Outcome<Decided>>;
@@ -204,7 +206,7 @@ export function signersOf(home: string): Signers {
 export function openDecider(
   signers: () => Signers,
   decision: ApprovalDecision['decision'],
-  { comment = '', key = null }: DecisionOptions,
+  { comment = '', key = null, person }: DecisionOptions,
 ): Outcome<Decider> {
   if (comment.length > COMMENT_CHARS_MAX)
     return refuse('usage', `the comment has ${comment.length} characters; the limit is ${COMMENT_CHARS_MAX}`, [], 'shorten it');
@@ -228,7 +230,7 @@ export function openDecider(
       if (approvalId(hash) !== id)
         return refuse('refused', `the message of ${id} was changed in the store`, [], 'skein verify --all');
       const terms = { message: message.id, hash, decision, comment, at: Date.now() };
-      return flow.deliver(signDecision(terms, operator, role));
+      return flow.deliver(signDecision(terms, operator, role, person));
     };
     return { ok: true, value: decider };
   } catch (error) {

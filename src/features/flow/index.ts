@@ -34,12 +34,14 @@ export type { FlowPort } from './port.ts';
 export { fuzzAgent, type Fuzzed, type FuzzFinding } from './fuzz.ts';
 export { agentsIn, type FlowDifference, type FlowReplayed, replayFlow, replayWith, type ReplayFlowOptions } from './replay.ts';
 export { decideEdition, type EditionDecided, type FlowReading, readFlows, FLOW_REALM } from './inspect.ts';
-export { acceptPayload, loadPayload, storePayload } from './payloads.ts';
+export { acceptPayload, loadPayload, readPayloadSync, storePayload } from './payloads.ts';
 export { type ApprovalSetup, fleetRestriction, setUpApprovals } from './approval-setup.ts';
 export { readApprovers, signDecision, approversOf } from './approval-signature.ts';
 export {
   type ApprovalRequest,
   waitingIn,
+  COMMENT_CHARS_MAX,
+  requestOf,
   type Decided,
   openDecider,
   findApproval,

@@ -215,9 +215,10 @@ export class Memory {
     return forgetMemories({ records: this.#records, say, finished, unlearned: this.#unlearned }, ids, reason);
   }
 
-  /** Resolves an open conflict on every replica. */
-  async resolve(conflict: string, verdict: memory.Verdict): Promise<void> {
-    await this.#requests.request(memory.ResolveIntent, { conflict, verdict });
+  /** Resolves an open conflict on every replica. The ledger names `person`, if given, beside this memory's agent. */
+  async resolve(conflict: string, verdict: memory.Verdict, person?: string): Promise<void> {
+    checkArgument('resolve', 'person', person, is.optional(is.string));
+    await this.#requests.request(memory.ResolveIntent, { conflict, verdict }, undefined, person);
   }
 
   /** Creates a federation that the given agents may join. Returns its id and the scope that its members share. */

@@ -63,8 +63,9 @@ export class MemoryRequests {
     contract: Contract<T>,
     data: T,
     by: string = this.#agent,
+    subject: string = '',
   ): Promise<Extract<memory.MemoryAnswer, { ok: true }>> {
-    const answer = await this.say(contract, data, by);
+    const answer = (await this.#host.say(contract, data, { source: by, subject })) as unknown as memory.MemoryAnswer;
     if (!answer.ok) throw new MemoryRefused(answer.reason, answer.message);
     await awaitWrite(this.#consistency, answer, (...args) => this.held(...args));
     return answer;

@@ -17,7 +17,7 @@ import type { HaltAuthority, HaltOrder } from '../../protocol/index.ts';
 import { haltEpoch, haltId, HALTS_ONLY, withAncestors } from '../../protocol/halt-order.ts';
 import { LEASE_LIFE } from '../../protocol/lease-keeper.ts';
 import { KeysError } from '../../ports/keys.ts';
-import { changeOperators, freezesOf, operatorsOf, resumeHalt, rowOf } from './orders.ts';
+import { changeOperators, freezesOf, onBehalfOf, operatorsOf, resumeHalt, rowOf } from './orders.ts';
 import { haltWithoutRecord, PENDING_ROW, recordPendingHalt } from './pending-halt.ts';
 import { refuse } from '../problem.ts';
 import type { Explanation, ExplanationLine, Outcome, Problem } from '../types.ts';
@@ -29,9 +29,12 @@ const LIST = 'skein halt --list';
 
 export class Halts {
   readonly #places: Places;
+  readonly #person: string | undefined;
 
-  constructor(places: Places) {
+  /** Orders name `person` beside the key. The HTTP API passes it to a command in the environment. */
+  constructor(places: Places, person: string | undefined = process.env['SKEIN_ON_BEHALF_OF']) {
     this.#places = places;
+    this.#person = person;
   }
 
   /** Writes a halt and waits until everybody whom it concerns has answered, 5 s at most. A key that does not open stops no halt. */
@@ -230,7 +233,7 @@ export class Halts {
       const own = openHome(this.#places);
       if (key !== null && !existsSync(key))
         return refuse('missing', `key file ${key} does not exist`, [], `skein operators key ${key}`);
-      const operator = key === null ? own : openOperator(key);
+      const operator = onBehalfOf(key === null ? own : openOperator(key), this.#person);
       register = new HaltRegister({ path: this.#places.haltRecord, authority: own.alone });
       recordPendingHalt(this.#places.haltRecord, register, own);
       return await act(register, operator, own);
@@ -245,9 +248,14 @@ export class Halts {
   }
 }
 
+/** The halts of a state directory. */
+export function haltsIn(home: string, person?: string): Halts {
+  return new Halts(placesOf(dirname(home), process.env, home), person);
+}
+
 /** Whether anything that a halt would stop is running in this state directory. */
 export function isHomeBusy(home: string): boolean {
-  return new Halts(placesOf(dirname(home), process.env, home)).isBusy();
+  return haltsIn(home).isBusy();
 }
 
 export interface HaltAccount {

@@ -10,6 +10,11 @@ const LIST = 'skein halt --list';
 
 export type OrderRecord = Pick<HaltRegister, 'read' | 'append'>;
 
+/** The same key, whose orders name the person for whom a server signs. */
+export function onBehalfOf(operator: Operator, person: string | undefined): Operator {
+  return person === undefined || person === '' ? operator : { ...operator, name: `${person.slice(0, 100)} (${operator.name})` };
+}
+
 /** Confirms the end of one halt. It is over once enough operators have. */
 export function resumeHalt(record: OrderRecord, operator: Operator, id: string, reason: string): Outcome<ResumeReport> {
   const names = haltEpoch(id);

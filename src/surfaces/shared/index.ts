@@ -94,3 +94,13 @@ export {
 } from './summary-text.ts';
 export { titleBeside } from './titles.ts';
 export { type Credit, creditOf } from './credit.ts';
+export {
+  type Attention,
+  attentionOfHost,
+  attentionOfNode,
+  attentionOfPartitions,
+  healthOfNode,
+  type HostState,
+  type NodeHealth,
+  stateOfHost,
+} from './attention.ts';

@@ -194,7 +194,11 @@ export class Disputes implements Part {
       return no('denied', `${speaker.name} has read-only access to ${conflict.scope}`);
     const denied = this.#rights.refusal(heard, conflict.scope);
     if (denied !== null) return denied;
-    return this.#resolve(conflict, verdict, speaker.name, heard);
+    const answer = this.#resolve(conflict, verdict, speaker.name, heard);
+    const { subject } = heard.envelope; // the person for whom the agent speaks
+    const who = { by: subject === '' ? speaker.name : subject, agent: speaker.name };
+    if (answer.ok) heard.out.audit({ kind: 'decision', body: { memory: 'resolved', conflict: id, ...who } });
+    return answer;
   }
 
   /** Writes the verdict over what was seen. */

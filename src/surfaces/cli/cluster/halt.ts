@@ -5,7 +5,7 @@ import type { Operator } from '../../../features/fleet/cluster/control/signer.ts
 import { formatDuration } from '../../../kernel/duration.ts';
 import { SkeinError } from '../../../kernel/index.ts';
 import { isHomeBusy } from '../../../platform/halt/halts.ts';
-import { rowOf } from '../../../platform/halt/orders.ts';
+import { onBehalfOf, rowOf } from '../../../platform/halt/orders.ts';
 import type { HaltAnswer, HaltReport, HaltRequest } from '../../../platform/halt/types.ts';
 import type { Problem } from '../../../platform/index.ts';
 import { haltId, HALTS_ONLY } from '../../../protocol/halt-order.ts';
@@ -57,7 +57,7 @@ async function orderIn(
   onRecorded: (id: string) => void,
 ): Promise<ExitCode | Problem> {
   const began = performance.now();
-  const operator = haltingSigner(key, flags, surface);
+  const operator = onBehalfOf(haltingSigner(key, flags, surface), surface.env['SKEIN_ON_BEHALF_OF']);
   const draft = { ...asked, kind: 'halt', names: null, share: 0, by: operator.name, at: Date.now() } as const;
   const [appended, { signers, resumeNeeds }] = await plane.halts.change(
     (record) => [record.append(draft, operator.sign), record.read().authority] as const,

@@ -8,26 +8,21 @@ import {
 } from '../../../features/fleet/cluster/control/status.ts';
 import type { NodeInfo } from '../../../features/fleet/cluster/types.ts';
 import { formatDuration } from '../../../kernel/duration.ts';
-import type { HaltRow } from '../../../platform/index.ts';
+import { type Attention, attentionOfNode, attentionOfPartitions, healthOfNode, type NodeHealth } from '../../shared/attention.ts';
 import type { Parsed } from '../../shared/flags.ts';
 import { endOf, haltWords, iso } from '../../shared/summary.ts';
 import { emit, type ExitCode, type Surface } from '../../shared/surface.ts';
 import { type Cell, clean, plural, type Style, table } from '../../shared/terminal.ts';
 import { agentTable, documentOf, flowTable } from '../commands/flow.ts';
-import { type Attention, attentionOfFlow } from '../home/overview.ts';
+import { attentionOfFlow } from '../home/overview.ts';
 import { attentionLines } from '../home/status.ts';
 import { withCluster } from './link.ts';
 
 type BudgetStatus = NonNullable<ClusterStatus['flow']['status']['budget']>;
 
-interface NodeRow extends Pick<NodeInfo, 'name' | 'state' | 'labels' | 'machine' | 'pid'> {
+interface NodeRow extends Pick<NodeInfo, 'name' | 'state' | 'labels' | 'machine' | 'pid'>, NodeHealth {
   readonly startedAt: string;
   readonly partitions: readonly string[];
-  readonly answered: boolean;
-  /** Why it did not answer, or why it is not ready or is degraded. */
-  readonly problems: readonly string[];
-  /** Those that hold in its home only. */
-  readonly localHalts: readonly HaltRow[];
 }
 
 export function status(flags: Parsed, surface: Surface): Promise<ExitCode | null> {
@@ -70,28 +65,17 @@ export function status(flags: Parsed, surface: Surface): Promise<ExitCode | null
 function nodeRow({ node, answer }: NodeReply, read: ClusterStatus): NodeRow {
   const { name, state, labels, machine, pid, startedAt } = node;
   const partitions = read.partitions.flatMap((one) => (one.node === name ? [one.name] : []));
-  const said = answer.ok
-    ? { problems: answer['reasons'] as string[], localHalts: answer['halts'] as HaltRow[] }
-    : { problems: [answer.detail], localHalts: [] };
-  return { name, state, labels, machine, pid, startedAt: iso(startedAt), partitions, answered: answer.ok, ...said };
+  return { name, state, labels, machine, pid, startedAt: iso(startedAt), partitions, ...healthOfNode(answer) };
 }
 
 function attentionOf({ flow, partitions, halts, unreached }: ClusterStatus, nodes: readonly NodeRow[]): Attention[] {
   const found = halts.map((halt): Attention => ({ kind: 'halt', subject: halt.id, what: haltWords(halt), next: endOf(halt) }));
   const add = (kind: Attention['kind'], subject: string, what: string, next = ''): void =>
     void found.push({ kind, subject, what, next });
-  for (const { name, state, answered, problems, localHalts } of nodes) {
-    const subject = `node ${name}`;
-    if (!answered) add('unresponsive', subject, `${state === 'dead' ? 'is dead' : 'did not answer'}: ${problems[0]}`);
-    // Halts and budgets have their own entries.
-    else for (const problem of problems) if (!/^\S+ is [A-Z]+$|^budget-exhausted:/.test(problem)) add('node', subject, problem);
-    for (const halt of localHalts)
-      add('node', subject, `only there, ${haltWords(halt)}`, endOf(halt) && `${endOf(halt)} --local, in the home of that node`);
-  }
+  found.push(...nodes.flatMap(attentionOfNode));
   for (const { region, problem } of unreached) add('unreadable', `region ${region}`, problem);
   const unheld = partitions.filter(({ node }) => node === null).map(({ name }) => name);
-  if (flow.nodes.length === 0) add('partition', flow.name, 'no node is running', 'skein up');
-  else if (unheld.length > 0) add('partition', flow.name, `no node holds ${unheld.join(', ')}`);
+  found.push(...attentionOfPartitions(flow.name, flow.nodes.length, unheld));
   const dead = partitions.reduce((sum, { deadLetters }) => sum + (deadLetters ?? 0), 0);
   if (dead > 0) add('dead-letters', `host/flow/${flow.name}`, plural(dead, 'dead letter'), 'skein dlq');
   return [...found, ...attentionOfFlow(flow)];

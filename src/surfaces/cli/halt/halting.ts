@@ -42,7 +42,8 @@ export function keyOf(flags: Parsed, surface: Surface): string | null {
 
 /** Whose halt it is. Halting asks for nothing. */
 export function haltingKeyOf(flags: Parsed, surface: Surface): string | null {
-  const usual = surface.env['SKEIN_OPERATOR_KEY'];
+  // The personal key of whoever started a server does not sign for its users, and its passphrase prompt must not delay a halt.
+  const usual = surface.env['SKEIN_ON_BEHALF_OF'] === undefined ? surface.env['SKEIN_OPERATOR_KEY'] : undefined;
   return keyOf(flags, surface) ?? (usual === undefined ? null : resolve(surface.cwd, usual));
 }
 

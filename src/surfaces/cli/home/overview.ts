@@ -3,34 +3,15 @@ import { type FlowReading, readFlows } from '../../../features/flow/inspect.ts';
 import { listMemories, type StoredMemory } from '../../../features/memory/stored.ts';
 import { deadLettersOf } from '../../../platform/dead-letters.ts';
 import { healthOf, type StoredHost } from '../../../platform/home-hosts.ts';
+import { type Attention, attentionOfHost, type HostState, stateOfHost } from '../../shared/attention.ts';
 import { iso } from '../../shared/summary.ts';
 import { plural } from '../../shared/terminal.ts';
 import { shellWord } from '../../../kernel/shell-quote.ts';
 import { findHost } from './host-names.ts';
 
-export interface Attention {
-  readonly kind:
-    | 'halt'
-    | 'approval'
-    | 'dead-letters'
-    | 'budget'
-    | 'alert'
-    | 'failed'
-    | 'unresponsive'
-    | 'interrupted'
-    | 'node'
-    | 'partition'
-    | 'unreadable';
-  /** The halt id, or the name of the host; empty for a store whose host is unknown. */
-  readonly subject: string;
-  readonly what: string;
-  /** The command or step that deals with it; may be empty. */
-  readonly next: string;
-}
-
 export interface HostRow {
   readonly name: string;
-  readonly state: 'running' | 'stopped' | 'interrupted' | 'failed' | 'unresponsive';
+  readonly state: HostState;
   readonly pid: number | null;
   readonly asOf: string;
   /** Null if they cannot be read, as for an encrypted host. */
@@ -71,14 +52,10 @@ async function inspect(host: StoredHost): Promise<{ readonly row: HostRow; reado
   const { label: name, pid } = host;
   const health = await healthOf(host);
   const deadLetters = countLetters(host);
-  const live = health === null ? 'unresponsive' : health.failure === null ? 'running' : 'failed';
-  const state = pid !== null ? live : host.wasKilled ? 'interrupted' : 'stopped';
-  const attention: Attention[] = [];
+  const state = stateOfHost(host, health);
+  const attention = attentionOfHost(host, health);
   const add = (kind: Attention['kind'], what: string, next: string): void =>
     void attention.push({ kind, subject: name, what, next });
-  if (state === 'failed') add(state, health!.failure!, 'remove the cause, then restart its program');
-  if (state === 'unresponsive') add(state, `process ${pid} does not answer`, 'restart its program if this lasts');
-  if (state === 'interrupted') add(state, 'its process ended without closing it', 'start its program again; it resumes');
   if (deadLetters !== null && deadLetters > 0)
     add('dead-letters', plural(deadLetters, 'dead letter'), `skein dlq --run ${shellWord(name)}`);
   // An exhausted budget has its own entry.

@@ -2,11 +2,12 @@
 import { readShards } from '../../../features/shards/inspect.ts';
 import type { StoredHost } from '../../../platform/home-hosts.ts';
 import type { HaltRow } from '../../../platform/index.ts';
+import type { Attention } from '../../shared/attention.ts';
 import { endOf, haltWords } from '../../shared/summary.ts';
 import { type Cell, clean, type Style, symbol, table } from '../../shared/terminal.ts';
 import { agentTable, documentOf, flowTable } from '../commands/flow.ts';
 import { shardLines } from '../shards/text.ts';
-import { type Attention, type HostRow, overviewOf } from './overview.ts';
+import { type HostRow, overviewOf } from './overview.ts';
 
 export interface HomeStatus {
   /** Fields of the JSON document. */

@@ -1,4 +1,5 @@
 /** The route table. Where two paths match a request, the earlier one answers. */
+import { INBOX_ROUTES } from './inbox.ts';
 import { ME_ROUTES } from '../access/me.ts';
 import type { Route } from '../route.ts';
 import { EVENT_ROUTES } from './events.ts';
@@ -11,6 +12,7 @@ import { SERVER_ROUTES } from './server.ts';
 export const ROUTES: readonly Route[] = [
   // One area on each line.
   ...SERVER_ROUTES,
+  ...INBOX_ROUTES,
   ...MESSAGE_ROUTES,
   ...EVENT_ROUTES,
   ...OUTPUT_ROUTES,

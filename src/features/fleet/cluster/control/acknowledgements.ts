@@ -57,6 +57,13 @@ export async function awaitAnswers(database: Queryable, epoch: number): Promise<
   }
 }
 
+/** The nodes that `awaitAnswers` would list. */
+export function nodesToAsk(database: Queryable): Promise<readonly Pick<NodeAnswer, 'fleet' | 'node' | 'leaseExpired'>[]> {
+  return database.query<{ fleet: string; node: string; leaseExpired: boolean }>(
+    'SELECT fleet, name AS node, expires_at < now() AS "leaseExpired" FROM skein.cluster_node ORDER BY fleet, name',
+  );
+}
+
 function scopesIfUnmatched(register: HaltRegister, scope: string): string[] | null {
   const present = register.present().filter(({ process }) => isAlive(process));
   const known = new Set(present.flatMap(({ scopes, activityScopes = [] }) => [...scopes, ...activityScopes]));

@@ -1,7 +1,8 @@
 /** The areas of the console. Every export is an `Area`. */
 
 // Inbox and halts
-export { HALT } from '../halt.ts';
+export { HALT } from './halt.ts';
+export { INBOX } from './inbox.ts';
 
 // Runs
 

@@ -1,0 +1,167 @@
+/** The messages that a policy holds for approval, in a state directory and in its cluster. */
+import type { Static } from 'typebox';
+import type { ClusterClient } from '../../../features/fleet/index.ts';
+import { approversOf } from '../../../features/flow/approval-signature.ts';
+import {
+  COMMENT_CHARS_MAX,
+  type FlowApprovals,
+  openDecider,
+  readApprovals,
+  requestOf,
+  type Signers,
+  signersOf,
+} from '../../../features/flow/approval-store.ts';
+import { Type } from '../../../protocol/index.ts';
+import { blobOf } from '../../../protocol/stored-payload.ts';
+import { iso } from '../../shared/summary.ts';
+import type { ApiContext } from '../context.ts';
+import { ApiError, unwrap } from '../errors.ts';
+import { Page, PAGE, paginate } from '../pagination.ts';
+import { type Route, route } from '../route.ts';
+import { unwrapSigned } from './halts-key.ts';
+import { clusterHalts } from './halts-state.ts';
+import { Reading, Source, Unreadable } from './inbox-sources.ts';
+
+export const Approval = Type.Object({
+  id: Type.String({ description: '`approval/` and the start of `hash`, so the id also names the content' }),
+  fleet: Type.String(),
+  agents: Type.Array(Type.String(), { description: 'Who handles the message once it is approved. Empty for an output' }),
+  reason: Type.String({ description: "The text of the policy's `@approval` annotation" }),
+  type: Type.String(),
+  data: Type.Optional(Type.Unknown({ description: 'A list leaves out the data of a large message' })),
+  messageId: Type.String(),
+  correlation: Type.String(),
+  hash: Type.String(),
+  requestedAt: Type.String(),
+});
+export type Approval = Static<typeof Approval>;
+
+interface Waiting {
+  readonly flow: FlowApprovals;
+  readonly record: FlowApprovals['records'][number];
+  readonly link: ClusterClient | null;
+}
+
+export const APPROVALS = new Source<Approval>('the approvals', 1000, async (context, reading) => {
+  const { items, unreadable } = await readWaiting(context, null);
+  reading.unreadable.push(...unreadable);
+  for (const one of items) reading.items.push(approvalOf(one, false));
+});
+
+const params = Type.Object({ approval: Type.String({ description: 'The id, with or without `approval/`' }) });
+const hash = Type.Optional(Type.String({ description: 'Refuses the decision unless the message has this hash' }));
+const comment = Type.String({ maxLength: COMMENT_CHARS_MAX });
+const Decided = Type.Object({
+  id: Type.String(),
+  decision: Type.Enum(['approve', 'reject']),
+  by: Type.String(),
+  applied: Type.Enum(['now', 'on-next-start']),
+});
+
+export const APPROVAL_ROUTES: readonly Route[] = [
+  route({
+    id: 'listApprovals',
+    method: 'GET',
+    path: '/approvals',
+    summary: 'List the messages that wait for approval, oldest first',
+    role: 'viewer',
+    live: 1000,
+    query: Type.Object({ ...PAGE, fleet: Type.Optional(Type.String()) }),
+    response: Type.Object({ ...Page(Approval).properties, unreadable: Unreadable }),
+    async handle({ context, query }) {
+      const { items, unreadable } = await APPROVALS.read(context);
+      const chosen = items.filter(({ fleet }) => fleet === (query.fleet ?? fleet));
+      return { ...paginate(chosen, query, ({ requestedAt, id }) => [requestedAt, id]), unreadable };
+    },
+  }),
+  route({
+    id: 'getApproval',
+    method: 'GET',
+    path: '/approvals/:approval',
+    summary: 'Read a waiting message with all its data',
+    role: 'viewer',
+    params,
+    response: Approval,
+    handle: async ({ context, params: { approval } }) => approvalOf(await findWaiting(context, approval, 404), true),
+  }),
+  route({
+    id: 'approveMessage',
+    method: 'POST',
+    path: '/approvals/:approval/approve',
+    summary: 'Release a waiting message',
+    role: 'approver',
+    params,
+    body: Type.Object({ hash, comment: Type.Optional(comment) }, { additionalProperties: false }),
+    response: Decided,
+    handle: ({ context, person, params: { approval }, body }) => decide(context, approval, 'approve', body, person.name),
+  }),
+  route({
+    id: 'rejectMessage',
+    method: 'POST',
+    path: '/approvals/:approval/reject',
+    summary: 'Turn a waiting message into a dead letter',
+    role: 'approver',
+    params,
+    body: Type.Object({ hash, comment }, { additionalProperties: false }),
+    response: Decided,
+    handle({ context, person, params: { approval }, body }) {
+      if (body.comment.trim() === '') throw new ApiError(422, 'invalid-request', 'a rejection needs a reason in "comment"');
+      return decide(context, approval, 'reject', body, person.name);
+    },
+  }),
+];
+
+/** In a cluster, the whole data is loaded only for the request `shown`. */
+async function readWaiting(context: ApiContext, shown: string | null): Promise<Reading<Waiting>> {
+  const reading = new Reading<Waiting>();
+  const waitingIn = (flows: readonly FlowApprovals[], link: ClusterClient | null): Waiting[] =>
+    flows.flatMap((flow) => flow.records.filter(({ decision }) => decision === null).map((record) => ({ flow, record, link })));
+  const clustered = new Set<string>();
+  await reading.addClusters(context, async (link) => {
+    const { readClusterApprovals, unreadRegions } = await import('../../../features/fleet/index.ts');
+    clustered.add(link.fleet.name);
+    reading.unreadable.push(...(await unreadRegions(link)));
+    return waitingIn(await readClusterApprovals(link, ({ id }) => id === shown), link);
+  });
+  await reading.add(context.home, () => {
+    const { flows, unreadable } = readApprovals(context.home);
+    reading.unreadable.push(...unreadable);
+    // A fleet that was imported into the cluster leaves its old store behind.
+    return waitingIn(flows, null).filter(({ flow }) => !clustered.has(flow.name));
+  });
+  return reading;
+}
+
+async function findWaiting(context: ApiContext, word: string, status: 404 | 409): Promise<Waiting> {
+  const id = word.startsWith('approval/') ? word : `approval/${word}`;
+  const reading = await readWaiting(context, id);
+  const found = reading.items.find(({ record }) => record.id === id);
+  if (found !== undefined) return found;
+  throw reading.missing(status, 'not-waiting', `${id} is not waiting: it was already decided, or there is no such request`);
+}
+
+function approvalOf({ flow, record }: Waiting, isWhole: boolean): Approval {
+  const stored = record.message.data;
+  const { data, agents, requestedAt, ...request } = requestOf(flow.name, record, isWhole ? flow.load(stored) : stored);
+  return { ...request, agents: [...agents], requestedAt: iso(requestedAt), ...(isWhole || blobOf(stored) === null ? { data } : {}) };
+}
+
+function decide(
+  context: ApiContext,
+  word: string,
+  decision: 'approve' | 'reject',
+  body: { readonly hash?: string; readonly comment?: string },
+  person: string,
+): Promise<Static<typeof Decided>> {
+  return APPROVALS.change(context, async () => {
+    const { flow, record, link } = await findWaiting(context, word, 409);
+    if (record.hash !== (body.hash ?? record.hash))
+      throw new ApiError(409, 'changed', `the message of ${record.id} does not have the given hash`);
+    const ofCluster = link === null ? null : await clusterHalts(context, link);
+    const authority = (await ofCluster?.log.read())?.authority;
+    const signers = (): Signers =>
+      ofCluster === null ? signersOf(context.home) : { own: ofCluster.signer, approvers: approversOf(authority!) };
+    const decider = unwrapSigned(openDecider(signers, decision, { comment: (body.comment ?? '').toWellFormed(), person }));
+    return { id: record.id, decision, ...unwrap(await decider(flow, record)) };
+  });
+}

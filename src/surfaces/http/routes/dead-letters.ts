@@ -1,0 +1,189 @@
+/** The dead letters of every host of a state directory, of its newest run, and of the partitions of its cluster. */
+import { existsSync, readdirSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import type { Static } from 'typebox';
+import { host as own } from '../../../contracts/index.ts';
+import type { ClusterClient } from '../../../features/fleet/index.ts';
+import { loadPayload, readPayloadSync } from '../../../features/flow/payloads.ts';
+import type { Json } from '../../../kernel/index.ts';
+import { type DeadLetterDone, deadLettersOf, listHosts, type Outcome, settleLetter } from '../../../platform/index.ts';
+import { Type } from '../../../protocol/index.ts';
+import { parsed } from '../../shared/calls.ts';
+import { iso } from '../../shared/summary.ts';
+import type { ApiContext } from '../context.ts';
+import { unwrap } from '../errors.ts';
+import { Page, PAGE, paginate } from '../pagination.ts';
+import { type Route, route } from '../route.ts';
+import { Reading, Source, Unreadable } from './inbox-sources.ts';
+
+const FLOW = 'host/flow/';
+const RUN = /^[1-9]\d{0,8}$/;
+const Text = Type.String();
+const Host = Type.String({ description: 'A ledger name such as `host/flow/support`, or the number of a run' });
+
+export const DeadLetter = Type.Object({
+  host: Host,
+  key: Text,
+  fleet: Type.Union([Text, Type.Null()]),
+  correlation: Type.Union([Text, Type.Null()], { description: 'The id of the input that led to it' }),
+  type: Text,
+  source: Text,
+  audience: Text,
+  reason: Text,
+  detail: Text,
+  at: Text,
+  attempts: Type.Integer(),
+  retryPending: Type.Boolean({ description: 'It will be retried when its host is next opened' }),
+});
+export type DeadLetter = Static<typeof DeadLetter>;
+
+const WholeDeadLetter = Type.Object({
+  ...DeadLetter.properties,
+  history: Type.Array(Type.Object({ at: Text, reason: Text, detail: Text }), { description: 'The last 16 attempts' }),
+  data: Type.Optional(Type.Unknown({ description: 'Absent for a timer, and for a message that was too large to keep' })),
+});
+
+interface Holder {
+  readonly host: string;
+  readonly fleet: string | null;
+  readonly letters: readonly own.DeadLetter[];
+  load(stored: Json): Json | Promise<Json>;
+  settle(key: string, action: 'retry' | 'drop', person: string): Promise<Outcome<DeadLetterDone>>;
+}
+
+export const DEAD_LETTERS = new Source<DeadLetter>('the dead letters', 1000, async (context, reading) => {
+  const { items, unreadable } = await readLetters(context, null);
+  reading.unreadable.push(...unreadable);
+  for (const one of items) reading.items.push(one);
+});
+
+const params = Type.Object({ host: Host, key: Text });
+
+export const DEAD_LETTER_ROUTES: readonly Route[] = [
+  route({
+    id: 'listDeadLetters',
+    method: 'GET',
+    path: '/dead-letters',
+    summary: 'List the dead letters, oldest first',
+    role: 'viewer',
+    live: 1000,
+    query: Type.Object({ ...PAGE, host: Type.Optional(Host) }),
+    response: Type.Object({ ...Page(DeadLetter).properties, unreadable: Unreadable }),
+    async handle({ context, query }) {
+      const { items, unreadable } = await (query.host === undefined ? DEAD_LETTERS.read(context) : readLetters(context, query.host));
+      return { ...paginate(items, query, ({ at, host, key }) => [at, host, key]), unreadable };
+    },
+  }),
+  route({
+    id: 'getDeadLetter',
+    method: 'GET',
+    path: '/dead-letters/:host/:key',
+    summary: 'Read a dead letter with its message and its attempts',
+    role: 'viewer',
+    params,
+    response: WholeDeadLetter,
+    async handle({ context, params: { host, key } }) {
+      const { holder, letter } = await findLetter(context, host, key);
+      const { data } = messageOf(letter);
+      const history = letter.history.map(({ at, reason, detail }) => ({ at: iso(at), reason, detail }));
+      return { ...summaryOf(holder, letter), history, ...(data === undefined ? {} : { data: await holder.load(data) }) };
+    },
+  }),
+  settleRoute('retry', 'Deliver a dead letter again, through the same policy and halt checks'),
+  settleRoute('drop', 'Delete a dead letter, and record that in the ledger'),
+];
+
+function settleRoute(action: 'retry' | 'drop', summary: string): Route {
+  return route({
+    id: `${action}DeadLetter`,
+    method: 'POST',
+    path: `/dead-letters/:host/:key/${action}`,
+    summary,
+    role: 'operator',
+    params,
+    response: Type.Object({
+      host: Host,
+      key: Text,
+      done: Type.Enum(['handed-in', 'dropped', 'noted'], { description: '`noted`: the host is stopped, and retries it when it opens' }),
+    }),
+    handle: ({ context, person, params: { host, key } }) =>
+      DEAD_LETTERS.change(context, async () => {
+        const { holder } = await findLetter(context, host, key);
+        return { host, key, done: unwrap(await holder.settle(key, action, person.name)) };
+      }),
+  });
+}
+
+function messageOf({ bytes }: own.DeadLetter): { readonly correlation?: string; readonly data?: Json } {
+  return parsed(bytes ?? '') ?? {};
+}
+
+function summaryOf({ host, fleet }: Holder, letter: own.DeadLetter): DeadLetter {
+  const { key, type, source, audience, reason, detail, triesTotal: attempts } = letter;
+  const more = { correlation: messageOf(letter).correlation ?? null, at: iso(letter.at), retryPending: letter.retry === true };
+  return { host, key, fleet, type, source, audience, reason, detail, attempts, ...more };
+}
+
+async function readLetters(context: ApiContext, only: string | null): Promise<Pick<Reading<DeadLetter>, 'items' | 'unreadable'>> {
+  const { items, unreadable } = await readHolders(context, only);
+  return { items: items.flatMap((holder) => holder.letters.map((letter) => summaryOf(holder, letter))), unreadable };
+}
+
+async function findLetter(context: ApiContext, host: string, key: string): Promise<{ holder: Holder; letter: own.DeadLetter }> {
+  const reading = await readHolders(context, host);
+  const [holder] = reading.items;
+  const letter = holder?.letters.find((one) => one.key === key);
+  if (letter !== undefined) return { holder: holder!, letter };
+  throw reading.missing(404, 'not-found', `${host} has no dead letter ${key}: it may already have been retried or dropped`);
+}
+
+async function readHolders(context: ApiContext, only: string | null): Promise<Reading<Holder>> {
+  const reading = new Reading<Holder>();
+  const isWanted = (host: string): boolean => host === (only ?? host);
+  const clustered = new Set<string>();
+  await reading.addClusters(context, async (link) => {
+    const name = FLOW + link.fleet.name;
+    clustered.add(name);
+    if (only !== null && !`${only}/`.startsWith(`${name}/`)) return [];
+    return (await partitionsOf(link, reading.unreadable)).filter(({ host }) => isWanted(host));
+  });
+  const { hosts, unreadable } = listHosts(context.home);
+  reading.unreadable.push(...unreadable);
+  for (const { label, store } of [...hosts, ...runStore(context.home, only)])
+    if (isWanted(label) && !clustered.has(label)) await reading.add(label, () => [holderOf(label, store)]);
+  return reading;
+}
+
+/** The run that `named` names, or else the newest, as in `skein dlq`. */
+function runStore(home: string, named: string | null): { readonly label: string; readonly store: string }[] {
+  const runs = named !== null ? [named] : existsSync(join(home, 'runs')) ? readdirSync(join(home, 'runs')) : [];
+  const [label] = runs.filter((run) => RUN.test(run)).toSorted((a, b) => Number(b) - Number(a));
+  if (label === undefined) return [];
+  const store = join(home, 'runs', label, 'store.db');
+  return existsSync(store) ? [{ label, store }] : [];
+}
+
+function holderOf(host: string, store: string): Holder {
+  return {
+    host,
+    fleet: host.startsWith(FLOW) ? host.slice(FLOW.length) : null,
+    letters: deadLettersOf(store),
+    load: (stored) => readPayloadSync(join(dirname(store), 'blobs'), stored),
+    settle: (key, action, person) => settleLetter({ run: host, store }, key, action, person),
+  };
+}
+
+async function partitionsOf(link: ClusterClient, unreadable: string[]): Promise<Holder[]> {
+  const { readPartitions, storedBlobs, tellPartition, unreadRegions } = await import('../../../features/fleet/index.ts');
+  unreadable.push(...(await unreadRegions(link)));
+  return (await readPartitions(link, own.HOST_ROOM, [own.DEAD_TABLE])).map((partition) => ({
+    host: FLOW + partition.name,
+    fleet: link.fleet.name,
+    letters: partition.records.map(({ value }) => value as unknown as own.DeadLetter),
+    load: async (stored) => loadPayload(await storedBlobs(link, partition), stored, 'the message'),
+    async settle(key, action, person) {
+      const told = await tellPartition(link, partition.name, { verb: 'dead-letter', action, key, person }, 'skein dlq');
+      return told.ok ? { ok: true, value: action === 'retry' ? 'handed-in' : 'dropped' } : told;
+    },
+  }));
+}

@@ -1,0 +1,102 @@
+/** How the inbox reads its sources: a failure stays visible, and a costly source is read less often. */
+import { setTimeout as sleep } from 'node:timers/promises';
+import type { ClusterClient } from '../../../features/fleet/index.ts';
+import { messageOf } from '../../../kernel/index.ts';
+import { Type } from '../../../protocol/index.ts';
+import { hideLogins } from '../../shared/surface.ts';
+import type { ApiContext } from '../context.ts';
+import { ApiError } from '../errors.ts';
+
+/** Reading takes about a twentieth of the time at most, however many people watch. */
+const PAUSE_PER_READ = 20;
+const PAUSE_MS_MAX = 10_000;
+/** A slower read continues in the background, and the caller gets the previous result. */
+const WAIT_MS = 500;
+const DEADLINE_MS = 10_000;
+
+export const Texts = Type.Array(Type.String());
+export const Unreadable = Type.Array(Type.String(), { description: 'The sources that could not be read, and why' });
+
+export class Reading<T> {
+  readonly items: T[] = [];
+  readonly unreadable: string[] = [];
+
+  /** `place` names the source if it fails. */
+  async add(place: string, read: () => readonly T[] | Promise<readonly T[]>): Promise<void> {
+    try {
+      for (const item of await read()) this.items.push(item);
+    } catch (error) {
+      this.unreadable.push(hideLogins(`${place} could not be read: ${messageOf(error)}`));
+    }
+  }
+
+  async addClusters(context: ApiContext, read: (link: ClusterClient) => Promise<readonly T[]>): Promise<void> {
+    const ofFleet = async (name: string): Promise<readonly T[]> => {
+      const link = await context.cluster(name);
+      return link === null ? [] : read(link);
+    };
+    await this.add('the cluster', async () => {
+      await Promise.all((await context.clusterFleets()).map((name) => this.add('the cluster', () => ofFleet(name))));
+      return [];
+    });
+  }
+
+  /** The error for an item that was not found, which proves nothing while a source is unreadable. */
+  missing(status: number, code: string, detail: string): ApiError {
+    if (this.unreadable.length === 0) return new ApiError(status, code, detail);
+    return new ApiError(503, 'unreadable', 'the item was not found, but not every source could be read', { details: this.unreadable });
+  }
+}
+
+interface Attempt<T> {
+  readonly reading: Reading<T>;
+  readonly startedAt: number;
+  readonly ended: Promise<void>;
+}
+
+interface Cache<T> {
+  last: Reading<T> | null;
+  dueAt: number;
+  attempt: Attempt<T> | null;
+}
+
+export class Source<T> {
+  readonly #name: string;
+  readonly #everyMs: number;
+  readonly #fill: (context: ApiContext, reading: Reading<T>) => Promise<void>;
+  readonly #caches = new WeakMap<ApiContext, Cache<T>>();
+
+  constructor(name: string, everyMs: number, fill: (context: ApiContext, reading: Reading<T>) => Promise<void>) {
+    [this.#name, this.#everyMs, this.#fill] = [name, everyMs, fill];
+  }
+
+  /** A recent reading, which all requests share. */
+  async read(context: ApiContext): Promise<Pick<Reading<T>, 'items' | 'unreadable'>> {
+    const cache = this.#caches.get(context) ?? { last: null, dueAt: 0, attempt: null };
+    this.#caches.set(context, cache);
+    if (cache.last !== null && performance.now() < cache.dueAt) return cache.last;
+    const attempt = (cache.attempt ??= this.#start(context, cache));
+    const leftMs = attempt.startedAt + (cache.last === null ? DEADLINE_MS : WAIT_MS) - performance.now();
+    if (leftMs > 0) await Promise.race([attempt.ended, sleep(leftMs, null, { ref: false })]);
+    const isLate = cache.attempt === attempt && performance.now() - attempt.startedAt >= DEADLINE_MS;
+    if (cache.last !== null && !isLate) return cache.last;
+    const { items, unreadable } = cache.last ?? attempt.reading;
+    return { items, unreadable: [...unreadable, `${this.#name} could not be read within ${DEADLINE_MS / 1000} s`] };
+  }
+
+  /** Runs an action. The next `read` shows its effect. */
+  change<R>(context: ApiContext, action: () => Promise<R>): Promise<R> {
+    return action().finally(() => this.#caches.delete(context));
+  }
+
+  #start(context: ApiContext, cache: Cache<T>): Attempt<T> {
+    const [reading, startedAt] = [new Reading<T>(), performance.now()];
+    const fill = (): Promise<T[]> => this.#fill(context, reading).then(() => []);
+    const ended = reading.add(this.#name, fill).then(() => {
+      const now = performance.now();
+      const pauseMs = Math.max(this.#everyMs, Math.min(PAUSE_MS_MAX, (now - startedAt) * PAUSE_PER_READ));
+      Object.assign(cache, { last: reading, dueAt: now + pauseMs, attempt: null });
+    });
+    return { reading, startedAt, ended };
+  }
+}

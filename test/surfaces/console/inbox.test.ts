@@ -1,0 +1,106 @@
+// The inbox in a real browser, before live fleets and a live memory. The tests build on each other.
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import supportDesk from '../../../examples/support-desk/fleet.ts';
+import { agent, fleet } from '../../../src/index.ts';
+import { repository, request, runToEnd, shell } from '../../features/run/repositories.ts';
+import { startApi } from '../http/fixture.ts';
+import { disputedMemory, holdToHalt, itemsOf, MARKUP, Order, till } from '../http/inbox-fixture.ts';
+import { noChromium, openConsole } from './harness.ts';
+
+describe.skipIf(noChromium)('with Chromium, the inbox', () => {
+  const { state, definition } = till();
+  let api, ui, memory;
+  const card = (label) => `.inbox-card:has(.badge:text-is("${label}"))`;
+  const gone = (label) => ui.until(async () => expect(await ui.page.locator(card(label)).count()).toBe(0));
+
+  beforeAll(async () => {
+    const cwd = repository('inbox', { 'a.txt': 'a\n', 'skein.yaml': 'checks: ["test -f a.txt"]\n' });
+    const spender = agent('spender', { inputs: [Order], budget: { usd: 1 } }, (_, ctx) => ctx.spend({ usd: 2 }));
+    api = await startApi({ cwd, fleets: [supportDesk, definition, fleet({ name: 'lab', agents: [spender] })] });
+    ui = await openConsole(api.url);
+  }, 120_000);
+  afterAll(async () => {
+    try {
+      await ui?.close();
+    } finally {
+      await memory?.close();
+      await api?.close();
+    }
+  });
+
+  it('is the first screen, and fills by itself; markup stays text', async () => {
+    await ui.see('Nothing needs you', '.view');
+    await ui.checkScreen('inbox-empty');
+    const [support, shop, lab] = api.fleets;
+    await lab.send(Order, { cents: 1, note: '' }); // its alert fires within ten seconds
+    const Ticket = supportDesk.agents[0].takes[0];
+    await support.result(await support.send(Ticket, { id: 't1', text: 'the kettle leaks' }));
+    await support.send(Ticket, { id: MARKUP, text: 'the kettle leaks' });
+    state.isBroken = true;
+    await shop.send(Order, { cents: 1, note: MARKUP });
+    memory = await disputedMemory(api.home);
+    await runToEnd(api.cwd, request(api.cwd, { messages: ['Own <i>it</i>'], agents: [shell('owner', 'echo x > CODEOWNERS')] }));
+    await ui.see(/Own <i>it<\/i>.*repository-config/s, card('Held change'));
+    for (const label of ['Approval', 'Dead letter', 'Memory conflict']) await ui.see(MARKUP, card(label));
+    await ui.checkView('/inbox', { name: 'inbox-all', shows: 'refunds above 50.00 need a person' });
+    expect(await ui.page.locator('.view img, .view h2 i, .view .code b').count()).toBe(0);
+    expect(await ui.page.getAttribute(`${card('Held change')} a`, 'href')).toMatch(/^#\/runs\/1\/tasks\/own/);
+  });
+
+  it('approves a refund from the keyboard', async () => {
+    await ui.goto('/inbox?kind=approval');
+    await ui.see('79.9', card('Approval'));
+    await ui.page.keyboard.press('j');
+    await ui.page.keyboard.press('a');
+    await ui.see('79.9', 'dialog');
+    await ui.checkScreen('inbox-approve');
+    await ui.page.fill('dialog textarea', 'a known defect');
+    await ui.press('Approve');
+    await ui.see('No approvals', '.view');
+    const paid = async () => (await api.fleets[0].status()).agents.find(({ name }) => name === 'pay').done;
+    await expect.poll(paid).toBe(2);
+  });
+
+  it('retries a dead letter', async () => {
+    await ui.goto('/inbox');
+    await ui.page.click(`${card('Dead letter')} summary`);
+    await ui.see(/note.*bold.*the bank said/s, `${card('Dead letter')} details`);
+    state.isBroken = false;
+    await ui.press('Retry');
+    await gone('Dead letter');
+    await expect.poll(() => state.handled).toEqual([MARKUP]);
+  });
+
+  it('resolves a memory conflict', async () => {
+    const [{ sides }] = await itemsOf(api, 'conflict');
+    await ui.page.locator('.inbox-side', { hasText: 'agent:memory/bob' }).getByRole('button').click();
+    await ui.page.click('dialog [type=submit]');
+    await gone('Memory conflict');
+    const archived = Object.fromEntries(sides.map(({ author, id }) => [author, memory.get(id).archived]));
+    expect(archived).toEqual({ 'agent:memory/ann': true, 'agent:memory/bob': false });
+  });
+
+  it('shows an alert with its runbook', async () => {
+    await ui.goto('/inbox?kind=alert');
+    await ui.see(/host\/flow\/lab: the budget .*monitoring\.md#budget-exhausted/s, card('Alert'));
+    await ui.see('budget', `${card('Alert')} > p`);
+    await ui.shot('inbox-alert');
+  });
+
+  it('halts a fleet only when the button is held, and an operator cannot resume it', async () => {
+    await ui.signIn(api.urlAs('operator'), '/inbox');
+    await ui.page.keyboard.press('H');
+    await ui.page.selectOption('dialog select', 'host/flow/till');
+    await ui.see('It reaches: host/flow/till.', '.halt-plan');
+    await ui.page.getByLabel('Reason').fill(MARKUP);
+    await ui.checkScreen('inbox-halt');
+    await ui.page.press('.hold', 'Enter');
+    await holdToHalt(ui);
+    await ui.see(/halt\/1 is in force.*acknowledged\s+host\/flow\/till/s, 'dialog');
+    await ui.press('Close');
+    await ui.goto('/mesh');
+    await ui.see(/Fleet till is halted by ada .*<b>bold<\/b>/, '.halted');
+    expect(await ui.page.getAttribute('.halted button', 'aria-disabled')).toBe('true');
+    expect((await api.get('/halts')).body.total).toBe(1);
+  });
+});
