@@ -33,8 +33,8 @@ describe.skipIf(noChromium)('with Chromium, the inbox', () => {
     await ui.checkScreen('inbox-empty');
     const [support, shop, lab] = api.fleets;
     await lab.send(Order, { cents: 1, note: '' }); // its alert fires within ten seconds
-    const Ticket = supportDesk.agents[0].takes[0];
-    await support.result(await support.send(Ticket, { id: 't1', text: 'the kettle leaks' }));
+    const Ticket = supportDesk.agents[0].inputs[0];
+    await support.call(Ticket, { id: 't1', text: 'the kettle leaks' });
     await support.send(Ticket, { id: MARKUP, text: 'the kettle leaks' });
     state.isBroken = true;
     await shop.send(Order, { cents: 1, note: MARKUP });

@@ -1,7 +1,6 @@
 // What the tests of the inbox put in it.
-import { DatabaseSync } from 'node:sqlite';
 import { agent, defineContract, fleet, NonRetryableError, openMemory, Type } from '../../../src/index.ts';
-import { listHosts } from '../../../src/platform/index.ts';
+import { listHosts, readDecisions } from '../../../src/platform/index.ts';
 
 export const MARKUP = '<img src=x onerror=console.error(1)><b>bold</b>';
 export const Order = defineContract('till.intent.order.v1', Type.Object({ cents: Type.Integer(), note: Type.String() }));
@@ -28,14 +27,9 @@ export async function disputedMemory(home) {
   return memory;
 }
 
-/** The text of a host's ledger entries. */
+/** The decisions in a host's ledger, as JSON. */
 export function ledgerOf(home, label) {
-  const database = new DatabaseSync(listHosts(home).hosts.find((host) => host.label === label).store, { readOnly: true });
-  try {
-    return database.prepare('SELECT CAST(body AS TEXT) AS body FROM ledger').all().map(({ body }) => body).join('\n');
-  } finally {
-    database.close();
-  }
+  return JSON.stringify(readDecisions(listHosts(home).hosts.find((host) => host.label === label).store, 0, 1000).decisions);
 }
 
 /** Waits until the inbox has this many items of a kind, and returns them. */
