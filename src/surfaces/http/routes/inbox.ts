@@ -41,7 +41,7 @@ export const INBOX_ROUTES: readonly Route[] = [
     response: Type.Object({
       ...Page(InboxItem).properties,
       total: Type.Integer({ description: 'Of all kinds' }),
-      counts: Type.Record(Type.String(), Type.Integer(), { description: 'By kind' }),
+      counts: Type.Object(Object.fromEntries(KINDS.map((kind) => [kind, Type.Integer()]))),
     }),
     async handle({ context, query }) {
       const all = await readInbox(context);
