@@ -64,6 +64,7 @@ const LONG = [
   'test/runtime/bus/{crowd,hosts}.test.ts',
   'test/runtime/nats/{bus,deployments,halt,hosts,members,register,storm}.test.ts',
   'test/{runtime/postgres,cluster}/**/*.test.ts',
+  'test/surfaces/{console,http}/runs.test.ts',
   'test/surfaces/a2a/{a2a-work,a2a}.test.ts',
   'test/surfaces/console/console.test.ts',
   'test/surfaces/console/frame.test.ts',

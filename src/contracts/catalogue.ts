@@ -45,6 +45,9 @@ export const CATALOGUE: readonly (readonly [number: number, contract: Contract])
   [105, work.WaitIntent],
   [106, work.UsageIntent],
   [107, work.ReviewIntent],
+  [108, work.AddTaskIntent],
+  [109, work.CancelTaskIntent],
+  [110, work.DeliveryIntent],
 
   [200, fleet.OfferEvent],
   [201, fleet.NeedIntent],

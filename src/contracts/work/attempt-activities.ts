@@ -124,6 +124,8 @@ export interface FileChange {
  * because the run was forked or the cache was cleared.
  */
 export interface TakePayload {
+  /** True when a file that the task claims by name still needs review. */
+  readonly waivesNothing?: boolean;
   readonly run: string;
   readonly repository: string;
   readonly task: string;

@@ -74,5 +74,24 @@ export type Review = Static<typeof Review>;
 /** A person's decision about a held change. On a run that has ended it lands the change and starts no agent. */
 export const ReviewIntent: Contract<Review> = defineContract('work.intent.review.v1', Review);
 
+const { title, text, needs, claims } = TaskSpec.properties;
+const AddTask = Type.Object({ run: Name, task: Name, by: Name, title, text, needs, claims }, closed);
+export type AddTask = Static<typeof AddTask>;
+/** A person adds a task to a live run. It cannot name an agent, a check or a limit. */
+export const AddTaskIntent: Contract<AddTask> = defineContract('work.intent.add-task.v1', AddTask);
+
+const CancelTask = Type.Object({ run: Name, task: Name, by: Name }, closed);
+export type CancelTask = Static<typeof CancelTask>;
+/** A person ends one task of a live run for good. */
+export const CancelTaskIntent: Contract<CancelTask> = defineContract('work.intent.cancel-task.v1', CancelTask);
+
+const Delivery = Type.Object(
+  { run: Name, by: Name, branch: Type.String({ minLength: 1, maxLength: 1024 }), from: Sha, to: Sha },
+  closed,
+);
+export type Delivery = Static<typeof Delivery>;
+/** A person has landed the run's commits on a branch of the repository. It is only recorded. */
+export const DeliveryIntent: Contract<Delivery> = defineContract('work.intent.delivery.v1', Delivery);
+
 /** A task that a probe found. It is validated first, because a probe may be a third-party program. */
 export const TaskFound: Contract<TaskSpec> = defineContract('work.event.task-found.v1', TaskSpec, { minor: 1 });

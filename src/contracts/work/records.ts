@@ -85,7 +85,7 @@ export interface RunRecord {
 
 /**
  * waiting (for needs) -> ready -> preparing -> working -> taking -> vetting -> queued (composing and checking) -> landing -> landed;
- * or held (its change needs review), open (given up until a resume), blocked (a task it needs is open), failed (corrupt input).
+ * or held (its change needs review), open (given up until a resume), blocked (a task it needs is open), failed (corrupt input, or cancelled).
  */
 export type TaskState =
   | 'waiting'
@@ -149,6 +149,8 @@ export interface AttemptRecord {
   readonly altersChecks?: boolean;
   /** Micro-units that its most expensive review cost; not part of `cost`. */
   readonly reviewCost?: number;
+  /** The results of its checks, if they held or rejected it. Those of a change that landed are the task's. */
+  readonly verdicts?: readonly VerdictSummary[];
   /** A person approved exactly this change, for these reasons. */
   readonly approval?: { readonly by: string; readonly reasons: readonly ReviewReason[] };
 }
@@ -243,6 +245,10 @@ export interface TaskRecord {
   readonly flaky?: readonly string[];
   /** It landed with permission to install its dependencies from the network. */
   readonly installOnline?: boolean;
+  /** Who added it while the run was live. Its claims restrict it, but waive no review. */
+  readonly addedBy?: string;
+  /** Who cancelled it. It becomes `failed` as soon as its running step has ended. */
+  readonly cancelledBy?: string;
   /** What its running agent or reviewer has reported so far. */
   readonly metered?: AgentUsage | null;
   /** The reviewer has yet to finish with the last attempt's change; `budget` is reserved for it while it runs. */

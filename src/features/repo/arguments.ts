@@ -21,6 +21,9 @@ const request = is.shape({
   key: maybeText,
 });
 
+const person = is.optional(is.shape({ by: text }));
+const newTask = is.shape({ title: is.required(text), text, needs: is.listOf(text), files: is.listOf(text), id: text });
+
 /** In the order of the parameters. */
 const RULES: Readonly<Record<Method, Readonly<Record<string, OptionRule>>>> = {
   halt: { request },
@@ -52,6 +55,8 @@ const RULES: Readonly<Record<Method, Readonly<Record<string, OptionRule>>>> = {
   reportOf: { run },
   list: {},
   review: { run, decision: is.object },
+  addTask: { run, task: newTask, options: person },
+  cancelTask: { run, task: text, options: person },
   land: { run, tasks: is.listOf(text), options },
   publish: { run, text: is.object, options },
   drop: { run, options: is.object },

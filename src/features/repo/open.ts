@@ -12,7 +12,7 @@ import { refuse } from '../../platform/problem.ts';
 import type { Outcome } from '../../platform/types.ts';
 import { isRestoring } from '../backup/restoring.ts';
 import type { Fleet, OpenFleet } from './types.ts';
-import { type Site, listRuns, readRun, runMetrics, runEvidence, saveReport, savedReport } from './run-records.ts';
+import { type Site, listRuns, readRun, runMetrics, runEvidence, saveReport, savedReport, siteOfRun } from './run-records.ts';
 import { land, publish } from './land.ts';
 import { orderHalt } from './run-halts.ts';
 import { verifyOne, verifyAll, prove, replay, explain, fork, readLetters, decideLetter } from './ledger-queries.ts';
@@ -72,6 +72,7 @@ function fleetAt(site: Site): Fleet {
   const { repository, places, halts } = site;
   // Loaded on demand, because `status`, `verify` and `halt` must start quickly.
   const starting = () => import('./run-start.ts');
+  const editing = () => import('../run/delivery/edit-tasks.ts');
   const retention = () => import('./retention.ts');
   return withCheckedArguments({
     repository,
@@ -82,6 +83,8 @@ function fleetAt(site: Site): Fleet {
     resume: async (run, limits, options) => (await starting()).resumeRun(site, run, limits, options),
     raised: async (run, limits) => (await starting()).limitsRaisedBy(site, run, limits),
     review: async (run, decision) => (await starting()).decideReview(site, run, decision),
+    addTask: async (run, task, options = {}) => (await editing()).addTask(siteOfRun(site, run), run, task, options),
+    cancelTask: async (run, task, options = {}) => (await editing()).cancelTask(siteOfRun(site, run), run, task, options),
 
     list: () => listRuns(site),
     read: (run) => readRun(site, run),

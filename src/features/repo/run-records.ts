@@ -17,6 +17,7 @@ import { viewOf } from '../run/projection.ts';
 import { sizeOf } from '../run/disk-space.ts';
 import type { Outcome, Problem } from '../../platform/types.ts';
 import type { LiveProcess, RunEvidence, RunReading, RunRow, RunView } from '../run/types.ts';
+import type { ReviewSite } from '../run/delivery/review-run.ts';
 import { gaugesOf } from '../run/gauges.ts';
 
 /** The repository that a fleet operates on. */
@@ -132,6 +133,15 @@ export async function storedRun(site: Site, run: string): Promise<Outcome<Stored
         : `skein runs drop ${run} --force removes it; its commits stay on skein/${run} until then`;
     return refuse('missing', `the records of run ${run} cannot be read: ${error.message}`, [], next);
   }
+}
+
+/** What a command needs in order to reach one run. */
+export function siteOfRun(site: Site, run: string): Omit<ReviewSite, 'open'> {
+  const read: ReviewSite['read'] = async () => {
+    const stored = await storedRun(site, run);
+    return stored.ok ? { ok: true, value: { view: stored.value.view, live: stored.value.reading.owner !== null } } : stored;
+  };
+  return { repository: site.repository, places: site.places, read };
 }
 
 /** Oldest first. */

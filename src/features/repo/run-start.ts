@@ -21,7 +21,7 @@ import type {
   RunView,
   StartOptions,
 } from '../run/types.ts';
-import { type Site, storedRun, runsWithStore, agentsOf, liveProblem } from './run-records.ts';
+import { type Site, siteOfRun, storedRun, runsWithStore, agentsOf, liveProblem } from './run-records.ts';
 import { dropRun, pruneRuns } from './retention.ts';
 
 // Starting a run removes those beyond both bounds, unless they hold unmerged or unreviewed work.
@@ -124,28 +124,18 @@ export async function resumeRun(
 
 export async function decideReview(site: Site, run: string, decision: ReviewDecision): Promise<Outcome<RunView>> {
   const { reviewRun } = await import('../run/delivery/review-run.ts');
+  const open: ReviewSite['open'] = (view, review) => reopenRun(site, view, { kind: 'review', review });
+  return reviewRun({ ...siteOfRun(site, run), open }, run, decision);
+}
+
+/** Opens a run that has ended, under its own limits, without starting an agent. */
+export async function reopenRun(site: Site, view: RunView, beginning: LiveOptions['beginning']): Promise<Outcome<LiveRun>> {
   const { repository } = site;
-  const read: ReviewSite['read'] = async () => {
-    const stored = await storedRun(site, run);
-    return stored.ok ? { ok: true, value: { view: stored.value.view, live: stored.value.reading.owner !== null } } : stored;
-  };
-  const open: ReviewSite['open'] = async ({ run: { spec, used = {} } }, review) => {
-    const { passEnv, access, limits, scopes = [] } = spec;
-    const problem = (await site.halts.refusal([`run/${run}`, ...scopes])) ?? (await roomOnDisk(repository));
-    if (problem !== null) return { ok: false, problem };
-    return openRun(site, {
-      repository,
-      run,
-      beginning: { kind: 'review', review },
-      passEnv,
-      access,
-      agents: agentsOf(spec),
-      limits,
-      used,
-      scopes,
-    });
-  };
-  return reviewRun({ repository, places: site.places, read, open }, run, decision);
+  const { spec, used = {} } = view.run;
+  const { run, passEnv, access, limits, scopes = [] } = spec;
+  const problem = (await site.halts.refusal([`run/${run}`, ...scopes])) ?? (await roomOnDisk(repository));
+  if (problem !== null) return { ok: false, problem };
+  return openRun(site, { repository, run, beginning, passEnv, access, agents: agentsOf(spec), limits, used, scopes });
 }
 
 export async function limitsRaisedBy(site: Site, run: string, changed: ResumeLimits): Promise<Outcome<readonly RaisedLimit[]>> {

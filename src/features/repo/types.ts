@@ -10,6 +10,8 @@ import type {
   Prepared,
   ReviewDecision,
   LandOptions,
+  NewTask,
+  TaskEditOptions,
   PublishOptions,
   LandReport,
   LedgerReport,
@@ -88,6 +90,10 @@ export interface Fleet {
    * current tip. Resolves with the state after that; no agent is started.
    */
   review(run: string, decision: ReviewDecision): Promise<Outcome<RunView>>;
+  /** Adds a task to a live run, in whichever process it runs. Resolves with the task once it is durable. */
+  addTask(run: string, task: NewTask, options?: TaskEditOptions): Promise<Outcome<RunView['tasks'][number]>>;
+  /** Cancels one task of a live run for good: its agent is stopped, its change does not land, and its dependents are blocked. */
+  cancelTask(run: string, task: string, options?: TaskEditOptions): Promise<Outcome<RunView['tasks'][number]>>;
   /** Lands the run, or only some of its tasks, on the branch that is checked out. */
   land(run: string, tasks: readonly string[], options?: LandOptions): Promise<Outcome<LandReport>>;
   /** Pushes the run's branch and opens a pull request with `gh`. Without `gh` or a remote, returns the commands to do so. */

@@ -8,6 +8,8 @@ export type {
   LedgerReport,
   LiveProcess,
   LiveRun,
+  NewTask,
+  TaskEditOptions,
   PublishOptions,
   PullRequest,
   ResumeLimits,
@@ -67,6 +69,9 @@ export { lastEvents, RunTranscripts, type Transcript, type TranscriptEvent } fro
 export type { Goal, GoalPack, GoalPlan, GoalScene } from './goal-types.ts';
 export { NO_CHECKS } from './io/checks/detect.ts';
 export { landRun } from './delivery/land-run.ts';
+export { type ChangedFile, changedFiles, filePatch } from './evidence/changed-files.ts';
+export { addTask, cancelTask } from './delivery/edit-tasks.ts';
+export { sendSigned } from './delivery/signed-commands.ts';
 export { publishRun } from './delivery/publish-run.ts';
 export { haltScopes } from './halt-scopes.ts';
 export { withGoalModules } from './goal-modules.ts';

@@ -5,6 +5,7 @@
 import { mkdir, rm } from 'node:fs/promises';
 import { type IntervalHistogram, monitorEventLoopDelay } from 'node:perf_hooks';
 import { work } from '../../contracts/index.ts';
+import type { Contract } from '../../protocol/index.ts';
 import {
   type ActivityFunction,
   type ActivityIo,
@@ -37,7 +38,7 @@ import { openHome } from '../../platform/halt/halts.ts';
 import { agentScopes } from './core/held.ts';
 import { elsewhere, type Machines } from './remote/remote-workers.ts';
 import { CannotStart } from '../../platform/open-host.ts';
-import { isProven } from './delivery/review-run.ts';
+import { isProven, type SignedVerb } from './delivery/signed-commands.ts';
 import { reviewerActivity } from './verification/reviewer.ts';
 import { WorkHost } from './work-host.ts';
 import { RunWatch } from './watch.ts';
@@ -45,11 +46,19 @@ import { RunWatch } from './watch.ts';
 /** The loop's delay is how much later than this its timer fires. Every millisecond would take 2 % of a core for days, this a third. */
 const LAG_SAMPLE_MS = 5;
 
-/** What begins this sitting: a run that is new, limits for one that stopped, or a decision about a held change. */
+const SIGNED_INTENTS: Readonly<Record<SignedVerb, Contract>> = {
+  review: work.ReviewIntent,
+  'add-task': work.AddTaskIntent,
+  'cancel-task': work.CancelTaskIntent,
+  delivery: work.DeliveryIntent,
+};
+
+/** Why the run is opened: it is new, it continues with these limits, or a person's decision or landing is to be recorded. */
 export type Beginning =
   | { readonly kind: 'start'; readonly spec: work.RunSpec }
   | ({ readonly kind: 'resume' } & Omit<work.Resume, 'run'>)
-  | { readonly kind: 'review'; readonly review: work.Review };
+  | { readonly kind: 'review'; readonly review: work.Review }
+  | { readonly kind: 'delivery'; readonly delivery: work.Delivery };
 
 export interface LiveOptions {
   readonly repository: string;
@@ -232,17 +241,20 @@ export async function openLive(options: LiveOptions): Promise<LiveRun> {
         case 'kill':
           await host.say(work.KillIntent, { run });
           return { ok: true };
-        case 'review': {
-          const review = { ...(request['review'] as work.Review), run };
-          if (!(await isProven(places, review, request['proof'])))
+        case 'review':
+        case 'add-task':
+        case 'cancel-task':
+        case 'delivery': {
+          const data = { ...(request[request.verb] as object), run };
+          if (!(await isProven(places, request.verb, data, request['proof'])))
             return { ok: false, detail: "the decision was not made with this run's key" };
-          await host.say(work.ReviewIntent, review);
+          await host.say(SIGNED_INTENTS[request.verb], data);
           return { ok: true };
         }
         default:
           return {
             ok: false,
-            detail: `unknown command ${request.verb}: this host supports ping, status, metrics, drain, kill and review`,
+            detail: `unknown command ${request.verb}: this host supports ping, status, metrics, drain, kill, ${Object.keys(SIGNED_INTENTS).join(', ')}`,
           };
       }
     });
@@ -251,6 +263,7 @@ export async function openLive(options: LiveOptions): Promise<LiveRun> {
     const { beginning } = options;
     if (beginning.kind === 'start') await host.say(work.RunIntent, beginning.spec);
     else if (beginning.kind === 'review') await host.say(work.ReviewIntent, beginning.review);
+    else if (beginning.kind === 'delivery') await host.say(work.DeliveryIntent, beginning.delivery);
     else {
       const { kind: _kind, ...resume } = beginning;
       await host.say(work.ResumeIntent, { run, ...resume });

@@ -1,5 +1,5 @@
 /** The transcripts of a run, read from its directory by any process, also while they are written. */
-import { appendFileSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync } from 'node:fs';
+import { appendFileSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import type { work } from '../../contracts/index.ts';
 import {
@@ -24,6 +24,16 @@ export interface Transcript {
   readonly agent: string;
   readonly events: readonly TranscriptEvent[];
 }
+
+export interface TranscriptPage {
+  readonly events: readonly TranscriptEvent[];
+  /** Whether the file has events before these. */
+  readonly earlier: boolean;
+  /** The offset of the next page; null if the file has no more for now. */
+  readonly next: number | null;
+}
+
+const PAGE_BYTES = 64 * 1024;
 
 interface Followed {
   readonly reader: TranscriptReader;
@@ -74,6 +84,21 @@ export class RunTranscripts {
         return []; // progress and reports do without; `skein logs` names the cause
       }
     };
+  }
+
+  /** About 64 KiB of events from a byte offset on, or the last ones. A longer event gets a longer page. Null when there is no file. */
+  page(key: TranscriptKey, from: number | 'end'): TranscriptPage | null {
+    const path = transcriptPath(this.#places, this.#run, key);
+    const size = statSync(path, { throwIfNoEntry: false })?.size;
+    if (size === undefined) return null;
+    for (let bytes = PAGE_BYTES; ; bytes *= 2) {
+      const start = from === 'end' ? Math.max(0, size - bytes) : from;
+      const reader = new TranscriptReader(path, start);
+      const events = reader.read(bytes);
+      const hasMore = start + bytes < size;
+      if (events.length > 0 || (from === 'end' ? start === 0 : !hasMore))
+        return { events, earlier: start > 0, next: hasMore ? reader.offset : null };
+    }
   }
 
   /** True while a process works on the run. */

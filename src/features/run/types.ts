@@ -256,12 +256,40 @@ export interface ReviewDecision {
   readonly comment?: string;
   /** The commit that was reviewed, or at least its first 7 digits. The decision fails if the task holds another one. */
   readonly change?: string;
+  /** The person, as the ledger records them. Default: the name that git would commit under. */
+  readonly by?: string;
+}
+
+/** A task for `Fleet.addTask`. It uses the run's agents, checks and limits. */
+export interface NewTask {
+  /** What to do, in one line. It is plain text: parentheses name no attributes. */
+  readonly title: string;
+  /** Further instructions. */
+  readonly text?: string;
+  /** Ids of the run's tasks that must land first. */
+  readonly needs?: readonly string[];
+  /** Globs of the paths that it may change. Default: any. Unlike a claim in a task list, naming a file waives no review. */
+  readonly files?: readonly string[];
+  /** Default: derived from the title. An id that the run already has is refused. */
+  readonly id?: string;
+}
+
+/** Options of `Fleet.addTask` and `Fleet.cancelTask`. */
+export interface TaskEditOptions {
+  /** The person, as the ledger records them. Default: the name that git would commit under. */
+  readonly by?: string;
 }
 
 /** Options of `Fleet.land`. */
 export interface LandOptions {
   /** False skips the repository's commit hooks, like `git commit --no-verify`. Default: true. */
   readonly hooks?: boolean;
+  /** True only reports what would land: no check runs and the branch does not move. */
+  readonly dryRun?: boolean;
+  /** The `plan` of a dry run. Landing fails if the branch or the run's commits have changed since. */
+  readonly plan?: string;
+  /** Records the landing in the run's ledger, with this person. */
+  readonly by?: string;
 }
 
 /** Options of `Fleet.publish`. */
@@ -286,6 +314,8 @@ export interface LandReport {
   readonly tasks: readonly string[];
   /** Results of the checks on the landed tree. */
   readonly verdicts: readonly work.VerdictSummary[];
+  /** Of a dry run: identifies the branch and the commits, for `LandOptions.plan`. */
+  readonly plan?: string;
   /** Whether commits were signed, and whether hooks ran or were skipped. */
   readonly notes?: readonly string[];
 }

@@ -70,7 +70,7 @@ function statusOf({ isBinary, isRename, isCreate, isDelete }: StructuredPatch): 
   return isDelete === true ? 'deleted' : 'modified';
 }
 
-function rowsOf({ oldStart, newStart, lines }: StructuredPatchHunk): Row[] {
+export function rowsOf({ oldStart, newStart, lines }: Pick<StructuredPatchHunk, 'oldStart' | 'newStart' | 'lines'>): Row[] {
   const rows: Row[] = [];
   let [oldAt, newAt] = [oldStart, newStart];
   let removed: Line[] = [];

@@ -3,7 +3,8 @@ import { shellWord } from '../../kernel/shell-quote.ts';
 import type { work } from '../../contracts/index.ts';
 
 /** A command or an instruction; '' for a task that is done, under way or only waiting for others. */
-export function nextStep(run: string, { spec, state, attempts }: work.TaskRecord): string {
+export function nextStep(run: string, { spec, state, attempts, cancelledBy }: work.TaskRecord): string {
+  if (cancelledBy !== undefined) return '';
   if (state === 'held') return `skein review ${run} ${shellWord(spec.id)}`;
   const last = attempts.at(-1);
   if ((state !== 'open' && state !== 'failed') || last === undefined) return '';

@@ -132,6 +132,8 @@ const Task = Type.Object(
       Type.Optional(Reasons),
     ),
     approvedBy: Type.Optional(Text),
+    addedBy: described('Who added the task while the run was live.', Type.Optional(Text)),
+    cancelledBy: described('Who cancelled the task. It ends in the state `failed`.', Type.Optional(Text)),
     flaky: described('Tests that failed and then passed on the same tree.', Type.Optional(Type.Array(Text))),
     next: described('For a task that is not done: what to do about it.', Type.Optional(Text)),
   },

@@ -372,6 +372,8 @@ export function taskOf(run: string, task: work.TaskRecord): RunSummary['tasks'][
     ...(task.state === 'landed' ? landingOf(task) : {}),
     ...listed('needsReview', task.needsReview),
     ...listed('flaky', task.flaky),
+    ...(task.addedBy === undefined ? {} : { addedBy: task.addedBy }),
+    ...(task.cancelledBy === undefined ? {} : { cancelledBy: task.cancelledBy }),
     ...(next === '' ? {} : { next }),
   };
 }

@@ -8,6 +8,7 @@ export { templateProblem, verdictText } from './landing/commit-message.ts';
 export {
   type ParsedTasks,
   parseTasks,
+  taskFromFields,
   taskFromMessage,
   type TaskProblem,
   tasksFromMessages,
@@ -25,5 +26,6 @@ export { type CheckHistory, lostTests, missesCoverageOnly, previousFailures, pro
 export { isReadByTests, mayBeCode, mayJudge, referencesTo } from './screening/doubtful-files.ts';
 export { withFailingExits } from './screening/early-exits.ts';
 export { onlyAddsTests } from './screening/test-edits.ts';
+export { whyNotAdded, whyNotCancelled } from './task-edits.ts';
 export { recordedResult } from './found-tasks.ts';
 export { hasSecret, newAttempt, newProbe, newRun, newTask, withAttempt } from './records.ts';

@@ -66,6 +66,7 @@ export function takePayload(run: work.RunRecord, tasks: readonly work.TaskRecord
     workspace: task.workspace!,
     base,
     spec: task.spec,
+    ...(task.addedBy === undefined ? {} : { waivesNothing: true }),
     checks: run.spec.checks,
     guards: guardsOf(earlier).map(({ command }) => command),
   };

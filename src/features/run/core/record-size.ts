@@ -25,7 +25,7 @@ function withBriefHistory(task: work.TaskRecord): work.TaskRecord {
   const attempts = task.attempts.map((attempt): work.AttemptRecord => {
     const { fence, outcome, vet, approval } = attempt;
     if (fence === task.fence || fence === task.landing?.fence || outcome === 'candidate') return attempt;
-    const { review: _review, said: _said, baseline: _baseline, budget: _budget, ...rest } = attempt;
+    const { review: _review, said: _said, baseline: _baseline, budget: _budget, verdicts: _verdicts, ...rest } = attempt;
     return {
       ...rest,
       failure: clip(attempt.failure, 8192),
@@ -42,7 +42,7 @@ function withBriefFindings(task: work.TaskRecord): work.TaskRecord {
   const { attempts, landing, verdicts } = task;
   return {
     ...task,
-    attempts: attempts.map((attempt) => ({ ...attempt, files: [], violations: brief(attempt.violations, 5, 500) })),
+    attempts: attempts.map(({ verdicts: _verdicts, ...attempt }) => ({ ...attempt, files: [], violations: brief(attempt.violations, 5, 500) })),
     landing: landing && { ...landing, violations: brief(landing.violations, 5, 500) },
     verdicts: verdicts.slice(0, VERDICTS_MAX).map((verdict) => ({ ...verdict, cause: clip(verdict.cause, 80) })),
   };

@@ -172,6 +172,106 @@ class Run {
   }
 }
 
+describe('editing the tasks of a live run', () => {
+  const STOPPED = { status: 'cancelled', detail: 'cancelled' } as const;
+  const cancel = (run: Run, id = 'a') => run.send(work.CancelTaskIntent, { task: id, by: 'ada' });
+  const add = (run: Run, id: string, needs: string[] = []) =>
+    run.send(work.AddTaskIntent, { task: id, by: 'ada', title: id, text: '', needs, claims: ['ci.yml'] });
+  const ids = (run: Run) => [...run.records.keys()].filter((key) => key.startsWith('task/'));
+
+  it('an added task survives a restart, waits for what it needs, and waives no review', () => {
+    const run = new Run();
+    add(run, 'b', ['a']);
+    run.restart();
+    run.work();
+    run.compose();
+    run.check();
+    expect(run.task('b')).toMatchObject({ state: 'waiting', addedBy: 'ada', spec: { agent: null, checks: [], given: true } });
+    run.land();
+    run.begin('b');
+    run.done('agent/b', ran());
+    expect(run.payload('take/b')).toMatchObject({ waivesNothing: true });
+    run.take('b', { altersChecks: true });
+    run.done('vet/b', { closed: [], more: 0, violations: [], failure: '' });
+    run.compose('b');
+    expect(run.payload('check/b')).toMatchObject({ single: { claims: [] } });
+  });
+
+  it('ignores a taken id, an unknown or cancelled dependency, and a run that is stopping', () => {
+    const run = new Run({ tasks: [task('a'), task('gone', { needs: ['a'] })] });
+    cancel(run, 'gone');
+    add(run, 'A');
+    add(run, 'b', ['nobody']);
+    add(run, 'c', ['gone']);
+    run.send(work.DrainIntent, {});
+    add(run, 'd');
+    expect(ids(run)).toEqual(['task/a', 'task/gone']);
+  });
+
+  it('holds at most 1,000 added tasks that have not ended', () => {
+    const run = new Run();
+    add(run, 'b', ['a']);
+    for (let n = 1; n < 1000; n++) {
+      const value = { ...run.records.get('task/b')!.value, spec: task(`b${n}`, { needs: ['a'] }), order: n + 1 };
+      run.records.set(`task/b${n}`, { table: 'task', key: `b${n}`, version: 1, value });
+    }
+    run.restart();
+    add(run, 'over');
+    cancel(run, 'b');
+    add(run, 'fits');
+    expect(ids(run).slice(-2)).toEqual(['task/b999', 'task/fits']);
+  });
+
+  const STEPS: [string, (run: Run) => void][] = [
+    ['workspace/a', (run) => run.done('workspace/a', { path: '/w', applied: false, ms: 1 })],
+    ['agent/a', (run) => run.done('agent/a', ran({ cost: USD }))],
+    ['take/a', (run) => run.take()],
+    ['vet/a', (run) => run.done('vet/a', { closed: [], more: 0, violations: [], failure: '' })],
+    ['compose/a', (run) => run.compose()],
+    ['check/a', (run) => run.check()],
+  ];
+  it.each(STEPS.flatMap(([key], at) => [[key, 'stops', at] as const, [key, 'finishes anyway', at] as const]))(
+    'a task that is cancelled during %s never lands if that step %s, even after a restart and a resume',
+    (key, how, at) => {
+      const run = new Run({ tasks: [task('a'), task('b', { needs: ['a'] })] });
+      for (const [, step] of STEPS.slice(0, at)) step(run);
+      cancel(run);
+      expect(run.cancelled).toEqual(key === 'take/a' ? [] : [key]);
+      run.restart();
+      if (how === 'stops') run.end(key, STOPPED);
+      for (const [next, step] of STEPS) if (run.flights.has(next)) step(run);
+      expect(run.run.phase).toBe('finished');
+      run.resume();
+      expect(run.task()).toMatchObject({ state: 'failed', detail: 'cancelled by ada', workspace: null, landing: null });
+      expect(run.task().attempts.filter(({ outcome }) => outcome !== 'interrupted')).toEqual([]);
+      expect(run.task('b')).toMatchObject({ state: 'blocked', detail: 'needs a, which is cancelled' });
+      expect([...run.flights.keys()]).toEqual(['discard/a/1']);
+      expect(run.run.spent).toBe(at > 1 || (at === 1 && how !== 'stops') ? USD : 0);
+    },
+  );
+
+  it('composes the queue again without a cancelled change, and leaves one that is landing', () => {
+    const run = new Run({ tasks: [task('a'), task('b')] });
+    for (const id of ['a', 'b']) run.work(id);
+    for (const id of ['a', 'b']) run.compose(id);
+    cancel(run);
+    expect(run.payload('compose/b')).toMatchObject({ onto: 'base' });
+    run.compose('b');
+    run.check('b');
+    cancel(run, 'b');
+    run.land('b');
+    expect([run.task().state, run.task('b').state, run.task('b').cancelledBy]).toEqual(['failed', 'landed', undefined]);
+  });
+
+  it('a held change that is cancelled can no longer be approved', () => {
+    const run = new Run({ tasks: [task('a'), task('b')] });
+    run.hold();
+    cancel(run);
+    run.decide('approve');
+    expect(run.task()).toMatchObject({ state: 'failed', needsReview: [], attempts: [{ outcome: 'interrupted' }] });
+  });
+});
+
 describe('after a rejection', () => {
   function rejected(): Run {
     const run = new Run();

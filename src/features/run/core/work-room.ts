@@ -26,6 +26,7 @@ import { Reviews } from './room/reviews.ts';
 import { Landing } from './room/landing.ts';
 import { Probes } from './room/probes.ts';
 import { Scheduler } from './room/scheduler.ts';
+import { TaskControl } from './room/task-control.ts';
 
 /** How long a restarted host waits for a resume before an expired time limit stops the run. */
 const RESUME_GRACE: Millis = 5000;
@@ -50,6 +51,9 @@ export class WorkRoom implements Room<RoomInput, WorkQuestion, WorkView> {
     work.WaitIntent,
     work.UsageIntent,
     work.ReviewIntent,
+    work.AddTaskIntent,
+    work.CancelTaskIntent,
+    work.DeliveryIntent,
   ];
   readonly #state: RunState = new RunState();
   readonly #stopping: Stopping = new Stopping(this.#state);
@@ -60,6 +64,7 @@ export class WorkRoom implements Room<RoomInput, WorkQuestion, WorkView> {
   readonly #attempts: Attempts = new Attempts(this.#state, this.#stopping, this.#metering, this.#retries);
   readonly #reviews: Reviews = new Reviews(this.#state, this.#stopping, this.#metering);
   readonly #landing: Landing = new Landing(this.#state, this.#stopping, this.#baselines, this.#retries, this.#reviews);
+  readonly #control: TaskControl = new TaskControl(this.#state, this.#retries, this.#landing);
   readonly #probes: Probes = new Probes(this.#state);
   readonly #scheduler: Scheduler = new Scheduler(this.#state, this.#stopping, this.#retries, this.#attempts, this.#reviews);
 
@@ -112,6 +117,12 @@ export class WorkRoom implements Room<RoomInput, WorkQuestion, WorkView> {
         return this.#metering.onUsage(envelope.data as work.Usage);
       case work.ReviewIntent.type:
         return this.#reviews.onDecision(envelope.data as work.Review);
+      case work.AddTaskIntent.type:
+        return this.#control.add(envelope.data as work.AddTask);
+      case work.CancelTaskIntent.type:
+        return this.#control.cancel(envelope.data as work.CancelTask);
+      case work.DeliveryIntent.type:
+        return this.#sessions.onDelivery(envelope.data as work.Delivery);
       case work.ResumeIntent.type:
         return this.#sessions.resume(envelope.data as work.Resume);
       case system.AlertEvent.type:
@@ -129,7 +140,12 @@ export class WorkRoom implements Room<RoomInput, WorkQuestion, WorkView> {
     const task = this.#state.tasks.get(key.slice(slash + 1));
     assert(task, `an outcome came for the unknown task ${key}`);
     if (fence !== task.step) return this.#state.effects.measure('skein_work_stale_outcomes_total', 1);
-    switch (step as Step) {
+    this.#onStep(step as Step, task, outcome);
+    this.#control.windDown(task.spec.id);
+  }
+
+  #onStep(step: Step, task: work.TaskRecord, outcome: Outcome): void {
+    switch (step) {
       case 'workspace':
         return this.#attempts.onWorkspace(task, outcome as Outcome<work.WorkspaceResult>);
       case 'agent':
@@ -147,7 +163,7 @@ export class WorkRoom implements Room<RoomInput, WorkQuestion, WorkView> {
       case 'land':
         return this.#landing.onLand(task, outcome as Outcome<work.LandResult>);
       default:
-        unreachable(step as never);
+        unreachable(step);
     }
   }
 

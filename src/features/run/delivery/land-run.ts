@@ -1,5 +1,6 @@
 /** `skein land`: checks a run's commits against the branch that is checked out, then moves that branch. */
 import { join } from 'node:path';
+import { sha256Hex } from '../../../kernel/index.ts';
 import type { work } from '../../../contracts/index.ts';
 import type { GitIo, Places } from '../../../runtime/embedded/index.ts';
 import type { Services } from '../io/index.ts';
@@ -15,6 +16,8 @@ import type { Halts } from '../../../platform/halt/halts.ts';
 import { refuse } from '../../../platform/problem.ts';
 import type { LandOptions, LandReport, RunView } from '../types.ts';
 import type { Outcome } from '../../../platform/types.ts';
+
+const HOW = { fastForward: 'fast-forward', rebase: 'rebase', nothing: 'already there' } as const;
 
 export interface LandSite {
   readonly io: GitIo;
@@ -46,6 +49,13 @@ export async function landRun(
   };
   const foreign = plan.foreign === 0 ? [] : [`commits on skein/${run} that belong to no task were skipped: ${plan.foreign}`];
   if (plan.kind === 'nothing') return { ok: true, value: { ...report, how: 'already there', verdicts: [], notes: foreign } };
+  const id = sha256Hex(`${plan.branch} ${plan.from} ${plan.to}`).slice(0, 16);
+  if (options.dryRun === true)
+    return { ok: true, value: { ...report, how: HOW[plan.kind], verdicts: [], notes: foreign, plan: id } };
+  if (options.plan !== undefined && options.plan !== id) {
+    const what = `${report.branch} or run ${run} has changed since that plan was made; nothing was landed`;
+    return refuse('refused', what, [], `skein land ${run} --dry-run`);
+  }
   const checked = await recheck(site, view, plan, scopes).catch((error: unknown) => error as Error);
   const since = await halts.refusal(scopes); // it ended the checks, and the branch is not to move
   if (since !== null) return { ok: false, problem: since };
@@ -85,7 +95,7 @@ export async function landRun(
   if (meanwhile !== null) return { ok: false, problem: meanwhile };
   const done = await applyLand(io, repository, final);
   if (!done.ok) return refuse('refused', done.message, done.paths, done.todo);
-  const how = final.kind === 'fastForward' ? 'fast-forward' : 'rebase';
+  const how = HOW[final.kind];
   return { ok: true, value: { ...report, to: final.to, how, verdicts: checked.verdicts, notes: [...final.notes, ...foreign] } };
 }
 

@@ -1,18 +1,12 @@
 /** `skein approve` and `skein reject`: hands a decision to the run's host, or opens the run for it, and waits for the result. */
-import { createHmac, timingSafeEqual } from 'node:crypto';
-import { readFile } from 'node:fs/promises';
-import { userInfo } from 'node:os';
-import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { work } from '../../../contracts/index.ts';
 import type { Places } from '../../../runtime/embedded/index.ts';
-import { callHost } from '../../../runtime/embedded/control/host-file.ts';
-import { asUser } from './as-user.ts';
+import { personOf, sendSigned, wellFormed } from './signed-commands.ts';
 import { refuse } from '../../../platform/problem.ts';
 import type { LiveRun, ReviewDecision, RunView } from '../types.ts';
 import type { Outcome } from '../../../platform/types.ts';
 
-const HOST_ANSWERS_MS = 30_000;
 const POLL_MS = 200;
 const COMMENT_MAX = 8000;
 
@@ -45,8 +39,7 @@ export async function reviewRun(site: ReviewSite, run: string, wish: ReviewDecis
       return ended.ok ? confirmed(ended.value, review, fence) : ended;
     }
     if (!taken && sent !== view.run.sittings) {
-      const request = { verb: 'review', review, proof: await proofOf(site.places, review) };
-      const reply = await callHost(site.places.hostFile(run), request, HOST_ANSWERS_MS);
+      const reply = await sendSigned(site.places, 'review', review);
       if (reply.kind === 'no-answer') return refuse('refused', reply.detail, [], `skein status ${run}`);
       if (reply.kind === 'answer' && !reply.answer.ok) return refuse('refused', reply.answer.detail, [], `skein status ${run}`);
       if (reply.kind === 'answer') sent = view.run.sittings;
@@ -67,19 +60,6 @@ function confirmed(view: RunView, { run, task, decision, comment }: work.Review,
     decision === 'approve' ? approval !== undefined : rejection !== undefined && comment.startsWith(rejection.detail);
   if (recorded) return { ok: true, value: view };
   return refuse('refused', `another decision about task ${task} came first; the task is now ${state}`, [], `skein status ${run}`);
-}
-
-/** Whether a decision that came over the control socket is from someone who can read the run's key, which agents cannot. */
-export async function isProven(places: Places, review: work.Review, proof: unknown): Promise<boolean> {
-  const [expected, given] = [Buffer.from(await proofOf(places, review)), Buffer.from(String(proof))];
-  return expected.length === given.length && timingSafeEqual(expected, given);
-}
-
-async function proofOf(places: Places, review: work.Review): Promise<string> {
-  const key = await readFile(join(places.runDirectory(review.run), 'host.key'));
-  return createHmac('sha256', key)
-    .update(`review ${JSON.stringify(review)}`)
-    .digest('hex');
 }
 
 async function reopened(site: ReviewSite, view: RunView, review: work.Review): Promise<Outcome<RunView>> {
@@ -115,24 +95,8 @@ async function reviewOf(repository: string, view: RunView, wish: ReviewDecision)
     );
   if (comment.length > COMMENT_MAX)
     return refuse('usage', `the reason has ${comment.length} characters; the limit is ${COMMENT_MAX}`, [], 'shorten it');
-  return { ok: true, value: { run, task: wish.task, change, decision, comment, by: await identity(repository), reopen: false } };
-}
-
-/** The name that git would commit under, else the login name. */
-async function identity(repository: string): Promise<string> {
-  const ident = await asUser(repository, ['git', 'var', 'GIT_COMMITTER_IDENT']);
-  const [name] = /^.+>/.exec(ident.stdout.toString()) ?? [];
-  if (name !== undefined) return wellFormed(name.slice(0, 200));
-  try {
-    return userInfo().username;
-  } catch {
-    return `uid ${process.getuid?.() ?? 0}`; // a container may have no entry for its user
-  }
-}
-
-/** A message cannot hold half a surrogate pair; the round trip through UTF-8 replaces it. */
-function wellFormed(text: string): string {
-  return Buffer.from(text).toString();
+  const by = await personOf(repository, wish.by);
+  return { ok: true, value: { run, task: wish.task, change, decision, comment, by, reopen: false } };
 }
 
 function taskOf({ tasks }: RunView, id: string): work.TaskRecord | undefined {

@@ -241,6 +241,7 @@ function toldBy(entries: readonly LedgerEntry[]): Told {
   let limits: work.Limits | undefined;
   let [tasks, asked, inherited]: [number, Told['asked'], Told['inherited']] = [0, undefined, null];
   let records: Told['records'] = null;
+  let beforeOpening: Told['records'] = null;
   const attempts: Told['attempts'] = new Map();
   const found: Told['found'][number][] = [];
   const tell = (task: string, fence: number, what: Partial<Attempt>): void => {
@@ -249,7 +250,7 @@ function toldBy(entries: readonly LedgerEntry[]): Told {
   };
   for (const entry of entries) {
     const kind = decodeLedgerHeader(entry.header)?.kind ?? '';
-    if (kind === 'host.started') records = null;
+    if (kind === 'host.started') [beforeOpening, records] = [records, null];
     if (!COUNTED.has(kind)) continue;
     const said = bodyOf(entry);
     if ((kind === 'effect' || kind === 'decision') && Array.isArray(said['tasks']))
@@ -268,6 +269,8 @@ function toldBy(entries: readonly LedgerEntry[]): Told {
     } else if (kind === 'decision') {
       const { task, fence, agent } = said as { task: string; fence: number; agent: string };
       if (said['refused'] !== undefined) tell(task, fence, { agent, end: 'refused' });
+      // An ended run that was opened only to record a landing has the records that it had.
+      if (said['delivered'] !== undefined && end !== '') records ??= beforeOpening;
     } else if (said['forked'] !== undefined) {
       inherited = said;
       [sums, end, tasks] = [inherited.sums ?? null, null, inherited.tasks ?? 0];

@@ -28,7 +28,8 @@ export function screenedTake({
       io.blobs.get(taken.patch),
       readChange(payload, taken, io),
     ]);
-    const question: ScreenQuestion = { files, patch, claims: payload.spec.claims, ...context };
+    const { waivesNothing = false } = payload;
+    const question: ScreenQuestion = { files, patch, claims: payload.spec.claims, waivesNothing, ...context };
     const found = (await pure.run('screen', question)) as Screening;
     const isEmpty = taken.violations.some(({ rule }) => rule === 'empty-change');
     const written = files.flatMap(({ path, status }) => (status === 'deleted' ? [] : [path]));

@@ -84,6 +84,32 @@ export const RUNNING: Commands = {
     guide: 'guides/logs.md',
     load: () => import('../run/commands/logs.ts'),
   },
+  task: {
+    usage: '<add | cancel> <title | task>',
+    argumentsMax: 2,
+    summary: 'Add a task to a live run, or cancel one',
+    description: [
+      "An added task uses the run's agents, checks and limits. Its title is plain text: parentheses name no attributes.",
+      'Cancelling is final. The agent is stopped, its change does not land, and the tasks that need it are blocked.',
+    ],
+    subcommands: [
+      ['add <title>', 'Add a task'],
+      ['cancel <task>', 'Cancel a task'],
+    ],
+    flags: {
+      run: { type: 'string', value: 'N', help: 'Run to change', default: 'the newest' },
+      text: { type: 'string', value: 'TEXT', help: 'add: further instructions' },
+      needs: { type: 'string', multiple: true, value: 'TASK', help: 'add: a task that must land first' },
+      files: { type: 'string', multiple: true, value: 'GLOB', help: 'add: paths that the task may change', default: 'any' },
+      id: { type: 'string', value: 'ID', help: 'add: id of the task', default: 'derived from the title' },
+    },
+    examples: [
+      ["skein task add 'Document the parser' --needs parser --files 'docs/**'", 'Add a task to the newest run'],
+      ['skein task cancel parser --run 12', 'Cancel one task of run 12'],
+    ],
+    guide: 'guides/run.md',
+    load: () => import('../run/commands/task.ts'),
+  },
   resume: {
     usage: '[run | halt/N]',
     argumentsMax: 1,
@@ -175,7 +201,11 @@ export const REVIEW: Commands = {
     description: [
       `Checks the run's landed changes again on top of your current branch, then moves that branch. The working tree must be clean. ${NEWEST} To take only some tasks, name the run and then the tasks.`,
     ],
-    flags: { 'no-verify': { type: 'boolean', help: "Skip the repository's commit hooks" } },
+    flags: {
+      'no-verify': { type: 'boolean', help: "Skip the repository's commit hooks" },
+      'dry-run': { type: 'boolean', help: 'Show what would land, and the id of that plan' },
+      plan: { type: 'string', value: 'ID', help: 'Fail unless the plan is still the one that `--dry-run` showed' },
+    },
     examples: [
       ['skein land', 'Land the newest run'],
       ['skein land 12 parser docs', 'Land two tasks of run 12'],

@@ -80,7 +80,8 @@ const STATE_LABELS: Partial<Record<work.TaskState, string>> = {
 };
 
 /** A task's state as people read it. */
-export function stateText({ state, reviewer = null }: work.TaskRecord): string {
+export function stateText({ state, reviewer = null, cancelledBy }: work.TaskRecord): string {
+  if (cancelledBy !== undefined) return state === 'failed' ? 'cancelled' : 'cancelling';
   return state === 'vetting' && reviewer !== null ? 'reviewing' : (STATE_LABELS[state] ?? state);
 }
 

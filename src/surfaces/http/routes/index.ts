@@ -7,6 +7,7 @@ import { MEMBER_ROUTES } from './members.ts';
 import { MESH_ROUTES } from './mesh.ts';
 import { MESSAGE_ROUTES } from './messages.ts';
 import { OUTPUT_ROUTES } from './outputs.ts';
+import { RUN_ROUTES } from './runs.ts';
 import { SERVER_ROUTES } from './server.ts';
 
 export const ROUTES: readonly Route[] = [
@@ -19,4 +20,5 @@ export const ROUTES: readonly Route[] = [
   ...MEMBER_ROUTES,
   ...ME_ROUTES,
   ...MESH_ROUTES,
+  ...RUN_ROUTES,
 ];

@@ -78,6 +78,7 @@ export function checkPayload(
   const earlier = [...tasks.filter(({ state }) => state === 'landed'), ...queue.slice(0, queue.indexOf(task))];
   // Permission that an earlier task had covers the dependencies of that task, not new ones.
   const permitted = mayInstallOnline(run, task.spec, attempt) || (!altersChecks && tipInstallsOnline(tasks));
+  const claims = task.addedBy === undefined ? task.spec.claims : []; // a check uses claims only to waive a review
   const guards = guardsOf(earlier).filter(({ command }) => !task.spec.checks.includes(command));
   return {
     run: spec.run,
@@ -98,7 +99,7 @@ export function checkPayload(
     // A run that only looks for work has no agent to pay and nobody to ask.
     ...(tasks.some((each) => each.spec.given) ? { unusable: unusable.map(({ check }) => check) } : {}),
     installOnline: mayInstallOnline(run, null) || (permitted && !waitsForInstall(queue, task)),
-    ...(isAlone(run, task) ? { single: { parent: entry.onto, claims: task.spec.claims, altersChecks } } : {}),
+    ...(isAlone(run, task) ? { single: { parent: entry.onto, claims, altersChecks } } : {}),
   };
 }
 

@@ -73,7 +73,7 @@ export class Attempts {
   onWorkspace(task: work.TaskRecord, outcome: Outcome<work.WorkspaceResult>): void {
     if (outcome.status !== 'done') return this.#abandon(task, outcome);
     // While draining, an attempt that has not begun yet does not begin.
-    if (this.#state.active.phase !== 'working')
+    if (this.#state.active.phase !== 'working' || task.cancelledBy !== undefined)
       return this.#abandon(task, { status: 'cancelled', detail: 'the run stopped before the agent began' });
     const payload = agentPayload(this.#state.active, task, outcome.value);
     this.#state.perform(

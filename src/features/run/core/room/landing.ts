@@ -57,6 +57,12 @@ export class Landing {
     this.#composeAndCheck();
   }
 
+  /** Takes a change that is not landing yet out of the queue. Those behind it are composed again without it. */
+  withdraw(id: string): void {
+    this.#recompose(this.#state.queue.indexOf(id));
+    this.#state.dequeue(id);
+  }
+
   onCompose(task: work.TaskRecord, outcome: Outcome<work.ComposeResult>): void {
     const entry = task.landing!;
     if (outcome.status !== 'done') return this.#stepFailed(task, outcome);
@@ -178,11 +184,12 @@ export class Landing {
       this.#recompose(0);
       const pending = pendingOf(run, task);
       const violations = entry.violations.length > 0 || !this.#state.competes(task) ? entry.violations : asViolations(pending);
-      if (violations.length === 0) this.#reviews.holdForReview(task, pending);
+      const judged = { ...attemptOf(task, entry), verdicts: task.verdicts };
+      if (violations.length === 0) this.#reviews.holdForReview(withAttempt(task, judged), pending);
       else
         this.#retries.attemptFailed(
           task,
-          attemptOf(task, entry),
+          judged,
           'refused',
           violations,
           entry.failure === '' ? failureText({ violations }) : entry.failure,

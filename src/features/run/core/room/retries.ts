@@ -7,6 +7,7 @@ import type { work } from '../../../../contracts/index.ts';
 import { clip } from '../record-size.ts';
 import { lastAttempt, withAttempt } from '../records.ts';
 import { bestCandidate, failuresOfRivals, rivalsAgain, roundOf, share } from '../rivals.ts';
+import { fateOf } from '../task-edits.ts';
 import { CONFLICTS_MAX, VIOLATIONS_MAX, FAILURE_MAX, DETAIL_MAX } from './bounds.ts';
 import type { RunState } from './run-state.ts';
 
@@ -92,7 +93,7 @@ export class Retries {
     for (const other of this.#state.tasks.values()) {
       if (other.state !== 'waiting' || !other.spec.needs.some((id) => lost.has(id))) continue;
       lost.add(other.spec.id);
-      this.#state.putTask({ ...other, state: 'blocked', detail: `needs ${task.spec.id}, which is ${state}` });
+      this.#state.putTask({ ...other, state: 'blocked', detail: `needs ${task.spec.id}, which is ${fateOf({ ...task, state })}` });
     }
   }
 

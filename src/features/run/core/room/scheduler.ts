@@ -8,6 +8,7 @@ import { isHeld } from '../held.ts';
 import { ATTEMPTS_MAX } from '../record-size.ts';
 import { count, isBusy, isReviewing, isTaken, lastAttempt } from '../records.ts';
 import { nextTry } from '../rivals.ts';
+import { fateOf } from '../task-edits.ts';
 import { gatedTasks } from '../landing/tip-baseline.ts';
 import type { RunState } from './run-state.ts';
 import type { Stopping } from './stopping.ts';
@@ -47,7 +48,7 @@ export class Scheduler {
       const needs = task.spec.needs.map((id) => this.#state.tasks.get(id)!);
       const lost = needs.find((need) => need.state === 'open' || need.state === 'failed' || need.state === 'blocked');
       if (lost !== undefined)
-        this.#state.putTask({ ...task, state: 'blocked', detail: `needs ${lost.spec.id}, which is ${lost.state}` });
+        this.#state.putTask({ ...task, state: 'blocked', detail: `needs ${lost.spec.id}, which is ${fateOf(lost)}` });
       else if (!gated.has(task.spec.id) && needs.every((need) => need.state === 'landed'))
         this.#state.putTask({ ...task, state: 'ready' });
     }

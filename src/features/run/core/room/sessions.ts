@@ -101,6 +101,11 @@ export class Sessions {
       if (probe.state === 'failed') this.#state.putProbe({ ...probe, state: 'waiting', detail: '' });
   }
 
+  /** Changes no record, so the last checkpoint of a run that has ended stays valid. */
+  onDelivery({ run, by, branch, from, to }: work.Delivery): void {
+    this.#state.effects.audit({ kind: 'decision', body: { run, delivered: branch, from, to, by } });
+  }
+
   /** Alerts are recorded for reports and do not affect the run. */
   onAlert(alert: system.Alert): void {
     const run = this.#state.run;

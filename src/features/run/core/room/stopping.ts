@@ -93,12 +93,14 @@ export class Stopping {
   /** Keys of the activities that a kill cancels. Collecting a diff, composing and landing are short, and are left to finish. */
   #cancellable(run: work.RunRecord): string[] {
     const keys = run.baseline === null ? ['baseline'] : run.remeasure?.state === 'running' ? ['remeasure'] : [];
-    for (const task of this.#state.tasks.values()) {
-      if (task.state === 'preparing') keys.push(keyOf(task, isWaitingForTurn(task) ? 'agent' : 'workspace'));
-      else if (task.state === 'working') keys.push(keyOf(task, 'agent'));
-      else if (task.state === 'vetting') keys.push(keyOf(task, isReviewing(task) ? 'review' : 'vet'));
-      else if (task.landing?.stage === 'checking') keys.push(keyOf(task, 'check'));
-    }
-    return keys;
+    return [...keys, ...[...this.#state.tasks.values()].flatMap((task) => cancellableKey(task) ?? [])];
   }
+}
+
+/** The key of the task's running activity; null if there is none, or it is left to finish. */
+export function cancellableKey(task: work.TaskRecord): string | null {
+  if (task.state === 'preparing') return keyOf(task, isWaitingForTurn(task) ? 'agent' : 'workspace');
+  if (task.state === 'working') return keyOf(task, 'agent');
+  if (task.state === 'vetting') return keyOf(task, isReviewing(task) ? 'review' : 'vet');
+  return task.landing?.stage === 'checking' ? keyOf(task, 'check') : null;
 }

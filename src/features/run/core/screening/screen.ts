@@ -26,6 +26,8 @@ import { isToolConfig } from './tool-config.ts';
 import { ReviewReasons, Violations } from './violations.ts';
 
 export interface Change {
+  /** True when claiming a file by name does not waive its review. */
+  readonly waivesNothing?: boolean;
   readonly files: readonly work.FileChange[];
   /** Unified git diff. */
   readonly patch: string;
@@ -58,7 +60,7 @@ export function screen(change: Change, claimed: readonly string[], use: CheckUse
   const violations = new Violations();
   const review = new ReviewReasons();
   if (change.files.length === 0 && change.patch.trim() === '') violations.add('empty-change', 'no file was changed');
-  const claims = compileClaims(claimed);
+  const claims: Claims = { ...compileClaims(claimed), ...(change.waivesNothing === true ? { names: () => false } : {}) };
   const patch = readPatch(change.patch);
   const files = new Map(change.files.map((file) => [file.path, file]));
   // The patch also tells where a renamed file came from: moving a test into a claimed directory is an edit outside the claim.

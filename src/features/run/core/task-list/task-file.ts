@@ -8,7 +8,7 @@
  */
 import type { work } from '../../../../contracts/index.ts';
 import { readJson, readJsonLines, readYaml } from './documents.ts';
-import { clip, Diagnostics, type Draft, EXAMPLE, type TaskProblem } from './draft.ts';
+import { clip, Diagnostics, type Draft, EXAMPLE, type Fields, newDraft, type TaskProblem } from './draft.ts';
 import { readMessage } from './entry.ts';
 import { readMarkdown } from './markdown.ts';
 import { settle } from './settle.ts';
@@ -83,6 +83,12 @@ export function tasksFromMessages(texts: readonly string[], otherIds: readonly s
     return [];
   });
   return resultOf(settle(drafts, otherIds, diagnostics), diagnostics, 'message');
+}
+
+/** One task whose fields are taken literally: parentheses in its title name no attributes. It may need the tasks in `otherIds`. */
+export function taskFromFields(fields: Fields, otherIds: readonly string[]): ParsedTasks {
+  const diagnostics = new Diagnostics();
+  return resultOf(settle([newDraft(0, fields)], otherIds, diagnostics), diagnostics, 'message');
 }
 
 function resultOf(tasks: work.TaskSpec[], diagnostics: Diagnostics, unit: 'line' | 'message'): ParsedTasks {

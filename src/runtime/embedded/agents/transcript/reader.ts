@@ -15,9 +15,14 @@ export class TranscriptReader {
     this.#offset = offset;
   }
 
-  /** Returns the events that were completed since the last call. Throws when the file exists and cannot be read. */
-  read(): TranscriptEvent[] {
-    const length = sizeOf(this.#path) - this.#offset;
+  /** Where the next call continues, in bytes. */
+  get offset(): number {
+    return this.#offset;
+  }
+
+  /** Returns the events that were completed since the last call, within `bytesMax`. Throws when the file exists and cannot be read. */
+  read(bytesMax: number = Infinity): TranscriptEvent[] {
+    const length = Math.min(bytesMax, sizeOf(this.#path) - this.#offset);
     if (length <= 0) return [];
     const buffer = Buffer.allocUnsafe(length);
     const file = openSync(this.#path, 'r');

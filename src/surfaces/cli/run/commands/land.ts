@@ -12,9 +12,15 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const fleet = here.value;
   const run = await chosenRun(fleet, flags.words[0]);
   if (!run.ok) return fail(surface, json, run.problem);
-  const landed = await fleet.land(run.value, flags.words.slice(1), { hooks: !flags.on('no-verify') });
+  const [dryRun, shown, by = ''] = [flags.on('dry-run'), flags.text('plan'), surface.env['SKEIN_ON_BEHALF_OF']];
+  const landed = await fleet.land(run.value, flags.words.slice(1), {
+    hooks: !flags.on('no-verify'),
+    ...(dryRun ? { dryRun } : {}),
+    ...(shown === null ? {} : { plan: shown }),
+    ...(by === '' ? {} : { by }),
+  });
   if (!landed.ok) return fail(surface, json, landed.problem);
-  const { branch, how, from, to, tasks, verdicts, notes = [] } = landed.value;
+  const { branch, how, from, to, tasks, verdicts, notes = [], plan } = landed.value;
   const read = flags.words.length > 1 ? null : await fleet.read(run.value);
   const left = read?.ok === true ? read.value.view.tasks.filter(({ spec, state }) => spec.given && state !== 'landed').length : 0;
   const document = {
@@ -27,6 +33,7 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
     tasks,
     verdicts: verdicts.map(verdictOf),
     notes,
+    ...(dryRun ? { dryRun, plan: plan ?? null } : {}),
   };
   emit(surface, json, document, (style) => {
     const name = branch.replace('refs/heads/', '');
@@ -34,6 +41,9 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
       how === 'already there'
         ? `already contains these changes, at ${to.slice(0, 9)}`
         : `${from.slice(0, 9)}..${to.slice(0, 9)} (${how})`;
+    const last = dryRun
+      ? `nothing has moved; to land exactly ${tasks.join(', ')}: skein land ${[run.value, ...flags.words.slice(1)].join(' ')} --plan ${plan}`
+      : `to undo: git reset --keep ${from.slice(0, 12)}`;
     return [
       `${style.paint('strong', name)}  ${move}  ${style.paint('dim', plural(tasks.length, 'task'))}`,
       ...table(
@@ -43,7 +53,7 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
       ),
       ...notes.map((note) => clean(note)),
       ...(left === 0 ? [] : [`not included: ${plural(left, 'unfinished task')}; see skein status ${run.value}`]),
-      ...(how === 'already there' ? [] : ['', `to undo: git reset --keep ${from.slice(0, 12)}`]),
+      ...(how === 'already there' ? [] : ['', last]),
     ];
   });
   return 0;

@@ -5,6 +5,7 @@ export { HALT } from './halt.ts';
 export { INBOX } from './inbox.ts';
 
 // Runs
+export { RUNS } from './runs.ts';
 
 // Fleets
 

@@ -1,0 +1,63 @@
+/**
+ * Adds and cancels single tasks of a live run. A cancelled task's running step ends through its usual outcome, so that its cost is
+ * charged and its workspace removed.
+ */
+import { work } from '../../../../contracts/index.ts';
+import { isBusy } from '../records.ts';
+import { whyNotAdded, whyNotCancelled } from '../task-edits.ts';
+import type { Landing } from './landing.ts';
+import type { Retries } from './retries.ts';
+import type { RunState } from './run-state.ts';
+import { cancellableKey } from './stopping.ts';
+
+const UNDECIDED: ReadonlySet<work.AttemptRecord['outcome']> = new Set(['running', 'candidate', 'held']);
+
+export class TaskControl {
+  readonly #state: RunState;
+  readonly #retries: Retries;
+  readonly #landing: Landing;
+
+  constructor(state: RunState, retries: Retries, landing: Landing) {
+    this.#state = state;
+    this.#retries = retries;
+    this.#landing = landing;
+  }
+
+  add(request: work.AddTask): void {
+    const { run, tasks } = this.#state;
+    if (run === null || whyNotAdded(run, [...tasks.values()], request) !== null) return;
+    const { task: id, title, text, needs, claims, by } = request;
+    const spec = { id, title, text, needs, claims, checks: [], agent: null, estimate: 0, given: true, ...work.WITHOUT_GOAL };
+    const added = this.#state.addTasks([spec]);
+    this.#state.putTask({ ...tasks.get(id)!, addedBy: by });
+    this.#state.effects.audit({ kind: 'decision', body: { run: run.spec.run, added: title, by, ...added } });
+  }
+
+  cancel({ task: id, by }: work.CancelTask): void {
+    const { run, tasks } = this.#state;
+    const task = tasks.get(id);
+    if (run === null || task === undefined || whyNotCancelled(run, task) !== null) return;
+    this.#state.putTask({ ...task, cancelledBy: by });
+    this.#state.effects.audit({ kind: 'decision', body: { run: run.spec.run, task: id, cancelled: task.state, by } });
+    this.windDown(id);
+  }
+
+  /** Ends a cancelled task, or its running step. Called again after each of its outcomes. */
+  windDown(id: string): void {
+    const found = this.#state.tasks.get(id)!;
+    if (found.cancelledBy === undefined) return;
+    if (isBusy(found)) {
+      const key = cancellableKey(found);
+      if (key !== null) this.#state.effects.cancel(key);
+      return;
+    }
+    if (found.landing !== null) this.#landing.withdraw(id);
+    if (found.workspace !== null) this.#retries.discardWorkspace(found);
+    const task = this.#state.tasks.get(id)!;
+    const attempts = task.attempts.map((attempt): work.AttemptRecord =>
+      UNDECIDED.has(attempt.outcome) ? { ...attempt, outcome: 'interrupted', endedAt: attempt.endedAt ?? this.#state.now } : attempt,
+    );
+    const ended = { ...task, attempts, needsReview: [], reviewer: null, workspace: null };
+    this.#retries.giveUp(ended, 'failed', `cancelled by ${found.cancelledBy}`);
+  }
+}

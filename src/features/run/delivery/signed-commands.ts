@@ -1,0 +1,51 @@
+/** What a person tells a live run over its control socket. Each command proves that its sender can read the run's key, which agents cannot. */
+import { createHmac, timingSafeEqual } from 'node:crypto';
+import { readFile } from 'node:fs/promises';
+import { userInfo } from 'node:os';
+import { join } from 'node:path';
+import type { Places } from '../../../runtime/embedded/index.ts';
+import { callHost, type HostReply } from '../../../runtime/embedded/control/host-file.ts';
+import { asUser } from './as-user.ts';
+
+const HOST_ANSWERS_MS = 30_000;
+const NAME_MAX = 200;
+
+export type SignedVerb = 'review' | 'add-task' | 'cancel-task' | 'delivery';
+interface OfRun {
+  readonly run: string;
+}
+
+/** An answer means that the run has durably handled the command, which it may have ignored. */
+export async function sendSigned<T extends OfRun>(places: Places, verb: SignedVerb, data: T): Promise<HostReply> {
+  return callHost(places.hostFile(data.run), { verb, [verb]: data, proof: await proofOf(places, verb, data) }, HOST_ANSWERS_MS);
+}
+
+export async function isProven(places: Places, verb: SignedVerb, data: OfRun, proof: unknown): Promise<boolean> {
+  const [expected, given] = [Buffer.from(await proofOf(places, verb, data)), Buffer.from(String(proof))];
+  return expected.length === given.length && timingSafeEqual(expected, given);
+}
+
+async function proofOf(places: Places, verb: SignedVerb, data: OfRun): Promise<string> {
+  const key = await readFile(join(places.runDirectory(data.run), 'host.key'));
+  return createHmac('sha256', key)
+    .update(`${verb} ${JSON.stringify(data)}`)
+    .digest('hex');
+}
+
+/** The name for the ledger: the one that was given, else the one that git would commit under, else the login name. */
+export async function personOf(repository: string, given = ''): Promise<string> {
+  if (given !== '') return wellFormed(given.slice(0, NAME_MAX));
+  const ident = await asUser(repository, ['git', 'var', 'GIT_COMMITTER_IDENT']);
+  const [name] = /^.+>/.exec(ident.stdout.toString()) ?? [];
+  if (name !== undefined) return wellFormed(name.slice(0, NAME_MAX));
+  try {
+    return userInfo().username;
+  } catch {
+    return `uid ${process.getuid?.() ?? 0}`; // a container may have no entry for its user
+  }
+}
+
+/** A message cannot hold half a surrogate pair; the round trip through UTF-8 replaces it. */
+export function wellFormed(text: string): string {
+  return Buffer.from(text).toString();
+}

@@ -1,0 +1,118 @@
+/** One task: why it stands where it does, and each attempt with its checks, diff and transcript. */
+import {
+  Clipped, Code, Empty, Facts, formatDuration, html, link, linkHere, Load, Notice, PageHeader, Panel, path, Table, Tabs, Time,
+  useLive, useQuery, useState, type View, type ViewProps, visible,
+} from '../ui.ts';
+import { CancelTask, Decide } from './runs-actions.ts';
+import { Diff } from './runs-diff.ts';
+import { badge, Checks, formatCost, taskLink, toneOf, type Verdict } from './runs-labels.ts';
+import { Transcript } from './runs-transcript.ts';
+
+interface Attempt {
+  readonly attempt: number;
+  readonly agent: string;
+  readonly outcome: string;
+  readonly startedAt: string;
+  readonly durationMs: number | null;
+  readonly cost: number | 'unknown';
+  readonly change: string | null;
+  readonly filesTotal: number;
+  readonly said: string;
+  readonly violations: readonly { readonly rule: string; readonly detail: string }[];
+  readonly failure: string;
+  readonly verdicts: readonly Verdict[];
+}
+
+interface Task {
+  readonly id: string;
+  readonly title: string;
+  readonly state: string;
+  readonly detail: string;
+  readonly live: boolean;
+  readonly hasReviewer: boolean;
+  readonly text: string;
+  readonly needs: readonly string[];
+  readonly files: readonly string[];
+  readonly needsReview: readonly { readonly kind: string; readonly detail: string }[];
+  readonly standing: string;
+  readonly addedBy: string | null;
+  readonly cancelledBy: string | null;
+  readonly next: string;
+  readonly attempts: readonly Attempt[];
+}
+
+const COLUMNS = [
+  { title: 'Attempt', cell: ({ attempt }: Attempt) => `Attempt ${attempt}` },
+  { title: 'Outcome', cell: ({ outcome }: Attempt) => badge(outcome) },
+  { title: 'Agent', kind: 'wide', cell: ({ agent }: Attempt) => agent },
+  { title: 'Started', kind: 'optional', cell: ({ startedAt }: Attempt) => html`<${Time} at=${startedAt} />` },
+  { title: 'Time', kind: 'number', cell: ({ durationMs }: Attempt) => (durationMs === null ? '–' : formatDuration(durationMs)) },
+  { title: 'Cost', kind: 'number', cell: ({ cost }: Attempt) => formatCost(cost) },
+];
+
+export function TaskView({ params: { run, task: id }, query }: ViewProps<'run' | 'task'>): View {
+  const found = useLive<Task>(path`/runs/${run}/tasks/${id}`);
+  const { data } = found;
+  const mayCancel = data?.live === true && data.cancelledBy === null && !['landed', 'landing', 'failed'].includes(data.state);
+  const trail = [['Runs', link('/runs')], [`Run ${run}`, link(path`/runs/${run}`)]];
+  const body = (task: Task): View => {
+    const { attempts } = task;
+    const shown = attempts.find(({ attempt }) => String(attempt) === query['attempt']) ?? attempts.at(-1);
+    return html`<${Standing} task=${task} /><${Facts} of=${factsOf(run, task)} />
+      <${Table} label="Attempts" rows=${attempts} columns=${COLUMNS} href=${({ attempt }: Attempt) => linkHere({ attempt })} isCurrent=${(one: Attempt) => one === shown} empty=${html`<${Empty} title="No agent has worked on this task" />`} />
+      ${shown && html`<${AttemptView} key=${`${id} ${shown.attempt}`} run=${run} task=${task} attempt=${shown} />`}`;
+  };
+  return html`<${PageHeader} title=${visible(data?.title ?? id)} trail=${trail} status=${data && badge(data.state)}>
+      <a class="button" href=${link(path`/runs/${run}`, { around: id })}>Show in graph</a>
+      ${mayCancel && html`<${CancelTask} run=${run} task=${id} />`}
+    <//>
+    <${Load} of=${found}>${body}<//>`;
+}
+
+function Standing({ task: { state, detail, needsReview, standing, next } }: { readonly task: Task }): View | null {
+  const lines =
+    state === 'held'
+      ? [html`<b>This change passes the checks, but a person must review it</b>`, ...needsReview.map((one) => visible(`${one.kind}: ${one.detail}`))]
+      : [visible(standing), visible(detail), next && `Next: ${next}`].filter(Boolean);
+  if (lines.length === 0) return null;
+  return html`<${Notice} tone=${toneOf(state)}><div class="said">${lines.map((line) => html`<span>${line}</span>`)}</div><//>`;
+}
+
+function factsOf(run: string, { id, text, needs, files, addedBy, cancelledBy }: Task): Record<string, unknown> {
+  return {
+    Id: html`<code>${id}</code>`,
+    Instructions: text && html`<span class="runs-text"><${Clipped} text=${text} chars=${600} /></span>`,
+    Needs: needs.length > 0 && needs.map((need, i) => html`${i > 0 && ', '}<a href=${taskLink(run, need)}>${need}</a>`),
+    Files: files.length > 0 && html`<code>${visible(files.join(', '))}</code>`,
+    'Added by': addedBy,
+    'Cancelled by': cancelledBy,
+  };
+}
+
+function AttemptView({ run, task, attempt }: { readonly run: string; readonly task: Task; readonly attempt: Attempt }): View {
+  const { change, outcome, verdicts, violations, failure, said } = attempt;
+  const [first] = useState(change === null ? 'transcript' : 'diff'); // a transcript that is being read stays when the diff arrives
+  const tabs = [
+    { id: 'diff', label: 'Diff', count: attempt.filesTotal },
+    { id: 'transcript', label: 'Transcript' },
+    ...(task.hasReviewer ? [{ id: 'reviewer', label: 'Reviewer' }] : []),
+  ];
+  const wanted = useQuery()['tab'];
+  const tab = tabs.find(({ id }) => id === wanted)?.id ?? first;
+  const base = path`/runs/${run}/tasks/${task.id}/attempts/${attempt.attempt}`;
+  const decide = (shown: string): unknown => outcome === 'held' && html`<${Decide} run=${run} task=${task.id} change=${shown} />`;
+  const hasSecret = violations.some(({ rule }) => rule === 'secret');
+  const diff =
+    change === null
+      ? html`<${Empty} title="No diff">${hasSecret ? 'A change that contains a secret is not shown.' : 'No change has been collected from this attempt.'}<//>`
+      : html`<${Diff} base=${base} actions=${decide} />`;
+  const verdict = html`<${Panel} title=${`Verdict of attempt ${attempt.attempt}`}>
+    ${violations.map(({ rule, detail }) => html`<p class="tone-bad runs-text"><b class="toned">${rule}</b> ${visible(detail)}</p>`)}
+    ${verdicts.length > 0 && html`<${Checks} verdicts=${verdicts} />`}
+    ${failure !== '' && html`<${Code} label="Failure" text=${failure} />`}
+    ${said !== '' && html`<p class="runs-text"><span class="dim">The agent said: </span><${Clipped} text=${said} chars=${400} /></p>`}
+  <//>`;
+  return html`${(violations.length + verdicts.length > 0 || failure + said !== '') && verdict}
+    <${Tabs} label="Attempt" tabs=${tabs} current=${tab} />
+    ${tab === 'diff' ? diff : html`<${Transcript} key=${tab} base=${base} isReviewer=${tab === 'reviewer'} isRunning=${outcome === 'running'} />`}`;
+}

@@ -1,0 +1,124 @@
+/**
+ * What a person can do to a run. Deciding and landing may open the run and execute its checks, so they run as commands in processes of
+ * their own.
+ */
+import type { Static } from 'typebox';
+import { Type } from '../../../protocol/index.ts';
+import { ApiError, unwrap } from '../errors.ts';
+import { type Route, route } from '../route.ts';
+import { findRun, findTask, OF_RUN, OF_TASK, stateOf } from './runs-data.ts';
+import { Count, orNull, Text, Texts, Verdicts } from './runs-schemas.ts';
+
+const closed = { additionalProperties: false } as const;
+const TaskState = Type.Object({ id: Text, state: Text, detail: Text });
+const Edited = Type.Object({ run: Text, task: TaskState });
+const LANDING = { branch: Text, how: Text, from: Text, to: Text, tasks: Texts, notes: Texts };
+const Landed = Type.Object({ ...LANDING, verdicts: Verdicts });
+
+function decisionRoute(decision: 'approve' | 'reject', summary: string): Route {
+  return route({
+    id: `${decision}Change`,
+    method: 'POST',
+    path: `/runs/:run/tasks/:task/${decision}`,
+    summary,
+    role: 'approver',
+    params: Type.Object(OF_TASK),
+    body: Type.Object(
+      {
+        change: Type.String({ pattern: '^[0-9a-f]{40,64}$', description: 'The commit that was reviewed. Fails if the task holds another' }),
+        comment: Type.Optional(Type.String({ maxLength: 8000, description: 'A rejection needs one' })),
+      },
+      closed,
+    ),
+    response: Type.Object({ ...Edited.properties, decision: Text, next: Texts }),
+    async handle({ context, person, params, body }) {
+      await findTask(context, params);
+      const { run } = params;
+      const message = (body.comment ?? '').trim() === '' ? [] : [`--message=${body.comment}`];
+      const args = [decision, '--local', `--change=${body.change}`, ...message, '--', run, params.task];
+      const { tasks, next } = await context.command<{ tasks: Static<typeof TaskState>[]; next: string[] }>(person, args);
+      const { id, state, detail } = tasks[0]!;
+      return { run, decision, task: { id, state, detail }, next };
+    },
+  });
+}
+
+export const RUN_ACTION_ROUTES: readonly Route[] = [
+  decisionRoute('approve', 'Approve a held change. It is checked again, and has landed if the state is `landed`'),
+  decisionRoute('reject', "Reject a held change. The task's next attempt receives the comment"),
+  route({
+    id: 'addTask',
+    method: 'POST',
+    path: '/runs/:run/tasks',
+    summary: "Add a task to a live run. It uses the run's agents, checks and limits",
+    role: 'operator',
+    params: Type.Object(OF_RUN),
+    body: Type.Object(
+      {
+        title: Text,
+        text: Type.Optional(Text),
+        needs: Type.Optional(Type.Array(Text, { description: 'Ids of tasks that must land first' })),
+        files: Type.Optional(Type.Array(Text, { description: 'Globs of the paths that it may change. They waive no review' })),
+      },
+      closed,
+    ),
+    response: Edited,
+    statuses: [201],
+    async handle({ context, person, params: { run }, body }) {
+      const { fleet } = await findRun(context, run);
+      const added = await fleet.addTask(run, body, { by: person.name });
+      if (!added.ok && added.problem.kind === 'usage') throw new ApiError(422, 'invalid-request', added.problem.what, added.problem);
+      const { spec, state, detail } = unwrap(added);
+      return { run, task: { id: spec.id, state, detail } };
+    },
+  }),
+  route({
+    id: 'cancelTask',
+    method: 'POST',
+    path: '/runs/:run/tasks/:task/cancel',
+    summary: 'Cancel one task of a live run for good',
+    role: 'operator',
+    params: Type.Object(OF_TASK),
+    response: Edited,
+    async handle({ context, person, params }) {
+      const { fleet } = await findTask(context, params);
+      const task = unwrap(await fleet.cancelTask(params.run, params.task, { by: person.name }));
+      return { run: params.run, task: { id: params.task, state: stateOf(task), detail: task.detail } };
+    },
+  }),
+  route({
+    id: 'planLanding',
+    method: 'GET',
+    path: '/runs/:run/landing',
+    summary: 'Show what landing the run would do to the branch that is checked out',
+    role: 'viewer',
+    params: Type.Object(OF_RUN),
+    response: Type.Object({
+      ...LANDING,
+      plan: orNull(Type.String({ description: 'Pass it to land. Null if the branch has these changes already' })),
+      unfinished: Count,
+    }),
+    async handle({ context, params: { run } }) {
+      const { fleet, view } = await findRun(context, run);
+      const { branch, how, from, to, tasks, notes = [], plan = null } = unwrap(await fleet.land(run, [], { dryRun: true }));
+      const unfinished = view.tasks.filter(({ spec, state }) => spec.given && state !== 'landed').length;
+      return { branch, how, from, to, tasks, notes, plan, unfinished };
+    },
+  }),
+  route({
+    id: 'landRun',
+    method: 'POST',
+    path: '/runs/:run/land',
+    summary: 'Check the planned commits again and move the branch. Fails if the plan has changed',
+    role: 'approver',
+    params: Type.Object(OF_RUN),
+    body: Type.Object({ plan: Type.String({ pattern: '^[0-9a-f]{16}$' }) }, closed),
+    response: Landed,
+    async handle({ context, person, params: { run }, body }) {
+      await findRun(context, run);
+      const landed = await context.command<Static<typeof Landed>>(person, ['land', `--plan=${body.plan}`, run]);
+      const { branch, how, from, to, tasks, notes, verdicts } = landed;
+      return { branch, how, from, to, tasks, notes, verdicts };
+    },
+  }),
+];

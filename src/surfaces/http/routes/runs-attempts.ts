@@ -1,0 +1,137 @@
+/** The transcript and the diff of one attempt at a task, in pages. */
+import type { work } from '../../../contracts/index.ts';
+import { type ChangedFile, changedFiles, filePatch } from '../../../features/run/evidence/changed-files.ts';
+import { storedOutput } from '../../../features/run/stored-output.ts';
+import { RunTranscripts, type TranscriptEvent } from '../../../features/run/transcripts.ts';
+import { Type } from '../../../protocol/index.ts';
+import { iso } from '../../shared/summary.ts';
+import type { ApiContext } from '../context.ts';
+import { notFound, unwrap } from '../errors.ts';
+import { decodeCursor, encodeCursor, Page, PAGE, paginate } from '../pagination.ts';
+import { type Route, route } from '../route.ts';
+import { findTask, OF_TASK } from './runs-data.ts';
+import { Count, orNull, Text, Texts } from './runs-schemas.ts';
+
+const PATH = '/runs/:run/tasks/:task/attempts/:attempt';
+const Params = Type.Object({ ...OF_TASK, attempt: Count });
+const Offset = Type.Integer({ minimum: 0, maximum: Number.MAX_SAFE_INTEGER });
+const Event = Type.Object({
+  at: Text,
+  type: Text,
+  text: Text,
+  tool: Type.Optional(Text),
+  input: Type.Optional(Text),
+  ok: Type.Optional(Type.Boolean()),
+});
+const File = Type.Object({
+  path: Text,
+  from: orNull(Text),
+  status: Type.String({ description: 'added, modified, deleted, renamed or retyped' }),
+  modes: Texts,
+  binary: Type.Boolean(),
+  added: Count,
+  removed: Count,
+});
+const Side = orNull(Type.Object({ number: Count, parts: Type.Array(Type.Object({ text: Text, differs: Type.Boolean() })) }));
+const Hunk = Type.Object({ head: Text, rows: Type.Array(Type.Object({ before: Side, after: Side, same: Type.Boolean() })) });
+
+export const ATTEMPT_ROUTES: readonly Route[] = [
+  route({
+    id: 'getTranscript',
+    method: 'GET',
+    path: `${PATH}/transcript`,
+    summary: 'Get what the agent or the reviewer of an attempt said and did, with secrets masked',
+    role: 'viewer',
+    params: Params,
+    query: Type.Object({
+      cursor: PAGE.cursor,
+      tail: Type.Optional(Type.Boolean({ description: 'Without a cursor: the last page instead of the first' })),
+      reviewer: Type.Optional(Type.Boolean()),
+    }),
+    response: Type.Object({ ...Page(Event).properties, earlier: Type.Boolean(), note: orNull(Text) }),
+    live: 500,
+    async handle({ context, params, query }) {
+      const { fleet, view, live, task, attempt } = await findAttempt(context, params);
+      const key = { task: task.spec.id, fence: attempt.fence, role: query.reviewer === true ? 'reviewer' : 'agent' } as const;
+      const from = decodeCursor(query.cursor, Offset) ?? (query.tail === true ? 'end' : 0);
+      const page = new RunTranscripts(fleet.repository, params.run).page(key, from);
+      const isRunning = live && attempt.outcome === 'running';
+      if (page === null) {
+        const isRebuilt = !isRunning && key.role === 'agent';
+        const { events, note } = isRebuilt ? await storedOutput(fleet.repository, view)(task, attempt) : { events: [], note: null };
+        return { items: events.map(eventOf), next: null, earlier: false, note };
+      }
+      const { events, earlier, next } = page;
+      const isCut = !isRunning && next === null && events.length > 0 && events.at(-1)!.type !== 'end';
+      const note = isCut ? 'the transcript is incomplete: Skein was killed or the disk was full' : null;
+      return { items: events.map(eventOf), next: next === null ? null : encodeCursor(next), earlier, note };
+    },
+  }),
+  route({
+    id: 'listChangedFiles',
+    method: 'GET',
+    path: `${PATH}/files`,
+    summary: 'List the files that an attempt changed',
+    role: 'viewer',
+    params: Params,
+    query: Type.Object(PAGE),
+    response: Type.Object({ ...Page(File).properties, change: Text, total: Count }),
+    async handle({ context, params, query }) {
+      const { change, files } = await findChange(context, params);
+      const { items, next } = paginate([...files.entries()], query, ([at]) => [at]);
+      return { items: items.map(([, file]) => file), next, change, total: files.length };
+    },
+  }),
+  route({
+    id: 'getDiff',
+    method: 'GET',
+    path: `${PATH}/diff`,
+    summary: 'Get the side-by-side diff of one changed file',
+    role: 'viewer',
+    params: Params,
+    query: Type.Object({ path: Text, cursor: PAGE.cursor }),
+    response: Type.Object({
+      ...Page(Hunk).properties,
+      omitted: orNull(Type.String({ description: 'Why the diff is not given' })),
+    }),
+    async handle({ context, params, query }) {
+      const { repository, change, files } = await findChange(context, params);
+      const file = files.find(({ path }) => path === query.path);
+      if (file === undefined) throw notFound(`attempt ${params.attempt} did not change ${query.path}`);
+      const found = file.binary ? { omitted: 'this is a binary file' } : await filePatch(repository, change, file);
+      if ('omitted' in found) return { items: [], next: null, omitted: found.omitted };
+      const { diffPage } = await import('../../report/diff-page.ts');
+      const { hunks, next } = diffPage(found.patch, decodeCursor(query.cursor, Offset) ?? 0);
+      return { items: hunks, next: next === null ? null : encodeCursor(next), omitted: null };
+    },
+  }),
+];
+
+interface Which {
+  readonly run: string;
+  readonly task: string;
+  readonly attempt: number;
+}
+
+async function findAttempt(context: ApiContext, which: Which) {
+  const found = await findTask(context, which);
+  const attempt: work.AttemptRecord | undefined = found.task.attempts.find(({ fence }) => fence === which.attempt);
+  if (attempt === undefined) throw notFound(`task ${which.task} has no attempt ${which.attempt}`);
+  return { ...found, attempt };
+}
+
+/** Only a change that an attempt's record names can be read. One that contains a secret is named by none. */
+async function findChange(context: ApiContext, which: Which) {
+  const { fleet, attempt } = await findAttempt(context, which);
+  const [{ repository }, { change }] = [fleet, attempt];
+  if (change === null) throw notFound(`attempt ${which.attempt} of task ${which.task} has no change to show`);
+  // A page asks for many files of one change.
+  const last = await context.shared('changed files', () => ({ change: '', files: [] as ChangedFile[] }));
+  const files = last.change === change ? last.files : unwrap(await changedFiles(repository, change));
+  Object.assign(last, { change, files });
+  return { repository, change, files };
+}
+
+function eventOf({ task: _task, ...event }: TranscriptEvent) {
+  return { ...event, at: iso(event.at) };
+}

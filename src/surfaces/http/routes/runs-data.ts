@@ -1,0 +1,76 @@
+/** The runs of the served repository, as all routes for runs read them. */
+import type { Static } from 'typebox';
+import type { work } from '../../../contracts/index.ts';
+import { type Fleet, RunReader, type RunSnapshot } from '../../../features/repo/index.ts';
+import type { Outcome } from '../../../platform/index.ts';
+import { Type } from '../../../protocol/index.ts';
+import { iso } from '../../shared/summary.ts';
+import type { ApiContext } from '../context.ts';
+import { notFound, unwrap } from '../errors.ts';
+import type { HeldChange, RunRow } from './runs-schemas.ts';
+
+export const OF_RUN = { run: Type.String({ pattern: '^[1-9][0-9]{0,8}$' }) };
+export const OF_TASK = { ...OF_RUN, task: Type.String() };
+
+interface Digest {
+  readonly row: Static<typeof RunRow>;
+  readonly held: readonly HeldChange[];
+}
+
+/** Null outside a git repository. */
+export async function readerOf(context: ApiContext): Promise<RunReader<Digest> | null> {
+  const fleet = await context.repository();
+  return fleet && context.shared('runs', () => new RunReader(fleet.repository, digestOf));
+}
+
+export async function findRun(context: ApiContext, run: string): Promise<RunSnapshot & { readonly fleet: Fleet }> {
+  const [fleet, reader] = [await context.repository(), await readerOf(context)];
+  const found = await reader?.read(run);
+  if (fleet === null || found === undefined || (!found.ok && found.problem.kind === 'usage')) throw notFound(`there is no run ${run}`);
+  return { ...unwrap(found), fleet };
+}
+
+export async function findTask(
+  context: ApiContext,
+  { run, task: id }: { readonly run: string; readonly task: string },
+): Promise<RunSnapshot & { readonly fleet: Fleet; readonly task: work.TaskRecord }> {
+  const found = await findRun(context, run);
+  const task = found.view.tasks.find(({ spec }) => spec.id === id);
+  if (task === undefined) throw notFound(`run ${run} has no task ${id}`);
+  return { ...found, task };
+}
+
+export function stateOf({ state, cancelledBy }: work.TaskRecord): work.TaskState | 'cancelled' {
+  return cancelledBy !== undefined && state === 'failed' ? 'cancelled' : state;
+}
+
+export function isInterrupted({ view, live }: RunSnapshot): boolean {
+  return !live && view.run.endedAt === null;
+}
+
+function digestOf(run: string, found: Outcome<RunSnapshot>): Digest {
+  if (!found.ok) {
+    const nothing = { title: '', startedAt: null, tasks: 0, landed: 0, held: 0, cost: 0 };
+    return { row: { run, phase: 'unreadable', reason: found.problem.what, ...nothing }, held: [] };
+  }
+  const { run: record, tasks } = found.value.view;
+  const held = tasks
+    .filter(({ state }) => state === 'held')
+    .map(({ spec, attempts, needsReview = [] }) => {
+      const { agent, fence, change, filesTotal, endedAt, startedAt } = attempts.at(-1)!;
+      const about = { run, task: spec.id, title: spec.title, agent, attempt: fence, change: change! };
+      return { ...about, reasons: [...needsReview], filesTotal, since: iso(endedAt ?? startedAt) };
+    });
+  const row = {
+    run,
+    phase: isInterrupted(found.value) ? 'interrupted' : record.phase,
+    reason: record.reason,
+    title: tasks[0]?.spec.title ?? '',
+    startedAt: iso(record.startedAt),
+    tasks: tasks.length,
+    landed: record.landed,
+    held: held.length,
+    cost: record.unknownCosts > 0 ? ('unknown' as const) : record.spent,
+  };
+  return { row, held };
+}

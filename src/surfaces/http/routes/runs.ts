@@ -1,0 +1,206 @@
+/** Runs of coding agents and their tasks. */
+import type { Static } from 'typebox';
+import type { work } from '../../../contracts/index.ts';
+import type { RunSnapshot } from '../../../features/repo/index.ts';
+import { Type } from '../../../protocol/index.ts';
+import type { RunSummary } from '../../shared/schema.ts';
+import { haltWords, summarise, taskOf, verdictOf } from '../../shared/summary.ts';
+import { goesOn, standingOf } from '../../shared/summary-text.ts';
+import { Page, PAGE, paginate } from '../pagination.ts';
+import { type Route, route } from '../route.ts';
+import { RUN_ACTION_ROUTES } from './runs-actions.ts';
+import { ATTEMPT_ROUTES } from './runs-attempts.ts';
+import { findRun, findTask, isInterrupted, OF_RUN, OF_TASK, readerOf, stateOf } from './runs-data.ts';
+import { heldChanges } from './runs-held.ts';
+import { Count, HeldChange, Run, RunRow, Task, TaskRow, Text } from './runs-schemas.ts';
+
+const TITLES_MAX = 240;
+const FILTER = {
+  state: Type.Optional(Text),
+  search: Type.Optional(Type.String({ description: 'Part of an id or title' })),
+  around: Type.Optional(Type.String({ description: 'Only this task, those that it needs and those that need it' })),
+};
+
+export const RUN_ROUTES: readonly Route[] = [
+  route({
+    id: 'listRuns',
+    method: 'GET',
+    path: '/runs',
+    summary: 'List the runs, newest first',
+    role: 'viewer',
+    query: Type.Object(PAGE),
+    response: Page(RunRow),
+    live: 1000,
+    async handle({ context, query }) {
+      const reader = await readerOf(context);
+      const { items, next } = paginate((await reader?.numbers()) ?? [], query, (run) => [-Number(run)]);
+      return { items: ((await reader?.digests(items)) ?? []).map(({ row }) => row), next };
+    },
+  }),
+  route({
+    id: 'listHeldChanges',
+    method: 'GET',
+    path: '/held-changes',
+    summary: 'List the changes of all runs that need review',
+    role: 'viewer',
+    query: Type.Object(PAGE),
+    response: Page(HeldChange),
+    live: 1000,
+    handle: async ({ context, query }) => paginate(await heldChanges(context), query, ({ run, task }) => [-Number(run), task]),
+  }),
+  route({
+    id: 'getRun',
+    method: 'GET',
+    path: '/runs/:run',
+    summary: 'Get the state, cost and next step of a run',
+    role: 'viewer',
+    params: Type.Object(OF_RUN),
+    response: Run,
+    live: 500,
+    async handle({ context, params }) {
+      const found = await findRun(context, params.run);
+      const halts = await found.fleet.halts();
+      const summary = summarise(found.view, {
+        versions: context.surface.versions,
+        now: found.asOf,
+        failOnOpen: false,
+        agentsFound: [],
+        notes: [],
+        interrupted: isInterrupted(found),
+        halts: halts.ok ? halts.value : [],
+      });
+      return runOf(found, summary);
+    },
+  }),
+  route({
+    id: 'listTasks',
+    method: 'GET',
+    path: '/runs/:run/tasks',
+    summary: 'List the tasks of a run, each after those that it needs',
+    role: 'viewer',
+    params: Type.Object(OF_RUN),
+    query: Type.Object({ ...PAGE, ...FILTER }),
+    response: Type.Object({ ...Page(TaskRow).properties, total: Count }),
+    live: 500,
+    async handle({ context, params, query }) {
+      const matching = filtered((await findRun(context, params.run)).view.tasks, query);
+      const { items, next } = paginate(matching, query, ({ order }) => [order]);
+      return { items: items.map(taskRow), next, total: matching.length };
+    },
+  }),
+  route({
+    id: 'getTaskGraph',
+    method: 'GET',
+    path: '/runs/:run/graph',
+    summary: 'Get the state and dependencies of all tasks of a run at once',
+    role: 'viewer',
+    params: Type.Object(OF_RUN),
+    query: Type.Object(FILTER),
+    response: Type.Object({
+      items: Type.Array(
+        Type.Object({
+          id: Text,
+          title: Type.Optional(Type.String({ description: `Left out above ${TITLES_MAX} tasks` })),
+          state: Text,
+          needs: Type.Array(Count, { description: 'Positions in `items`' }),
+        }),
+      ),
+    }),
+    live: 1000,
+    async handle({ context, params, query }) {
+      const tasks = filtered((await findRun(context, params.run)).view.tasks, query);
+      const positions = new Map(tasks.map(({ spec }, at) => [spec.id, at]));
+      const items = tasks.map((task) => ({
+        id: task.spec.id,
+        ...(tasks.length > TITLES_MAX ? {} : { title: task.spec.title }),
+        state: stateOf(task),
+        needs: task.spec.needs.flatMap((id) => positions.get(id) ?? []),
+      }));
+      return { items };
+    },
+  }),
+  route({
+    id: 'getTask',
+    method: 'GET',
+    path: '/runs/:run/tasks/:task',
+    summary: 'Get a task with its attempts and their verdicts',
+    role: 'viewer',
+    params: Type.Object(OF_TASK),
+    response: Task,
+    live: 500,
+    async handle({ context, params }) {
+      const { task, live, view } = await findTask(context, params);
+      const summary = taskOf(params.run, task);
+      return {
+        ...taskRow(task),
+        live,
+        hasReviewer: view.run.spec.reviewer !== undefined,
+        text: task.spec.text,
+        files: task.spec.claims,
+        needsReview: task.needsReview ?? [],
+        standing: standingOf(summary),
+        addedBy: task.addedBy ?? null,
+        cancelledBy: task.cancelledBy ?? null,
+        next: summary.next ?? '',
+        attempts: summary.attempts.map(({ fence, agent, outcome, startedAt, durationMs, cost, change, filesTotal, violations }, i) => {
+          const { failure, said = '', verdicts = outcome === 'held' ? task.verdicts : [] } = task.attempts[i]!;
+          const judged = { violations, failure, verdicts: (outcome === 'landed' ? task.verdicts : verdicts).map(verdictOf) };
+          const ending = outcome === 'running' && !live ? 'interrupted' : outcome;
+          return { attempt: fence, agent, outcome: ending, startedAt, durationMs, cost, change, filesTotal, said, ...judged };
+        }),
+      };
+    },
+  }),
+  ...ATTEMPT_ROUTES,
+  ...RUN_ACTION_ROUTES,
+];
+
+function filtered(
+  tasks: readonly work.TaskRecord[],
+  { state, search = '', around }: Partial<Record<keyof typeof FILTER, string>>,
+): work.TaskRecord[] {
+  const near = new Set([around, ...(tasks.find(({ spec }) => spec.id === around)?.spec.needs ?? [])]);
+  return tasks
+    .filter((task) => state === undefined || stateOf(task) === state)
+    .filter(({ spec }) => around === undefined || near.has(spec.id) || spec.needs.includes(around))
+    .filter(({ spec }) => `${spec.id} ${spec.title}`.toLowerCase().includes(search.toLowerCase()));
+}
+
+function taskRow(task: work.TaskRecord): Static<typeof TaskRow> {
+  const { id, title, needs } = task.spec;
+  return { id, title, state: stateOf(task), detail: task.detail, needs, attempts: task.attempts.length };
+}
+
+function runOf({ view }: RunSnapshot, summary: RunSummary): Static<typeof Run> {
+  const { run, phase, reason, startedAt, endedAt, landed, cost, limits, halts } = summary;
+  const states: Record<string, number> = {};
+  for (const state of view.tasks.map(stateOf)) states[state] = (states[state] ?? 0) + 1;
+  // Agents that are running report their usage before it is charged.
+  const usages = [...Object.values(view.run.used ?? {}), ...view.tasks.flatMap(({ state, metered }) => (state === 'working' && metered != null ? metered : []))];
+  const total = (what: 'cost' | 'tokens'): number => usages.reduce((sum, usage) => sum + (usage[what] ?? 0), 0);
+  return {
+    run,
+    phase,
+    reason,
+    status: summary.exit.why,
+    branch: summary.branch.replace('refs/heads/', ''),
+    startedAt,
+    endedAt,
+    agents: summary.agents.map(({ name }) => name),
+    tasks: view.tasks.length,
+    landed,
+    states,
+    cost: { spent: Math.max(cost.spent, total('cost')), unknownAttempts: cost.unknownAttempts, limit: cost.cap ?? limits.all?.cost ?? null },
+    tokens: { used: total('tokens'), limit: limits.all?.tokens ?? null },
+    baseline: summary.baseline?.verdicts ?? [],
+    alerts: [...halts.map(haltWords), ...summary.alerts.filter(({ state }) => state === 'firing').map(({ rule, detail }) => `${rule}: ${detail}`)],
+    next: nextOf(summary, states),
+  };
+}
+
+function nextOf(summary: RunSummary, states: Readonly<Record<string, number>>): string[] {
+  const { run, phase, landed } = summary;
+  if (phase === 'stopped' || phase === 'interrupted') return goesOn(summary);
+  if (phase !== 'finished') return 'held' in states ? [`skein review ${run}`] : [];
+  return [...('open' in states ? [`skein resume ${run}`] : []), ...(landed > 0 ? [`skein land ${run}`] : [])];
+}

@@ -1,0 +1,100 @@
+// Reviews and lands a live run in the console. The tests build on each other.
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { git } from '../../features/run/repositories.ts';
+import { MARKUP, SECRET, startRun } from '../http/runs-fixture.ts';
+import { type ConsolePage, noChromium, openConsole } from './harness.ts';
+
+describe.skipIf(noChromium)('with Chromium, the views of runs', { timeout: 240_000 }, () => {
+  let run: Awaited<ReturnType<typeof startRun>>;
+  let ui: ConsolePage;
+  const open = (name: string) => ui.page.locator('.view').getByRole('link', { name }).first().click();
+  const showsAsText = async (selector: string) => {
+    await ui.see(MARKUP, selector);
+    expect(await ui.page.locator('.view img').count()).toBe(0);
+  };
+
+  beforeAll(async () => {
+    run = await startRun(['Break it (id: broken)', 'Later (id: later, needs: slow)']);
+    ui = await openConsole(run.api.urlAs('operator,approver'));
+  }, 240_000);
+  afterAll(async () => {
+    try {
+      await ui?.close();
+    } finally {
+      await run?.close();
+    }
+  }, 120_000);
+
+  it('lists the run, and draws its tasks and its cost', async () => {
+    await run.reaches('ci', 'held');
+    await run.reaches('broken', 'open');
+    await ui.checkView('/runs', { name: 'runs-list', shows: '1 change to review' });
+    await ui.checkView('/runs/1', { name: 'runs-graph', shows: /\$0\.50\s+of \$5\.00/ });
+    await showsAsText('.graph');
+  });
+
+  it('follows a transcript', async () => {
+    await open('Slow work');
+    await ui.see('waiting', '.runs-log');
+    await ui.press('Read from the start');
+    await ui.see('line 1 of', '.runs-log');
+    await ui.goto('/runs/1/tasks/ci?tab=transcript');
+    await showsAsText('.runs-log');
+    expect(await ui.page.content()).not.toContain(SECRET);
+    await ui.checkScreen('runs-transcript');
+  });
+
+  it('shows a held change with its reasons and its diff, and rejects it', async () => {
+    await ui.checkView('/runs/1/tasks/ci', { name: 'runs-diff', shows: 'renamed from old.txt' });
+    await ui.see('ci: .github/workflows/ci.yml', '.view .notice');
+    await ui.see('Not shown: this is a binary file');
+    await showsAsText('.runs-diff');
+    await showsAsText('h1');
+    await ui.page.locator('summary', { hasText: 'long.txt' }).click();
+    await ui.press('Show more lines');
+    await ui.see(/1000 \+\s+1000/, '.runs-diff');
+    await ui.press('Reject…');
+    await ui.page.getByLabel('Comment').fill('Once more');
+    await ui.press('Reject');
+    await run.reaches('ci', 'held', 2);
+  });
+
+  it('approves the next attempt, adds a task and cancels another', async () => {
+    await ui.goto('/runs/1');
+    await open('Review the held change');
+    await ui.see('needs review', '.table');
+    await ui.page.locator('.view').getByRole('link', { name: 'ci', exact: true }).click();
+    await ui.see('# again', '.runs-diff');
+    await ui.press('Approve…');
+    await ui.press('Approve');
+    await run.reaches('ci', 'landed', 2);
+    await ui.see('Approved: ci has landed', '.toasts');
+    await ui.see('completion not verified; approved by ada');
+
+    await ui.goto('/runs/1?tab=list');
+    await ui.press('Add task…');
+    await ui.page.getByLabel('Title').fill('Write notes');
+    await ui.page.getByLabel('Ids of tasks').fill('ci');
+    await ui.checkScreen('runs-add');
+    await ui.press('Add task');
+    await run.reaches('write-notes', 'landed');
+    await ui.see(/write-notes\s+landed/, '.table');
+
+    await ui.goto('/runs/1/tasks/slow');
+    await ui.press('Cancel task…');
+    await ui.press('Cancel task');
+    await run.live.ended;
+    await ui.see('cancelled by ada');
+  });
+
+  it('lands the run after showing its plan', async () => {
+    await ui.goto('/runs/1?tab=list');
+    await ui.press('Land…');
+    await ui.see('ci, write-notes', 'dialog');
+    await ui.checkScreen('runs-land');
+    await Promise.all([ui.page.waitForResponse(/\/land$/, { timeout: 120_000 }), ui.press('Land')]);
+    await ui.see('Landed: main is at', '.toasts');
+    expect(git(run.top, 'rev-parse', 'main')).toBe(git(run.top, 'rev-parse', 'skein/1'));
+    expect(await run.ledger()).toContainEqual(expect.objectContaining({ delivered: 'main', by: 'ada' }));
+  });
+});
