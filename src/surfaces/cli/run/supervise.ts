@@ -9,6 +9,7 @@ import { eventsBetween, eventWriter, newsEvent, planEvent, withSteps } from './e
 import { preamble } from './plan-text.ts';
 import { type Details, frame, type Progress, newsBetween, newsLines, Painter, ROWS_MAX } from './progress.ts';
 import { report } from './report.ts';
+import { traceSession } from './trace.ts';
 import { keepReport } from '../../report/write.ts';
 import { summarise, swarmIn } from '../../shared/summary.ts';
 import { emit, type ExitCode, fail, styleOf, type Surface } from '../../shared/surface.ts';
@@ -143,6 +144,7 @@ export async function superviseRun(
   surface: Surface,
   options: { fleet: Fleet; json: boolean; failOnOpen: boolean; agentsFound: Prepared['agentsFound']; notes: readonly string[] },
 ): Promise<ExitCode> {
+  const exportTrace = traceSession(live.view(), surface);
   let view: RunView;
   try {
     view = await watch.follow(live, new ActivityWatch(options.fleet.repository, live.run));
@@ -155,7 +157,7 @@ export async function superviseRun(
   const meanwhile = (await live.meanwhile()).map((change) => `changed in your working tree during the run: ${change}`);
   const held = view.run.phase === 'stopped' ? await options.fleet.halts() : null;
   const halts = held?.ok === true ? held.value : [];
-  const notes = [...options.notes, ...unguarded(view), ...meanwhile];
+  const notes = [...options.notes, ...unguarded(view), ...meanwhile, ...(await exportTrace(view))];
   const swarm = await swarmIn(view);
   const common = { versions: surface.versions, now: surface.now(), failOnOpen, agentsFound, notes, swarm };
   const ended = summarise(view, { ...common, interrupted: false, halts });
