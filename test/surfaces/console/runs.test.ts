@@ -59,7 +59,7 @@ describe.skipIf(noChromium)('with Chromium, the views of runs', { timeout: 240_0
     await run.reaches('ci', 'held', 2);
   });
 
-  it('approves the next attempt, adds a task and cancels another', async () => {
+  it('approves the next attempt, and adds a task', async () => {
     await ui.goto('/runs/1');
     await open('Review the held change');
     await ui.see('needs review', '.table');
@@ -79,15 +79,9 @@ describe.skipIf(noChromium)('with Chromium, the views of runs', { timeout: 240_0
     await ui.press('Add task');
     await run.reaches('write-notes', 'landed');
     await ui.see(/write-notes\s+landed/, '.table');
-
-    await ui.goto('/runs/1/tasks/slow');
-    await ui.press('Cancel task…');
-    await ui.press('Cancel task');
-    await run.live.ended;
-    await ui.see('cancelled by ada');
   });
 
-  it('lands the run after showing its plan', async () => {
+  it('lands the live run after showing its plan', async () => {
     await ui.goto('/runs/1?tab=list');
     await ui.press('Land…');
     await ui.see('ci, write-notes', 'dialog');
@@ -96,5 +90,13 @@ describe.skipIf(noChromium)('with Chromium, the views of runs', { timeout: 240_0
     await ui.see('Landed: main is at', '.toasts');
     expect(git(run.top, 'rev-parse', 'main')).toBe(git(run.top, 'rev-parse', 'skein/1'));
     expect(await run.ledger()).toContainEqual(expect.objectContaining({ delivered: 'main', by: 'ada' }));
+  });
+
+  it('cancels a task', async () => {
+    await ui.goto('/runs/1/tasks/slow');
+    await ui.press('Cancel task…');
+    await ui.press('Cancel task');
+    await run.live.ended;
+    await ui.see('cancelled by ada');
   });
 });

@@ -1,9 +1,10 @@
 // The routes for runs, through the life of one real run. The tests build on each other.
 import { DatabaseSync } from 'node:sqlite';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { changedFiles, filePatch } from '../../../src/features/run/index.ts';
 import { placesOf } from '../../../src/runtime/embedded/places.ts';
 import { typedHere } from '../../features/run/process.ts';
-import { git } from '../../features/run/repositories.ts';
+import { git, repository } from '../../features/run/repositories.ts';
 import { type Api, startApi } from './fixture.ts';
 import { MARKUP, SECRET, startRun, WAIT } from './runs-fixture.ts';
 
@@ -36,20 +37,31 @@ describe('a run over HTTP', { timeout: 240_000 }, () => {
       next: ['skein review 1'],
     });
     const listed = (await pages('/runs/1/tasks?limit=3')).map(({ items }) => items.map(({ id }) => id));
-    expect([listed.length, listed.flat().toSorted()]).toEqual([2, ['broken', 'ci', 'later', 'slow']]);
-    expect(await get('/runs/1/tasks?state=held&search=TUNE')).toMatchObject({ total: 1, items: [{ title: `Tune CI ${MARKUP}` }] });
+    expect([listed.length, listed.flat().length, new Set(listed.flat())]).toEqual([2, 4, new Set(['broken', 'ci', 'later', 'slow'])]);
+    expect(await get('/runs/1/tasks?state=held&search=TUNE')).toMatchObject({
+      total: 1,
+      items: [{ title: `Tune CI ${MARKUP}` }],
+    });
     expect((await get('/runs/1/graph?around=later')).items).toMatchObject([{ id: 'slow' }, { id: 'later', needs: [0] }]);
-    expect((await get('/held-changes')).items).toMatchObject([{ run: '1', task: 'ci', reasons: [{ kind: 'ci' }, { kind: 'unreadable' }] }]);
+    expect((await get('/held-changes')).items).toMatchObject([
+      { run: '1', task: 'ci', reasons: [{ kind: 'ci' }, { kind: 'unreadable' }] },
+    ]);
     expect((await get('/runs/1/tasks/broken')).attempts).toMatchObject([
       { outcome: 'refused', verdicts: [{ status: 'red' }], violations: [expect.anything()] },
     ]);
-    for (const path of ['/runs/2', '/runs/1/tasks/none', '/runs/1/tasks/ci/attempts/9/files', '/runs/1/tasks/ci/attempts/1/diff?path=value'])
+    for (const path of [
+      '/runs/2',
+      '/runs/1/tasks/none',
+      '/runs/1/tasks/ci/attempts/9/files',
+      '/runs/1/tasks/ci/attempts/1/diff?path=value',
+    ])
       expect((await api.get(path)).status, path).toBe(404);
   });
 
   it('pages a live transcript without losing an event, and masks secrets as the CLI does', async () => {
     const slow = '/runs/1/tasks/slow/attempts/1/transcript';
-    for await (const { data } of api.events(`${slow}?tail=true`)) if (data.earlier && data.items.at(-1).text.includes('waiting')) break;
+    for await (const { data } of api.events(`${slow}?tail=true`))
+      if (data.earlier && data.items.at(-1).text.includes('waiting')) break;
     const all = await pages(slow);
     const texts = (events) => events.map(({ text }) => text);
     expect(all.length).toBeGreaterThan(1);
@@ -73,7 +85,9 @@ describe('a run over HTTP', { timeout: 240_000 }, () => {
     const diff = (path: string) => pages(`${base}/diff?path=${encodeURIComponent(path)}`);
     const textOf = (side) => side && `${side.number} ${side.parts.map(({ text }) => text).join('')}`;
     const rows = async (path: string) =>
-      (await diff(path)).flatMap(({ items }) => items.flatMap((hunk) => hunk.rows.map((row) => [textOf(row.before), textOf(row.after)])));
+      (await diff(path)).flatMap(({ items }) =>
+        items.flatMap((hunk) => hunk.rows.map((row) => [textOf(row.before), textOf(row.after)])),
+      );
     expect(await diff('long.txt')).toHaveLength(3);
     expect(await rows('long.txt')).toEqual(Array.from({ length: 1200 }, (_, n) => [null, `${n + 1} ${n + 1}`]));
     expect(await rows('words.txt')).toEqual([['1 one two three', '1 one 2 three [no newline at end of file]']]);
@@ -154,6 +168,15 @@ describe('a run over HTTP', { timeout: 240_000 }, () => {
     expect(await run.fleet.verify('1')).toMatchObject({ value: { sound: false } });
   });
 });
+
+it('names a file whose diff is too large, and a commit that is gone', async () => {
+  const top = repository('huge', { 'huge.txt': `${'x'.repeat(1023)}\n`.repeat(9 * 1024) });
+  const commit = git(top, 'rev-parse', 'HEAD');
+  const { value: files } = await changedFiles(top, commit);
+  expect(files).toMatchObject([{ path: 'huge.txt', added: 9 * 1024 }]);
+  expect(await filePatch(top, commit, files[0])).toEqual({ omitted: 'the diff of this file is larger than 8 MiB' });
+  expect(await changedFiles(top, '1'.repeat(40))).toMatchObject({ problem: { what: expect.stringContaining('no longer') } });
+}, 120_000);
 
 it('has no runs outside a git repository', async () => {
   const api = await startApi();

@@ -42,7 +42,11 @@ function withBriefFindings(task: work.TaskRecord): work.TaskRecord {
   const { attempts, landing, verdicts } = task;
   return {
     ...task,
-    attempts: attempts.map(({ verdicts: _verdicts, ...attempt }) => ({ ...attempt, files: [], violations: brief(attempt.violations, 5, 500) })),
+    attempts: attempts.map(({ verdicts: _verdicts, ...attempt }) => ({
+      ...attempt,
+      files: [],
+      violations: brief(attempt.violations, 5, 500),
+    })),
     landing: landing && { ...landing, violations: brief(landing.violations, 5, 500) },
     verdicts: verdicts.slice(0, VERDICTS_MAX).map((verdict) => ({ ...verdict, cause: clip(verdict.cause, 80) })),
   };

@@ -42,7 +42,8 @@ export async function addTask(site: Site, run: string, task: NewTask, options: T
     return refuse('usage', `the task has ${bytes} bytes; the limit is ${TASK_BYTES_MAX}`, [], 'shorten it, or point to a file');
   const contentOf = (one: Omit<work.AddTask, 'run' | 'task' | 'by'>): string =>
     JSON.stringify([one.title, one.text, one.needs, one.claims]);
-  const isDone = ({ spec, addedBy }: work.TaskRecord): boolean => addedBy === request.by && contentOf(spec) === contentOf(request);
+  const isDone = ({ spec, addedBy }: work.TaskRecord): boolean =>
+    addedBy === request.by && contentOf(spec) === contentOf(request);
   return edit(site, 'add-task', request, (view) => whyNotAdded(view.run, view.tasks, request), isDone);
 }
 

@@ -16,7 +16,7 @@ interface OfRun {
 }
 
 /** An answer means that the run has durably handled the command, which it may have ignored. */
-export async function sendSigned<T extends OfRun>(places: Places, verb: SignedVerb, data: T): Promise<HostReply> {
+export async function sendSigned(places: Places, verb: SignedVerb, data: OfRun): Promise<HostReply> {
   return callHost(places.hostFile(data.run), { verb, [verb]: data, proof: await proofOf(places, verb, data) }, HOST_ANSWERS_MS);
 }
 

@@ -57,7 +57,13 @@ export async function decide(decision: ReviewDecision['decision'], flags: Parsed
   for (const [at, { spec, attempts }] of tasks.entries()) {
     const change = flags.text('change') ?? attempts.at(-1)!.change!;
     const by = surface.env['SKEIN_ON_BEHALF_OF'] ?? '';
-    const decided = await fleet.review(run, { task: spec.id, decision, comment: flags.text('message') ?? '', change, ...(by === '' ? {} : { by }) });
+    const decided = await fleet.review(run, {
+      task: spec.id,
+      decision,
+      comment: flags.text('message') ?? '',
+      change,
+      ...(by === '' ? {} : { by }),
+    });
     if (!decided.ok) {
       const earlier = at === 0 ? [] : [`the decision was recorded for ${ids.slice(0, at).join(', ')}`];
       return fail(surface, json, { ...decided.problem, details: [...decided.problem.details, ...earlier] });

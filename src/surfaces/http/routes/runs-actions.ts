@@ -25,7 +25,10 @@ function decisionRoute(decision: 'approve' | 'reject', summary: string): Route {
     params: Type.Object(OF_TASK),
     body: Type.Object(
       {
-        change: Type.String({ pattern: '^[0-9a-f]{40,64}$', description: 'The commit that was reviewed. Fails if the task holds another' }),
+        change: Type.String({
+          pattern: '^[0-9a-f]{40,64}$',
+          description: 'The commit that was reviewed. Fails if the task holds another',
+        }),
         comment: Type.Optional(Type.String({ maxLength: 8000, description: 'A rejection needs one' })),
       },
       closed,
@@ -67,7 +70,8 @@ export const RUN_ACTION_ROUTES: readonly Route[] = [
     async handle({ context, person, params: { run }, body }) {
       const { fleet } = await findRun(context, run);
       const added = await fleet.addTask(run, body, { by: person.name });
-      if (!added.ok && added.problem.kind === 'usage') throw new ApiError(422, 'invalid-request', added.problem.what, added.problem);
+      if (!added.ok && added.problem.kind === 'usage')
+        throw new ApiError(422, 'invalid-request', added.problem.what, added.problem);
       const { spec, state, detail } = unwrap(added);
       return { run, task: { id: spec.id, state, detail } };
     },

@@ -58,7 +58,9 @@ export const ATTEMPT_ROUTES: readonly Route[] = [
       const isRunning = live && attempt.outcome === 'running';
       if (page === null) {
         const isRebuilt = !isRunning && key.role === 'agent';
-        const { events, note } = isRebuilt ? await storedOutput(fleet.repository, view)(task, attempt) : { events: [], note: null };
+        const { events, note } = isRebuilt
+          ? await storedOutput(fleet.repository, view)(task, attempt)
+          : { events: [], note: null };
         return { items: events.map(eventOf), next: null, earlier: false, note };
       }
       const { events, earlier, next } = page;

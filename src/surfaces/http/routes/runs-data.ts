@@ -26,7 +26,8 @@ export async function readerOf(context: ApiContext): Promise<RunReader<Digest> |
 export async function findRun(context: ApiContext, run: string): Promise<RunSnapshot & { readonly fleet: Fleet }> {
   const [fleet, reader] = [await context.repository(), await readerOf(context)];
   const found = await reader?.read(run);
-  if (fleet === null || found === undefined || (!found.ok && found.problem.kind === 'usage')) throw notFound(`there is no run ${run}`);
+  if (fleet === null || found === undefined || (!found.ok && found.problem.kind === 'usage'))
+    throw notFound(`there is no run ${run}`);
   return { ...unwrap(found), fleet };
 }
 

@@ -35,7 +35,11 @@ export const Run = Type.Object({
   agents: Texts,
   tasks: Count,
   landed: Count,
-  states: Type.Unsafe<Record<string, number>>({ type: 'object', additionalProperties: Count, description: 'The number of tasks in each state' }),
+  states: Type.Unsafe<Record<string, number>>({
+    type: 'object',
+    additionalProperties: Count,
+    description: 'The number of tasks in each state',
+  }),
   cost: Type.Object({ spent: Count, unknownAttempts: Count, limit: orNull(Count) }, { description: 'In millionths of a USD' }),
   tokens: Type.Object({ used: Count, limit: orNull(Count) }),
   baseline: Verdicts,

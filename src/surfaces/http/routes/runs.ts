@@ -142,12 +142,14 @@ export const RUN_ROUTES: readonly Route[] = [
         addedBy: task.addedBy ?? null,
         cancelledBy: task.cancelledBy ?? null,
         next: summary.next ?? '',
-        attempts: summary.attempts.map(({ fence, agent, outcome, startedAt, durationMs, cost, change, filesTotal, violations }, i) => {
-          const { failure, said = '', verdicts = outcome === 'held' ? task.verdicts : [] } = task.attempts[i]!;
-          const judged = { violations, failure, verdicts: (outcome === 'landed' ? task.verdicts : verdicts).map(verdictOf) };
-          const ending = outcome === 'running' && !live ? 'interrupted' : outcome;
-          return { attempt: fence, agent, outcome: ending, startedAt, durationMs, cost, change, filesTotal, said, ...judged };
-        }),
+        attempts: summary.attempts.map(
+          ({ fence, agent, outcome, startedAt, durationMs, cost, change, filesTotal, violations }, i) => {
+            const { failure, said = '', verdicts = outcome === 'held' ? task.verdicts : [] } = task.attempts[i]!;
+            const judged = { violations, failure, verdicts: (outcome === 'landed' ? task.verdicts : verdicts).map(verdictOf) };
+            const ending = outcome === 'running' && !live ? 'interrupted' : outcome;
+            return { attempt: fence, agent, outcome: ending, startedAt, durationMs, cost, change, filesTotal, said, ...judged };
+          },
+        ),
       };
     },
   }),
@@ -176,7 +178,10 @@ function runOf({ view }: RunSnapshot, summary: RunSummary): Static<typeof Run> {
   const states: Record<string, number> = {};
   for (const state of view.tasks.map(stateOf)) states[state] = (states[state] ?? 0) + 1;
   // Agents that are running report their usage before it is charged.
-  const usages = [...Object.values(view.run.used ?? {}), ...view.tasks.flatMap(({ state, metered }) => (state === 'working' && metered != null ? metered : []))];
+  const usages = [
+    ...Object.values(view.run.used ?? {}),
+    ...view.tasks.flatMap(({ state, metered }) => (state === 'working' && metered != null ? metered : [])),
+  ];
   const total = (what: 'cost' | 'tokens'): number => usages.reduce((sum, usage) => sum + (usage[what] ?? 0), 0);
   return {
     run,
@@ -190,10 +195,17 @@ function runOf({ view }: RunSnapshot, summary: RunSummary): Static<typeof Run> {
     tasks: view.tasks.length,
     landed,
     states,
-    cost: { spent: Math.max(cost.spent, total('cost')), unknownAttempts: cost.unknownAttempts, limit: cost.cap ?? limits.all?.cost ?? null },
+    cost: {
+      spent: Math.max(cost.spent, total('cost')),
+      unknownAttempts: cost.unknownAttempts,
+      limit: cost.cap ?? limits.all?.cost ?? null,
+    },
     tokens: { used: total('tokens'), limit: limits.all?.tokens ?? null },
     baseline: summary.baseline?.verdicts ?? [],
-    alerts: [...halts.map(haltWords), ...summary.alerts.filter(({ state }) => state === 'firing').map(({ rule, detail }) => `${rule}: ${detail}`)],
+    alerts: [
+      ...halts.map(haltWords),
+      ...summary.alerts.filter(({ state }) => state === 'firing').map(({ rule, detail }) => `${rule}: ${detail}`),
+    ],
     next: nextOf(summary, states),
   };
 }

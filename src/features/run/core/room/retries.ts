@@ -93,7 +93,11 @@ export class Retries {
     for (const other of this.#state.tasks.values()) {
       if (other.state !== 'waiting' || !other.spec.needs.some((id) => lost.has(id))) continue;
       lost.add(other.spec.id);
-      this.#state.putTask({ ...other, state: 'blocked', detail: `needs ${task.spec.id}, which is ${fateOf({ ...task, state })}` });
+      this.#state.putTask({
+        ...other,
+        state: 'blocked',
+        detail: `needs ${task.spec.id}, which is ${fateOf({ ...task, state })}`,
+      });
     }
   }
 

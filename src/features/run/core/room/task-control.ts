@@ -55,7 +55,9 @@ export class TaskControl {
     if (found.workspace !== null) this.#retries.discardWorkspace(found);
     const task = this.#state.tasks.get(id)!;
     const attempts = task.attempts.map((attempt): work.AttemptRecord =>
-      UNDECIDED.has(attempt.outcome) ? { ...attempt, outcome: 'interrupted', endedAt: attempt.endedAt ?? this.#state.now } : attempt,
+      UNDECIDED.has(attempt.outcome)
+        ? { ...attempt, outcome: 'interrupted', endedAt: attempt.endedAt ?? this.#state.now }
+        : attempt,
     );
     const ended = { ...task, attempts, needsReview: [], reviewer: null, workspace: null };
     this.#retries.giveUp(ended, 'failed', `cancelled by ${found.cancelledBy}`);

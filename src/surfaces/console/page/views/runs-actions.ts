@@ -28,16 +28,29 @@ interface OfTask {
 type Fields = Readonly<Record<string, string>>;
 
 export function AddTask({ run, phase }: { readonly run: string; readonly phase: string }): View {
-  const split = (text: string | undefined, at: RegExp): string[] => (text ?? '').split(at).map((part) => part.trim()).filter(Boolean);
+  const split = (text: string | undefined, at: RegExp): string[] =>
+    (text ?? '')
+      .split(at)
+      .map((part) => part.trim())
+      .filter(Boolean);
   const add = (_: string, { title, text, needs, files }: Fields): Promise<unknown> =>
     api.post(path`/runs/${run}/tasks`, { title, text, needs: split(needs, /[\s,]+/), files: split(files, /\n/) });
   const body = html`<p>It uses the agents, checks and limits that this run was started with.</p>
     <label class="field">Title<input name="title" required autocomplete="off" /></label>
     <label class="field">Instructions (optional)<textarea name="text" rows="4"></textarea></label>
     <label class="field">Ids of tasks that must land first (optional)<input name="needs" autocomplete="off" /></label>
-    <label class="field">Files that it may change, one glob per line (optional)<textarea name="files" rows="2"></textarea></label>`;
+    <label class="field"
+      >Files that it may change, one glob per line (optional)<textarea name="files" rows="2"></textarea>
+    </label>`;
   const disabled = phase !== 'working' && phase !== 'baseline' && 'A task can be added only while the run is working.';
-  return html`<${Action} label="Add task…" role="operator" disabled=${disabled} confirm=${{ title: `Add a task to run ${run}`, body }} run=${add} done=${({ task }: Edited) => `Added ${task.id}`} />`;
+  return html`<${Action}
+    label="Add task…"
+    role="operator"
+    disabled=${disabled}
+    confirm=${{ title: `Add a task to run ${run}`, body }}
+    run=${add}
+    done=${({ task }: Edited) => `Added ${task.id}`}
+  />`;
 }
 
 export function CancelTask({ run, task }: OfTask): View {
@@ -45,21 +58,40 @@ export function CancelTask({ run, task }: OfTask): View {
     title: `Cancel ${task}?`,
     body: 'Its agent is stopped, its change does not land, and the tasks that need it are blocked. This cannot be undone.',
   };
-  return html`<${Action} label="Cancel task…" role="operator" kind="danger" confirm=${confirm} run=${() => api.post(path`/runs/${run}/tasks/${task}/cancel`, {})} done=${`Cancelled ${task}`} />`;
+  return html`<${Action}
+    label="Cancel task…"
+    role="operator"
+    kind="danger"
+    confirm=${confirm}
+    run=${() => api.post(path`/runs/${run}/tasks/${task}/cancel`, {})}
+    done=${`Cancelled ${task}`}
+  />`;
 }
 
 /** `change` is the commit whose diff is on screen. */
 export function Decide({ run, task, change }: OfTask & { readonly change: string }): View {
-  const decide = (decision: string) => (comment: string) => api.post(path`/runs/${run}/tasks/${task}/${decision}`, { change, comment });
+  const decide = (decision: string) => (comment: string) =>
+    api.post(path`/runs/${run}/tasks/${task}/${decision}`, { change, comment });
   const approval = {
     title: `Approve ${task}?`,
     body: `The change ${change.slice(0, 12)} is checked again, and lands on the run's branch if it passes.`,
     comment: 'optional',
   };
-  const rejection = { title: `Reject ${task}?`, body: 'The next attempt receives this diff and your comment.', comment: 'required' };
+  const rejection = {
+    title: `Reject ${task}?`,
+    body: 'The next attempt receives this diff and your comment.',
+    comment: 'required',
+  };
   const result = ({ task: { state, detail } }: Edited): string =>
     state === 'landed' ? `Approved: ${task} has landed` : `Approved, but ${task} did not land (${labelOf(state)}). ${detail}`;
-  return html`<${Action} label="Reject…" role="approver" kind="danger" confirm=${rejection} run=${decide('reject')} done=${`Rejected ${task}`} />
+  return html`<${Action}
+      label="Reject…"
+      role="approver"
+      kind="danger"
+      confirm=${rejection}
+      run=${decide('reject')}
+      done=${`Rejected ${task}`}
+    />
     <${Action} label="Approve…" role="approver" kind="primary" confirm=${approval} run=${decide('approve')} done=${result} />`;
 }
 
@@ -70,7 +102,15 @@ export function Land({ run, landed }: { readonly run: string; readonly landed: n
   };
   const result = ({ branch, to, notes }: Landing): string => [`Landed: ${branch} is at ${to.slice(0, 9)}`, ...notes].join('; ');
   const confirm = { title: `Land run ${run}?`, body: html`<${LandingPlan} run=${run} />` };
-  return html`<${Action} label="Land…" role="approver" kind="primary" disabled=${landed === 0 && 'No task has landed on the branch of this run yet.'} confirm=${confirm} run=${land} done=${result} />`;
+  return html`<${Action}
+    label="Land…"
+    role="approver"
+    kind="primary"
+    disabled=${landed === 0 && 'No task has landed on the branch of this run yet.'}
+    confirm=${confirm}
+    run=${land}
+    done=${result}
+  />`;
 }
 
 function LandingPlan({ run }: { readonly run: string }): View {

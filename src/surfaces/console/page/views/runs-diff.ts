@@ -1,5 +1,19 @@
 /** The change of an attempt, side by side. Files and long diffs load in parts, and whatever is not shown is named. */
-import { Clipped, Empty, html, Load, type Page, Pager, plural, useData, usePaged, useState, type View, visible, withQuery } from '../ui.ts';
+import {
+  Clipped,
+  Empty,
+  html,
+  Load,
+  type Page,
+  Pager,
+  plural,
+  useData,
+  usePaged,
+  useState,
+  type View,
+  visible,
+  withQuery,
+} from '../ui.ts';
 
 const FILES_PER_PAGE = 25;
 const OPEN_LINES_MAX = 500;
@@ -36,7 +50,9 @@ export function Diff({ base, actions }: { readonly base: string; readonly action
   const files = usePaged<File, Files>(`${base}/files`, { param: 'files', limit: FILES_PER_PAGE });
   const show = ({ items, change, total }: Files): View =>
     html`<div class="panel-head">
-        <span>${items.length < total && `${items.length} of `}${plural(total, 'file')} in <code>${change.slice(0, 12)}</code></span>
+        <span
+          >${items.length < total && `${items.length} of `}${plural(total, 'file')} in <code>${change.slice(0, 12)}</code></span
+        >
         <div class="row">${actions(change)}</div>
       </div>
       ${items.map((file) => html`<${FileDiff} key=${file.path} base=${base} change=${change} file=${file} />`)}`;
@@ -53,7 +69,11 @@ function FileDiff({ base, change, file }: { readonly base: string; readonly chan
     binary ? 'binary' : `+${added} −${removed}`,
     !isOpen && 'collapsed',
   ];
-  return html`<details class="runs-file" open=${isOpen} onToggle=${(event: Event) => setOpen((event.target as HTMLDetailsElement).open)}>
+  return html`<details
+    class="runs-file"
+    open=${isOpen}
+    onToggle=${(event: Event) => setOpen((event.target as HTMLDetailsElement).open)}
+  >
     <summary><b class="mono">${visible(path)}</b> <span class="dim">${facts.filter(Boolean).join(' · ')}</span></summary>
     ${isOpen && html`<${Part} url=${withQuery(`${base}/diff`, { path })} change=${change} cursor=${null} />`}
   </details>`;
@@ -68,24 +88,44 @@ function Part({ url, change, cursor }: { readonly url: string; readonly change: 
     const rest = isContinued
       ? html`<${Part} url=${url} change=${change} cursor=${next} />`
       : html`<p><button type="button" class="button" onClick=${() => setContinued(true)}>Show more lines</button></p>`;
-    return html`<table class="runs-diff"><colgroup><col /><col /><col /><col /></colgroup>${items.map(hunk)}</table>${next !== null && rest}`;
+    return html`<table class="runs-diff">
+        <colgroup>
+          <col />
+          <col />
+          <col />
+          <col />
+        </colgroup>
+        ${items.map(hunk)}
+      </table>
+      ${next !== null && rest}`;
   };
   return html`<${Load} of=${found}>${show}<//>`;
 }
 
 function hunk({ head, rows }: Hunk): View {
   return html`<tbody>
-    <tr><th colspan="4" scope="rowgroup">${visible(head)}</th></tr>
-    ${rows.map(({ before, after, same }) => html`<tr>${cells(before, same ? ' ' : '−')}${cells(after, same ? ' ' : '+')}</tr>`)}
+    <tr>
+      <th colspan="4" scope="rowgroup">${visible(head)}</th>
+    </tr>
+    ${rows.map(
+      ({ before, after, same }) =>
+        html`<tr>
+          ${cells(before, same ? ' ' : '−')}${cells(after, same ? ' ' : '+')}
+        </tr>`,
+    )}
   </tbody>`;
 }
 
 function cells(side: Side, mark: ' ' | '−' | '+'): View {
-  if (side === null) return html`<td></td><td></td>`;
+  if (side === null)
+    return html`<td></td>
+      <td></td>`;
   const kind = { ' ': undefined, '−': 'runs-old', '+': 'runs-new' }[mark];
   const parts = side.parts.map(({ text, differs }) => {
-    const shown = text.length > LINE_CHARS ? html`<${Clipped} text=${text} chars=${LINE_CHARS} />` : visible(text.replace(/\r$/, '␍'));
+    const shown =
+      text.length > LINE_CHARS ? html`<${Clipped} text=${text} chars=${LINE_CHARS} />` : visible(text.replace(/\r$/, '␍'));
     return differs ? html`<${mark === '+' ? 'ins' : 'del'}>${shown}<//>` : shown;
   });
-  return html`<td class=${kind}>${`${side.number} ${mark}`}</td><td class=${kind}>${parts}</td>`;
+  return html`<td class=${kind}>${`${side.number} ${mark}`}</td>
+    <td class=${kind}>${parts}</td>`;
 }

@@ -52,7 +52,11 @@ export function Checks({ verdicts }: { readonly verdicts: readonly Verdict[] }):
       .join('; ');
   const columns = [
     { title: 'Result', cell: ({ status }: Verdict) => badge(status) },
-    { title: 'Check', kind: 'wide', cell: (one: Verdict) => html`<code>${visible(one.check)}</code> <span class="dim">${details(one)}</span>` },
+    {
+      title: 'Check',
+      kind: 'wide',
+      cell: (one: Verdict) => html`<code>${visible(one.check)}</code> <span class="dim">${details(one)}</span>`,
+    },
     { title: 'Time', kind: 'number', cell: ({ durationMs }: Verdict) => formatDuration(durationMs) },
   ];
   return html`<${Table} label="Checks" rows=${verdicts} columns=${columns} />`;

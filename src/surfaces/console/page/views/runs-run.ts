@@ -1,7 +1,29 @@
 /** One run: its figures, its next step, and its tasks as a graph or a list. */
 import {
-  Empty, Graph, html, link, linkHere, Load, Notice, PageHeader, Panel, path, Search, Select, type Stat, Stats, Table, Tabs, Time,
-  useLive, usePaged, type View, type ViewProps, visible, whole, withQuery,
+  Empty,
+  Graph,
+  html,
+  link,
+  linkHere,
+  Load,
+  Notice,
+  PageHeader,
+  Panel,
+  path,
+  Search,
+  Select,
+  type Stat,
+  Stats,
+  Table,
+  Tabs,
+  Time,
+  useLive,
+  usePaged,
+  type View,
+  type ViewProps,
+  visible,
+  whole,
+  withQuery,
 } from '../ui.ts';
 import { AddTask, Land } from './runs-actions.ts';
 import { badge, Checks, formatCost, labelOf, taskLink, toneOf, type Verdict } from './runs-labels.ts';
@@ -33,7 +55,12 @@ interface Row {
 }
 
 interface Nodes {
-  readonly items: readonly { readonly id: string; readonly title?: string; readonly state: string; readonly needs: readonly number[] }[];
+  readonly items: readonly {
+    readonly id: string;
+    readonly title?: string;
+    readonly state: string;
+    readonly needs: readonly number[];
+  }[];
 }
 
 interface TasksProps {
@@ -51,7 +78,10 @@ export function RunView({ params: { run }, query }: ViewProps<'run'>): View {
   const found = useLive<Run>(path`/runs/${run}`);
   const { data } = found;
   const { state, q: search, around } = query;
-  const lede = data && html`Started <${Time} at=${data.startedAt} /> on <code>${data.branch}</code>${data.agents.length > 0 && ` with ${data.agents.join(', ')}`}`;
+  const lede =
+    data &&
+    html`Started <${Time} at=${data.startedAt} /> on
+      <code>${data.branch}</code>${data.agents.length > 0 && ` with ${data.agents.join(', ')}`}`;
   const body = ({ alerts, states, baseline }: Run): View => {
     const options = Object.entries(states).map(([name, count]) => [name, `${labelOf(name)} (${whole(count)})`]);
     return html`${alerts.map((text) => html`<${Notice} tone="bad">${visible(text)}<//>`)}
@@ -59,13 +89,18 @@ export function RunView({ params: { run }, query }: ViewProps<'run'>): View {
       <${Stats} items=${statsOf(data!)} />
       <${Tabs} label="Tasks" tabs=${TABS} />
       <div class="row">
-        <${Search} label="Search tasks" /><${Select} label="State" param="state" options=${[['', 'all'], ...options]} />
+        <${Search} label="Search tasks" /><${Select} label="State" param="state" options=${[['', 'Any'], ...options]} />
         ${around !== undefined && html`<span>Next to <b>${around}</b>: <a href=${linkHere({ around: null })}>show all</a></span>`}
       </div>
       <${query['tab'] === 'list' ? TaskList : TaskGraph} run=${run} filter=${{ state, search, around }} />
       ${baseline.length > 0 && html`<${Panel} title="Checks before any change"><${Checks} verdicts=${baseline} /><//>`}`;
   };
-  return html`<${PageHeader} title=${`Run ${run}`} trail=${[['Runs', link('/runs')]]} status=${data && badge(data.phase)} lede=${lede}>
+  return html`<${PageHeader}
+      title=${`Run ${run}`}
+      trail=${[['Runs', link('/runs')]]}
+      status=${data && badge(data.phase)}
+      lede=${lede}
+    >
       ${data && html`<${AddTask} run=${run} phase=${data.phase} /><${Land} run=${run} landed=${data.landed} />`}
     <//>
     <${Load} of=${found}>${body}<//>`;
@@ -76,7 +111,9 @@ function NextStep({ run, data }: { readonly run: string; readonly data: Run }): 
   const held = states['held'] ?? 0;
   const hasEnded = endedAt !== null || phase === 'interrupted';
   if (!hasEnded && held === 0) return null;
-  const review = html`<a href=${link(path`/runs/${run}`, { tab: 'list', state: 'held' })}>Review ${held === 1 ? 'the held change' : `${whole(held)} held changes`}</a>`;
+  const review = html`<a href=${link(path`/runs/${run}`, { tab: 'list', state: 'held' })}
+    >Review ${held === 1 ? 'the held change' : `${whole(held)} held changes`}</a
+  >`;
   const steps = next.map((command) => (command.startsWith('skein review') ? review : html`<code>${command}</code>`));
   return html`<${Notice} tone=${held > 0 ? 'review' : toneOf(phase)}>
     <div class="said">
@@ -87,7 +124,8 @@ function NextStep({ run, data }: { readonly run: string; readonly data: Run }): 
 }
 
 function statsOf({ tasks, landed, states, cost, tokens }: Run): Stat[] {
-  const count = (tone: string): number => Object.entries(states).reduce((sum, [state, n]) => sum + (toneOf(state) === tone ? n : 0), 0);
+  const count = (tone: string): number =>
+    Object.entries(states).reduce((sum, [state, n]) => sum + (toneOf(state) === tone ? n : 0), 0);
   const against = (used: number, limit: number | null, format: (value: number) => string): Partial<Stat> =>
     limit === null ? { note: 'no limit' } : { note: `of ${format(limit)}`, share: used / Math.max(1, limit) };
   const [held, failed] = [count('review'), count('bad')];
@@ -116,20 +154,39 @@ function TaskGraph({ run, filter }: TasksProps): View {
       href: taskLink(run, id),
     }));
     const edges = items.flatMap(({ id, needs }) => needs.map((at) => ({ from: items[at]!.id, to: id })));
-    return html`<${Graph} label="Task graph; the List tab has the same tasks" nodes=${nodes} edges=${edges} width=${220} current=${filter['around']} />`;
+    return html`<${Graph}
+      label="Task graph; the List tab has the same tasks"
+      nodes=${nodes}
+      edges=${edges}
+      width=${220}
+      current=${filter['around']}
+    />`;
   };
   return html`<${Load} of=${graph} empty=${NO_TASKS}>${draw}<//>`;
 }
 
 function TaskList({ run, filter }: TasksProps): View {
   const tasks = usePaged<Row>(withQuery(path`/runs/${run}/tasks`, filter), { pace: 'live' });
-  const needs = (row: Row): string => `${row.needs.slice(0, 3).join(', ')}${row.needs.length > 3 ? ` and ${row.needs.length - 3} more` : ''}`;
+  const needs = (row: Row): string =>
+    `${row.needs.slice(0, 3).join(', ')}${row.needs.length > 3 ? ` and ${row.needs.length - 3} more` : ''}`;
   const columns = [
     { title: 'Task', cell: ({ id }: Row) => id },
     { title: 'State', cell: ({ state }: Row) => badge(state) },
-    { title: 'Title', kind: 'wide', cell: ({ title, detail }: Row) => html`${visible(title)}<div class="dim">${visible(detail)}</div>` },
+    {
+      title: 'Title',
+      kind: 'wide',
+      cell: ({ title, detail }: Row) =>
+        html`${visible(title)}
+          <div class="dim">${visible(detail)}</div>`,
+    },
     { title: 'Needs', kind: 'optional', cell: needs },
     { title: 'Attempts', kind: 'number', cell: ({ attempts }: Row) => attempts },
   ];
-  return html`<${Table} label="Task list" paged=${tasks} columns=${columns} empty=${NO_TASKS} href=${({ id }: Row) => taskLink(run, id)} />`;
+  return html`<${Table}
+    label="Task list"
+    paged=${tasks}
+    columns=${columns}
+    empty=${NO_TASKS}
+    href=${({ id }: Row) => taskLink(run, id)}
+  />`;
 }

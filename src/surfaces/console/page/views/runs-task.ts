@@ -1,7 +1,27 @@
 /** One task: why it stands where it does, and each attempt with its checks, diff and transcript. */
 import {
-  Clipped, Code, Empty, Facts, formatDuration, html, link, linkHere, Load, Notice, PageHeader, Panel, path, Table, Tabs, Time,
-  useLive, useQuery, useState, type View, type ViewProps, visible,
+  Clipped,
+  Code,
+  Empty,
+  Facts,
+  formatDuration,
+  html,
+  link,
+  linkHere,
+  Load,
+  Notice,
+  PageHeader,
+  Panel,
+  path,
+  Table,
+  Tabs,
+  Time,
+  useLive,
+  useQuery,
+  useState,
+  type View,
+  type ViewProps,
+  visible,
 } from '../ui.ts';
 import { CancelTask, Decide } from './runs-actions.ts';
 import { Diff } from './runs-diff.ts';
@@ -16,7 +36,6 @@ interface Attempt {
   readonly durationMs: number | null;
   readonly cost: number | 'unknown';
   readonly change: string | null;
-  readonly filesTotal: number;
   readonly said: string;
   readonly violations: readonly { readonly rule: string; readonly detail: string }[];
   readonly failure: string;
@@ -54,15 +73,27 @@ export function TaskView({ params: { run, task: id }, query }: ViewProps<'run' |
   const found = useLive<Task>(path`/runs/${run}/tasks/${id}`);
   const { data } = found;
   const mayCancel = data?.live === true && data.cancelledBy === null && !['landed', 'landing', 'failed'].includes(data.state);
-  const trail = [['Runs', link('/runs')], [`Run ${run}`, link(path`/runs/${run}`)]];
+  const trail = [
+    ['Runs', link('/runs')],
+    [`Run ${run}`, link(path`/runs/${run}`)],
+  ];
   const body = (task: Task): View => {
     const { attempts } = task;
     const shown = attempts.find(({ attempt }) => String(attempt) === query['attempt']) ?? attempts.at(-1);
     return html`<${Standing} task=${task} /><${Facts} of=${factsOf(run, task)} />
-      <${Table} label="Attempts" rows=${attempts} columns=${COLUMNS} href=${({ attempt }: Attempt) => linkHere({ attempt })} isCurrent=${(one: Attempt) => one === shown} empty=${html`<${Empty} title="No agent has worked on this task" />`} />
+      <div class="columns">
+        <${Table}
+          label="Attempts"
+          rows=${attempts}
+          columns=${COLUMNS}
+          href=${({ attempt }: Attempt) => linkHere({ attempt })}
+          isCurrent=${(one: Attempt) => one === shown}
+          empty=${html`<${Empty} title="No agent has worked on this task" />`}
+        />${shown && verdictOf(shown)}
+      </div>
       ${shown && html`<${AttemptView} key=${`${id} ${shown.attempt}`} run=${run} task=${task} attempt=${shown} />`}`;
   };
-  return html`<${PageHeader} title=${visible(data?.title ?? id)} trail=${trail} status=${data && badge(data.state)}>
+  return html`<${PageHeader} title=${visible(data?.title ?? id)} trail=${trail} status=${data && badge(data.state)} lede=${html`Task <code>${id}</code>`}>
       <a class="button" href=${link(path`/runs/${run}`, { around: id })}>Show in graph</a>
       ${mayCancel && html`<${CancelTask} run=${run} task=${id} />`}
     <//>
@@ -72,15 +103,14 @@ export function TaskView({ params: { run, task: id }, query }: ViewProps<'run' |
 function Standing({ task: { state, detail, needsReview, standing, next } }: { readonly task: Task }): View | null {
   const lines =
     state === 'held'
-      ? [html`<b>This change passes the checks, but a person must review it</b>`, ...needsReview.map((one) => visible(`${one.kind}: ${one.detail}`))]
+      ? [html`<b>A person must review this change</b>`, ...needsReview.map((one) => visible(`${one.kind}: ${one.detail}`))]
       : [visible(standing), visible(detail), next && `Next: ${next}`].filter(Boolean);
   if (lines.length === 0) return null;
   return html`<${Notice} tone=${toneOf(state)}><div class="said">${lines.map((line) => html`<span>${line}</span>`)}</div><//>`;
 }
 
-function factsOf(run: string, { id, text, needs, files, addedBy, cancelledBy }: Task): Record<string, unknown> {
+function factsOf(run: string, { text, needs, files, addedBy, cancelledBy }: Task): Record<string, unknown> {
   return {
-    Id: html`<code>${id}</code>`,
     Instructions: text && html`<span class="runs-text"><${Clipped} text=${text} chars=${600} /></span>`,
     Needs: needs.length > 0 && needs.map((need, i) => html`${i > 0 && ', '}<a href=${taskLink(run, need)}>${need}</a>`),
     Files: files.length > 0 && html`<code>${visible(files.join(', '))}</code>`,
@@ -89,11 +119,21 @@ function factsOf(run: string, { id, text, needs, files, addedBy, cancelledBy }: 
   };
 }
 
+function verdictOf({ attempt, verdicts, violations, failure, said }: Attempt): View | null {
+  if (violations.length + verdicts.length === 0 && failure + said === '') return null;
+  return html`<${Panel} title=${`Verdict of attempt ${attempt}`}>
+    ${violations.map(({ rule, detail }) => html`<p class="tone-bad runs-text"><b class="toned">${rule}</b> ${visible(detail)}</p>`)}
+    ${verdicts.length > 0 && html`<${Checks} verdicts=${verdicts} />`}
+    ${failure !== '' && html`<${Code} label="Failure" text=${failure} />`}
+    ${said !== '' && html`<p class="runs-text"><span class="dim">The agent said: </span><${Clipped} text=${said} chars=${400} /></p>`}
+  <//>`;
+}
+
 function AttemptView({ run, task, attempt }: { readonly run: string; readonly task: Task; readonly attempt: Attempt }): View {
-  const { change, outcome, verdicts, violations, failure, said } = attempt;
+  const { change, outcome, violations } = attempt;
   const [first] = useState(change === null ? 'transcript' : 'diff'); // a transcript that is being read stays when the diff arrives
   const tabs = [
-    { id: 'diff', label: 'Diff', count: attempt.filesTotal },
+    { id: 'diff', label: 'Diff' },
     { id: 'transcript', label: 'Transcript' },
     ...(task.hasReviewer ? [{ id: 'reviewer', label: 'Reviewer' }] : []),
   ];
@@ -104,15 +144,10 @@ function AttemptView({ run, task, attempt }: { readonly run: string; readonly ta
   const hasSecret = violations.some(({ rule }) => rule === 'secret');
   const diff =
     change === null
-      ? html`<${Empty} title="No diff">${hasSecret ? 'A change that contains a secret is not shown.' : 'No change has been collected from this attempt.'}<//>`
+      ? html`<${Empty} title="No diff"
+          >${hasSecret ? 'A change that contains a secret is not shown.' : 'No change has been collected from this attempt.'}<//
+        >`
       : html`<${Diff} base=${base} actions=${decide} />`;
-  const verdict = html`<${Panel} title=${`Verdict of attempt ${attempt.attempt}`}>
-    ${violations.map(({ rule, detail }) => html`<p class="tone-bad runs-text"><b class="toned">${rule}</b> ${visible(detail)}</p>`)}
-    ${verdicts.length > 0 && html`<${Checks} verdicts=${verdicts} />`}
-    ${failure !== '' && html`<${Code} label="Failure" text=${failure} />`}
-    ${said !== '' && html`<p class="runs-text"><span class="dim">The agent said: </span><${Clipped} text=${said} chars=${400} /></p>`}
-  <//>`;
-  return html`${(violations.length + verdicts.length > 0 || failure + said !== '') && verdict}
-    <${Tabs} label="Attempt" tabs=${tabs} current=${tab} />
+  return html`<${Tabs} label="Attempt" tabs=${tabs} current=${tab} />
     ${tab === 'diff' ? diff : html`<${Transcript} key=${tab} base=${base} isReviewer=${tab === 'reviewer'} isRunning=${outcome === 'running'} />`}`;
 }

@@ -25,12 +25,16 @@ export function Transcript(props: { readonly base: string; readonly isReviewer: 
   const { data } = events;
   const isPartial = data !== undefined && (data.earlier || data.next !== null);
   const log = ({ items }: Events): View =>
-    html`<div class=${`code runs-log ${tail ? 'runs-tail' : ''}`} role="group" aria-label="Transcript" tabindex="0"><div>${items.map(line)}</div></div>`;
+    html`<div class=${`code runs-log ${tail ? 'runs-tail' : ''}`} role="group" aria-label="Transcript" tabindex="0">
+      <div>${items.map(line)}</div>
+    </div>`;
   return html`${
       isPartial &&
       html`<div class="row">
         <span class="dim">${tail ? 'These are the latest events.' : 'This is one page of the transcript.'}</span>
-        <button type="button" class="button" onClick=${() => setTail(!tail)}>${tail ? 'Read from the start' : 'Follow the end'}</button>
+        <button type="button" class="button" onClick=${() => setTail(!tail)}>
+          ${tail ? 'Read from the start' : 'Follow the end'}
+        </button>
       </div>`
     }
     ${data?.note != null && html`<${Notice}>${data.note}<//>`}
@@ -40,7 +44,13 @@ export function Transcript(props: { readonly base: string; readonly isReviewer: 
 function line({ at, type, text, tool, input, ok }: Event): View {
   const isBad = ok === false || type === 'error' || type === 'denial';
   return html`<div class="runs-event">
-    <span class="dim">${clock(Date.parse(at))}</span><span class=${isBad ? 'tone-bad toned' : 'dim'}>${ok === false ? 'failed' : type}</span>
-    <span><${Clipped} key=${at} text=${[tool, text, input].filter(Boolean).join('  ').trimEnd()} chars=${tool === undefined ? 4000 : 400} /></span>
+    <span class="dim">${clock(Date.parse(at))}</span
+    ><span class=${isBad ? 'tone-bad toned' : 'dim'}>${ok === false ? 'failed' : type}</span>
+    <span
+      ><${Clipped}
+        key=${at}
+        text=${[tool, text, input].filter(Boolean).join('  ').trimEnd()}
+        chars=${tool === undefined ? Infinity : 400}
+    /></span>
   </div>`;
 }
