@@ -2,7 +2,7 @@
 import { InvalidOptionError, SkeinError } from '../../kernel/index.ts';
 import type { ControlAnswer, ControlRequest } from '../../runtime/embedded/index.ts';
 import { FLOW_ROOM } from '../flow/core/index.ts';
-import type { Flow, FlowOutput } from '../flow/index.ts';
+import type { Flow, FlowOutput, OnBehalf } from '../flow/index.ts';
 import { listContracts } from './contract-list.ts';
 import type { MeshService } from './mesh/service.ts';
 import { endedResults } from './results.ts';
@@ -14,7 +14,10 @@ import { encodeError, type FleetAnswer, type FleetRequest, type FleetSummary } f
 const ANSWER_MS = 2_000; // well within the time for which a client waits
 const PAGE_CHARS = 1_000_000; // of outputs in one answer, beyond the first
 
-type ServedFlow = Pick<Flow, 'host' | 'status' | 'send' | 'result' | 'signal' | 'cancel'>;
+interface ServedFlow extends Pick<Flow, 'host' | 'status' | 'send' | 'result'> {
+  signal(id: string, name: string, data: unknown, key: string, by: OnBehalf): Promise<boolean>;
+  cancel(id: string, by: OnBehalf): Promise<boolean>;
+}
 
 export class CommandServer {
   readonly #definition: FleetDefinition;
@@ -72,11 +75,11 @@ export class CommandServer {
       case 'result':
         return flow.result(request.id, { signal });
       case 'signal':
-        return flow.signal(request.id, request.name, request.data, request.token);
+        return flow.signal(request.id, request.name, request.data, request.token, request);
       case 'signals':
         return flow.host.ask(FLOW_ROOM, { ask: 'signals', id: request.id });
       case 'cancel':
-        return flow.cancel(request.id);
+        return flow.cancel(request.id, request);
       case 'start':
         return log.start(request.name, request.from);
       case 'read':
@@ -99,7 +102,7 @@ export class CommandServer {
   }
 
   #send(flow: ServedFlow, request: Extract<FleetRequest, { op: 'send' }>): Promise<unknown> {
-    const { type, data, key, token, traceparent = '', tracestate } = request; // the active span here is not the client's
+    const { type, data, key, token, person, traceparent = '', tracestate } = request; // the active span here is not the client's
     const { name, inputs, offers } = this.#definition;
     const contract = [...inputs, ...offers].find((one) => one.type === type);
     if (contract === undefined)
@@ -107,7 +110,7 @@ export class CommandServer {
         `${type} is not an input of the fleet ${name}, which accepts ${this.#summary().accepts.join(', ')}`,
       );
     const hasOwnKey = contract.idempotency !== 'id' && Object.hasOwn(Object(data) as object, contract.idempotency);
-    const how = { key: key ?? (hasOwnKey ? undefined : token), traceparent, tracestate };
+    const how = { key: key ?? (hasOwnKey ? undefined : token), traceparent, tracestate, person };
     const sending = this.#sending.get(token) ?? flow.send(contract, data, how).finally(() => this.#sending.delete(token));
     this.#sending.set(token, sending);
     return sending;

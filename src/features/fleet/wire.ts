@@ -12,7 +12,7 @@ import {
   SkeinError,
   TimeoutError,
 } from '../../kernel/index.ts';
-import type { SendOptions } from '../flow/send-options.ts';
+import type { OnBehalf, SendOptions } from '../flow/send-options.ts';
 import type { MeshRequest } from './mesh/api.ts';
 import type { GatherWireRequest } from './mesh/gather-wire.ts';
 
@@ -29,8 +29,15 @@ export type FleetRequest =
   | { readonly op: 'describe' | 'contracts' | 'status' }
   | { readonly op: 'results'; readonly ids: readonly string[]; readonly wait: boolean }
   | ({ readonly op: 'send'; readonly type: string; readonly data: unknown; readonly token: string } & SendOptions)
-  | { readonly op: 'result' | 'cancel' | 'signals'; readonly id: string }
-  | { readonly op: 'signal'; readonly id: string; readonly name: string; readonly data: unknown; readonly token: string }
+  | { readonly op: 'result' | 'signals'; readonly id: string }
+  | ({ readonly op: 'cancel'; readonly id: string } & OnBehalf)
+  | ({
+      readonly op: 'signal';
+      readonly id: string;
+      readonly name: string;
+      readonly data: unknown;
+      readonly token: string;
+    } & OnBehalf)
   | { readonly op: 'start'; readonly name: string; readonly from?: 'earliest' | 'latest' }
   | { readonly op: 'read'; readonly after: number; readonly wait: boolean }
   | { readonly op: 'acknowledge'; readonly name: string; readonly number: number };

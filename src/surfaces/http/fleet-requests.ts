@@ -48,8 +48,7 @@ export async function typeIn(fleet: FleetConnection, list: keyof typeof ROLE_NAM
 export interface Sending {
   readonly contract: string;
   readonly data: unknown;
-  /** The name of the person. */
-  readonly by: string;
+  readonly person: string;
   readonly key?: string | undefined;
   readonly traceparent?: string | undefined;
   readonly tracestate?: string | undefined;
@@ -65,7 +64,11 @@ export async function sendMessage(
   const request = { op: 'send', type, data: copyJson(data, type), token: randomUUID(), ...more } as const;
   const { id, conflict } = await ask<Receipt>(fleet, key === undefined ? request : { ...request, key }, signal);
   if (conflict !== true) return { id, type };
-  throw new ApiError(422, 'idempotency-conflict', `nothing was sent: message ${id} has the same idempotency key, but different data`);
+  throw new ApiError(
+    422,
+    'idempotency-conflict',
+    `nothing was sent: message ${id} has the same idempotency key, but different data`,
+  );
 }
 
 const waiters = new WeakMap<FleetConnection, ResultWaiters>();

@@ -27,7 +27,7 @@ export const EVENT_ROUTES: readonly Route[] = [
         const key = `cloudevent/${JSON.stringify([source, id])}`;
         try {
           // One at a time, which keeps their order.
-          ids.push((await sendMessage(fleet, { contract: type, data, key, by: person.name, ...trace }, signal)).id);
+          ids.push((await sendMessage(fleet, { contract: type, data, key, person: person.name, ...trace }, signal)).id);
         } catch (error) {
           const { status, detail } = problemOf(error, () => {});
           if (status >= 500 || mediaType(http.req.header('content-type')) !== BATCH) throw error;
@@ -35,7 +35,12 @@ export const EVENT_ROUTES: readonly Route[] = [
         }
       }
       if (details.length === 0) return { ids };
-      throw new ApiError(422, 'events-refused', `${details.length} of ${events.length} events were refused; the others were accepted`, { details });
+      throw new ApiError(
+        422,
+        'events-refused',
+        `${details.length} of ${events.length} events were refused; the others were accepted`,
+        { details },
+      );
     },
   }),
 ];

@@ -43,7 +43,9 @@ export const MESSAGE_ROUTES: readonly Route[] = [
       }),
     ),
     handle: async ({ context, params, query, signal }) =>
-      paginate(await ask<ListedContract[]>(await context.fleet(params.fleet), { op: 'contracts' }, signal), query, ({ type }) => [type]),
+      paginate(await ask<ListedContract[]>(await context.fleet(params.fleet), { op: 'contracts' }, signal), query, ({ type }) => [
+        type,
+      ]),
   }),
   route({
     id: 'sendMessage',
@@ -62,7 +64,11 @@ export const MESSAGE_ROUTES: readonly Route[] = [
       const { context, person, params, query, headers, body, signal, http } = request;
       const fleet = await context.fleet(params.fleet);
       const { traceparent, tracestate } = headers;
-      const sent = await sendMessage(fleet, { ...body, by: person.name, key: keyOf(headers), traceparent, tracestate }, signal);
+      const sent = await sendMessage(
+        fleet,
+        { ...body, person: person.name, key: keyOf(headers), traceparent, tracestate },
+        signal,
+      );
       http.header('Location', `${http.req.path}/${sent.id}/result`);
       const accepted = { id: sent.id, state: 'pending' } as const;
       if (query.wait === undefined) return accepted;
@@ -106,7 +112,8 @@ export const MESSAGE_ROUTES: readonly Route[] = [
       const data = copyJson(body.data === undefined ? {} : body.data, `the signal ${target.name}`);
       const key = keyOf(headers);
       const token = key === undefined ? randomUUID() : sha256Hex(JSON.stringify([key, target.name, data]));
-      if (!(await ask(fleet, { op: 'signal', ...target, data, token, by: person.name }, signal))) throw notOpen(name, target.id);
+      if (!(await ask(fleet, { op: 'signal', ...target, data, token, person: person.name }, signal)))
+        throw notOpen(name, target.id);
       const { kept, awaited } = await ask<SignalState>(fleet, { op: 'signals', id: target.id }, signal);
       return { received: !kept.includes(target.name), awaited };
     },
@@ -120,14 +127,19 @@ export const MESSAGE_ROUTES: readonly Route[] = [
     params: OfMessage,
     response: Type.Object({ id }),
     async handle({ context, person, params, signal }) {
-      const wasOpen = await ask(await context.fleet(params.fleet), { op: 'cancel', id: params.id, by: person.name }, signal);
+      const wasOpen = await ask(await context.fleet(params.fleet), { op: 'cancel', id: params.id, person: person.name }, signal);
       if (wasOpen !== true) throw notOpen(params.fleet, params.id);
       return { id: params.id };
     },
   }),
 ];
 
-async function resultOf(fleet: FleetConnection, message: string, seconds: number, { signal, http }: ApiRequest): Promise<Static<typeof Result>> {
+async function resultOf(
+  fleet: FleetConnection,
+  message: string,
+  seconds: number,
+  { signal, http }: ApiRequest,
+): Promise<Static<typeof Result>> {
   const outcome = await waitersOf(fleet).outcome(message, seconds * 1000, signal);
   if (outcome === null) return { id: message, state: 'pending' };
   if ('error' in outcome && !FAILURES.includes(outcome.error.code)) throw decodeError(outcome.error);
