@@ -74,6 +74,6 @@ dialog{margin:auto;width:520px;max-width:calc(100vw - 24px);border:1px solid var
 
 @media(min-width:1101px){.side{position:sticky;top:68px;max-height:calc(100vh - 84px);overflow:auto}.side>*{flex:none}}
 @media(max-width:1100px){.split:has(>.side){grid-template-columns:minmax(0,1fr)}.person .dim{display:none}}
-@media(max-width:700px){.top{padding:0 12px;gap:2px}.where,.keys,.person>span,.table .optional{display:none}.rail{inset:auto 0 0;width:auto;flex-direction:row;gap:0;padding:4px;border:0;border-top:1px solid var(--line)}.rail a{flex:1;font-size:11px;padding:7px 0 4px}#main{margin:0;padding:16px 12px 84px}h1{font-size:20px}.toasts{bottom:72px}.table .wide{min-width:9em}.table :is(th,td){padding:9px 10px}.stats{gap:8px}}
+@media(max-width:700px){.top{padding:0 12px;gap:2px}.where,.keys,.person>span,.table .optional{display:none}.rail{inset:auto 0 0;width:auto;flex-direction:row;gap:0;padding:4px;border:0;border-top:1px solid var(--line)}.rail a{flex:1;font-size:11px;padding:7px 0 4px}#main{margin:0;padding:16px 12px 84px}h1{font-size:20px}.connection{font-size:0;margin-right:0}.connection::before{vertical-align:middle}.toasts{bottom:72px}.table .wide{min-width:9em}.table :is(th,td){padding:9px 10px}.stats{gap:8px}}
 @media(prefers-reduced-motion:reduce){*,::before{animation:none!important}}
 `;
