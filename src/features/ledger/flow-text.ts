@@ -17,8 +17,11 @@ export function formatFlowDecision(body: Body): string | null {
     return `${String(took)} for agent ${String(agent)} waits for approval ${approval}: ${body['requested']}`;
   if (typeof body['budget_exhausted'] === 'string') return `the budget of ${body['budget_exhausted']} is exhausted`;
   if (typeof message !== 'string') return null;
-  if (typeof body['signal'] === 'string') return `message ${message} received the signal ${body['signal']}`;
-  if (typeof body['cancelled'] === 'number') return `message ${message} was cancelled`;
+  if (typeof body['sent_by'] === 'string') return `message ${message} was sent by ${body['sent_by']}`;
+  if (typeof body['signal'] === 'string')
+    return `message ${message} received the signal ${body['signal']}${typeof by === 'string' ? ` from ${by}` : ''}`;
+  if (typeof body['cancelled'] === 'number')
+    return `message ${message} was cancelled${typeof by === 'string' ? ` by ${by}` : ''}`;
   if (typeof agent !== 'string') return null;
   if (typeof body['discarded'] === 'string')
     return `agent ${agent} discarded a signal (message ${message}): ${body['discarded']}`;
