@@ -14,7 +14,7 @@ import { encodeError, type FleetAnswer, type FleetRequest, type FleetSummary } f
 const ANSWER_MS = 2_000; // well within the time for which a client waits
 const PAGE_CHARS = 1_000_000; // of outputs in one answer, beyond the first
 
-interface ServedFlow extends Pick<Flow, 'host' | 'status' | 'send' | 'result'> {
+interface ServedFlow extends Pick<Flow, 'host' | 'status' | 'approvals' | 'send' | 'result'> {
   signal(id: string, name: string, data: unknown, key: string, by: OnBehalf): Promise<boolean>;
   cancel(id: string, by: OnBehalf): Promise<boolean>;
 }
@@ -70,6 +70,8 @@ export class CommandServer {
         return endedResults(flow, request.ids, request.wait);
       case 'status':
         return flow.status();
+      case 'approvals':
+        return (await flow.approvals()).map(({ id, reason, correlation }) => ({ id, reason, correlation }));
       case 'send':
         return this.#send(flow, request);
       case 'result':

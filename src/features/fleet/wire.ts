@@ -26,7 +26,7 @@ export const REQUEST_FOLDER = 'requests';
 export type FleetRequest =
   | MeshRequest
   | GatherWireRequest
-  | { readonly op: 'describe' | 'contracts' | 'status' }
+  | { readonly op: 'describe' | 'contracts' | 'status' | 'approvals' }
   | { readonly op: 'results'; readonly ids: readonly string[]; readonly wait: boolean }
   | ({ readonly op: 'send'; readonly type: string; readonly data: unknown; readonly token: string } & SendOptions)
   | { readonly op: 'result' | 'signals'; readonly id: string }
