@@ -69,6 +69,7 @@ const LONG = [
   'test/surfaces/console/console.test.ts',
   'test/surfaces/console/frame.test.ts',
   'test/surfaces/{console,http}/inbox.test.ts',
+  'test/surfaces/{console/fleets,http/fleets,http/fleets-cluster}.test.ts',
   'test/surfaces/mcp/mcp.test.ts',
   'test/surfaces/http/{cluster,messages}.test.ts',
   'test/surfaces/report/browser.test.ts',

@@ -18,7 +18,7 @@ export {
 } from './open.ts';
 export { type Handler, anAction, anAgent, someLabels } from './agent.ts';
 export type { AgentContext, AgentRuntime, CallAllOptions, SignalOptions, SpendReport, Step, StepOptions } from './context.ts';
-export type { Budget, BudgetStatus, FlowEvent, RateLimit, Spend } from './core/index.ts';
+export type { AgentStatus, Budget, BudgetStatus, FlowEvent, RateLimit, Spend } from './core/index.ts';
 export {
   describeFlow,
   type FlowDescription,

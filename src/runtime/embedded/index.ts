@@ -250,7 +250,7 @@ export { addEntryKeys, addInputKeys, hashOf } from './store/history-index.ts';
 export { WINDOW_BYTES_MAX } from './store/history-keeper.ts';
 export { type JournalRow, parseInputs, journalRows } from './store/journal-rows.ts';
 export { type StoredEntry, storedEntries } from './store/segment.ts';
-export { inputsIn, matchingEntries } from './store/history-mentions.ts';
+export { inputsIn, matchingEntries, type MentionsOptions, writesOf } from './store/history-mentions.ts';
 export { prunedBefore } from './store/history-blocks.ts';
 export { wrongBytes, EntryCheck } from './store/ledger-check.ts';
 export { CHECKPOINT_EVERY, ledgerOrigin } from './store/partition.ts';

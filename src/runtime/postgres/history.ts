@@ -2,7 +2,7 @@
 import type { CommitsPage, History, HistoryDone, MentionsPage, PrunePlan } from '../../ports/history.ts';
 import { type RecordWrite, StoreError } from '../../ports/index.ts';
 import { commitsOf } from '../embedded/store/history.ts';
-import { inputsIn, matchingEntries } from '../embedded/store/history-mentions.ts';
+import { inputsIn, matchingEntries, type MentionsOptions } from '../embedded/store/history-mentions.ts';
 import type { Database, Queryable } from './database.ts';
 import { databaseError } from './errors.ts';
 import { JOURNAL, journalBlock, LEDGER, ledgerBlock, type Log, nextSpan } from './history-index.ts';
@@ -15,10 +15,12 @@ type Cursor = readonly [log: Log, after: Place];
 export class PostgresHistory implements History {
   readonly #database: Database;
   readonly #host: StoredHost;
+  readonly #options: MentionsOptions;
 
-  constructor(database: Database, host: StoredHost) {
+  constructor(database: Database, host: StoredHost, options: MentionsOptions = {}) {
     this.#database = database;
     this.#host = host;
+    this.#options = options;
   }
 
   mentions(keys: readonly string[], cursor: string | null, done: HistoryDone<MentionsPage>): void {
@@ -31,7 +33,7 @@ export class PostgresHistory implements History {
         return { inputs: [], entries: matchingEntries(rows, new Set(keys)), cursor: JSON.stringify(next) };
       }
       const { rows, last } = await journalBlock(snapshot, this.#host, span);
-      return { inputs: inputsIn(rows, new Set(keys)), entries: [], cursor: journalCursor(last) };
+      return { inputs: inputsIn(rows, new Set(keys), this.#options), entries: [], cursor: journalCursor(last) };
     });
   }
 

@@ -17,6 +17,7 @@ export {
   type CipherSource,
   ledgerName,
   headOf,
+  decrypted,
   FLEET_REALM,
   OF_FLEET,
 } from './history-rows.ts';

@@ -28,7 +28,14 @@ export function addInputKeys({ input, causation }: JournalInput, keys: Set<strin
     const { id, correlation, causation: cause, idempotencyKey } = input.envelope;
     for (const key of [id, correlation, cause, idempotencyKey]) if (typeof key === 'string') keys.add(key);
     for (const { key } of handlerRequests(input.envelope)) addIds(String(key), keys);
+    if (input.envelope.type === 'flow.intent.transfer.v1') addTransferKeys(input.envelope.data, keys);
   } else if ('key' in input) addIds(input.key, keys);
+}
+
+/** The result of a call or a signal from another partition ends a wait here, and nothing else in that commit names the message. */
+function addTransferKeys(data: unknown, keys: Set<string>): void {
+  const { transfers = [] } = data as { readonly transfers?: readonly Readonly<Record<string, unknown>>[] };
+  for (const { is, key, id } of transfers) if (is === 'ended' || is === 'signal') addIds(String(key ?? id), keys);
 }
 
 /** Takes the header and body of one entry, or those of many, concatenated. */

@@ -1,29 +1,43 @@
 /** Finds the inputs and ledger entries that mention a key: in the blocks that the index names, and in the rows that are in no block yet. */
 import type { DatabaseSync } from 'node:sqlite';
+import { isId } from '../../../kernel/index.ts';
 import type { MentionsPage, PlacedInput } from '../../../ports/history.ts';
-import type { LedgerEntry } from '../../../ports/index.ts';
-import { hasArchive, LEDGER_BLOCK } from './history-blocks.ts';
+import type { LedgerEntry, RecordWrite } from '../../../ports/index.ts';
+import { bufferOf, hasArchive, LEDGER_BLOCK } from './history-blocks.ts';
 import { addEntryKeys, addInputKeys, blocksWith } from './history-index.ts';
 import { type JournalRow, parseInputs, readJournalBlock, recentRows, START } from './journal-rows.ts';
+import { unpackWrites } from './packing.ts';
 import { readSegments, type SegmentRow } from './segment-blocks.ts';
 import { entriesOf, ownBytes, storedEntries } from './segment.ts';
 
 const BLOCKS_PER_PAGE = 8;
 const NO_OWNER = { realm: '', host: '' };
+const TEXT_SEARCH_KEYS_MAX = 16;
+
+export interface MentionsOptions {
+  /** Lets `writesOf` read the writes of each input's commit. */
+  readonly withWrites?: boolean;
+}
 
 /** `after` is the id of the last block that was searched. The last page includes the recent rows, from the same snapshot. */
-export function findMentions(database: DatabaseSync, layout: number, keys: ReadonlySet<string>, after: number): MentionsPage {
+export function findMentions(
+  database: DatabaseSync,
+  layout: number,
+  keys: ReadonlySet<string>,
+  after: number,
+  options: MentionsOptions = {},
+): MentionsPage {
   if (layout === 1) return { inputs: [], entries: matchingEntries(storedEntries(database, layout), keys), cursor: null };
   const blocks = hasArchive(database) ? blocksWith(database, keys).filter((id) => id > after) : [];
   const inputs: PlacedInput[][] = [];
   const entries: LedgerEntry[][] = [];
   for (const id of blocks.slice(0, BLOCKS_PER_PAGE)) {
     if (isLedgerBlock(database, id)) entries.push(entriesIn(readSegments(database, id), keys));
-    else inputs.push(inputsIn(readJournalBlock(database, id), keys));
+    else inputs.push(inputsIn(readJournalBlock(database, id), keys, options));
   }
   const isLast = blocks.length <= BLOCKS_PER_PAGE;
   if (isLast) {
-    inputs.push(inputsIn(recentRows(database, START), keys));
+    inputs.push(inputsIn(recentRows(database, START), keys, options));
     entries.push(entriesIn(recentSegments(database), keys));
   }
   return { inputs: inputs.flat(), entries: entries.flat(), cursor: isLast ? null : String(blocks[BLOCKS_PER_PAGE - 1]) };
@@ -44,13 +58,23 @@ function recentSegments(database: DatabaseSync): Iterable<SegmentRow> {
   return database.prepare('SELECT * FROM segment ORDER BY realm, host, first').iterate() as unknown as Iterable<SegmentRow>;
 }
 
-export function inputsIn(rows: Iterable<JournalRow>, keys: ReadonlySet<string>): PlacedInput[] {
+export function inputsIn(rows: Iterable<JournalRow>, keys: ReadonlySet<string>, options: MentionsOptions = {}): PlacedInput[] {
+  // An id is written as it is, and searching for a few is much cheaper than parsing.
+  const ids = keys.size <= TEXT_SEARCH_KEYS_MAX && [...keys].every(isId) ? [...keys] : null;
   const found: PlacedInput[] = [];
-  for (const row of rows)
+  for (const row of rows) {
+    if (ids?.some((id) => bufferOf(row.inputs).includes(id)) === false) continue;
+    const writes = options.withWrites === true ? { writes: row.writes } : {};
     for (const { n: _n, ...input } of parseInputs(row).inputs)
       if (hasAny(keys, (own) => addInputKeys(input, own)))
-        found.push({ ...input, incarnation: row.incarnation, commit: row.sequence });
+        found.push({ ...input, incarnation: row.incarnation, commit: row.sequence, ...writes });
+  }
   return found;
+}
+
+/** All that the commit of an input wrote, if it was found `withWrites`. A cluster's values may be encrypted. */
+export function writesOf(input: PlacedInput): readonly RecordWrite[] {
+  return 'writes' in input ? unpackWrites(input.writes as Uint8Array) : [];
 }
 
 function entriesIn(rows: Iterable<SegmentRow>, keys: ReadonlySet<string>): LedgerEntry[] {

@@ -6,7 +6,7 @@ import type { CommitsPage, History, HistoryDone, MentionsPage, PrunePlan } from 
 import { StoreError } from '../../../ports/store.ts';
 import { layoutOf, storeError } from './database.ts';
 import { hasArchive, prunedBefore } from './history-blocks.ts';
-import { findMentions } from './history-mentions.ts';
+import { findMentions, type MentionsOptions } from './history-mentions.ts';
 import { comparePositions, groupRows, type JournalRow, parseInputs, type Position, recentRows, START } from './journal-rows.ts';
 import { checkEntries } from './ledger-spot-check.ts';
 import { unpackWrites } from './packing.ts';
@@ -20,13 +20,17 @@ type Cursor = Position & { readonly group: number };
 
 export class SqliteHistory implements History {
   readonly #path: string;
+  readonly #options: MentionsOptions;
 
-  constructor(path: string) {
+  constructor(path: string, options: MentionsOptions = {}) {
     this.#path = path;
+    this.#options = options;
   }
 
   mentions(keys: readonly string[], cursor: string | null, done: HistoryDone<MentionsPage>): void {
-    this.#read(done, (database) => findMentions(database, layoutOf(database, this.#path), new Set(keys), Number(cursor ?? 0)));
+    this.#read(done, (database) =>
+      findMentions(database, layoutOf(database, this.#path), new Set(keys), Number(cursor ?? 0), this.#options),
+    );
   }
 
   commits(range: { readonly from: number; readonly to: number }, cursor: string | null, done: HistoryDone<CommitsPage>): void {

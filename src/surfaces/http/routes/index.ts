@@ -3,6 +3,8 @@ import { INBOX_ROUTES } from './inbox.ts';
 import { ME_ROUTES } from '../access/me.ts';
 import type { Route } from '../route.ts';
 import { EVENT_ROUTES } from './events.ts';
+import { FLEET_ROUTES } from './fleets.ts';
+import { FLEET_MESSAGE_ROUTES } from './fleets-messages.ts';
 import { MEMBER_ROUTES } from './members.ts';
 import { MESH_ROUTES } from './mesh.ts';
 import { MESSAGE_ROUTES } from './messages.ts';
@@ -14,6 +16,8 @@ export const ROUTES: readonly Route[] = [
   // One area on each line.
   ...SERVER_ROUTES,
   ...INBOX_ROUTES,
+  ...FLEET_ROUTES,
+  ...FLEET_MESSAGE_ROUTES,
   ...MESSAGE_ROUTES,
   ...EVENT_ROUTES,
   ...OUTPUT_ROUTES,

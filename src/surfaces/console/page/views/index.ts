@@ -8,6 +8,7 @@ export { INBOX } from './inbox.ts';
 export { RUNS } from './runs.ts';
 
 // Fleets
+export { FLEETS } from './fleets.ts';
 
 // Memory, policy and ledger
 

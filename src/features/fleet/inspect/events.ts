@@ -1,0 +1,215 @@
+/** Turns the facts about a message into the events of its timeline, in time order. Pure. */
+import { basename } from 'node:path';
+import type { Json } from '../../../kernel/index.ts';
+import type { Outcome } from '../../../ports/index.ts';
+import type { RunOutcome } from '../../flow/core/index.ts';
+import { type EntryFact, type Facts, type MessageFact, nameOf, type Place, type StepFact } from './facts.ts';
+import type { StoredValue } from './values.ts';
+
+export interface TimelineEvent {
+  /** Stays the same while the message goes on. */
+  readonly id: string;
+  readonly kind: 'message' | 'attempt' | 'step' | 'sleep' | 'signal' | 'call' | 'approval' | 'dead-letter' | 'cancel';
+  readonly name: string;
+  readonly agent: string | null;
+  readonly message: string;
+  readonly at: number;
+  /** Null for an instant, and while it lasts. */
+  durationMs: number | null;
+  status: string;
+  /** An error, a reason or a person. */
+  detail: string;
+  usage: { readonly tokens: number; readonly usd: number } | null;
+  readonly ledger: string;
+  /** Its index in that ledger. */
+  entry: number | null;
+  value: StoredValue | null;
+}
+
+type Fact = MessageFact | StepFact | EntryFact;
+type Fields = Pick<TimelineEvent, 'id' | 'kind' | 'name' | 'agent' | 'message' | 'status'> & Partial<TimelineEvent>;
+
+/** What is known so far of one message at one agent. */
+interface Progress {
+  attempt?: TimelineEvent;
+  /** When its handler last started or finished an operation. */
+  since: number;
+  /** By the position of the operation. */
+  readonly waits: Map<number, TimelineEvent>;
+}
+
+export class Timeline {
+  readonly events: readonly TimelineEvent[];
+  /** `<agent>/<message id>` of the items that completed or became dead letters. */
+  readonly ended: Set<string> = new Set();
+  readonly #facts: Facts;
+  readonly #events: TimelineEvent[] = [];
+  readonly #items = new Map<string, Progress>();
+  readonly #gaveUp = new Set<string>();
+  readonly #approvals = new Map<string, TimelineEvent>();
+
+  constructor(facts: Facts) {
+    this.#facts = facts;
+    const all = [...facts.steps.values(), ...facts.messages.values(), ...facts.entries.values()];
+    for (const fact of all.toSorted(inOrder))
+      if ('step' in fact) this.#addStep(fact);
+      else if ('message' in fact) this.#addMessage(fact);
+      else if (fact.kind === 'activity.intent' || fact.kind === 'activity.outcome') this.#addAttempt(fact);
+      else if ('letter' in fact.body) this.#addLetter(fact);
+      else if (fact.kind === 'decision' && facts.ids.has(String(fact.body['message']))) this.#addDecision(fact);
+    this.events = this.#events.toSorted((a, b) => a.at - b.at);
+  }
+
+  #add({ partition: { ledger }, at }: Place, fields: Fields): TimelineEvent {
+    const event = { at, durationMs: null, detail: '', usage: null, ledger, entry: null, value: null, ...fields };
+    this.#events.push(event);
+    return event;
+  }
+
+  #addEntry(fact: EntryFact, fields: Omit<Fields, 'id'>): TimelineEvent {
+    return this.#add(fact, { id: `${fact.partition.ledger} ${fact.index}`, entry: fact.index, ...fields });
+  }
+
+  #progressOf(item: string): Progress {
+    if (!this.#items.has(item)) this.#items.set(item, { since: 0, waits: new Map() });
+    return this.#items.get(item)!;
+  }
+
+  #addMessage(fact: MessageFact): void {
+    const { id, type, data, source, correlation } = fact.message;
+    const isRetry = this.#facts.letters.has(`own/${id}`);
+    const sender = isRetry || !source.includes('/flow/') || id === correlation ? null : basename(source);
+    const status = isRetry ? 'retried' : id === correlation ? 'received' : 'sent';
+    const detail = fact.receivers.size === 0 ? 'to the output log' : `to ${[...fact.receivers].toSorted().join(', ')}`;
+    const value = { stored: data, blobs: fact.partition.blobs };
+    this.#add(fact, { id, kind: 'message', name: type, agent: sender, message: id, status, detail, value });
+  }
+
+  #addAttempt(fact: EntryFact): void {
+    const item = String(fact.body['key']);
+    if (!this.#facts.ids.has(item.slice(-32))) return;
+    const progress = this.#progressOf(item);
+    const { attempt } = progress;
+    if (fact.kind === 'activity.intent') {
+      const name = `attempt ${String(fact.body['attempt'])}`;
+      const shown = attempt?.name.split(',')[0] === name ? `${name}, continued` : name;
+      progress.attempt = this.#addEntry(fact, { kind: 'attempt', name: shown, ...partsOf(item), status: 'running' });
+      progress.since = fact.at;
+    } else if (attempt !== undefined) {
+      const outcome = this.#facts.outcomes.get(nameOf(fact, item));
+      const { status, detail = '', result } = outcome === undefined ? { status: String(fact.body['status']) } : describe(outcome);
+      const value = result == null ? null : { stored: result, blobs: fact.partition.blobs };
+      Object.assign(attempt, { durationMs: fact.at - attempt.at, entry: fact.index, status, detail, value });
+    }
+  }
+
+  #addStep(fact: StepFact): void {
+    const { item, index, step, at, partition } = fact;
+    if (step.is !== 'begun' && step.is !== 'ended') return;
+    const progress = this.#progressOf(item);
+    const kind = step.kind === 'callAll' ? 'call' : step.kind;
+    // Only the end of a step is recorded. It is taken to begin where its handler last did something else.
+    const start = kind === 'step' && progress.since > 0 ? progress.since : at;
+    const fields = {
+      id: nameOf(fact, `${item} ${index}`),
+      kind,
+      name: step.name,
+      ...partsOf(item),
+      status: 'waiting',
+      at: start,
+    };
+    const event = (step.is === 'ended' ? progress.waits.get(step.at) : undefined) ?? this.#add(fact, fields);
+    if (step.is === 'begun') return void progress.waits.set(step.at, event);
+    const { value, error } = step;
+    progress.waits.delete(step.at);
+    progress.since = at;
+    event.durationMs = at - event.at;
+    event.status = error !== undefined ? 'failed' : kind === 'signal' && value === undefined ? 'timed-out' : 'completed';
+    event.detail = error?.message ?? '';
+    event.value = value === undefined ? null : { stored: value, blobs: partition.blobs, isText: kind === 'step' };
+  }
+
+  #addDecision(fact: EntryFact): void {
+    const { body } = fact;
+    const text = (field: string): string => (typeof body[field] === 'string' ? body[field] : '');
+    const about = { agent: text('agent') || null, message: text('message') };
+    const item = `${about.agent}/${about.message}`;
+    const attempt = this.#items.get(item)?.attempt;
+    const usage = (body['usage'] ?? null) as TimelineEvent['usage'];
+    const by = text('by') && `by ${text('by')}`;
+    if ('said' in body || 'gave_up' in body) this.ended.add(item);
+    if ('said' in body && attempt !== undefined) Object.assign(attempt, { usage, entry: fact.index });
+    // A handler that returns fails all the same if it emitted something invalid.
+    if (('failed' in body || 'gave_up' in body) && attempt?.status === 'completed')
+      Object.assign(attempt, { status: 'failed', detail: text('detail') });
+    if ('gave_up' in body)
+      this.#addEntry(fact, {
+        kind: 'dead-letter',
+        name: text('took'),
+        ...about,
+        status: 'failed',
+        detail: text('detail'),
+        usage,
+      });
+    if ('gave_up' in body) this.#gaveUp.add(nameOf(fact, text('took')));
+    const input = 'sent_by' in body ? this.#events.find(({ id }) => id === about.message) : undefined;
+    if (input !== undefined) Object.assign(input, { detail: `${input.detail}, by ${text('sent_by')}`, entry: fact.index });
+    if ('cancelled' in body) this.#addEntry(fact, { kind: 'cancel', name: '', ...about, status: 'cancelled', detail: by });
+    if ('discarded' in body)
+      this.#addEntry(fact, { kind: 'signal', name: '', ...about, status: 'discarded', detail: text('discarded') });
+    if ('signal' in body) {
+      const sent = this.#facts.envelopes.get(fact.causation ?? '')?.data as { readonly data: Json } | undefined;
+      const value = sent === undefined ? null : { stored: sent.data, blobs: fact.partition.blobs };
+      this.#addEntry(fact, { kind: 'signal', name: text('signal'), ...about, status: 'received', detail: by, value });
+    }
+    if (!('approval_id' in body)) return;
+    const approval = { kind: 'approval', name: text('approval_id'), ...about } as const;
+    if ('requested' in body)
+      return void this.#approvals.set(
+        approval.name,
+        this.#addEntry(fact, { ...approval, status: 'waiting', detail: text('requested') }),
+      );
+    const request = this.#approvals.get(approval.name);
+    if (request !== undefined) Object.assign(request, { status: 'decided', durationMs: fact.at - request.at });
+    const detail = [by, text('comment')].filter(Boolean).join(': ');
+    this.#addEntry(fact, { ...approval, status: text('decision') === 'approve' ? 'approved' : 'rejected', detail });
+  }
+
+  #addLetter(fact: EntryFact): void {
+    const { letter, done, by, detail, type } = fact.body as Readonly<Record<string, string | undefined>>;
+    if (!this.#facts.letters.has(letter!)) return;
+    const about = { kind: 'dead-letter', agent: null, message: letter!.slice(-32) } as const;
+    if (done !== undefined) this.#addEntry(fact, { ...about, name: letter!, status: done, detail: `by ${by}` });
+    // For what an agent gave up, the flow has a decision of its own.
+    else if (!this.#gaveUp.has(nameOf(fact, type ?? '')))
+      this.#addEntry(fact, { ...about, name: type ?? letter!, status: 'failed', detail: detail ?? '' });
+  }
+}
+
+function partsOf(item: string): Pick<TimelineEvent, 'agent' | 'message'> {
+  return { agent: item.slice(0, -33), message: item.slice(-32) };
+}
+
+function describe(outcome: Outcome): { readonly status: string; readonly detail?: string; readonly result?: Json | undefined } {
+  if (outcome.status === 'refused')
+    return outcome.ask === undefined ? { status: 'refused', detail: outcome.refusal.detail } : { status: 'held' };
+  if (outcome.status !== 'done') return outcome;
+  const value = outcome.value as RunOutcome;
+  if ('said' in value) return { status: 'completed', result: value.result };
+  return { status: 'waiting' in value ? 'suspended' : 'interrupted' };
+}
+
+/** Within a commit, a step or a retry comes before the message that it sends, and that before the attempt that it starts. */
+function inOrder(a: Fact, b: Fact): number {
+  const rank = (fact: Fact): number =>
+    'step' in fact || ('body' in fact && 'done' in fact.body) ? 0 : 'message' in fact ? 1 : 2;
+  const index = (fact: Fact): number => ('index' in fact ? fact.index : 0);
+  return (
+    a.at - b.at ||
+    a.partition.ledger.localeCompare(b.partition.ledger) ||
+    a.incarnation - b.incarnation ||
+    a.commit - b.commit ||
+    rank(a) - rank(b) ||
+    index(a) - index(b)
+  );
+}

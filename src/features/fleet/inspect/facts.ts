@@ -1,0 +1,182 @@
+/** Collects what the partitions recorded about one input and everything that it caused, by lookups in the history's index. */
+import { boundedKey, isId, type Json } from '../../../kernel/index.ts';
+import { DEAD_TABLE, type DeadLetter, HOST_ROOM, messageIn } from '../../../contracts/host.ts';
+import type { MentionsPage, PlacedInput } from '../../../ports/history.ts';
+import type { LedgerEntry, Outcome } from '../../../ports/index.ts';
+import type { Envelope } from '../../../protocol/index.ts';
+import { decodeLedgerHeader } from '../../../protocol/ledger.ts';
+import { fromHistory } from '../../../runtime/embedded/store/history.ts';
+import { writesOf } from '../../../runtime/embedded/store/history-mentions.ts';
+import * as flow from '../../flow/core/index.ts';
+import type { FleetSource, PartitionReader } from './source.ts';
+
+const FACTS_MAX = 20_000;
+const CHARS_MAX = 64 * 2 ** 20;
+
+/** The commit that recorded something. */
+export interface Place {
+  readonly partition: PartitionReader;
+  readonly incarnation: number;
+  readonly commit: number;
+  readonly at: number;
+}
+
+export interface MessageFact extends Place {
+  readonly message: flow.FlowMessage;
+  readonly receivers: Set<string>;
+}
+
+export interface StepFact extends Place {
+  /** `<agent>/<message id>` */
+  readonly item: string;
+  readonly index: number;
+  readonly step: flow.StepEntry;
+}
+
+export interface EntryFact extends Place {
+  readonly index: number;
+  readonly kind: string;
+  readonly causation: string | null;
+  readonly body: Readonly<Record<string, unknown>>;
+}
+
+export class Facts {
+  readonly correlations: Set<string> = new Set();
+  /** The messages that belong to them. */
+  readonly ids: Set<string> = new Set();
+  readonly messages: Map<string, MessageFact> = new Map();
+  readonly envelopes: Map<string, Envelope> = new Map();
+  readonly steps: Map<string, StepFact> = new Map();
+  /** May include entries about other messages. */
+  readonly entries: Map<string, EntryFact> = new Map();
+  /** By `nameOf` the commit and the item. */
+  readonly outcomes: Map<string, Outcome> = new Map();
+  /** The keys of the dead letters that were ever made of them. */
+  readonly letters: Map<string, PartitionReader> = new Map();
+  /** False if a limit ended the search. */
+  isComplete = true;
+  readonly #partitions: readonly PartitionReader[];
+  /** Further keys to look up: the envelopes of signals, and dead letters. */
+  readonly #leads = new Set<string>();
+  #chars = 0;
+
+  constructor({ partitions }: FleetSource) {
+    this.#partitions = partitions;
+  }
+
+  /** `subject` is a message id, a correlation id or an idempotency key. */
+  async follow(subject: string, agents: readonly string[]): Promise<void> {
+    await this.#findCorrelations(subject, agents);
+    const take = (partition: PartitionReader, page: MentionsPage): void => this.#add(partition, page);
+    // This finds the messages. A step is recognised by its message, so the next round asks for all of them, the input included.
+    await this.#lookUp([...this.correlations], take);
+    for (const asked = new Set<string>(); this.isComplete;) {
+      const keys = [...new Set([...this.ids, ...this.#leads])].filter((key) => !asked.has(key));
+      if (keys.length === 0) return;
+      for (const key of keys) asked.add(key);
+      await this.#lookUp(keys, take);
+    }
+  }
+
+  async #findCorrelations(subject: string, agents: readonly string[]): Promise<void> {
+    const key = boundedKey(subject);
+    await this.#lookUp([key], (_, { inputs, entries }) => {
+      for (const { input } of inputs)
+        if (input.kind === 'message' && [input.envelope.id, input.envelope.idempotencyKey].includes(key))
+          this.correlations.add(input.envelope.correlation);
+      for (const { header } of entries) {
+        const { kind, causation } = decodeLedgerHeader(header) ?? {};
+        if (kind === 'activity.intent' && causation != null) this.correlations.add(causation);
+      }
+    });
+    if (!isId(subject)) return;
+    // A message that is still queued is in no ledger.
+    const query = { room: flow.FLOW_ROOM, table: flow.ITEM_TABLE, keys: agents.map((agent) => `${agent}/${subject}`) };
+    for (const { value } of (await Promise.all(this.#partitions.map((partition) => partition.records(query)))).flat())
+      this.correlations.add((value as unknown as flow.ItemRecord).correlation ?? subject);
+    this.correlations.add(subject);
+    this.ids.add(subject);
+  }
+
+  async #lookUp(keys: readonly string[], take: (partition: PartitionReader, page: MentionsPage) => void): Promise<void> {
+    const search = async (partition: PartitionReader, cursor: string | null): Promise<void> => {
+      const page = await fromHistory<MentionsPage>((done) => partition.history.mentions(keys, cursor, done));
+      take(partition, page);
+      if (this.entries.size + this.steps.size + this.messages.size > FACTS_MAX || this.#chars > CHARS_MAX)
+        this.isComplete = false;
+      if (page.cursor !== null && this.isComplete) return search(partition, page.cursor);
+    };
+    await Promise.all(this.#partitions.map((partition) => search(partition, null)));
+  }
+
+  #add(partition: PartitionReader, { inputs, entries }: MentionsPage): void {
+    for (const entry of entries) this.#addEntry(partition, entry);
+    const commits = new Set<string>();
+    for (const placed of inputs) {
+      const { input, incarnation, commit, at } = placed;
+      const place = { partition, incarnation, commit, at };
+      if (input.kind === 'activity') this.#keep(this.outcomes, nameOf(place, input.key), input.outcome);
+      if (input.kind === 'message' && [this.correlations, this.#leads].some((set) => set.has(input.envelope.correlation)))
+        this.#keep(this.envelopes, input.envelope.id, input.envelope);
+      if (commits.size < commits.add(nameOf(place, '')).size) this.#addWrites(place, placed);
+    }
+  }
+
+  #keep<T>(map: Map<string, T>, key: string, value: T): void {
+    if (!map.has(key)) this.#chars += JSON.stringify(value).length;
+    map.set(key, value);
+  }
+
+  #addEntry(partition: PartitionReader, { index, header, body: bytes }: LedgerEntry): void {
+    const decoded = decodeLedgerHeader(header);
+    if (decoded === null || bytes === null) return;
+    const { kind, causation, incarnation, commit, time: at } = decoded;
+    const body = JSON.parse(Buffer.from(bytes).toString()) as EntryFact['body'];
+    this.entries.set(`${partition.ledger} ${index}`, { partition, incarnation, commit, at, index, kind, causation, body });
+    if (causation === null) return;
+    if (kind === 'activity.intent' && this.correlations.has(causation)) this.ids.add(String(body['key']).slice(-32));
+    if ('signal' in body && this.ids.has(String(body['message']))) this.#leads.add(causation);
+  }
+
+  /** A commit also has the writes of other messages. */
+  #addWrites(place: Place, placed: PlacedInput): void {
+    for (const { room, table, key, value } of writesOf(placed)) {
+      if (value === null) continue;
+      const read = (): unknown => JSON.parse(place.partition.decrypt(value));
+      if (room === HOST_ROOM && table === DEAD_TABLE) this.#addLetter(place, read() as DeadLetter);
+      if (room !== flow.FLOW_ROOM) continue;
+      if (table === flow.STEP_TABLE) {
+        const [item, index] = flow.parseStepKey(key);
+        if (!this.ids.has(item.slice(-32)) || this.steps.has(nameOf(place, key))) continue;
+        this.steps.set(nameOf(place, key), { ...place, item, index, step: read() as flow.StepEntry });
+        this.#chars += value.length;
+      } else if (table === flow.PAYLOAD_TABLE) this.#addMessage(place, read() as Json, key.slice(0, -33));
+      else if (table === flow.OUTPUT_TABLE || table === flow.OUTBOUND_TABLE) {
+        const { message, agent } = read() as { readonly message?: Json; readonly agent?: string };
+        if (message !== undefined) this.#addMessage(place, message, agent);
+      }
+    }
+  }
+
+  #addMessage(place: Place, record: Json, receiver: string | undefined): void {
+    const message = flow.messageFrom(record);
+    if (!this.correlations.has(message.correlation)) return;
+    const known = this.messages.get(message.id);
+    const receivers = known?.receivers ?? new Set<string>();
+    if (receiver !== undefined) receivers.add(receiver);
+    if (known === undefined) this.#chars += JSON.stringify(message).length;
+    if (known === undefined || place.at < known.at) this.messages.set(message.id, { ...place, message, receivers });
+    this.ids.add(message.id);
+  }
+
+  #addLetter({ partition }: Place, letter: DeadLetter): void {
+    if (letter.bytes === null || !this.correlations.has((JSON.parse(letter.bytes) as Envelope).correlation)) return;
+    this.letters.set(letter.key, partition);
+    this.#leads.add(messageIn(letter)!);
+  }
+}
+
+/** Unique for something that a commit has at most once. */
+export function nameOf({ partition, incarnation, commit }: Omit<Place, 'at'>, what: string): string {
+  return `${partition.ledger} ${incarnation} ${commit} ${what}`;
+}

@@ -1,0 +1,54 @@
+/** What a fleet or flow consists of and how it is doing, whether it runs or not. */
+import { join } from 'node:path';
+import type { StoredRecord } from '../../../ports/index.ts';
+import { readStore } from '../../../runtime/embedded/store/reading.ts';
+import { FLOW_ROOM, type FlowStatus, readStatus, STATUS_TABLES } from '../../flow/core/index.ts';
+import { type FlowHalt, haltOf } from '../../flow/halt-state.ts';
+import type { ClusterClient } from '../cluster/client.ts';
+import { type ClusterStatus, readClusterStatus } from '../cluster/control/status.ts';
+import { partitionDirectory } from '../names.ts';
+import { askSocket } from '../socket-request.ts';
+import type { FleetSource, PartitionReader, StoredOutline } from './source.ts';
+
+const ANSWER_MS = 2000;
+const PAGE_RECORDS = 2000;
+
+export interface FleetOverview {
+  readonly kind: 'fleet' | 'flow' | 'cluster';
+  readonly state: 'running' | 'stopped' | FlowHalt;
+  readonly status: FlowStatus;
+  readonly cluster: Pick<ClusterStatus, 'nodes' | 'partitions'> | null;
+}
+
+export async function embeddedOverview(home: string, source: FleetSource, outline: StoredOutline): Promise<FleetOverview> {
+  const { name, isFleet = false } = outline;
+  const store = join(partitionDirectory(home, name, 0), 'store.db');
+  const isRunning = readStore(store, []).owner !== null;
+  // A running fleet knows its numbers, which spares reading a record for each unfinished message.
+  const answer = isRunning && isFleet ? await askSocket(store, 'fleet', { op: 'status' }, ANSWER_MS) : null;
+  const live = typeof answer === 'object' && answer?.ok === true ? (answer['value'] as FlowStatus | undefined) : undefined;
+  return {
+    kind: isFleet ? 'fleet' : 'flow',
+    state: isRunning ? (haltOf(home, `host flow/${name}`) ?? 'running') : 'stopped',
+    status: live ?? (await storedStatus(source.partitions[0]!)),
+    cluster: null,
+  };
+}
+
+export async function clusterOverview(link: ClusterClient): Promise<FleetOverview> {
+  const { flow, nodes, partitions } = await readClusterStatus(link);
+  const state = flow.nodes.length === 0 ? 'stopped' : (flow.halt ?? 'running');
+  return { kind: 'cluster', state, status: flow.status, cluster: { nodes, partitions } };
+}
+
+/** In pages, so that a long queue does not hold up the event loop. */
+async function storedStatus(partition: PartitionReader): Promise<FlowStatus> {
+  const records: Omit<StoredRecord, 'version'>[] = [];
+  for (const table of STATUS_TABLES)
+    for (let position = {}; ; position = { after: records.at(-1)!.key }) {
+      const page = await partition.records({ room: FLOW_ROOM, table, prefix: '', limit: PAGE_RECORDS, ...position });
+      records.push(...page.map((record) => ({ table, ...record })));
+      if (page.length < PAGE_RECORDS) break;
+    }
+  return readStatus(records as StoredRecord[])!.status;
+}

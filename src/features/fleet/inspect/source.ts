@@ -1,0 +1,99 @@
+/** Read access to what the partitions of a fleet or flow have committed, in SQLite or PostgreSQL. It needs no running host. */
+import { existsSync } from 'node:fs';
+import { join } from 'node:path';
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import type { Json } from '../../../kernel/index.ts';
+import type { History } from '../../../ports/history.ts';
+import type { LedgerEntry, StoreQuery } from '../../../ports/index.ts';
+import { type Blobs, fileBlobs } from '../../../runtime/embedded/blobs.ts';
+import { readEntryRange } from '../../../runtime/embedded/store/entries.ts';
+import { SqliteHistory } from '../../../runtime/embedded/store/history.ts';
+import { queryStore, readStore } from '../../../runtime/embedded/store/reading.ts';
+import * as postgres from '../../../runtime/postgres/index.ts';
+import { FLOW_ROOM } from '../../flow/core/index.ts';
+import type { ClusterClient } from '../cluster/client.ts';
+import { partitionDirectory } from '../names.ts';
+
+export interface PartitionReader {
+  /** As `skein verify` and `skein dlq` name it. */
+  readonly ledger: string;
+  /** Its inputs come with the writes of their commits. */
+  readonly history: History;
+  readonly blobs: Pick<Blobs, 'get'>;
+  records(query: StoreQuery): Promise<{ readonly key: string; readonly value: Json }[]>;
+  ledgerLength(): Promise<number>;
+  /** Without those that are pruned. */
+  entries(from: number, count: number): Promise<readonly LedgerEntry[]>;
+  /** The value of a journaled write. */
+  decrypt(text: string): string;
+}
+
+export interface FleetSource {
+  readonly partitions: readonly PartitionReader[];
+  /** One sentence for each region that is left out. */
+  readonly unread: readonly string[];
+}
+
+/** The stored description of a flow. One that an earlier release opened last has only the names. */
+export interface StoredOutline {
+  readonly name: string;
+  readonly agents: readonly ({ readonly name: string } & Partial<Record<'inputs' | 'offers' | 'outputs', readonly string[]>>)[];
+  readonly inputs?: readonly string[];
+  readonly outputs?: readonly string[];
+  readonly encrypted?: readonly string[];
+  readonly isFleet?: boolean;
+}
+
+/** Null if there is no such store. Each read waits for the next turn of the event loop, which a fleet may share. */
+export function embeddedSource(home: string, name: string): FleetSource | null {
+  const directory = partitionDirectory(home, name, 0);
+  const path = join(directory, 'store.db');
+  if (!existsSync(path)) return null;
+  const partition: PartitionReader = {
+    ledger: `host/flow/${name}`,
+    history: new SqliteHistory(path, { withWrites: true }),
+    blobs: fileBlobs(join(directory, 'blobs')),
+    records: (query) =>
+      nextTurn().then(() => queryStore(path, [query])[0]!.map(({ key, value }) => ({ key, value: JSON.parse(value) as Json }))),
+    ledgerLength: () => nextTurn().then(() => readStore(path, []).ledgerLength),
+    entries: (from, count) => nextTurn().then(() => readEntryRange(path, from, count).entries),
+    decrypt: (text) => text,
+  };
+  return { partitions: [partition], unread: [] };
+}
+
+export async function clusterSource(link: ClusterClient): Promise<FleetSource> {
+  const { databases, unreached } = await link.stores();
+  await Promise.all(databases.map(postgres.migrateHistory));
+  const heads = await postgres.locatedHeads(databases, link.fleet.name, link);
+  const partitions = heads.map((head): PartitionReader => {
+    const { database, id, cipher } = head;
+    const decrypt = (text: string): string => cipher?.decrypt(text) ?? text;
+    return {
+      ledger: postgres.ledgerName(head),
+      history: new postgres.PostgresHistory(database, head, { withWrites: true }),
+      blobs: postgres.postgresBlobs(database, link.fleet.name, AbortSignal.abort(), cipher),
+      records: async (query) =>
+        (await postgres.readRecords(database, id, query)).map(({ key, value }) => ({
+          key,
+          value: JSON.parse(decrypt(value)) as Json,
+        })),
+      ledgerLength: async () => (await postgres.headOf(database, head))?.length ?? 0,
+      entries: async (index, count) =>
+        (await postgres.readLedger(database, id, { index, count }))
+          .filter(({ header }) => header.length > 0)
+          .map((entry) => ({ ...entry, body: entry.body && postgres.decrypted(head, entry.body) })),
+      decrypt,
+    };
+  });
+  return { partitions, unread: unreached.map(({ problem }) => problem) };
+}
+
+/** Null if the flow was never opened. */
+export async function readOutline({ partitions }: FleetSource): Promise<StoredOutline | null> {
+  for (const partition of partitions) {
+    const [record] = await partition.records({ room: FLOW_ROOM, table: 'outline', keys: [FLOW_ROOM] });
+    if (record !== undefined) return record.value as unknown as StoredOutline;
+  }
+  return null;
+}

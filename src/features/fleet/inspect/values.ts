@@ -1,0 +1,52 @@
+/** The payloads and results of a timeline as people may see them: whole or not at all, and without encrypted fields. */
+import { type Json, StorageError } from '../../../kernel/index.ts';
+import { blobOf } from '../../../protocol/index.ts';
+import type { Blobs } from '../../../runtime/embedded/blobs.ts';
+import { loadPayload } from '../../flow/payloads.ts';
+
+const INLINE_BYTES_MAX = 4096;
+const HIDDEN = '[encrypted]';
+
+export interface StoredValue {
+  readonly stored: Json;
+  readonly blobs: Pick<Blobs, 'get'>;
+  /** The result of a step is stored as JSON text. */
+  readonly isText?: boolean;
+}
+
+export type ShownValue =
+  /** `hidden` names the encrypted fields whose values were replaced. */
+  | { readonly state: 'shown'; readonly json: unknown; readonly hidden: readonly string[] }
+  | { readonly state: 'large'; readonly bytes: number }
+  | { readonly state: 'missing'; readonly reason: string };
+
+export function previewValue({ stored, isText }: StoredValue, encrypted: readonly string[]): ShownValue {
+  const blob = blobOf(stored);
+  const bytes = blob?.bytes ?? Buffer.byteLength(JSON.stringify(stored));
+  return blob !== null || bytes > INLINE_BYTES_MAX ? { state: 'large', bytes } : shown(stored, isText, encrypted);
+}
+
+export async function loadValue({ stored, blobs, isText }: StoredValue, encrypted: readonly string[]): Promise<ShownValue> {
+  try {
+    return shown(await loadPayload(blobs, stored, 'the value'), isText, encrypted);
+  } catch (error) {
+    if (!(error instanceof StorageError)) throw error;
+    return { state: 'missing', reason: error.code === 'blob-missing' ? 'it was pruned or deleted' : error.message };
+  }
+}
+
+function shown(value: Json, isText: boolean | undefined, encrypted: readonly string[]): ShownValue {
+  const hidden = new Set<string>();
+  // Like the encryption, this covers every property of that name, also in JSON inside a string.
+  const hide = (key: string, part: unknown): unknown => {
+    if (encrypted.includes(key)) return hidden.add(key) && HIDDEN;
+    if (typeof part !== 'string' || !encrypted.some((name) => part.includes(name))) return part;
+    try {
+      return JSON.stringify(JSON.parse(part, hide));
+    } catch {
+      return part;
+    }
+  };
+  const text = isText === true ? (value as string) : JSON.stringify(value);
+  return { state: 'shown', json: encrypted.length === 0 ? JSON.parse(text) : JSON.parse(text, hide), hidden: [...hidden] };
+}

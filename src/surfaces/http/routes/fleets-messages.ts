@@ -1,0 +1,94 @@
+/** The messages of a fleet or flow and their timelines, from what it has committed. */
+import type { MessageHistory } from '../../../features/fleet/index.ts';
+import { Type } from '../../../protocol/index.ts';
+import { notFound } from '../errors.ts';
+import { decodeCursor, encodeCursor, PAGE, PAGE_SIZE, paginate } from '../pagination.ts';
+import { type Route, route } from '../route.ts';
+import { MessageList, MessageState, MessageTimeline, Value } from './fleets-schemas.ts';
+import { type StoredFleet, storedFleet } from './fleets-source.ts';
+
+const closed = { additionalProperties: false } as const;
+const Ends = Type.Unsafe<Record<string, number>>(Type.Object({}, { additionalProperties: Type.Integer({ minimum: 0 }) }));
+const Position = Type.Union([
+  Type.Object(
+    {
+      after: Type.String(),
+      upTo: Type.Optional(Type.String()),
+      last: Type.Optional(Type.Object({ at: Type.Number(), key: Type.String() })),
+    },
+    closed,
+  ),
+  Type.Object({ ends: Type.Union([Ends, Type.Null()]) }, closed),
+]);
+const OfMessage = Type.Object({
+  fleet: Type.String(),
+  id: Type.String({ description: 'A message id, a correlation id or an idempotency key' }),
+});
+
+export const FLEET_MESSAGE_ROUTES: readonly Route[] = [
+  route({
+    id: 'listMessages',
+    method: 'GET',
+    path: '/fleets/:fleet/messages',
+    summary: 'List unfinished and then finished messages, newest first. With a filter, a short or empty page may have a next one',
+    role: 'viewer',
+    live: 2000,
+    params: Type.Object({ fleet: Type.String() }),
+    query: Type.Object({
+      ...PAGE,
+      state: Type.Optional(MessageState),
+      agent: Type.Optional(Type.String()),
+      type: Type.Optional(Type.String()),
+    }),
+    response: MessageList,
+    async handle({ context, params, query: { cursor, limit = PAGE_SIZE, ...filter } }) {
+      const { fleets, source } = await storedFleet(context, params.fleet);
+      const page = await fleets.listMessages(source, filter, limit, decodeCursor(cursor, Position));
+      return { ...page, next: page.next && encodeCursor(page.next) };
+    },
+  }),
+  route({
+    id: 'getTimeline',
+    method: 'GET',
+    path: '/fleets/:fleet/messages/:id/timeline',
+    summary: 'Read the timeline of the input that a message belongs to',
+    role: 'viewer',
+    live: 2000,
+    params: OfMessage,
+    query: Type.Object(PAGE),
+    response: MessageTimeline,
+    async handle({ context, params, query }) {
+      const stored = await storedFleet(context, params.fleet);
+      const { events, ...history } = await historyOf(stored, params.id);
+      const { items, next } = paginate([...events.keys()], query, (index) => [index]);
+      const shown = items.map((index) => {
+        const { value, ...event } = events[index]!;
+        return { ...event, value: value && stored.fleets.previewValue(value, stored.outline.encrypted ?? []) };
+      });
+      return { ...history, items: shown, next };
+    },
+  }),
+  route({
+    id: 'getTimelineValue',
+    method: 'GET',
+    path: '/fleets/:fleet/messages/:id/value',
+    summary: 'Read the whole value of one event of a timeline',
+    role: 'viewer',
+    params: OfMessage,
+    query: Type.Object({ event: Type.String({ description: 'The id of the event' }) }),
+    response: Value,
+    async handle({ context, params, query }) {
+      const stored = await storedFleet(context, params.fleet);
+      const value = (await historyOf(stored, params.id)).events.find(({ id }) => id === query.event)?.value;
+      if (value == null) throw notFound(`message ${params.id} has no event "${query.event}" with a value`);
+      return stored.fleets.loadValue(value, stored.outline.encrypted ?? []);
+    },
+  }),
+];
+
+async function historyOf({ fleets, source, outline }: StoredFleet, id: string): Promise<MessageHistory> {
+  const history = await fleets.readHistory(source, outline, id);
+  if (history !== null) return history;
+  const what = `${outline.name} has no record of a message with the id or idempotency key "${id}"; it may have been pruned`;
+  throw notFound([what, ...source.unread].join('; '));
+}

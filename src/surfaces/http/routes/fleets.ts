@@ -1,0 +1,159 @@
+/** The fleets, flows and shards of the state directory and its cluster, running or stopped. */
+import type { AgentStatus } from '../../../features/flow/index.ts';
+import { messageOf, SkeinError } from '../../../kernel/index.ts';
+import { listHosts } from '../../../platform/index.ts';
+import { Type } from '../../../protocol/index.ts';
+import { hideLogins } from '../../shared/surface.ts';
+import type { ApiContext } from '../context.ts';
+import { PAGE, paginate } from '../pagination.ts';
+import { type Route, route } from '../route.ts';
+import { FleetDetail, FleetList, ShardList } from './fleets-schemas.ts';
+import { findStored, type StoredFleet, storedFleet } from './fleets-source.ts';
+
+type Counts = Pick<FleetDetail, 'queued' | 'running' | 'waiting' | 'approval' | 'completed' | 'failed'>;
+
+export const FLEET_ROUTES: readonly Route[] = [
+  route({
+    id: 'listFleets',
+    method: 'GET',
+    path: '/fleets',
+    summary: 'List the fleets and flows',
+    role: 'viewer',
+    live: 2000,
+    query: Type.Object(PAGE),
+    response: FleetList,
+    async handle({ context, query }) {
+      const { hosts, unreadable } = listHosts(context.home);
+      const notes = [...unreadable];
+      // One that cannot be read must not hide the others.
+      const note = (error: unknown): never[] => {
+        if (!(error instanceof SkeinError)) throw error;
+        notes.push(hideLogins(messageOf(error)));
+        return [];
+      };
+      const embedded = hosts.flatMap(({ realm, label }) => (realm === 'flow' ? [label.slice('host/flow/'.length)] : []));
+      const { items, next } = paginate(
+        [...new Set([...embedded, ...(await context.clusterFleets().catch(note))])],
+        query,
+        (name) => [name],
+      );
+      const rowsOf = async (name: string) => {
+        const found = await findStored(context, name);
+        if (found === null) return [];
+        const {
+          agents: _a,
+          nodes: _n,
+          partitions: _p,
+          inputs: _i,
+          outputs: _o,
+          readAt: _r,
+          notes: own,
+          ...row
+        } = await describe(context, found);
+        notes.push(...own);
+        return [row];
+      };
+      return { items: (await Promise.all(items.map((name) => rowsOf(name).catch(note)))).flat(), next, notes };
+    },
+  }),
+  route({
+    id: 'getFleet',
+    method: 'GET',
+    path: '/fleets/:fleet',
+    summary: 'Read the agents, queues, budgets, canaries, nodes and partitions of a fleet or flow',
+    role: 'viewer',
+    live: 1000,
+    params: Type.Object({ fleet: Type.String() }),
+    response: FleetDetail,
+    handle: async ({ context, params }) => describe(context, await storedFleet(context, params.fleet)),
+  }),
+  route({
+    id: 'listShards',
+    method: 'GET',
+    path: '/shards',
+    summary: 'List the shards',
+    role: 'viewer',
+    live: 5000,
+    query: Type.Object(PAGE),
+    response: ShardList,
+    async handle({ context, query }) {
+      const { shards, unreadable } = await (await import('../../../features/shards/inspect.ts')).readShards(context.home);
+      const page = paginate(shards, query, ({ ledger }) => [ledger]);
+      const items = page.items.map((shard) => {
+        const { name, fleet: group, state, role, capabilities, activeTasks, load, completed, failed, averageLatencyMs } = shard;
+        return { name, group, state, role, capabilities, activeTasks, load, completed, failed, averageLatencyMs };
+      });
+      return { items, next: page.next, notes: unreadable.map(({ detail }) => detail) };
+    },
+  }),
+];
+
+async function describe({ home }: ApiContext, { fleets, link, source, outline }: StoredFleet) {
+  const { kind, state, status, cluster } = await (link === null
+    ? fleets.embeddedOverview(home, source, outline)
+    : fleets.clusterOverview(link));
+  const agents = status.agents.map((agent) => {
+    const { name, failed, p50, p95, slo, budget, release } = agent;
+    const { inputs = [], outputs = [] } = outline.agents.find((one) => one.name === name) ?? {};
+    const canary = release && canaryOf(release);
+    return {
+      name,
+      inputs,
+      outputs,
+      ...countsOf([agent]),
+      failedAttempts: failed,
+      p50Ms: p50,
+      p95Ms: p95,
+      sloMs: slo,
+      budget,
+      canary,
+    };
+  });
+  const nodes = (cluster?.nodes ?? []).map((node) => ({
+    name: node.name,
+    state: node.state,
+    machine: node.machine,
+    labels: Object.entries(node.labels).map((pair) => pair.join('=')),
+    startedAt: node.startedAt,
+  }));
+  return {
+    name: outline.name,
+    kind,
+    state,
+    ...countsOf(status.agents),
+    budget: status.budget,
+    readAt: Date.now(),
+    inputs: outline.inputs ?? [],
+    outputs: outline.outputs ?? [],
+    agents,
+    nodes,
+    partitions: cluster?.partitions ?? [],
+    notes: source.unread,
+  };
+}
+
+function countsOf(agents: readonly AgentStatus[]): Counts {
+  const sum = (field: 'waiting' | 'running' | 'suspended' | 'awaitingApproval' | 'done' | 'given_up'): number =>
+    agents.reduce((total, agent) => total + agent[field], 0);
+  return {
+    queued: sum('waiting'),
+    running: sum('running'),
+    waiting: sum('suspended'),
+    approval: sum('awaitingApproval'),
+    completed: sum('done'),
+    failed: sum('given_up'),
+  };
+}
+
+function canaryOf({
+  edition,
+  state,
+  share,
+  since,
+  why,
+  now,
+  next,
+}: NonNullable<AgentStatus['release']>): FleetDetail['agents'][number]['canary'] {
+  const tally = ({ tried, failed, late }: typeof now) => ({ attempts: tried, failed, late });
+  return { version: edition, state, percent: share, since, reason: why, stable: tally(now), candidate: tally(next) };
+}
