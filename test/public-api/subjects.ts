@@ -91,6 +91,27 @@ export const OPENERS: Readonly<Record<string, Opener>> = {
     methods: { ...FLOW_METHODS, subscribe: [{ name: 'reader', contracts: [Anything] }, noop] },
     storesNothing: true,
   },
+  joinMesh: {
+    before: () => skein.fleet({ name: 'desk', agents: [echo] }).open({ home: '.skein' }),
+    example: (home) => [
+      {
+        home: guarded('.skein'),
+        fleet: guarded('desk'),
+        timeoutMs: guarded(5000),
+        members: [home.replaceAll(/\W/g, '-').slice(-40)],
+        labels: { zone: 'a' },
+        actions: [Note],
+        prepare: noop,
+        commit: noop,
+        abort: noop,
+        idempotent: true,
+        onError: noop,
+      },
+    ],
+    unwrap: (joined: skein.JoinedMesh) => ({ leave: () => joined.leave(), close: () => joined.leave() }),
+    methods: { leave: [] },
+    storesNothing: true,
+  },
   openHost: {
     example: (home) => [
       {
