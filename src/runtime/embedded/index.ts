@@ -258,4 +258,4 @@ export { PrunedEntryError } from './store/proof.ts';
 export { keptRows, Ranges, timeOf, addOpenKeys, OPEN_TABLES, parsePruneRecord } from './store/prune-record.ts';
 export { isNeededToVerify, isOpen, recordOf } from './store/prune-plan.ts';
 export { PendingInputs } from './store/journal.ts';
-export { connectModel } from './agents/model/provider.ts';
+export { askModelOnce } from './agents/model/single-turn.ts';

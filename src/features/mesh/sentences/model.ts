@@ -3,7 +3,7 @@ import { messageOf } from '../../../kernel/index.ts';
 import { refuse } from '../../../platform/problem.ts';
 import type { Outcome } from '../../../platform/types.ts';
 import { chooseModel, NO_WISH } from '../../../runtime/embedded/agents/model/choice.ts';
-import { connectModel } from '../../../runtime/embedded/agents/model/provider.ts';
+import { askModelOnce } from '../../../runtime/embedded/agents/model/single-turn.ts';
 import type { DeskRequest } from '../commands/types.ts';
 import { TOOLS } from './calls.ts';
 import { parseSentence } from './grammar.ts';
@@ -45,13 +45,11 @@ export async function translateSentence(
     refuse('refused', `the model ${name} failed: ${withoutKey(why)}`, [], 'say it again, or without the model: --model none');
   const tools = Object.entries(TOOLS).map(([tool, input]) => [tool, { says: Reflect.get(input, 'description'), input }]);
   try {
-    const ask = await connectModel(chosen.model, key, from.cwd);
-    const answer = await ask({
+    const answer = await askModelOnce(chosen.model, key, from.cwd, {
       instructions: INSTRUCTIONS,
-      messages: [{ role: 'user', content: text }],
+      text,
       tools: Object.fromEntries(tools),
-      idleMs: TIMEOUT_MS,
-      signal: AbortSignal.timeout(TIMEOUT_MS),
+      timeoutMs: TIMEOUT_MS,
     });
     if (!answer.ok) return failed(answer.what);
     if (answer.finish === 'length' || answer.finish === 'content-filter') return failed('its answer was cut off');
