@@ -43,3 +43,8 @@ export function unpackTrace(packed: string): TraceContext {
 export function traceIds(traceparent: string | undefined): { readonly trace_id?: string; readonly span_id?: string } {
   return traceparent === undefined ? {} : { trace_id: traceparent.slice(3, 35), span_id: traceparent.slice(36, 52) };
 }
+
+/** `traceIds` if the trace is sampled. The ledger does not keep ids that no backend knows. */
+export function sampledIds({ traceparent }: TraceContext): ReturnType<typeof traceIds> {
+  return traceparent !== undefined && Number.parseInt(traceparent.slice(53), 16) % 2 === 1 ? traceIds(traceparent) : {};
+}

@@ -27,9 +27,9 @@ export function acceptSendOptions(
   given: string | SendOptions | undefined,
   isTraced = true,
 ): { readonly key: string | undefined; readonly trace: TraceContext } {
-  const isObject = typeof given === 'object' && given !== null && !Array.isArray(given);
+  const isObject = typeof given === 'object' && given !== null;
   if (isObject) checkOptions<SendOptions>('send', given, RULES);
   else checkArgument('send', 'key', given, is.optional(is.string));
-  const { key, traceparent, tracestate }: SendOptions = isObject ? given : { key: given as string | undefined };
+  const { key, traceparent, tracestate }: SendOptions = isObject ? given : { key: given };
   return { key, trace: traceparent !== undefined ? parseTrace(traceparent, tracestate) : isTraced ? activeTrace() : NO_TRACE };
 }

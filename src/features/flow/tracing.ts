@@ -75,9 +75,12 @@ export class RunTrace {
   }
 
   /** Runs the handler in the span. The span also ends on a timeout or halt that the handler ignores. */
-  async run(handler: () => Promise<RunOutcome>, link: StepLink, signal: AbortSignal): Promise<RunOutcome> {
-    const [span, trace] = [this.#span, this.packed];
-    if (trace === undefined) return span.activate(handler);
+  run(handler: () => Promise<RunOutcome>, link: StepLink, signal: AbortSignal): Promise<RunOutcome> {
+    return this.packed === undefined ? this.#span.activate(handler) : this.#run(handler, link, signal, this.packed);
+  }
+
+  async #run(handler: () => Promise<RunOutcome>, link: StepLink, signal: AbortSignal, trace: string): Promise<RunOutcome> {
+    const span = this.#span;
     const abort = (): void => {
       failWith(span, signal.reason);
       span.end();
@@ -99,10 +102,13 @@ export class RunTrace {
     }
   }
 
-  /** Runs the function of a step in a span of its own. */
-  async step<T>(name: string, run: () => T): Promise<Awaited<T>> {
+  /** Runs the function of a step in a span of its own. A worker starts steps outside the run's asynchronous context. */
+  step(name: string, run: () => unknown): unknown {
     const span = this.#span.isRecording ? startSpan(`step ${name}`, 'internal', this.#span.context) : null;
-    if (span === null) return await this.#span.activate(run);
+    return span === null ? this.#span.activate(run) : this.#step(span, name, run);
+  }
+
+  async #step(span: Span, name: string, run: () => unknown): Promise<unknown> {
     span.set({ 'skein.step': name });
     try {
       return await span.activate(run);

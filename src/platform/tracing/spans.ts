@@ -65,7 +65,7 @@ export function startSpan(name: string, kind: keyof typeof KINDS, parent: TraceC
             ...(tracestate === undefined ? {} : { traceState: api.createTraceState(tracestate) }),
           });
     const options = startTime === undefined ? { kind: KINDS[kind] } : { kind: KINDS[kind], startTime };
-    return wrap(api, tracer.startSpan(name, options, outer));
+    return new ApiSpan(api, tracer.startSpan(name, options, outer));
   } catch (error) {
     warnOnce(error);
     return null;
@@ -89,25 +89,43 @@ export function failWith(span: Span, thrown: unknown): void {
   span.fail(type, messageOf(thrown));
 }
 
-function wrap(api: typeof Otel, span: Otel.Span): Span {
-  return {
-    context: contextOf(span),
-    isRecording: span.isRecording(),
-    set: (attributes) => void (span.isRecording() && span.setAttributes(attributes)),
-    activate: (run) => api.context.with(api.trace.setSpan(api.ROOT_CONTEXT, span), run),
-    fail(type, message) {
-      if (!span.isRecording()) return;
-      span.setAttribute('error.type', type);
-      span.setStatus({ code: api.SpanStatusCode.ERROR, message: message.slice(0, STATUS_CHARS_MAX).toWellFormed() });
-    },
-    end(time) {
-      try {
-        if (span.isRecording()) span.end(time);
-      } catch (error) {
-        warnOnce(error);
-      }
-    },
-  };
+class ApiSpan implements Span {
+  readonly isRecording: boolean;
+  readonly #api: typeof Otel;
+  readonly #span: Otel.Span;
+
+  constructor(api: typeof Otel, span: Otel.Span) {
+    this.isRecording = span.isRecording();
+    this.#api = api;
+    this.#span = span;
+  }
+
+  get context(): TraceContext {
+    return contextOf(this.#span);
+  }
+
+  set(attributes: Attributes): void {
+    if (this.#span.isRecording()) this.#span.setAttributes(attributes);
+  }
+
+  activate<T>(run: () => T): T {
+    const { context, trace, ROOT_CONTEXT } = this.#api;
+    return context.with(trace.setSpan(ROOT_CONTEXT, this.#span), run);
+  }
+
+  fail(type: string, message: string): void {
+    if (!this.#span.isRecording()) return;
+    this.#span.setAttribute('error.type', type);
+    this.#span.setStatus({ code: this.#api.SpanStatusCode.ERROR, message: message.slice(0, STATUS_CHARS_MAX).toWellFormed() });
+  }
+
+  end(time?: number): void {
+    try {
+      if (this.#span.isRecording()) this.#span.end(time);
+    } catch (error) {
+      warnOnce(error);
+    }
+  }
 }
 
 function contextOf(span: Otel.Span): TraceContext {

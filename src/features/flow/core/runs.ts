@@ -6,7 +6,7 @@ import {
   type Context,
   type Outcome,
   packTrace,
-  traceIds,
+  sampledIds,
   type Tried,
 } from '../../../ports/index.ts';
 import type { Refusal } from '../../../protocol/index.ts';
@@ -313,7 +313,7 @@ export class Runs {
     }
     work.suspend(item, 'suspended');
     const on = waiting.map(({ kind, name }) => `${kind} ${name}`.trim());
-    const ids = traceIds(item.trace.traceparent);
+    const ids = sampledIds(item.trace);
     out.audit({ kind: 'decision', body: { agent: record.agent, message: item.id, wait: waiting[0]!.kind, on, ...ids } });
     work.event(item, 'waiting', on.join(', '), out);
   }
@@ -341,7 +341,7 @@ export class Runs {
     if (done.state !== undefined) this.states.change(`${agent}/${work.laneOf(item)}`, done.state, done.stateParts ?? 0, out);
     const said = emitted.slice(0, AUDITED_TYPES_MAX).map(({ type }) => type);
     const { trace } = item;
-    const ids = traceIds(trace.traceparent);
+    const ids = sampledIds(trace);
     const body: Record<string, Json> = { agent, took, message: item.id, said, tries: item.failures + 1, ...ids };
     if (emitted.length > said.length) body['said_count'] = emitted.length;
     if (edition !== undefined) body['edition'] = edition;
@@ -395,7 +395,7 @@ export class Runs {
     const fallsBack = isLast && isFault && this.editions.isTrial(item) && agent.kind !== 'once';
     if (isLast && !fallsBack) return work.giveUp(item, refusal, context, out);
     const about = { agent: agent.name, took: record.type, message: item.id, attempt: item.failures + 1 };
-    const ids = traceIds(item.trace.traceparent);
+    const ids = sampledIds(item.trace);
     out.audit({ kind: 'decision', body: { ...about, failed: refusal.reason, detail: refusal.detail, ...ids } });
     work.event(item, 'failed', refusal.detail, out);
     listFailure(item, { ...refusal, at: now });

@@ -6,7 +6,7 @@
  *               └───────┘
  */
 import { assert, type Id, type Json, type Millis, PassingMap } from '../../../kernel/index.ts';
-import { type ColdEffects, type Context, type Effects, packTrace, traceIds } from '../../../ports/index.ts';
+import { type ColdEffects, type Context, type Effects, packTrace, sampledIds } from '../../../ports/index.ts';
 import { carryingBlobs, type Contract, makeEnvelope, type Refusal } from '../../../protocol/index.ts';
 import { Approvals, type Held, isHeld, OUTPUT_AGENT } from './approvals.ts';
 import { Archive } from './archive.ts';
@@ -422,7 +422,7 @@ export class Workload {
     const idempotencyKey = `again ${letter}${item?.record.resultId === undefined ? '' : ` ${item.record.resultId}`}`;
     const more = { correlation, causation: correlation, approvals, idempotencyKey, traceparent: packTrace(message) };
     out.bury(makeEnvelope(this.contracts.get(type)!, data, { ...spoken, ...more }), refusal, item?.record.tries ?? []);
-    const ids = traceIds((item?.trace ?? message).traceparent);
+    const ids = sampledIds(item?.trace ?? message);
     const body = { agent, took: type, message: id, gave_up: refusal.reason, detail: refusal.detail, ...ids };
     out.audit({ kind: 'decision', body: item?.record.usage === undefined ? body : { ...body, usage: item.record.usage } });
   }
