@@ -18,8 +18,9 @@ type Warn = (detail: string) => void;
  * that flushes before the process ends; it never rejects.
  */
 export async function startTraceExport(resource: Attributes, warn: Warn): Promise<() => Promise<void>> {
+  let exporter: Sdk.SpanExporter | undefined;
   try {
-    if (!isTracing() && isAskedFor()) await register(resource, warn);
+    if (!isTracing() && isAskedFor()) exporter = await register(resource, warn);
   } catch (error) {
     warn(`traces are not exported: ${messageOf(error)}`);
   }
@@ -27,7 +28,8 @@ export async function startTraceExport(resource: Attributes, warn: Warn): Promis
     if (!isTracing()) return;
     const late = Promise.withResolvers<void>();
     const timer = setTimeout(late.reject, FLUSH_MS, new Error(`the collector has not taken them within ${FLUSH_MS / 1000} s`));
-    await Promise.race([flushSpans(), late.promise]).catch((error: unknown) =>
+    const flushed = flushSpans().then(() => exporter?.forceFlush?.()); // the provider does not wait for a batch in flight
+    await Promise.race([flushed, late.promise]).catch((error: unknown) =>
       warn(`the last spans were not exported: ${describe(error)}`),
     );
     clearTimeout(timer);
@@ -52,7 +54,7 @@ function isAskedFor(): boolean {
   return true;
 }
 
-async function register(defaults: Attributes, warn: Warn): Promise<void> {
+async function register(defaults: Attributes, warn: Warn): Promise<Sdk.SpanExporter> {
   const [api, hooks, core, otlp, resources, sdk] = await Promise.all([
     import('@opentelemetry/api'),
     import('@opentelemetry/context-async-hooks'),
@@ -76,8 +78,9 @@ async function register(defaults: Attributes, warn: Warn): Promise<void> {
     .defaultResource()
     .merge(resources.resourceFromAttributes(own))
     .merge(resources.detectResources({ detectors: [resources.resourceAttributesEnvDetector, resources.serviceNameEnvDetector] }));
+  const exporter = new otlp.OTLPTraceExporter();
   const processor = new sdk.BatchSpanProcessor({
-    exporter: new otlp.OTLPTraceExporter(),
+    exporter,
     maxQueueSize: countOf('BSP_MAX_QUEUE_SIZE', 2_048, warn),
     maxExportBatchSize: countOf('BSP_MAX_EXPORT_BATCH_SIZE', 512, warn),
     scheduledDelayMillis: countOf('BSP_SCHEDULE_DELAY', 5_000, warn),
@@ -88,6 +91,7 @@ async function register(defaults: Attributes, warn: Warn): Promise<void> {
   api.trace.setGlobalTracerProvider(
     new sdk.TracerProvider({ resource, sampler: samplerOf(sdk, warn), spanProcessors: [processor] }),
   );
+  return exporter;
 }
 
 function samplerOf(sdk: typeof Sdk, warn: Warn): Sdk.Sampler {
