@@ -125,7 +125,10 @@ class RemoteAgent {
     const { TaskState, taskStateToJSON } = this.#sdk;
     const { signal } = this.#ctx;
     const isRunning = (task: Task | null): boolean =>
-      task?.status?.state === TaskState.TASK_STATE_SUBMITTED || task?.status?.state === TaskState.TASK_STATE_WORKING;
+      task?.status?.state === TaskState.TASK_STATE_SUBMITTED ||
+      task?.status?.state === TaskState.TASK_STATE_WORKING ||
+      // A fleet behind `skein a2a` continues by itself once a person has decided.
+      (task?.status?.state === TaskState.TASK_STATE_AUTH_REQUIRED && Array.isArray(task.metadata?.['approvals']));
     let task = fresh ?? (await this.#read(id));
     if (fresh === null && (task === null || task.status?.state === TaskState.TASK_STATE_CANCELED)) return null;
     for (let ms: number = POLL_MS.first; isRunning(task); ms = Math.min(POLL_MS.max, ms * 1.5))
