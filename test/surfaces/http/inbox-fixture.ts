@@ -1,4 +1,5 @@
 // What the tests of the inbox put in it.
+import { expect } from 'vitest';
 import { agent, defineContract, fleet, NonRetryableError, openMemory, Type } from '../../../src/index.ts';
 import { listHosts, readDecisions } from '../../../src/platform/index.ts';
 
@@ -34,10 +35,10 @@ export function ledgerOf(home, label) {
 
 /** Waits until the inbox has this many items of a kind, and returns them. */
 export async function itemsOf(api, kind, count = 1) {
-  for (; ; await new Promise((resolve) => setTimeout(resolve, 200))) {
-    const items = (await api.get(`/inbox?kind=${kind}`)).body.items.filter((one) => one.kind === kind);
-    if (items.length === count) return items.map(({ item }) => item);
-  }
+  let items;
+  const read = async () => (items = (await api.get(`/inbox?kind=${kind}`)).body.items).filter((one) => one.kind === kind);
+  await expect.poll(read, { interval: 200 }).toHaveLength(count);
+  return items.flatMap((one) => (one.kind === kind ? [one.item] : []));
 }
 
 export const letterPath = ({ host, key }) => `/dead-letters/${encodeURIComponent(host)}/${encodeURIComponent(key)}`;

@@ -10,6 +10,9 @@ import { Halt, HALTS } from './halts-state.ts';
 import { HALT_ROUTES } from './halts.ts';
 import { Alert, ALERTS } from './inbox-alerts.ts';
 import { Conflict, CONFLICT_ROUTES, CONFLICTS } from './inbox-conflicts.ts';
+import { Source } from './inbox-sources.ts';
+import { readerOf } from './runs-data.ts';
+import { HeldChange, heldChanges } from './runs-held.ts';
 
 /** By urgency, except that an alert of the severity `ticket` comes last. */
 const KINDS = ['unreadable', 'alert', 'halt', 'approval', 'change', 'dead-letter', 'conflict'] as const;
@@ -24,10 +27,18 @@ const InboxItem = Type.Union([
   itemOf('alert', Alert),
   itemOf('halt', Halt),
   itemOf('approval', Approval),
+  itemOf('change', HeldChange),
   itemOf('dead-letter', DeadLetter),
   itemOf('conflict', Conflict),
 ]);
 type InboxItem = Static<typeof InboxItem>;
+
+const CHANGES = new Source<HeldChange>('the runs', 1000, async (context, reading) => {
+  await reading.add('the runs', () => heldChanges(context));
+  const reader = await readerOf(context);
+  for (const { row } of reader === null ? [] : await reader.digests(await reader.numbers()))
+    if (row.phase === 'unreadable') reading.unreadable.push(`run ${row.run} could not be read: ${row.reason}`);
+});
 
 export const INBOX_ROUTES: readonly Route[] = [
   route({
@@ -66,16 +77,18 @@ async function readInbox(context: ApiContext): Promise<InboxItem[]> {
     ALERTS.read(context),
     HALTS.read(context),
     APPROVALS.read(context),
+    CHANGES.read(context),
     DEAD_LETTERS.read(context),
     CONFLICTS.read(context),
   ]);
-  const [alerts, halts, approvals, letters, conflicts] = readings;
+  const [alerts, halts, approvals, changes, letters, conflicts] = readings;
   const unreadable = new Set(readings.flatMap((one) => one.unreadable));
   return [
     ...[...unreadable].map((detail): InboxItem => ({ kind: 'unreadable', id: detail, since: null, item: { detail } })),
     ...alerts.items.map((item): InboxItem => ({ kind: 'alert', id: `${item.subject} ${item.detail}`, since: null, item })),
     ...halts.items.map((item): InboxItem => ({ kind: 'halt', id: item.cluster ? `cluster ${item.id}` : item.id, since: item.at, item })),
     ...approvals.items.map((item): InboxItem => ({ kind: 'approval', id: item.id, since: item.requestedAt, item })),
+    ...changes.items.map((item): InboxItem => ({ kind: 'change', id: `${item.run} ${item.task}`, since: item.since, item })),
     ...letters.items.map((item): InboxItem => ({ kind: 'dead-letter', id: `${item.host} ${item.key}`, since: item.at, item })),
     ...conflicts.items.map((item): InboxItem => ({ kind: 'conflict', id: `${item.memory} ${item.id}`, since: item.sides[0]!.at, item })),
   ];
