@@ -1,16 +1,16 @@
 /** The console in a real browser, before a real mesh. */
 import { request as send } from 'node:http';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { type LiveMesh, openMesh, serveMesh } from '../../../src/index.ts';
+import { type LiveMesh, openMesh } from '../../../src/index.ts';
 import { repository } from '../../features/run/repositories.ts';
 import { type Api, startApi } from '../http/fixture.ts';
+import { shop } from '../http/shop.ts';
 import { type ConsolePage, noChromium, openConsole } from './harness.ts';
 
 describe.skipIf(noChromium)('the console in a browser (chromium)', { timeout: 120_000 }, () => {
   let api: Api;
   let ui: ConsolePage;
   let mesh: LiveMesh;
-  let control: { close(): Promise<void> };
 
   beforeAll(async () => {
     api = await startApi({ cwd: repository('console', { 'sum.js': '// the sum\n' }) });
@@ -18,7 +18,6 @@ describe.skipIf(noChromium)('the console in a browser (chromium)', { timeout: 12
   }, 120_000);
   afterAll(async () => {
     const closed = await Promise.allSettled([ui?.close()]);
-    await control?.close();
     await mesh?.close();
     await api?.close();
     expect(closed).toMatchObject([{ status: 'fulfilled' }]);
@@ -28,9 +27,6 @@ describe.skipIf(noChromium)('the console in a browser (chromium)', { timeout: 12
     await ui.goto('/mesh');
     await ui.see('No mesh is running');
     mesh = await openMesh({ agents: 60, home: api.home, hosts: 1, measured: false });
-    const server = await serveMesh(api.cwd, () => {});
-    server.up(mesh);
-    control = server;
     await ui.see('60 of 60 synthetic agents active', 'h1');
     await ui.page.click('.map rect');
     await ui.press('Freeze');
@@ -50,18 +46,30 @@ describe.skipIf(noChromium)('the console in a browser (chromium)', { timeout: 12
     expect(await mesh.status()).toMatchObject({ frozen: ['sector/0'] });
   });
 
-  it('halts only when the button is held', async () => {
+  it('lists the named members of a running fleet', async () => {
+    const running = await shop().open({ home: api.home });
+    try {
+      await ui.see(/till.*up.*shop\.intent\.reprice\.v1/s, '.table');
+      await ui.checkScreen('shell-members');
+    } finally {
+      await running.close();
+    }
+  });
+
+  it('halts the mesh only when the button is held', async () => {
     const { page } = ui;
     await page.click('.halt');
-    await ui.see('Affected agents: 60 in the mesh.', 'dialog');
-    await ui.checkScreen('shell-halt');
-    await page.$eval('.hold', (button) => ['pointerdown', 'pointerup', 'click'].map((type) => button.dispatchEvent(new Event(type))));
-    expect(await page.isVisible('dialog .said')).toBe(false);
+    await ui.see('It reaches', 'dialog');
+    await ui.shot('shell-halt');
+    await page.$eval('.hold', (button) =>
+      ['pointerdown', 'pointerup', 'click'].map((type) => button.dispatchEvent(new Event(type))),
+    );
+    expect(await page.innerText('.halt-report')).toBe('');
     await page.hover('.hold');
     await page.mouse.down();
-    await ui.see('all is HALTED', 'dialog .said');
+    await ui.see('Everything is halted', 'dialog');
     await page.mouse.up();
-    await ui.see('skein resume halt/1', '.halted');
+    await ui.see('halt/1', '.halted');
   });
 
   it('lets nobody in without the token or under another name, and ends no halt', async () => {

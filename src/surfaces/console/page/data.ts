@@ -1,4 +1,4 @@
-/** What the page is told, as JSON, twice a second: the parts of other documents that it shows. */
+/** The parts of the numbered mesh's state that the page shows. */
 
 export interface Classes {
   readonly agentClass: number;
@@ -48,61 +48,6 @@ export interface Mesh {
     readonly counts: readonly number[];
   };
   readonly last: Operation | null;
-}
-
-export interface RunRow {
-  readonly run: string;
-  readonly phase: string;
-  readonly startedAt: number;
-  readonly tasks: number;
-  readonly landed: number;
-}
-
-export interface Attempt {
-  readonly fence: number;
-  readonly agent: string;
-  readonly outcome: string;
-  readonly violations: readonly { readonly rule: string; readonly detail: string }[];
-}
-
-export interface Run {
-  readonly run: string;
-  readonly phase: string;
-  readonly branch: string;
-  readonly durationMs: number;
-  readonly landed: number;
-  readonly limits: { readonly wallTimeMs: number };
-  readonly cost: { readonly spent: number; readonly cap: number | null; readonly unknownAttempts: number };
-  readonly tasks: readonly {
-    readonly id: string;
-    readonly title: string;
-    readonly state: string;
-    readonly detail: string;
-    readonly commit: string | null;
-    readonly attempts: readonly Attempt[];
-    readonly completion?: string;
-    readonly needsReview?: readonly { readonly kind: string; readonly detail: string }[];
-    readonly next?: string;
-  }[];
-  readonly halts: readonly Halt[];
-  readonly exit: { readonly why: string };
-}
-
-export interface Halt {
-  readonly id: string;
-  readonly scope: string;
-  readonly level: string;
-  readonly reason: string;
-}
-
-/** One line of the stream. */
-export interface Now {
-  readonly repository: string | null;
-  readonly mesh: Mesh | null;
-  readonly runs: readonly RunRow[];
-  /** The one that the page asked for, else the newest. */
-  readonly run: Run | null;
-  readonly halts: readonly Halt[];
 }
 
 /** What the page is made with. */

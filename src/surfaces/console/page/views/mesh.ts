@@ -5,20 +5,58 @@ import { isDark } from '../color-scheme.ts';
 import type { Answer, Boot, Mesh } from '../data.ts';
 import { decode, MeshMap } from '../map.ts';
 import { useStore } from '../store.ts';
-import { Action, type Area, Badge, clock, Empty, formatDuration, html, Load, PageHeader, Panel, percent, setQuery, Split, Stats, useEffect, useLive, useQuery, useRefusal, useState, type View, whole } from '../ui.ts';
+import {
+  Action,
+  type Area,
+  Badge,
+  clock,
+  Empty,
+  formatDuration,
+  html,
+  Load,
+  PageHeader,
+  Panel,
+  percent,
+  setQuery,
+  Split,
+  Stats,
+  type Page,
+  useData,
+  useEffect,
+  useLive,
+  useQuery,
+  useRefusal,
+  useState,
+  type View,
+  whole,
+} from '../ui.ts';
+import { Members } from './mesh-members.ts';
 import { MESH_STYLE } from './mesh-style.ts';
 
 const LOST = 4;
+const FLEETS_MS = 5000;
 const boot = JSON.parse(document.querySelector('#boot')!.textContent) as Boot;
 
 export const MESH: Area = { views: { '/mesh': MeshView }, css: MESH_STYLE };
 
+interface FleetRow {
+  readonly name: string;
+  readonly kind: string;
+  readonly state: string;
+}
+
 function MeshView(): View {
   const live = useLive<{ readonly mesh: Mesh | null }>('/mesh');
   const mesh = live.data?.mesh ?? null;
-  const none = html`<${Empty} title="No mesh is running" command="skein mesh up">A mesh lets many agents act at one target time.<//>`;
-  return html`${mesh === null && html`<${PageHeader} title="Mesh" />`}
-    <${Load} of=${live}>${() => (mesh === null ? none : html`<${NumberedMesh} mesh=${mesh} />`)}<//>`;
+  const list = useData<Page<FleetRow>>('/fleets?limit=500', FLEETS_MS);
+  const fleets =
+    list.data?.items.filter(({ kind, state }) => kind !== 'flow' && state !== 'stopped').map(({ name }) => name) ?? [];
+  const none = html`<${Empty} title="No mesh is running" command="skein mesh up --agents 600">
+    The members of a running fleet appear here, and so does a numbered mesh.
+  <//>`;
+  return html`${mesh === null && html`<${PageHeader} title="Mesh" lede="Agents and processes that can act at one target time." />`}
+    <${Load} of=${live}>${() => mesh !== null && html`<${NumberedMesh} mesh=${mesh} />`}<//>
+    ${live.data !== undefined && html`<${Load} of=${list}>${() => (fleets.length > 0 ? html`<${Members} fleets=${fleets} />` : mesh === null && none)}<//>`}`;
 }
 
 function NumberedMesh({ mesh }: { readonly mesh: Mesh }): View {
@@ -44,7 +82,8 @@ function NumberedMesh({ mesh }: { readonly mesh: Mesh }): View {
             strong(last.text.slice(0, 60)),
             ': ',
             strong(`${percent(last.inWindow, last.invited)} %`),
-            ` committed within ${last.windowMs} ms of the target time T, ${formatDuration(mesh.at - last.target)} ago`,
+            last.timed === false ? ' completed' : ` committed within ${last.windowMs} ms of the target time T`,
+            `, ${formatDuration(mesh.at - last.target)} ago`,
           ];
   const notes = [
     ...(status.openClusters > 0 ? [`${whole(status.openClusters)} clusters have an open circuit breaker`] : []),
@@ -53,16 +92,26 @@ function NumberedMesh({ mesh }: { readonly mesh: Mesh }): View {
     ...mesh.asked.map(({ job, asked, text }) => `job ${job} is waiting for ${asked.join(' or ')}: ${text}`),
   ];
   const incidents = mesh.incidents.map(
-    ({ at, where, agents, done }) => html`<li key=${at + where}><time>${clock(at)}</time><span><b>${where}</b> ${done}, ${whole(agents)} agents</span></li>`,
+    ({ at, where, agents, done }) =>
+      html`<li key=${at + where}>
+        <time>${clock(at)}</time><span><b>${where}</b> ${done}, ${whole(agents)} agents</span>
+      </li>`,
   );
   const aside = html`${chosen === null ? html`<p class="dim">Select a sector on the map to see its clusters and what healing it would do.</p>` : html`<${Sector} key=${chosen} sector=${chosen} mesh=${mesh} />`}
     <h2>Incidents</h2>
-    ${incidents.length === 0 ? html`<p class="dim">No incidents.</p>` : html`<ol class="feed">${incidents}</ol>`}`;
+    ${
+      incidents.length === 0
+        ? html`<p class="dim">No incidents.</p>`
+        : html`<ol class="feed">
+            ${incidents}
+          </ol>`
+    }`;
   const stats = [
     { label: 'Mean time to be ready', value: formatDuration(status.meanImpedanceMs) },
     { label: 'Offline', value: whole(status.offline), tone: status.offline > 0 ? 'bad' : undefined },
     { label: 'Conflicts, last hour', value: whole(status.conflictsHour), tone: status.conflictsHour > 0 ? 'review' : undefined },
-    last?.offUs != null && { label: 'Median delay after T', value: (last.offUs.p50 / 1000).toFixed(2), note: 'ms' },
+    last?.offUs != null &&
+      last.timed !== false && { label: 'Median delay after T', value: (last.offUs.p50 / 1000).toFixed(2), note: 'ms' },
   ];
   return html`<${PageHeader}
       title=${`${whole(there)} of ${whole(status.agents)} ${mesh.synthetic === true ? 'synthetic agents' : 'agents'} active`}
@@ -70,7 +119,12 @@ function NumberedMesh({ mesh }: { readonly mesh: Mesh }): View {
       lede=${lede}
     />
     <${Stats} items=${stats} />
-    ${notes.length > 0 && html`<ul class="notice tone-bad notes">${notes.map((note) => html`<li>${note}</li>`)}</ul>`}
+    ${
+      notes.length > 0 &&
+      html`<ul class="notice tone-bad notes">
+        ${notes.map((note) => html`<li>${note}</li>`)}
+      </ul>`
+    }
     <${Ask} />
     <${Split} label="Selected sector" aside=${aside}>
       <${Panel} title="Agents">
@@ -78,9 +132,16 @@ function NumberedMesh({ mesh }: { readonly mesh: Mesh }): View {
           ${moment.counts.map((count, state) => count > 0 && html`<li key=${state}><i class=${`sw s${state}`}></i>${boot.states[state]} <b>${whole(count)}</b></li>`)}
           <li class="hint">one cell per agent; a stronger colour means a slower agent</li>
         </ul>
-        <${MeshMap} moment=${moment} boot=${boot} dark=${dark} chosen=${chosen} choose=${(next: number) => setQuery({ sector: next })} />
+        <${MeshMap}
+          moment=${moment}
+          boot=${boot}
+          dark=${dark}
+          chosen=${chosen}
+          choose=${(index: number) => setQuery({ sector: index })}
+        />
         ${
           last !== null &&
+          last.timed !== false &&
           html`<div class="strips">
             <figure>
               <figcaption><b>Dispatch</b> when each class was sent the message, and when it was ready</figcaption>
@@ -107,7 +168,12 @@ function Ask(): View {
   };
   return html`<div class="row">
       <form class="search" onSubmit=${ask}>
-        <input type="search" aria-label="Ask or command" disabled=${refusal !== ''} placeholder=${refusal || 'Ask or command: what is happening in sector 7?'} />
+        <input
+          type="search"
+          aria-label="Ask or command"
+          disabled=${refusal !== ''}
+          placeholder=${refusal || 'Ask or command: what is happening in sector 7?'}
+        />
       </form>
     </div>
     ${said !== null && html`<div class="answer"><${Said} answer=${said} /><button type="button" class="button" onClick=${() => setSaid(null)}>Close</button></div>`}`;
@@ -132,7 +198,9 @@ function Sector({ sector, mesh }: { readonly sector: number; readonly mesh: Mesh
   const press = (verb: string) => async (): Promise<void> => setDone(await act([verb, target]));
   return html`<div class="panel-head">
       <h2>Sector ${sector}</h2>
-      <div class="row">${isFrozen && html`<${Badge}>frozen<//>`}${lost > 0 && html`<${Badge} tone="bad">${lost} offline<//>`}</div>
+      <div class="row">
+        ${isFrozen && html`<${Badge}>frozen<//>`}${lost > 0 && html`<${Badge} tone="bad">${lost} offline<//>`}
+      </div>
     </div>
     <p class="dim">${whole(all - lost)} of ${whole(all)} agents active</p>
     <div class="clusters">
@@ -140,7 +208,12 @@ function Sector({ sector, mesh }: { readonly sector: number; readonly mesh: Mesh
     </div>
     ${plan !== null && plan.says.length > 0 && html`<div class="notice said"><b>Heal plan</b>${plan.says.map((line) => html`<span>${line}</span>`)}</div>`}
     <div class="row">
-      <${Action} label="Heal" role="operator" run=${press('heal')} disabled=${lost === 0 && 'No agent of this sector is offline.'} />
+      <${Action}
+        label="Heal"
+        role="operator"
+        run=${press('heal')}
+        disabled=${lost === 0 && 'No agent of this sector is offline.'}
+      />
       <${Action} label="Freeze" role="operator" run=${press('freeze')} disabled=${isFrozen && 'This sector is frozen already.'} />
     </div>
     ${done !== null && html`<${Said} answer=${done} />`}
