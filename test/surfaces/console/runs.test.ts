@@ -8,6 +8,10 @@ describe.skipIf(noChromium)('with Chromium, the views of runs', { timeout: 240_0
   let run: Awaited<ReturnType<typeof startRun>>;
   let ui: ConsolePage;
   const open = (name: string) => ui.page.locator('.view').getByRole('link', { name }).first().click();
+  async function confirm(name: string) {
+    await ui.press(name);
+    await ui.page.locator('dialog[open]').waitFor({ state: 'detached', timeout: 120_000 });
+  }
   const showsAsText = async (selector: string) => {
     await ui.see(MARKUP, selector);
     expect(await ui.page.locator('.view img').count()).toBe(0);
@@ -26,11 +30,15 @@ describe.skipIf(noChromium)('with Chromium, the views of runs', { timeout: 240_0
   }, 120_000);
 
   it('lists the run, and draws its tasks and its cost', async () => {
+    await run.reaches('slow', 'working');
     await run.reaches('ci', 'held');
     await run.reaches('broken', 'open');
     await ui.checkView('/runs', { name: 'runs-list', shows: '1 change to review' });
     await ui.checkView('/runs/1', { name: 'runs-graph', shows: /\$0\.50\s+of \$5\.00/ });
     await showsAsText('.graph');
+    await ui.goto('/runs/1?q=nothing');
+    await ui.see('No tasks to show');
+    await ui.goto('/runs/1');
   });
 
   it('follows a transcript', async () => {
@@ -55,7 +63,7 @@ describe.skipIf(noChromium)('with Chromium, the views of runs', { timeout: 240_0
     await ui.see(/1000 \+\s+1000/, '.runs-diff');
     await ui.press('Reject…');
     await ui.page.getByLabel('Comment').fill('Once more');
-    await ui.press('Reject');
+    await confirm('Reject');
     await run.reaches('ci', 'held', 2);
   });
 
@@ -66,8 +74,7 @@ describe.skipIf(noChromium)('with Chromium, the views of runs', { timeout: 240_0
     await ui.page.locator('.view').getByRole('link', { name: 'ci', exact: true }).click();
     await ui.see('# again', '.runs-diff');
     await ui.press('Approve…');
-    await ui.press('Approve');
-    await run.reaches('ci', 'landed', 2);
+    await confirm('Approve');
     await ui.see('Approved: ci has landed', '.toasts');
     await ui.see('completion not verified; approved by ada');
 
@@ -76,7 +83,7 @@ describe.skipIf(noChromium)('with Chromium, the views of runs', { timeout: 240_0
     await ui.page.getByLabel('Title').fill('Write notes');
     await ui.page.getByLabel('Ids of tasks').fill('ci');
     await ui.checkScreen('runs-add');
-    await ui.press('Add task');
+    await confirm('Add task');
     await run.reaches('write-notes', 'landed');
     await ui.see(/write-notes\s+landed/, '.table');
   });
@@ -86,7 +93,7 @@ describe.skipIf(noChromium)('with Chromium, the views of runs', { timeout: 240_0
     await ui.press('Land…');
     await ui.see('ci, write-notes', 'dialog');
     await ui.checkScreen('runs-land');
-    await Promise.all([ui.page.waitForResponse(/\/land$/, { timeout: 120_000 }), ui.press('Land')]);
+    await confirm('Land');
     await ui.see('Landed: main is at', '.toasts');
     expect(git(run.top, 'rev-parse', 'main')).toBe(git(run.top, 'rev-parse', 'skein/1'));
     expect(await run.ledger()).toContainEqual(expect.objectContaining({ delivered: 'main', by: 'ada' }));
@@ -95,7 +102,7 @@ describe.skipIf(noChromium)('with Chromium, the views of runs', { timeout: 240_0
   it('cancels a task', async () => {
     await ui.goto('/runs/1/tasks/slow');
     await ui.press('Cancel task…');
-    await ui.press('Cancel task');
+    await confirm('Cancel task');
     await run.live.ended;
     await ui.see('cancelled by ada');
   });

@@ -28,6 +28,7 @@ describe('a run over HTTP', { timeout: 240_000 }, () => {
   afterAll(() => run?.close(), 120_000);
 
   it('shows the run, its tasks, and why one is held and one was rejected', async () => {
+    await run.reaches('slow', 'working');
     await run.reaches('ci', 'held');
     await run.reaches('broken', 'open');
     expect(await get('/runs')).toMatchObject({ items: [{ run: '1', phase: 'working', tasks: 4, held: 1 }], next: null });
@@ -37,7 +38,11 @@ describe('a run over HTTP', { timeout: 240_000 }, () => {
       next: ['skein review 1'],
     });
     const listed = (await pages('/runs/1/tasks?limit=3')).map(({ items }) => items.map(({ id }) => id));
-    expect([listed.length, listed.flat().length, new Set(listed.flat())]).toEqual([2, 4, new Set(['broken', 'ci', 'later', 'slow'])]);
+    expect([listed.length, listed.flat().length, new Set(listed.flat())]).toEqual([
+      2,
+      4,
+      new Set(['broken', 'ci', 'later', 'slow']),
+    ]);
     expect(await get('/runs/1/tasks?state=held&search=TUNE')).toMatchObject({
       total: 1,
       items: [{ title: `Tune CI ${MARKUP}` }],

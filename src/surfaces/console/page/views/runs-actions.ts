@@ -82,8 +82,11 @@ export function Decide({ run, task, change }: OfTask & { readonly change: string
     body: 'The next attempt receives this diff and your comment.',
     comment: 'required',
   };
-  const result = ({ task: { state, detail } }: Edited): string =>
-    state === 'landed' ? `Approved: ${task} has landed` : `Approved, but ${task} did not land (${labelOf(state)}). ${detail}`;
+  const approve = async (comment: string): Promise<void> => {
+    const { state, detail } = ((await decide('approve')(comment)) as Edited).task;
+    if (state !== 'landed')
+      throw new Error(`Your approval was recorded, but ${task} did not land (${labelOf(state)}). ${detail}`);
+  };
   return html`<${Action}
       label="Reject…"
       role="approver"
@@ -92,7 +95,14 @@ export function Decide({ run, task, change }: OfTask & { readonly change: string
       run=${decide('reject')}
       done=${`Rejected ${task}`}
     />
-    <${Action} label="Approve…" role="approver" kind="primary" confirm=${approval} run=${decide('approve')} done=${result} />`;
+    <${Action}
+      label="Approve…"
+      role="approver"
+      kind="primary"
+      confirm=${approval}
+      run=${approve}
+      done=${`Approved: ${task} has landed`}
+    />`;
 }
 
 export function Land({ run, landed }: { readonly run: string; readonly landed: number }): View {

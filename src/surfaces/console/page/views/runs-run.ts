@@ -78,10 +78,8 @@ export function RunView({ params: { run }, query }: ViewProps<'run'>): View {
   const found = useLive<Run>(path`/runs/${run}`);
   const { data } = found;
   const { state, q: search, around } = query;
-  const lede =
-    data &&
-    html`Started <${Time} at=${data.startedAt} /> on
-      <code>${data.branch}</code>${data.agents.length > 0 && ` with ${data.agents.join(', ')}`}`;
+  const where = data && ` on ${data.branch}${data.agents.length > 0 ? ` with ${data.agents.join(', ')}` : ''}`;
+  const lede = data && html`Started <${Time} at=${data.startedAt} />${where}`;
   const body = ({ alerts, states, baseline }: Run): View => {
     const options = Object.entries(states).map(([name, count]) => [name, `${labelOf(name)} (${whole(count)})`]);
     return html`${alerts.map((text) => html`<${Notice} tone="bad">${visible(text)}<//>`)}
