@@ -57,9 +57,9 @@ export async function startFleet(definition: FleetDefinition, how: OpenFleetOpti
     opened.promise,
     definition.outputs.map(({ type }) => type),
   );
-  const mesh = new MeshService({ definition, home, calls: client.promise, clock: how.clock, onEvent: report });
-  const server = new CommandServer(definition, partitionDirectory(home, name, 0), opened.promise, log, mesh);
   const telemetry = new Metrics();
+  const mesh = new MeshService({ definition, home, telemetry, calls: client.promise, clock: how.clock, onEvent: report });
+  const server = new CommandServer(definition, partitionDirectory(home, name, 0), opened.promise, log, mesh);
   const { options, internals } = definition.compose({ memory, remote: shard });
 
   let flow: Flow | null = null;

@@ -52,7 +52,17 @@ export async function startClusterFleet(
   const { clock = systemClock() } = how;
   const link = new ClusterMeshLink(node, clock, definition.retention);
   const calls = Promise.withResolvers<Partitions['calls']>();
-  const mesh = new MeshService({ definition, home, link, calls: calls.promise, cluster: node, clock, onEvent: report });
+  const telemetry = new Metrics();
+  const mesh = new MeshService({
+    definition,
+    home,
+    telemetry,
+    link,
+    calls: calls.promise,
+    cluster: node,
+    clock,
+    onEvent: report,
+  });
   let closing: Promise<void> | null = null;
   const closeAll = async (): Promise<void> => {
     stopping.abort();
@@ -75,7 +85,6 @@ export async function startClusterFleet(
   try {
     const regions = plug(await startRegions(node, definition, how));
     plug(await startHistory(node, definition.retention, regions.stores));
-    const telemetry = new Metrics();
     const control = plug(await startControl(node));
     const memory = plug(await startMemory(node, definition, stopping.signal, regions.own));
     const { store, nats, security } = how;

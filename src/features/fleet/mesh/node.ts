@@ -11,6 +11,7 @@ import {
   StorageError,
   TimeoutError,
 } from '../../../kernel/index.ts';
+import type { Telemetry } from '../../../ports/index.ts';
 import type * as protocol from '../../mesh/core/index.ts';
 import { Coordinator } from '../../mesh/core/index.ts';
 import type { FleetDefinition } from '../types.ts';
@@ -22,6 +23,7 @@ import { type Deed, MemberGuard, type Veto } from './guard.ts';
 import type { MeshLink } from './link.ts';
 import { MemberConnection } from './member-connection.ts';
 import { AGENT_LABEL, byName, handlingMember, HOST_LABEL, publicMember } from './member-info.ts';
+import { countResult } from './metrics.ts';
 import { type OperationLog, openOperationLog } from './operation-log.ts';
 import type { AttachedHost, HostLink, Sector } from './sector.ts';
 import type { ActResult, MeshMember } from './types.ts';
@@ -34,6 +36,7 @@ export interface MeshNodeOptions {
   /** Absent in an embedded fleet. */
   readonly link?: MeshLink | undefined;
   readonly clock?: MeshClock | undefined;
+  readonly telemetry: Telemetry;
 }
 
 interface OpenAct extends PromiseWithResolvers<ActResult> {
@@ -209,8 +212,11 @@ export class MeshNode implements Sector {
       case 'drop-host':
         this.#hosts.get(effect.host)?.dropped(effect.reason);
         return void this.#hosts.delete(effect.host);
-      case 'result':
-        return this.#endAct(effect.result.id)?.resolve(publicResult(effect.result, this.#options.link !== undefined));
+      case 'result': {
+        const result = publicResult(effect.result, this.#options.link !== undefined);
+        countResult(this.#options.telemetry, result);
+        return this.#endAct(result.id)?.resolve(result);
+      }
       case 'failed':
         return this.#endAct(effect.id)?.reject(errorOf(effect.failure, effect.message));
       case 'members':

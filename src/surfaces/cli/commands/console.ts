@@ -1,6 +1,7 @@
 /** `skein console`: serves the HTTP API and the console for a state directory or a cluster. */
 import { existsSync } from 'node:fs';
-import { makeHome } from '../../../platform/index.ts';
+import { isLoopback, makeHome } from '../../../platform/index.ts';
+import { monitoringMount } from '../../http/index.ts';
 import type { Parsed } from '../../shared/flags.ts';
 import { homeOf } from '../../shared/home.ts';
 import { emit, type ExitCode, fail, type Surface, wantsJson } from '../../shared/surface.ts';
@@ -15,7 +16,8 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
   if (!home.ok) return fail(surface, json, home.problem);
   // The token's file must be ignored by git.
   if (existsSync(home.value)) makeHome(home.value);
-  const served = await startApiServer('console', flags, surface, { ...listen.value, home: home.value });
+  const mounts = [monitoringMount(isLoopback(listen.value.host) && flags.text('public-url') === null)];
+  const served = await startApiServer('console', flags, surface, { ...listen.value, home: home.value, mounts });
   if (!served.ok) return fail(surface, json, served.problem);
   const { url } = served.value;
   const stopped = new Promise<void>((resolve) => surface.onSignal(() => resolve()));
