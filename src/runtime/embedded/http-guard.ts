@@ -37,7 +37,14 @@ export function createGuardedServer(
   options: GuardOptions,
   listener: (request: IncomingMessage, response: ServerResponse) => unknown,
 ): Server {
-  const { host, tls = null, bodyBytesMax = 2 ** 20, requestMsMax = 30_000, requestsPerSecond = 500, refuse = refuseInJson } = options;
+  const {
+    host,
+    tls = null,
+    bodyBytesMax = 2 ** 20,
+    requestMsMax = 30_000,
+    requestsPerSecond = 500,
+    refuse = refuseInJson,
+  } = options;
   const publicUrl = URL.parse(options.publicUrl ?? '');
   const { anyHost = () => publicUrl === null && !isLoopback(host) } = options;
   const { credentialOf = ({ headers }) => headers.authorization } = options;
@@ -63,7 +70,10 @@ export function createGuardedServer(
     }
     const isAuthenticated = options.isAuthenticated?.(request) === true;
     if (!client.take(isAuthenticated))
-      return [429, `more than ${isAuthenticated ? AUTHENTICATED_PER_SECOND : requestsPerSecond} requests per second from this address`];
+      return [
+        429,
+        `more than ${isAuthenticated ? AUTHENTICATED_PER_SECOND : requestsPerSecond} requests per second from this address`,
+      ];
     return Number(length) > bodyBytesMax ? [413, `the request body exceeds ${bodyBytesMax} bytes`] : null;
   }
 
@@ -103,7 +113,11 @@ export function refuseInJson(response: ServerResponse, status: number, error: st
 
 function addressOf({ headers, socket }: IncomingMessage, behindProxy: boolean): string {
   // The earlier entries are whatever the client sent.
-  const forwarded = behindProxy ? String(headers['x-forwarded-for'] ?? '').split(',').at(-1)! : '';
+  const forwarded = behindProxy
+    ? String(headers['x-forwarded-for'] ?? '')
+        .split(',')
+        .at(-1)!
+    : '';
   const address = forwarded.trim().slice(0, 64) || (socket.remoteAddress ?? '');
   if (address.includes('.')) return address.replace(/:\d+$/, '');
   // One IPv6 subscriber has a whole /64.

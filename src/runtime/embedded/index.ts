@@ -153,6 +153,7 @@ export { type CommandStream, commandStream, type TwoWay } from './command-stream
 export { exposition, type Measured, Metrics } from './metrics.ts';
 export { makeHome } from './home.ts';
 export { type Readiness, serveHealth, type HealthServer, answerHealth, listen } from './health-server.ts';
+export { createGuardedServer, type GuardOptions, isLoopback, refuseInJson } from './http-guard.ts';
 export { PureThread } from './pure.ts';
 export { SqliteRegister, type SqliteRegisterOptions } from './register.ts';
 export { SqliteQuery } from './query.ts';

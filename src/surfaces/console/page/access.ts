@@ -21,11 +21,16 @@ interface Methods {
   readonly passkeys: boolean;
 }
 
+interface Answer<T> {
+  readonly data?: T;
+  readonly problem?: Problem;
+}
+
 const post = <T>(url: string, body: unknown = {}): Promise<T> => call(url, { method: 'POST', body });
 
 /** Reads again when `version` changes. */
-function useAnswer<T>(url: string, version = 0): { readonly data?: T; readonly problem?: Problem } {
-  const [state, setState] = useState<{ readonly data?: T; readonly problem?: Problem }>({});
+function useAnswer<T>(url: string, version = 0): Answer<T> {
+  const [state, setState] = useState<Answer<T>>({});
   useEffect(() => {
     void call<T>(url).then(
       (data) => setState({ data }),
@@ -50,8 +55,8 @@ function Account(): View {
   // Reloading leaves none of the data in the page.
   const signOut = (): unknown => start(() => post('/auth/logout').then(() => location.reload()));
   return html`${data?.passkeys === true && roles.includes('approver') && html`<${Passkeys} />`}
-    ${how === 'oidc' && html`<p><button type="button" class="button" onClick=${signOut}>Sign out</button></p>`}
-    ${problem !== null && html`<${Failure} problem=${problem} />`}`;
+  ${how === 'oidc' && html`<p><button type="button" class="button" onClick=${signOut}>Sign out</button></p>`}
+  ${problem !== null && html`<${Failure} problem=${problem} />`}`;
 }
 
 function Passkeys(): View {
@@ -73,13 +78,17 @@ function Passkeys(): View {
   };
   const edit = (event: Event): void => setCode((event.target as HTMLInputElement).value);
   const failure = problem ?? list.problem;
-  return html`<p>Approving and resuming need a passkey. ${list.data && `You have ${plural(list.data.items.length, 'passkey')}.`}</p>
+  return html`<p>
+      Approving and resuming need a passkey. ${list.data && `You have ${plural(list.data.items.length, 'passkey')}.`}
+    </p>
     ${
       code === null
         ? html`<p><button type="button" class="button" aria-busy=${isPending} onClick=${ask}>Register a passkey</button></p>`
         : html`<form class="stack" onSubmit=${register}>
             <p>The server has written a one-time code to its log. Ask the person who runs it.</p>
-            <label class="field">Registration code<input ref=${focus} autocomplete="off" required value=${code} onInput=${edit} /></label>
+            <label class="field"
+              >Registration code<input ref=${focus} autocomplete="off" required value=${code} onInput=${edit}
+            /></label>
             <p><button type="submit" class="button primary" aria-busy=${isPending}>Create passkey</button></p>
           </form>`
     }

@@ -95,7 +95,8 @@ function tokensOf(value: unknown, secretIn: (file: unknown, at: string) => strin
     const roles = texts(given['roles'], `${at}.roles`).map((role) => choice(role, `${at}.roles`, ROLES));
     if (roles.length === 0) throw new Error(`${at}.roles is empty`);
     const token = secretIn(given['file'], `${at}.file`);
-    if (!/^[!-~]{16,}$/.test(token)) throw new Error(`the token in ${at}.file must have at least 16 ASCII characters and no spaces`);
+    if (!/^[!-~]{16,}$/.test(token))
+      throw new Error(`the token in ${at}.file must have at least 16 ASCII characters and no spaces`);
     return { name, token, roles };
   });
 }

@@ -69,11 +69,21 @@ export async function openPasskeys(home: string, publicUrl: string | null, log: 
       const person = admit(http);
       const response = (await readJson(http, Type.Object({}))) as RegistrationResponseJSON;
       const purpose = `${REGISTRATION} ${codes.get(person.name)?.code}`;
-      const result = await webauthn.verifyRegistrationResponse({ response, ...expected(person, purpose, http) }).catch(() => null);
+      const result = await webauthn
+        .verifyRegistrationResponse({ response, ...expected(person, purpose, http) })
+        .catch(() => null);
       if (result?.verified !== true || !codes.delete(person.name)) throw invalid();
       const { id, publicKey, counter } = result.registrationInfo.credential;
       const key = Buffer.from(publicKey).toString('base64url');
-      const path = writePasskey(home, { version: 1, person: person.name, site, id, publicKey: key, counter, createdAt: Date.now() });
+      const path = writePasskey(home, {
+        version: 1,
+        person: person.name,
+        site,
+        id,
+        publicKey: key,
+        counter,
+        createdAt: Date.now(),
+      });
       log(`${person.name} registered a passkey; to revoke it, delete ${path}`);
       return http.json({}, 201);
     });
@@ -117,7 +127,9 @@ export async function openPasskeys(home: string, publicUrl: string | null, log: 
 }
 
 function invalid(): ApiError {
-  return new ApiError(403, 'passkey-invalid', "the passkey's answer is invalid, expired or for another request", { next: 'try again' });
+  return new ApiError(403, 'passkey-invalid', "the passkey's answer is invalid, expired or for another request", {
+    next: 'try again',
+  });
 }
 
 /** Each challenge counts once, for one person and one purpose. */

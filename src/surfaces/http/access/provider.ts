@@ -29,13 +29,16 @@ export async function openProvider(settings: OidcSettings, redirectUri: string, 
       .discovery(issuer, clientId, undefined, authentication, { execute, timeout: TIMEOUT_SECONDS })
       .catch((error: unknown) => {
         discovered = undefined;
-        warn(`OIDC discovery at ${issuer.href} failed: ${causeOf(error)}. Check oidc.issuer; nobody can sign in until it answers`);
+        warn(
+          `OIDC discovery at ${issuer.href} failed: ${causeOf(error)}. Check oidc.issuer; nobody can sign in until it answers`,
+        );
         throw unavailable();
       }));
   await discover().catch(() => {});
   // Derived instead of stored, so that unfinished sign-ins take no memory.
   const key = randomBytes(32);
-  const derive = (use: string, attempt: string): string => createHmac('sha256', key).update(`${use} ${attempt}`).digest('base64url');
+  const derive = (use: string, attempt: string): string =>
+    createHmac('sha256', key).update(`${use} ${attempt}`).digest('base64url');
 
   return {
     async authorizationUrl(attempt) {
@@ -64,7 +67,8 @@ export async function openProvider(settings: OidcSettings, redirectUri: string, 
       } catch (error) {
         warn(`a sign-in at ${issuer.href} failed: ${causeOf(error)}`);
         const { error: code, code: kind, status } = error as Failure;
-        if (error instanceof TypeError || kind === 'OAUTH_TIMEOUT' || kind === 'OAUTH_RESPONSE_IS_NOT_CONFORM') throw unavailable();
+        if (error instanceof TypeError || kind === 'OAUTH_TIMEOUT' || kind === 'OAUTH_RESPONSE_IS_NOT_CONFORM')
+          throw unavailable();
         const said = /^\w{1,40}$/.test(code ?? '') ? ` (${code})` : '';
         const detail =
           code === 'invalid_client' || status === 401
@@ -92,5 +96,8 @@ function unavailable(): ApiError {
 function causeOf(failure: unknown): string {
   const { message, error, cause } = failure as Failure;
   const facts = [message, error, cause?.message || cause?.code, cause?.status].filter(Boolean);
-  return facts.join(': ').replaceAll(/[^ -~]/g, '?').slice(0, 500);
+  return facts
+    .join(': ')
+    .replaceAll(/[^ -~]/g, '?')
+    .slice(0, 500);
 }
