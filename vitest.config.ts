@@ -71,6 +71,8 @@ const LONG = [
   'test/surfaces/{console,http}/inbox.test.ts',
   'test/surfaces/{console/fleets,http/fleets,http/fleets-cluster}.test.ts',
   'test/surfaces/mcp/mcp.test.ts',
+  'test/surfaces/{mcp/mcp,a2a/a2a}-fleet.test.ts',
+  'test/surfaces/{http,console}/records.test.ts',
   'test/surfaces/http/{cluster,messages}.test.ts',
   'test/surfaces/report/browser.test.ts',
   'test/surfaces/{http/guard,http/oidc,console/access}.test.ts',

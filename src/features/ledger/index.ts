@@ -7,3 +7,7 @@ export { type PrunedHost, pruneHosts } from './prune.ts';
 export { stateAt, writeFork } from './fork.ts';
 export { type ClusterLedgers, proveInCluster, verifyCluster } from './verify-cluster.ts';
 export { explainInCluster, pruneCluster } from './cluster.ts';
+export { clusterLedgers, type LedgerSource, localLedgers } from './sources.ts';
+export { bodyOf, type ReadEntry, readEntry, searchLedgers } from './search.ts';
+export { decisionIn, type LedgerDecision } from './policy-decisions.ts';
+export { formatEntry } from './entry-text.ts';

@@ -91,9 +91,9 @@ export async function connectMemory(given: MemoryConnectionOptions): Promise<Mem
 export async function reachMemory(options: MemoryOptions, idleMs: number | null = null): Promise<MemoryAccess> {
   const connection = new Connection(options, idleMs);
   const { agent, card } = await connection.holder();
-  const methods = METHODS.map((method) => [method, (...args: unknown[]) => connection.call(method, args)]);
+  const methods = [...METHODS, 'recallRecords'].map((method) => [method, (...args: unknown[]) => connection.call(method, args)]);
   return {
-    ...(Object.fromEntries(methods) as Pick<Memory, (typeof METHODS)[number]>),
+    ...(Object.fromEntries(methods) as Pick<MemoryAccess, (typeof METHODS)[number] | 'recallRecords'>),
     agent,
     card,
     async say(contract, data, by = contract.type === memory.LearnIntent.type ? personAgent(options.realm) : agent) {

@@ -34,3 +34,4 @@ export { anEmbeddings } from './embeddings.ts';
 export { type Cipher, openValue, sealValue, passphraseCipher } from './shared/cipher.ts';
 export type { SharedRows } from './shared/rows.ts';
 export { type Unlearned, pendingDirectory, pendingFiles } from './unlearned.ts';
+export { type MemoryTarget, memoryTargets, searchedScopes, withMemory } from './targets.ts';

@@ -54,7 +54,10 @@ const INTENTS: readonly Contract[] = [
 ];
 
 /** The part of a memory that `skein memory` needs. */
-export type MemoryAccess = Pick<Memory, (typeof METHODS)[number] | 'agent' | 'card' | 'say' | 'close'>;
+export type MemoryAccess = Pick<Memory, (typeof METHODS)[number] | 'agent' | 'card' | 'say' | 'close'> & {
+  /** `recall` with the stored record of each result, so that nothing is read that the search may not return. */
+  recallRecords(request: memory.RecallRequest): Promise<memory.Recalled & { records: (memory.EngramRecord | null)[] }>;
+};
 
 /** The process that has a memory open. */
 export interface Holder extends Pick<Memory, 'agent' | 'card'> {
@@ -75,6 +78,10 @@ export function callMemory(
   return opened.serve(async () => {
     const name = METHODS.find((one) => one === method);
     if (name !== undefined) return (opened[name] as (...given: readonly unknown[]) => unknown)(...args);
+    if (method === 'recallRecords') {
+      const recalled = await opened.recall(args[0] as memory.RecallRequest);
+      return { ...recalled, records: recalled.found.map(({ id }) => opened.get(id)) };
+    }
     const [type, data, agent, key] = args;
     const contract = method === 'say' ? INTENTS.find((one) => one.type === type) : undefined;
     if (contract === undefined) throw new Error('the program that has this memory open does not support this command');

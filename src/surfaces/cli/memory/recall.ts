@@ -1,5 +1,5 @@
 /** `skein memory recall`: searches every memory of the state directory. */
-import type { MemoryAccess, MemoryOptions } from '../../../features/memory/index.ts';
+import { type MemoryAccess, type MemoryOptions, searchedScopes } from '../../../features/memory/index.ts';
 import type { Outcome } from '../../../platform/index.ts';
 import { memory } from '../../../contracts/index.ts';
 import { type Parsed, usage } from '../../shared/flags.ts';
@@ -86,7 +86,7 @@ async function recallFrom(targets: readonly Target[], flags: Parsed, request: me
     const all = await opened.scopes();
     const scope = await scopeOf(opened, flags, all);
     if (typeof scope === 'object' && scope !== null) return scope;
-    const searched = scope === null ? all.filter((each) => !each.startsWith('control/')).slice(0, 64) : [scope];
+    const searched = scope === null ? searchedScopes(all) : [scope];
     const recalled = await opened.recall({ ...request, scopes: searched });
     return {
       ok: true,

@@ -9,6 +9,7 @@ import { MEMBER_ROUTES } from './members.ts';
 import { MESH_ROUTES } from './mesh.ts';
 import { MESSAGE_ROUTES } from './messages.ts';
 import { OUTPUT_ROUTES } from './outputs.ts';
+import { RECORD_ROUTES } from './records.ts';
 import { RUN_ROUTES } from './runs.ts';
 import { SERVER_ROUTES } from './server.ts';
 
@@ -22,6 +23,7 @@ export const ROUTES: readonly Route[] = [
   ...EVENT_ROUTES,
   ...OUTPUT_ROUTES,
   ...MEMBER_ROUTES,
+  ...RECORD_ROUTES,
   ...ME_ROUTES,
   ...MESH_ROUTES,
   ...RUN_ROUTES,

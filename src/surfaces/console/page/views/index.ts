@@ -11,6 +11,9 @@ export { RUNS } from './runs.ts';
 export { FLEETS } from './fleets.ts';
 
 // Memory, policy and ledger
+export { LEDGER } from './ledger.ts';
+export { MEMORY } from './memory.ts';
+export { POLICY } from './policy.ts';
 
 // Mesh
 export { MESH } from './mesh.ts';

@@ -1,0 +1,36 @@
+/** What the routes that read ledgers share. */
+import type { TSchema } from 'typebox';
+import {
+  clusterLedgers,
+  type LedgerSource,
+  localLedgers,
+  type ReadEntry,
+  searchLedgers,
+} from '../../../features/ledger/index.ts';
+import { Type } from '../../../protocol/index.ts';
+import type { ApiContext } from '../context.ts';
+import { decodeCursor, encodeCursor, Page, PAGE_SIZE } from '../pagination.ts';
+
+export const Text = Type.Union([Type.String(), Type.Null()]);
+const Position = Type.Unsafe<Record<string, number>>(Type.Object({}, { additionalProperties: Type.Integer({ minimum: 0 }) }));
+
+/** The ledger of a cluster replaces the local one that it was imported from. */
+export async function ledgersOf(context: ApiContext): Promise<LedgerSource[]> {
+  const links = await Promise.all((await context.clusterFleets()).map((fleet) => context.cluster(fleet)));
+  const stored = await Promise.all(links.flatMap((link) => (link === null ? [] : [clusterLedgers(link)])));
+  return [...new Map([...localLedgers(context.home), ...stored.flat()].map((one) => [one.name, one])).values()];
+}
+
+export function ScannedPage<T extends TSchema>(item: T) {
+  const scanned = Type.Integer({ description: 'The entries that were searched. A page may be empty and still have a `next`' });
+  return Type.Object({ ...Page(item).properties, scanned });
+}
+
+export async function scanPage<T>(
+  sources: readonly LedgerSource[],
+  { cursor, limit = PAGE_SIZE }: { readonly cursor?: string; readonly limit?: number },
+  select: (entry: ReadEntry) => T | null,
+): Promise<{ items: T[]; scanned: number; next: string | null }> {
+  const page = await searchLedgers(sources, decodeCursor(cursor, Position), limit, select);
+  return { ...page, next: page.next && encodeCursor(page.next) };
+}

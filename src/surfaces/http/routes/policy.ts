@@ -1,0 +1,114 @@
+/** The active policy, and the policy decisions that the ledgers record. */
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { decisionIn } from '../../../features/ledger/index.ts';
+import { PolicyFiles, policyState } from '../../../platform/index.ts';
+import { Type } from '../../../protocol/index.ts';
+import type { ApiContext } from '../context.ts';
+import { notFound, unwrap } from '../errors.ts';
+import { PAGE } from '../pagination.ts';
+import { type Route, route } from '../route.ts';
+import { ledgersOf, ScannedPage, scanPage, Text } from './ledger-sources.ts';
+
+const RECORDED_MAX = 2_000;
+const Verdict = Type.Enum(['allowed', 'denied', 'held']);
+const Texts = Type.Array(Type.String());
+
+interface StoredSet {
+  readonly policies: readonly { readonly id: string; readonly text: string }[];
+  readonly packs: readonly unknown[];
+  readonly reviewers: readonly { readonly name: string }[];
+}
+
+interface Recorded {
+  readonly action: { readonly kind: string; readonly id: string };
+  readonly reason: string;
+  readonly policies?: readonly string[];
+}
+
+export const POLICY_ROUTES: readonly Route[] = [
+  route({
+    id: 'getPolicy',
+    method: 'GET',
+    path: '/policy',
+    summary: 'Read the active policy and its history',
+    role: 'viewer',
+    response: Type.Object({
+      active: Text,
+      rules: Type.Array(Type.Object({ id: Type.String(), text: Type.String() })),
+      packs: Type.Array(Type.Unknown(), { description: 'The guardrail packs' }),
+      reviewers: Texts,
+      history: Type.Array(Type.Object({ at: Type.Number(), kind: Type.String(), policy: Type.String(), by: Texts })),
+    }),
+    async handle({ context }) {
+      const files = await policyFilesOf(context);
+      const { active, changes } = unwrap(policyState(files));
+      const set = active === null ? null : (files.set(active) as StoredSet);
+      return {
+        active,
+        rules: set?.policies.map(({ id, text }) => ({ id, text })) ?? [],
+        packs: set?.packs ?? [],
+        reviewers: set?.reviewers.map(({ name }) => name) ?? [],
+        history: changes.map(({ record: { at, kind, policy }, by }) => ({ at, kind, policy, by })).toReversed(),
+      };
+    },
+  }),
+  route({
+    id: 'listPolicyDecisions',
+    method: 'GET',
+    path: '/policy/decisions',
+    summary: 'List the policy decisions in a ledger, newest first',
+    role: 'viewer',
+    query: Type.Object({
+      ...PAGE,
+      ledger: Type.String({ description: 'The name of a ledger. host/flow/NAME covers every partition of that fleet' }),
+      verdict: Type.Optional(Verdict),
+    }),
+    response: ScannedPage(
+      Type.Object({
+        ledger: Type.String(),
+        index: Type.Integer(),
+        at: Type.Number(),
+        verdict: Verdict,
+        action: Type.String(),
+        agent: Text,
+        reason: Type.String(),
+        rules: Type.Array(Type.String(), { description: 'Empty if no rule matched, or if the rules were not recorded' }),
+      }),
+    ),
+    async handle({ context, query }) {
+      const all = await ledgersOf(context);
+      const sources = all.filter(({ name }) => [name, /^(host\/flow\/[^/]+)\/\d+$/.exec(name)?.[1]].includes(query.ledger));
+      if (sources.length === 0) throw notFound(`there is no ledger "${query.ledger}"`);
+      let recorded: ReadonlyMap<string, readonly string[]> | undefined;
+      return scanPage(sources, query, (entry) => {
+        const decision = decisionIn(entry);
+        if (decision === null || (query.verdict ?? decision.verdict) !== decision.verdict) return null;
+        const { id, rules, ...rest } = decision;
+        const isRuled = id !== null && rest.reason !== 'own-work';
+        const known = isRuled ? (recorded ??= recordedRules(context.home)).get(`${id.split('@')[0]} ${rest.reason}`) : undefined;
+        return { ledger: entry.ledger, index: entry.index, at: entry.at, ...rest, rules: known ?? rules };
+      });
+    },
+  }),
+];
+
+/** By decision id and reason. The ledger names few rules, but the gate of the active policy records its recent decisions in full. */
+function recordedRules(home: string): ReadonlyMap<string, readonly string[]> {
+  const recorded = new PolicyFiles(home).decisions(RECORDED_MAX) as readonly Recorded[];
+  return new Map(recorded.map(({ action, reason, policies = [] }) => [`${action.kind}/${action.id} ${reason}`, policies]));
+}
+
+/** In a cluster, a temporary copy of the policy in its database, as for `skein policy`. */
+async function policyFilesOf(context: ApiContext): Promise<PolicyFiles> {
+  const link = await context.cluster();
+  if (link === null) return new PolicyFiles(context.home);
+  const { pullPolicy } = await import('../../../features/fleet/index.ts');
+  const copy = await context.shared('policy copy', () => {
+    const files = new PolicyFiles(mkdtempSync(join(tmpdir(), 'skein-policy-')));
+    return { files, pulling: null as Promise<unknown> | null, close: () => rmSync(files.home, { recursive: true, force: true }) };
+  });
+  await (copy.pulling ??= pullPolicy(link.database, copy.files).finally(() => (copy.pulling = null)));
+  return copy.files;
+}
