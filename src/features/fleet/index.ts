@@ -47,3 +47,4 @@ export { clusterOverview, embeddedOverview, type FleetOverview } from './inspect
 export { clusterSource, embeddedSource, type FleetSource, readOutline, type StoredOutline } from './inspect/source.ts';
 export { type MessageHistory, readHistory } from './inspect/timeline.ts';
 export { loadValue, previewValue } from './inspect/values.ts';
+export { MessageClient, type MessageState } from './message-client.ts';

@@ -1,23 +1,41 @@
-/** The A2A server: the agent card, bearer authentication and the JSON-RPC endpoint. `work.ts` turns the tasks into runs. */
+/** The A2A server: the agent card, bearer authentication and the JSON-RPC endpoint. Its tasks become runs, or messages of a fleet. */
+import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import type { AgentCard } from '@a2a-js/sdk';
-import type { ErrorRequestHandler } from 'express';
-import { openKeptRecords, type Outcome } from '../../platform/index.ts';
+import type { A2ARequestHandler } from '@a2a-js/sdk/server';
+import type { ErrorRequestHandler, Request } from 'express';
+import type { MessageClient } from '../../features/fleet/index.ts';
+import { createGuardedServer, openKeptRecords, type Outcome } from '../../platform/index.ts';
 import { Calls } from '../shared/calls.ts';
 import { authorityOf, hasToken } from '../shared/token.ts';
+import { type Caller, fleetHandler, fleetSkills } from './fleet-tasks.ts';
 import { KeptTasks, Work } from './work.ts';
 
-export interface A2aOptions {
+const FLEET_BODY_BYTES_MAX = 2 ** 20;
+
+interface RunOptions {
   readonly repository: string;
   readonly cwd: string;
+  /** The flags of every run. */
+  readonly runFlags: readonly string[];
+}
+
+export type A2aOptions = (RunOptions | { readonly fleet: MessageClient }) & {
   readonly version: string;
   readonly host: string;
   readonly port: number;
   /** The URL in the agent card; null for the listening address. */
   readonly publicUrl: string | null;
   readonly token: string;
-  /** The flags of every run. */
-  readonly runFlags: readonly string[];
+};
+
+type Sdk = NonNullable<Awaited<ReturnType<typeof load>>>;
+
+/** What does the tasks. `start` returns the number of those that it resumes. */
+interface Backend {
+  readonly handler: A2ARequestHandler;
+  start(): Promise<number>;
+  close(): Promise<void>;
 }
 
 export interface A2aServer {
@@ -29,78 +47,134 @@ export interface A2aServer {
 }
 
 export async function serveA2a(options: A2aOptions): Promise<Outcome<A2aServer>> {
-  const { host, port } = options;
+  const { host, port, publicUrl, token } = options;
   const sdk = await load();
   if (sdk === null) {
     const what = 'skein a2a needs the packages @a2a-js/sdk and express, which are not both installed';
     return { ok: false, problem: { kind: 'missing', what, details: [], next: 'npm install @a2a-js/sdk@1 express@5' } };
   }
-  const kept = await openKeptRecords(options.repository, 'a2a');
-  if (!kept.ok) return kept;
-  const { express, AgentCard, DefaultRequestHandler, DefaultExecutionEventBusManager, jsonRpcHandler, UserBuilder } = sdk;
-  const calls = new Calls(options.cwd);
-  const tasks = new KeptTasks(kept.value, sdk);
-  const buses = new DefaultExecutionEventBusManager();
-  const work = new Work({ sdk, calls, flags: options.runFlags, tasks, buses });
+  const { express, AgentCard, jsonRpcHandler } = sdk;
+  const card = { ...agentCard(options.version), ...('fleet' in options ? fleetCard(options.fleet) : {}) };
+  const backend: Outcome<Backend> =
+    'fleet' in options
+      ? { ok: true, value: { handler: fleetHandler(sdk, options.fleet, card), start: async () => 0, close: async () => {} } }
+      : await openRuns(sdk, options, card);
+  if (!backend.ok) return backend;
   const app = express();
-  const server = app.listen(port, host);
+  const isAuthenticated = ({ headers }: IncomingMessage): boolean => hasToken(headers, token);
+  const server = createGuardedServer({ host, publicUrl, isAuthenticated, refuse }, app).listen(port, host);
   const failure = await new Promise<Error | undefined>((resolve) => server.once('listening', resolve).once('error', resolve));
   if (failure !== undefined) {
-    await kept.value.close();
+    await backend.value.close();
     const what = `cannot listen on ${authorityOf(host, port)}: ${failure.message}`;
     return { ok: false, problem: { kind: 'missing', what, details: [], next: 'choose another port with --listen' } };
   }
   const url = `http://${authorityOf(host, (server.address() as AddressInfo).port)}/`;
-  const card = agentCard(options.publicUrl ?? url, options.version);
-  const handler = new DefaultRequestHandler(card, tasks, work, buses);
   // The SDK's handler sends the card's in-memory form, which strict clients reject.
-  app.get('/.well-known/agent-card.json', (_, response) => void response.json(AgentCard.toJSON(card)));
+  app.get('/.well-known/agent-card.json', (request, response) => {
+    const advertised = publicUrl ?? (isUnspecified(url) ? reachedAt(request) : url);
+    response.json(AgentCard.toJSON({ ...card, supportedInterfaces: [{ ...card.supportedInterfaces[0]!, url: advertised }] }));
+  });
   app.use((request, response, next) => {
-    if (hasToken(request.headers, options.token)) next();
+    if (isAuthenticated(request)) next();
     else response.status(401).set('WWW-Authenticate', 'Bearer').end();
   });
-  const waiting = await work.restore();
-  app.use(jsonRpcHandler({ requestHandler: handler, userBuilder: UserBuilder.noAuthentication }));
+  const waiting = await backend.value.start();
+  if ('fleet' in options) app.use(express.json({ limit: FLEET_BODY_BYTES_MAX }));
+  app.use(jsonRpcHandler({ requestHandler: backend.value.handler, userBuilder: callerOf }));
   app.use(answerError);
   const close = async (): Promise<void> => {
     server.close();
     server.closeAllConnections();
+    await backend.value.close();
+  };
+  return { ok: true, value: { url, waiting, close } };
+}
+
+/** Whether the host of a URL means "every interface", which no client can connect to. */
+export function isUnspecified(url: string): boolean {
+  return ['0.0.0.0', '[::]'].includes(URL.parse(url)?.hostname ?? '0.0.0.0');
+}
+
+/** The address by which this client has reached a server that listens on every interface. */
+export function reachedAt({ headers, socket }: IncomingMessage): string {
+  const named = `http://${headers.host ?? '0.0.0.0'}/`;
+  return isUnspecified(named) ? `http://${authorityOf(socket.localAddress!, socket.localPort!)}/` : `${new URL(named).origin}/`;
+}
+
+async function openRuns(sdk: Sdk, { repository, cwd, runFlags }: RunOptions, card: AgentCard): Promise<Outcome<Backend>> {
+  const kept = await openKeptRecords(repository, 'a2a');
+  if (!kept.ok) return kept;
+  const calls = new Calls(cwd);
+  const tasks = new KeptTasks(kept.value, sdk);
+  const buses = new sdk.DefaultExecutionEventBusManager();
+  const work = new Work({ sdk, calls, flags: runFlags, tasks, buses });
+  const close = async (): Promise<void> => {
     work.end();
     await calls.end();
     await kept.value.close();
   };
-  return { ok: true, value: { url, waiting, close } };
+  return {
+    ok: true,
+    value: { handler: new sdk.DefaultRequestHandler(card, tasks, work, buses), start: () => work.restore(), close },
+  };
+}
+
+/** All clients share one token, so none has a name. */
+async function callerOf({ headers, res }: Request): Promise<Caller> {
+  const left = new AbortController();
+  if (res!.destroyed) left.abort();
+  res!.once('close', () => left.abort());
+  return { isAuthenticated: false, userName: '', headers, signal: left.signal };
+}
+
+function refuse(response: ServerResponse, status: number, message: string, code = status < 500 ? -32_600 : -32_603): void {
+  response
+    .writeHead(status, { 'content-type': 'application/json' })
+    .end(JSON.stringify({ jsonrpc: '2.0', id: null, error: { code, message } }));
 }
 
 /** Express would answer with an HTML page that shows the stack trace. It recognises an error handler by its four parameters. */
 const answerError: ErrorRequestHandler = (error: Error & { status?: number; limit?: number }, _request, response, _next) => {
   const { status = 500, limit } = error;
   const message = status === 413 ? `the request is larger than ${limit} bytes` : status < 500 ? error.message : 'internal error';
-  response.status(status).json({ jsonrpc: '2.0', id: null, error: { code: status < 500 ? -32_600 : -32_603, message } });
+  refuse(response, status, message, error instanceof SyntaxError ? -32_700 : undefined);
 };
 
 async function load() {
   try {
-    const [core, server, transport, { default: express }] = await Promise.all([
+    const [core, errors, server, transport, { default: express }] = await Promise.all([
       import('@a2a-js/sdk'),
+      import('@a2a-js/sdk/errors'),
       import('@a2a-js/sdk/server'),
       import('@a2a-js/sdk/server/express'),
       import('express'),
     ]);
-    return { ...core, ...server, ...transport, express };
+    return { ...core, ...errors, ...server, ...transport, express };
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code !== 'ERR_MODULE_NOT_FOUND') throw error;
     return null;
   }
 }
 
-function agentCard(url: string, version: string): AgentCard {
+function fleetCard(fleet: MessageClient): Partial<AgentCard> {
+  return {
+    name: fleet.fleet,
+    description: `The agents of the Skein fleet ${fleet.fleet}. Its policy may reject a task, or hold it until a person approves it.`,
+    defaultInputModes: ['application/json'],
+    defaultOutputModes: ['application/json'],
+    skills: fleetSkills(fleet),
+  };
+}
+
+/** Its URL is set for each request. */
+function agentCard(version: string): AgentCard {
   const modes = { inputModes: ['text/plain'], outputModes: ['text/x-patch', 'application/json'] };
   return {
     name: 'Skein',
     description:
       'Makes changes to one repository. Agents work on each task in private clones, and only changes that pass the checks of the repository are returned.',
-    supportedInterfaces: [{ url, protocolBinding: 'JSONRPC', tenant: '', protocolVersion: '1.0' }],
+    supportedInterfaces: [{ url: '', protocolBinding: 'JSONRPC', tenant: '', protocolVersion: '1.0' }],
     provider: undefined,
     version,
     capabilities: { streaming: true, pushNotifications: false, extensions: [], extendedAgentCard: false },

@@ -1,7 +1,9 @@
-/** The MCP server, on standard input and output. Each tool call runs one `skein` command in a process of its own. */
+/** The MCP server, on standard input and output. A call runs one `skein` command in a process of its own, or goes to a fleet. */
 import type { CallToolResult, ServerContext } from '@modelcontextprotocol/server';
+import type { MessageClient } from '../../features/fleet/index.ts';
 import type { Outcome } from '../../platform/index.ts';
 import { Calls, parsed, tasksOf } from '../shared/calls.ts';
+import { registerFleetTools } from './fleet-tools.ts';
 import { RUN_TOOL, type Tool, TOOLS } from './tools.ts';
 
 const WAIT_S = 50; // many clients time out after a minute
@@ -15,10 +17,14 @@ export interface McpOptions {
   readonly version: string;
   /** The flags of every run that the client starts; null if it may start none. */
   readonly runFlags: readonly string[] | null;
+  /** The fleet whose contracts become tools. */
+  readonly fleet?: MessageClient | undefined;
+  /** The environment of the commands. */
+  readonly env?: NodeJS.ProcessEnv;
 }
 
 /** Starts serving. `close` also stops the commands that are still running. */
-export async function serveMcp({ cwd, version, runFlags }: McpOptions): Promise<Outcome<{ close(): Promise<void> }>> {
+export async function serveMcp({ cwd, version, runFlags, fleet, env }: McpOptions): Promise<Outcome<{ close(): Promise<void> }>> {
   const sdk = await load();
   if (sdk === null) {
     const what = 'skein mcp needs the package @modelcontextprotocol/server, which is not installed';
@@ -37,9 +43,10 @@ export async function serveMcp({ cwd, version, runFlags }: McpOptions): Promise<
           inputSchema: fromJsonSchema(tool.takes as unknown as Parameters<typeof fromJsonSchema>[0]),
           annotations: { readOnlyHint: tool.reads, destructiveHint: tool.name === 'halt', openWorldHint: tool === RUN_TOOL },
         },
-        (input, context) => callTool(tool, input, flags, context, calls),
+        (input, context) => callTool(tool, input, flags, context, calls, env),
       );
     }
+    if (fleet !== undefined) registerFleetTools(mcp, sdk, fleet);
     return mcp;
   });
   const close = async (): Promise<void> => {
@@ -71,6 +78,7 @@ async function callTool(
   more: readonly string[],
   { mcpReq: { signal, notify, _meta } }: ServerContext,
   calls: Calls,
+  env: NodeJS.ProcessEnv | undefined,
 ): Promise<CallToolResult> {
   const [name, ...words] = tool.args(input);
   const { tasks = [] } = input as { readonly tasks?: readonly string[] };
@@ -82,7 +90,7 @@ async function callTool(
       () => {},
     );
   };
-  const call = calls.start([name!, ...more, ...words, ...(tasks.length > 0 ? ['-'] : [])], onLine, tasksOf(tasks));
+  const call = calls.start([name!, ...more, ...words, ...(tasks.length > 0 ? ['-'] : [])], onLine, tasksOf(tasks), env);
   signal.addEventListener('abort', call.stop, { once: true });
   if (tool !== RUN_TOOL) return answer(await call.document);
   const wait = (input as { readonly wait_s?: number }).wait_s ?? WAIT_S;

@@ -1,8 +1,15 @@
 /** The commands for memory, flows, contracts and simulation, and those that serve other programs. */
 import type { FaultClass } from '../../../features/simulate/index.ts';
 import { HOME, RUN, YES } from '../../shared/flags.ts';
-import { ON_CLUSTER_FLEET } from './cluster-flags.ts';
+import { CLUSTER, ON_CLUSTER_FLEET } from './cluster-flags.ts';
 import type { Commands } from './command.ts';
+
+const EXPOSED_FLEET = {
+  fleet: { type: 'string', value: 'NAME', help: 'Let clients send messages to this running fleet' },
+  store: CLUSTER['store']!,
+  nats: CLUSTER['nats']!,
+  ...HOME,
+} as const;
 
 /** A record, so that the compiler checks the list against the simulator without help having to load it. */
 const FAULTS: Readonly<Record<FaultClass, true>> = {
@@ -224,15 +231,17 @@ export const INTEGRATIONS: Commands = {
     argumentsMax: 0,
     summary: 'Serve Skein as tools over the Model Context Protocol',
     description: [
-      'Runs an MCP server on standard input and output. The client can inspect runs, use memory and halt agents. With `--run` it can also start runs, which use the agents and limits of this command line. Needs the package `@modelcontextprotocol/server`.',
+      'Runs an MCP server on standard input and output. The client can inspect runs, use memory and halt agents. With `--run` it can also start runs, which use the agents and limits of this command line. With `--fleet` it has a tool for each contract that the fleet accepts. Needs the package `@modelcontextprotocol/server`.',
     ],
     flags: {
       run: { type: 'boolean', help: 'Let the client start runs. The flags of `skein run` apply only with this flag' },
+      ...EXPOSED_FLEET,
       ...RUN,
     },
     examples: [
       ['skein mcp', 'Serve the tools that start no agent'],
       ['skein mcp --run --agent claude --max-cost 5', 'Also allow runs, each with a budget of 5 USD'],
+      ['skein mcp --fleet shop', 'Also offer the contracts of the running fleet shop'],
     ],
     guide: 'guides/mcp.md',
     load: () => import('../commands/mcp.ts'),
@@ -242,7 +251,7 @@ export const INTEGRATIONS: Commands = {
     argumentsMax: 0,
     summary: 'Accept tasks over the Agent2Agent protocol',
     description: [
-      'Runs an A2A server until Ctrl-C, and prints its URL and bearer token. Each task becomes a run with the agents and limits of this command line, and the client receives the patch that passed the checks. Needs the packages `@a2a-js/sdk` and `express`.',
+      'Runs an A2A server until Ctrl-C, and prints its URL and bearer token. Each task becomes a run with the agents and limits of this command line, and the client receives the patch that passed the checks. With `--fleet`, each task becomes a message of that fleet instead. Needs the packages `@a2a-js/sdk` and `express`.',
     ],
     flags: {
       listen: { type: 'string', value: '[HOST:]PORT', help: 'Address to listen on', default: '127.0.0.1, any free port' },
@@ -252,9 +261,13 @@ export const INTEGRATIONS: Commands = {
         help: 'URL that the agent card advertises, such as that of a proxy',
         default: 'the listening address',
       },
+      ...EXPOSED_FLEET,
       ...RUN,
     },
-    examples: [['skein a2a --agent claude --max-cost 5 --listen 4100', 'Accept tasks on port 4100']],
+    examples: [
+      ['skein a2a --agent claude --max-cost 5 --listen 4100', 'Accept tasks on port 4100'],
+      ['skein a2a --fleet shop', 'Offer the contracts of the running fleet shop as skills'],
+    ],
     guide: 'guides/a2a.md',
     load: () => import('../commands/a2a.ts'),
   },

@@ -1,0 +1,158 @@
+/** A2A tasks that are the messages of a fleet. The fleet stores them, so any server for that fleet knows every task. */
+import type { IncomingHttpHeaders } from 'node:http';
+import type { AgentCard, AgentSkill, Message, SendMessageRequest, StreamResponse, Task } from '@a2a-js/sdk';
+import type { A2ARequestHandler, ServerCallContext, User } from '@a2a-js/sdk/server';
+import type { MessageClient, MessageState } from '../../features/fleet/index.ts';
+import { sha256Hex, SkeinError } from '../../kernel/index.ts';
+
+type Sdk = typeof import('@a2a-js/sdk') & typeof import('@a2a-js/sdk/errors');
+
+/** The SDK passes nothing else of a request on to its handler. */
+export interface Caller extends User {
+  readonly headers: IncomingHttpHeaders;
+  /** Aborted when the client leaves. */
+  readonly signal: AbortSignal;
+}
+
+const STATES: Readonly<Record<MessageState['state'], string>> = {
+  pending: 'TASK_STATE_WORKING',
+  held: 'TASK_STATE_AUTH_REQUIRED',
+  completed: 'TASK_STATE_COMPLETED',
+  denied: 'TASK_STATE_REJECTED',
+  failed: 'TASK_STATE_FAILED',
+  cancelled: 'TASK_STATE_CANCELED',
+};
+const JSON_TYPE = 'application/json';
+
+export function fleetSkills({ contracts }: MessageClient): AgentSkill[] {
+  return Array.from(contracts, ([id, { type, schema, resultSchema }]) => ({
+    id,
+    name: type,
+    description:
+      `Set metadata.skill to "${id}" and send one data part with this JSON Schema: ${JSON.stringify(schema)}` +
+      (resultSchema === null ? '' : `\nThe result has this JSON Schema: ${JSON.stringify(resultSchema)}`),
+    tags: [id],
+    examples: [],
+    inputModes: [JSON_TYPE],
+    outputModes: [JSON_TYPE],
+    securityRequirements: [],
+  }));
+}
+
+export function fleetHandler(sdk: Sdk, client: MessageClient, card: AgentCard): A2ARequestHandler {
+  const signalOf = ({ user }: ServerCallContext): AbortSignal => (user as Caller).signal;
+  const isOpen = ({ state }: MessageState): boolean => state === 'pending' || state === 'held';
+  const translate = (error: unknown): never => {
+    if (!(error instanceof SkeinError)) throw new sdk.A2AError('internal error');
+    if (error.code === 'not-found') throw new sdk.TaskNotFoundError(error.message);
+    throw new (/^(?:invalid-|payload-too-large)/.test(error.code) ? sdk.RequestMalformedError : sdk.A2AError)(error.message);
+  };
+  const messageIn = (task: string): string => {
+    if (/^[0-9a-f]{32}(?:\.[\w-]+)?$/.test(task)) return task.slice(0, 32);
+    throw new sdk.TaskNotFoundError('the fleet has no task with this id');
+  };
+
+  /** Returns the id of the task: that of the message, and the client's context id if it has one. */
+  async function send({ message, metadata }: SendMessageRequest, { user }: ServerCallContext): Promise<string> {
+    if (!message?.messageId) throw new sdk.RequestMalformedError('message.messageId is required');
+    if (message.taskId)
+      throw new sdk.UnsupportedOperationError('a client cannot change or approve a task: cancel it, or send a new one');
+    const [type, data] = contentOf(message, message.metadata?.['skill'] ?? metadata?.['skill']);
+    const options = { token: sha256Hex(`a2a ${JSON.stringify(message.messageId)}`), trace: (user as Caller).headers };
+    const id = await client.send(type, data, options).catch(translate);
+    return message.contextId ? `${id}.${Buffer.from(message.contextId).toString('base64url')}` : id;
+  }
+
+  function contentOf({ parts }: Message, skill: unknown): readonly [type: string, data: unknown] {
+    const all = [...client.contracts];
+    const named = skill === undefined ? all : all.filter(([id, { type }]) => skill === id || skill === type);
+    if (named.length !== 1)
+      throw new sdk.RequestMalformedError(`set metadata.skill to one of: ${all.map(([id]) => id).join(', ')}`);
+    const { type, schema } = named[0]![1];
+    const content = parts.length === 1 ? parts[0]!.content : undefined;
+    const isText = content?.$case === 'text' && (schema as { readonly type?: unknown }).type === 'string';
+    if (content?.$case === 'data' || isText) return [type, content.value];
+    throw new sdk.ContentTypeNotSupportedError(`${type} takes exactly one part, which must be a data part`);
+  }
+
+  function taskOf(id: string, now: MessageState): Task {
+    const contextId = id.length > 32 ? Buffer.from(id.slice(33), 'base64url').toString() : id;
+    const waits =
+      now.state === 'held' ? now.approvals.map((one) => `waiting for a person to decide ${one.id}: ${one.reason}`) : [];
+    const text = 'error' in now ? now.error : waits.join('\n');
+    const message = {
+      messageId: sha256Hex(JSON.stringify([id, text])),
+      role: 'ROLE_AGENT',
+      taskId: id,
+      contextId,
+      parts: [{ text }],
+    };
+    const hasResult = now.state === 'completed' && now.result !== null;
+    return sdk.Task.fromJSON({
+      id,
+      contextId,
+      status: { state: STATES[now.state], ...(text === '' ? {} : { message }) },
+      artifacts: hasResult ? [{ artifactId: 'result', name: 'result', parts: [{ data: now.result, mediaType: JSON_TYPE }] }] : [],
+      metadata: now.state === 'held' ? { approvals: now.approvals } : undefined,
+    });
+  }
+
+  /** `shown` is the state that the client has already. */
+  async function* stream(id: string, shown: MessageState, signal: AbortSignal): AsyncGenerator<StreamResponse, void> {
+    yield { payload: { $case: 'task', value: taskOf(id, shown) } };
+    let last = JSON.stringify(shown);
+    try {
+      for await (const now of client.watch(shown.id, signal)) {
+        if (JSON.stringify(now) === last) continue;
+        last = JSON.stringify(now);
+        const { contextId, status, artifacts, metadata } = taskOf(id, now);
+        const about = { taskId: id, contextId, metadata };
+        for (const artifact of artifacts)
+          yield { payload: { $case: 'artifactUpdate', value: { ...about, artifact, append: false, lastChunk: true } } };
+        yield { payload: { $case: 'statusUpdate', value: { ...about, status } } };
+      }
+    } catch (error) {
+      if (!signal.aborted) translate(error);
+    }
+  }
+
+  const noPush = (): Promise<never> => Promise.reject(new sdk.PushNotificationNotSupportedError());
+  return {
+    getAgentCard: async () => card,
+    async sendMessage(request, context) {
+      const id = await send(request, context);
+      let last: MessageState = { id: messageIn(id), state: 'pending' };
+      const waitMs = request.configuration?.returnImmediately === true ? 0 : Infinity;
+      try {
+        for await (last of client.watch(last.id, signalOf(context), waitMs)) if (last.state === 'held') break;
+      } catch (error) {
+        // Otherwise the message is stored, and the client needs its id.
+        if (error instanceof SkeinError && error.code === 'not-found') translate(error);
+      }
+      return taskOf(id, last);
+    },
+    async *sendMessageStream(request, context) {
+      const id = await send(request, context);
+      yield* stream(id, { id: messageIn(id), state: 'pending' }, signalOf(context));
+    },
+    async *resubscribe({ id }, context) {
+      const now = await client.state(messageIn(id), signalOf(context)).catch(translate);
+      if (!isOpen(now)) throw new sdk.UnsupportedOperationError('the task has ended: get it instead');
+      yield* stream(id, now, signalOf(context));
+    },
+    getTask: async ({ id }, context) => taskOf(id, await client.state(messageIn(id), signalOf(context)).catch(translate)),
+    async cancelTask({ id }, context) {
+      const before = await client.state(messageIn(id), signalOf(context)).catch(translate);
+      const after = isOpen(before) ? await client.cancel(before.id, signalOf(context)).catch(translate) : before;
+      if (isOpen(after) || after.state === 'cancelled') return taskOf(id, after);
+      throw new sdk.TaskNotCancelableError('the task has ended');
+    },
+    listTasks: () =>
+      Promise.reject(new sdk.UnsupportedOperationError("the tasks of a fleet are not listed: keep each task's id")),
+    getAuthenticatedExtendedAgentCard: () => Promise.reject(new sdk.UnsupportedOperationError('there is no extended card')),
+    createTaskPushNotificationConfig: noPush,
+    getTaskPushNotificationConfig: noPush,
+    listTaskPushNotificationConfigs: noPush,
+    deleteTaskPushNotificationConfig: noPush,
+  };
+}

@@ -1,0 +1,50 @@
+/** Connects `skein mcp` and `skein a2a` to the running fleet that `--fleet` names. */
+import { connectInHome } from '../../features/fleet/connection.ts';
+import { MessageClient } from '../../features/fleet/message-client.ts';
+import { SkeinError } from '../../kernel/index.ts';
+import type { Outcome } from '../../platform/index.ts';
+import { refuse } from '../../platform/problem.ts';
+import { type Parsed, usage } from '../shared/flags.ts';
+import { homeOf, isHomeNamed } from '../shared/home.ts';
+import type { Surface } from '../shared/surface.ts';
+import { givenAddress } from './cluster/address.ts';
+
+const START_MS = 3_000; // `skein up &` may be the command before this one
+const RECONNECT_MS = 30_000;
+
+export interface ExposedFleet {
+  readonly client: MessageClient;
+  /** The variables that lead another `skein` command to the same state directory and cluster. */
+  readonly env: Readonly<Record<string, string>>;
+  close(): Promise<void>;
+}
+
+/** Null without `--fleet`. */
+export async function exposedFleet(command: string, flags: Parsed, surface: Surface): Promise<Outcome<ExposedFleet | null>> {
+  const fleet = flags.text('fleet');
+  if (fleet === null) {
+    const stray = ['home', 'store', 'nats'].find((name) => flags.text(name) !== null);
+    return stray === undefined ? { ok: true, value: null } : usage(`--${stray} requires --fleet`, `skein help ${command}`);
+  }
+  const [home, given] = [homeOf(flags, surface, { create: true }), givenAddress(flags, surface)];
+  if (!home.ok) return home;
+  if (!given.ok) return given;
+  const address = given.value;
+  const env = {
+    ...(isHomeNamed(flags, surface) ? { SKEIN_HOME: home.value } : {}),
+    ...(address === null ? {} : { SKEIN_STORE: address.store }),
+    ...(address?.nats === undefined ? {} : { SKEIN_NATS: address.nats }),
+  };
+  try {
+    const nodes = address && (await import('../../features/fleet/cluster/fleet-connection.ts'));
+    const remote = await nodes?.connectToNodes({ ...address!, fleet, home: home.value }, START_MS, RECONNECT_MS);
+    const connection = remote?.connection ?? (await connectInHome(home.value, fleet, START_MS, RECONNECT_MS));
+    return {
+      ok: true,
+      value: { client: await MessageClient.open(connection, command), env, close: async () => remote?.close() },
+    };
+  } catch (error) {
+    if (!(error instanceof SkeinError)) throw error;
+    return refuse('missing', error.message, [], error.code === 'not-running' ? 'skein up' : `skein help ${command}`);
+  }
+}

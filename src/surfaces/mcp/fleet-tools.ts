@@ -1,0 +1,130 @@
+/** The tools for a running fleet: one for each contract that it accepts, and two to follow up on a message. */
+import type { CallToolResult, McpServer, ServerContext } from '@modelcontextprotocol/server';
+import type { MessageClient, MessageState } from '../../features/fleet/index.ts';
+import { messageOf, sha256Hex, SkeinError } from '../../kernel/index.ts';
+
+type Sdk = typeof import('@modelcontextprotocol/server');
+type Schema = Parameters<Sdk['fromJsonSchema']>[0];
+
+const WAIT_S = 50; // many clients time out after a minute
+const NAME_CHARS_MAX = 64;
+const ID = { type: 'string', pattern: '^[0-9a-f]{32}$', description: 'The id that a send tool returned' };
+const WAIT = { type: 'number', minimum: 0, maximum: 3600, description: `Seconds to wait for the result (default: ${WAIT_S})` };
+const KEY = {
+  type: 'string',
+  minLength: 1,
+  description: 'A repeat with the same key returns the first message, and sends nothing',
+};
+const NEXT: Partial<Record<MessageState['state'], string>> = {
+  pending: 'It is queued, running, or paused by a halt or a budget. Do not send it again: call get_result.',
+  held: 'A person must approve it. Tell the user, and do not approve it yourself or send it again. Call get_result later.',
+};
+
+interface Input {
+  readonly id: string;
+  readonly data: unknown;
+  readonly idempotency_key?: string;
+  readonly wait_s?: number;
+}
+
+export function registerFleetTools(mcp: McpServer, sdk: Sdk, client: MessageClient): void {
+  /** Clients see the contract's schema, but only the fleet validates against it, so that both agree with every other sender. */
+  const schemaOf = (make: (inner: unknown) => object, contract: unknown = {}) => {
+    const shown = (): Record<string, unknown> => ({ ...make(contract) });
+    return {
+      '~standard': { ...sdk.fromJsonSchema(make({}) as Schema)['~standard'], jsonSchema: { input: shown, output: shown } },
+    };
+  };
+  const follow = async (id: string, seconds: number, signal: AbortSignal, endsAtHold: boolean): Promise<MessageState> => {
+    let last: MessageState = { id, state: 'pending' };
+    for await (last of client.watch(id, signal, seconds * 1000)) if (endsAtHold && last.state === 'held') break;
+    return last;
+  };
+  const send = async (type: string, input: Input, { mcpReq: { signal, _meta: trace } }: ServerContext): Promise<MessageState> => {
+    const { data, idempotency_key: key, wait_s: seconds = WAIT_S } = input;
+    const id = await client.send(type, data, { key, trace });
+    return follow(id, seconds, signal, true).catch(async (error: unknown) => {
+      if (error instanceof SkeinError && error.code === 'not-found') throw error;
+      // Without a key, a client that gives up could never find the message again.
+      const isCancelled = signal.aborted && !(signal.reason instanceof sdk.SdkError);
+      if (isCancelled && key === undefined) return client.cancel(id, AbortSignal.timeout(WAIT_S * 1000));
+      return { id, state: 'pending' }; // it is stored, so an error must not make the client send it again
+    });
+  };
+  for (const [name, { type, schema, resultSchema, roles }] of client.contracts) {
+    const about = (schema as { readonly description?: string }).description ?? '';
+    const result =
+      resultSchema === null
+        ? {}
+        : roles.includes('offer')
+          ? resultSchema
+          : { anyOf: [nested(resultSchema, '/anyOf/0'), { type: 'null' }] };
+    const takes = (data: unknown): object =>
+      closed({ data: nested(data, '/properties/data'), idempotency_key: KEY, wait_s: WAIT }, 'data');
+    mcp.registerTool(
+      toolName(`send_${name}`),
+      {
+        description: `Sends ${type} to the agents of the fleet ${client.fleet}, and returns its result or state. ${about}`.trim(),
+        inputSchema: schemaOf(takes, schema),
+        outputSchema: schemaOf(stateSchema, result),
+      },
+      (input, context) => answer(send(type, input as Input, context)),
+    );
+  }
+  mcp.registerTool(
+    'get_result',
+    {
+      description: 'Returns the result or state of a message that was sent to the fleet earlier.',
+      inputSchema: schemaOf(() => closed({ id: ID, wait_s: WAIT }, 'id')),
+      outputSchema: schemaOf(stateSchema),
+      annotations: { readOnlyHint: true },
+    },
+    (input, { mcpReq }) => answer(follow((input as Input).id, (input as Input).wait_s ?? WAIT_S, mcpReq.signal, false)),
+  );
+  mcp.registerTool(
+    'cancel_message',
+    {
+      description: 'Cancels a message and the work that it has caused, and returns its state. What was done already stays done.',
+      inputSchema: schemaOf(() => closed({ id: ID }, 'id')),
+      outputSchema: schemaOf(stateSchema),
+      annotations: { idempotentHint: true },
+    },
+    (input, { mcpReq }) => answer(client.cancel((input as Input).id, mcpReq.signal)),
+  );
+}
+
+async function answer(pending: Promise<MessageState>): Promise<CallToolResult> {
+  try {
+    const state = await pending;
+    const structuredContent = { ...state, ...(state.state in NEXT ? { next: NEXT[state.state] } : {}) };
+    return { content: [{ type: 'text', text: JSON.stringify(structuredContent) }], structuredContent, isError: 'error' in state };
+  } catch (error) {
+    return { content: [{ type: 'text', text: messageOf(error) }], isError: true };
+  }
+}
+
+function closed(properties: object, required: string): object {
+  return { type: 'object', properties, required: [required], additionalProperties: false };
+}
+
+function stateSchema(result: unknown): object {
+  const text = { type: 'string' };
+  const state = { ...text, enum: ['pending', 'held', 'completed', 'denied', 'failed', 'cancelled'] };
+  const approvals = { type: 'array', items: { type: 'object', properties: { id: text, reason: text } } };
+  const properties = { id: text, state, result: nested(result, '/properties/result'), error: text, approvals, next: text };
+  return { type: 'object', properties, required: ['id', 'state'] };
+}
+
+/** A schema that is placed at `pointer` inside another: its references must start from there. */
+function nested(schema: unknown, pointer: string): unknown {
+  return JSON.parse(JSON.stringify(schema), (key, value: unknown) => {
+    if (typeof value !== 'string') return value;
+    if (key === '$schema') return undefined;
+    return key === '$ref' && /^#(?:\/|$)/.test(value) ? `#${pointer}${value.slice(1)}` : value;
+  });
+}
+
+/** Model APIs reject longer names. */
+function toolName(name: string): string {
+  return name.length <= NAME_CHARS_MAX ? name : `${name.slice(0, NAME_CHARS_MAX - 9)}_${sha256Hex(name).slice(0, 8)}`;
+}
