@@ -1,5 +1,6 @@
 import { CloudEvent, emitterFor, httpTransport, Mode } from 'cloudevents';
 import { afterAll, beforeAll, expect, test } from 'vitest';
+import { Calls } from '../../../src/surfaces/shared/calls.ts';
 import { type Api, startApi } from './fixture.ts';
 import { Note, shop, take } from './shop.ts';
 
@@ -14,7 +15,9 @@ const resultOf = async (id) => (await api.get(at(id, 'result?wait=300'))).body;
 
 test("a fleet's contracts come with their schemas", async () => {
   const { items } = (await api.get('/fleets/shop/contracts')).body;
-  expect(items.map(({ name, roles }) => `${name} ${roles}`).join()).toBe('note input,noted output,sold output,order offer,reprice action');
+  expect(items.map(({ name, roles }) => `${name} ${roles}`).join()).toBe(
+    'note input,noted output,sold output,order offer,reprice action',
+  );
   expect(items[3]).toMatchObject({ schema: { required: ['item'] }, resultSchema: { type: 'string' } });
 });
 
@@ -25,9 +28,16 @@ test('an idempotency key sends once, also beside other clients, and is refused f
   const done = { status: 200, body: { id, state: 'completed', result: 'one kettle' } };
   expect(await order('kettle', '?wait=300', { 'idempotency-key': '"k1"' })).toMatchObject(done);
   expect(await api.get(at(id, 'result'))).toMatchObject(done);
-  expect((await order('toaster', '', { 'idempotency-key': 'k1' })).body).toMatchObject({ status: 422, code: 'idempotency-conflict' });
+  expect((await order('toaster', '', { 'idempotency-key': 'k1' })).body).toMatchObject({
+    status: 422,
+    code: 'idempotency-conflict',
+  });
   const sent = await api.fleets[0].send(Note, 'shared', 'k2');
-  const again = await api.post('/fleets/shop/messages', { contract: Note.type, data: 'shared' }, { headers: { 'idempotency-key': 'k2' } });
+  const again = await api.post(
+    '/fleets/shop/messages',
+    { contract: Note.type, data: 'shared' },
+    { headers: { 'idempotency-key': 'k2' } },
+  );
   expect(again.body.id).toBe(sent.id);
 });
 
@@ -63,6 +73,14 @@ test('a waiting message is pending until it is signalled or cancelled', async ()
   expect(await results).toMatchObject([{ result: 'one custom hat in red' }, { state: 'cancelled' }]);
 });
 
+test('the ledger names who sent, signalled and cancelled a message', async () => {
+  const { id } = (await order('custom belt')).body;
+  await api.post(at(id, 'signals/size'), {}, { as: 'operator' });
+  await api.post(at(id, 'cancel'), undefined, { as: 'operator' });
+  const explained = await new Calls(api.cwd).start(['explain', id, `--home=${api.home}`]).document;
+  for (const text of ['was sent by ada', 'the signal size from ada', 'was cancelled by ada']) expect(explained).toContain(text);
+});
+
 test('more clients can wait than the fleet has connections, and each gets its own result', async () => {
   const ids = await Promise.all(Array.from({ length: 70 }, async (_, i) => (await order(`custom ${i}`)).body.id));
   const results = Promise.all(ids.map(resultOf));
@@ -90,7 +108,8 @@ test('outputs resume after Last-Event-ID, can be filtered, and a gap is an error
   expect(earliest.data.number).toBe((await api.fleets[0].status()).outputs.first);
 });
 
-const event = (id, more = {}) => new CloudEvent({ id, source: '/web', type: 'shop.intent.order.v1', data: { item: id }, ...more });
+const event = (id, more = {}) =>
+  new CloudEvent({ id, source: '/web', type: 'shop.intent.order.v1', data: { item: id }, ...more });
 async function emit(mode, one) {
   const emitter = emitterFor(httpTransport(`${api.origin}/api/v1/fleets/shop/events`), { mode });
   return JSON.parse((await emitter(one, { headers: { authorization: `Bearer ${api.token}` } })).body);
@@ -100,12 +119,22 @@ test('CloudEvents of the official SDK are deduplicated by source and id, in whic
   const { ids } = await emit(Mode.BINARY, event('mug'));
   expect((await resultOf(ids[0])).result).toBe('one mug');
   expect(await emit(Mode.STRUCTURED, event('mug'))).toEqual({ ids });
-  expect(await emit(Mode.STRUCTURED, event('mug', { data: Buffer.from('{"item":"mug"}'), datacontenttype: 'application/json' }))).toEqual({ ids });
+  expect(
+    await emit(Mode.STRUCTURED, event('mug', { data: Buffer.from('{"item":"mug"}'), datacontenttype: 'application/json' })),
+  ).toEqual({ ids });
   const other = await emit(Mode.BINARY, event('mug', { source: '/app' }));
   expect(other.ids).toEqual([expect.not.stringMatching(ids[0])]);
   const text = await emit(Mode.BINARY, event('text', { type: 'note', data: 'plain', datacontenttype: 'text/plain' }));
   expect((await resultOf(text.ids[0])).state).toBe('completed');
   expect((await emit(Mode.BINARY, event('png', { data: Buffer.from('x'), datacontenttype: 'image/png' }))).status).toBe(415);
+});
+
+test('a message continues the trace of its request, or of its event', async () => {
+  const [ofRequest, ofEvent] = ['a', 'b'].map((digit) => `00-${digit.repeat(32)}-${digit.repeat(16)}-01`);
+  expect((await order('trace', '?wait=300', { traceparent: ofRequest })).body.result).toContain('a'.repeat(32));
+  expect((await order('trace', '?wait=300', { traceparent: 'invalid' })).body.state).toBe('completed');
+  const { ids } = await emit(Mode.BINARY, event('trace', { traceparent: ofEvent }));
+  expect((await resultOf(ids[0])).result).toContain('b'.repeat(32));
 });
 
 test('a batch names the events that it refuses, and can be sent again', async () => {
@@ -121,7 +150,8 @@ test('a batch names the events that it refuses, and can be sent again', async ()
 
 test('the members of a fleet can be listed, act and answer', async () => {
   expect((await api.get('/fleets/shop/members')).body.items).toContainEqual(expect.objectContaining({ name: 'till' }));
-  const act = (factor) => api.post('/fleets/shop/actions', { contract: 'reprice', data: { factor } }, { headers: { 'idempotency-key': 'a' } });
+  const act = (factor) =>
+    api.post('/fleets/shop/actions', { contract: 'reprice', data: { factor } }, { headers: { 'idempotency-key': 'a' } });
   expect((await act(1.1)).body).toMatchObject({ id: 'a', counts: { invited: 1 }, members: [{ name: 'till' }] });
   expect((await act(2)).body).toMatchObject({ status: 409, code: 'conflict' });
   const gathered = await api.post('/fleets/shop/gathers', { contract: 'order', data: { item: 'pan' }, timeoutMs: 300_000 });

@@ -10,7 +10,8 @@ export const Reprice = defineContract('shop.intent.reprice.v1', Type.Object({ fa
 export function shop(options = {}) {
   const seller = agent('seller', { offers: [Order], outputs: [Sold] }, async ({ item }, ctx) => {
     if (item === 'unicorn') throw new NonRetryableError('there are no unicorns');
-    const extra = item.startsWith('custom') ? ` ${await ctx.waitForSignal('colour')}` : '';
+    const extra = item.startsWith('custom') ? ` ${String(await ctx.waitForSignal('colour'))}` : '';
+    if (item === 'trace') return ctx.message.traceparent ?? '';
     ctx.emit(Sold, { item });
     return `one ${item}${extra}`;
   });
