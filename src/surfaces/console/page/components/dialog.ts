@@ -11,6 +11,8 @@ export function Dialog(props: { readonly title: string; readonly onClose: () => 
   useLayoutEffect(() => {
     const opener = document.activeElement as HTMLElement | null;
     dialog.current!.showModal();
+    const first = document.activeElement;
+    if (first?.closest('.code') != null) dialog.current!.querySelector('textarea')?.focus(); // typing starts in the comment, not in a value
     return () =>
       queueMicrotask(() =>
         (opener?.isConnected === true ? opener : document.querySelector('main'))?.focus({ preventScroll: true }),

@@ -60,9 +60,7 @@ export function Timeline({ label, lanes }: { readonly label: string; readonly la
             >${lane.label}<//
           >
           <div>${lane.bars.map(draw)}</div>
-          <span class="dim"
-            >${lane.bars.length > 0 && formatDuration(extentOf(lane.bars)[1])}</span
-          >
+          <span class="dim">${lane.bars.length > 0 && formatDuration(extentOf(lane.bars)[1])}</span>
         </div>`,
     )}
     ${lanes.length > shown && html`<button type="button" class="more" onClick=${() => setShown(shown * 2)}>Show more (${whole(lanes.length - shown)} left)</button>`}
