@@ -106,7 +106,8 @@ test('with named operators, the server can halt, but no role lets it approve or 
   expect((await haltsIn(api.home).setOperators({ signers, resumeNeeds: 1 }, null)).ok).toBe(true);
   expect((await api.get('/halts/plan')).body).toMatchObject({ roles: ['risk'], serverCanResume: false });
   const [waiting] = await itemsOf(api, 'approval');
-  const { id } = (await api.post('/halts', {})).body;
+  const { id } = (await api.post('/halts', { reason: ' \0' })).body;
+  expect(id).toMatch(/^halt\//);
   for (const path of [`/approvals/${encodeURIComponent(waiting.id)}/approve`, `/halts/${encodeURIComponent(id)}/resume`])
     expect((await api.post(path)).body).toMatchObject({ status: 403, code: 'operator-key-required', next: expect.stringContaining('--key') });
   expect((await api.get('/halts')).body.total).toBe(1);

@@ -74,7 +74,9 @@ export const HALT_ROUTES: readonly Route[] = [
       warnings: Type.Array(Text, { description: 'What the halt did not reach' }),
     }),
     async handle({ context, person, body }) {
-      const args = [VERBS[body.level ?? 'HALTED'], `--reason=${body.reason ?? ''}`, '--', checkedScope(body.scope)];
+      // No reason may stop a halt: a flag cannot be empty, and an argument cannot hold a NUL.
+      const reason = (body.reason ?? '').replaceAll('\0', ' ').trim();
+      const args = [VERBS[body.level ?? 'HALTED'], ...(reason === '' ? [] : [`--reason=${reason}`]), '--', checkedScope(body.scope)];
       const report = await HALTS.change(context, () => context.command<Ordered>(person, args));
       const { id, scope, level, by, everybody } = report;
       const answers = report.answers.map(({ who, host, acknowledged, stopped, left, detail }) => {
