@@ -8,6 +8,8 @@ import { openModels } from '../../../src/features/models/index.ts';
 import { createGuardedServer, listen } from '../../../src/platform/index.ts';
 import { Clients } from '../../../src/runtime/embedded/http-guard-clients.ts';
 import { serveHealth } from '../../../src/runtime/embedded/index.ts';
+import { serveA2a } from '../../../src/surfaces/a2a/index.ts';
+import { newHome } from '../../features/fleet/running-fleets.ts';
 import { ask, startServer } from './access-fixture.ts';
 
 const TOKEN = 'sixteen-characters';
@@ -46,6 +48,16 @@ const SERVERS = [
     path: '/readyz',
     broken: '/metrics',
     start: async () => kept(await serveHealth(0, failing, () => READY)),
+  },
+  {
+    name: 'skein a2a',
+    path: '/.well-known/agent-card.json',
+    start: async () => {
+      const cwd = newHome();
+      const place = { repository: cwd, cwd, host: '127.0.0.1', port: 0, publicUrl: null };
+      const { value } = await serveA2a({ ...place, version: '1', token: TOKEN, runFlags: [] });
+      return kept({ ...value, origin: new URL(value.url).origin });
+    },
   },
   {
     name: 'skein models serve',
@@ -107,7 +119,9 @@ test('neither a flood nor wrong tokens lock out a caller who is signed in', asyn
 
 test('credentials that are tried at once count too, for a while', async () => {
   const requests = [];
-  const { origin } = await guarded({}, (request, response) => (request.url === '/held' ? requests.push(request) : response.end()));
+  const { origin } = await guarded({}, (request, response) =>
+    request.url === '/held' ? requests.push(request) : response.end(),
+  );
   const socket = connect(Number(new URL(origin).port), '127.0.0.1').on('error', () => {});
   for (let i = 0; i < 20; i++) socket.write(`GET /held HTTP/1.1\r\nHost: localhost\r\nAuthorization: Bearer ${i}\r\n\r\n`);
   await expect.poll(() => requests.length).toBe(20);
