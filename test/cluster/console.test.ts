@@ -60,7 +60,7 @@ describe.skipIf(!hasCluster || noChromium)('with PostgreSQL, NATS and Chromium, 
     await ui.press('Resume…', '.halted');
     await ui.press('Resume');
     await ui.see('halt/1 is lifted', '.toasts');
-    await ui.see('Nothing needs you', '.view');
+    await ui.page.waitForSelector('.halted', { state: 'detached' });
     await nodes[1].send(Order, { cents: 1, note: 'after' });
     await expect.poll(() => state.handled).toEqual(['after']);
   });

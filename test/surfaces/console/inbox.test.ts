@@ -49,6 +49,7 @@ describe.skipIf(noChromium)('with Chromium, the inbox', () => {
 
   it('approves a refund from the keyboard', async () => {
     await ui.goto('/inbox?kind=approval');
+    await gone('Dead letter');
     await ui.see('79.9', card('Approval'));
     await ui.page.keyboard.press('j');
     await ui.page.keyboard.press('a');
@@ -94,7 +95,8 @@ describe.skipIf(noChromium)('with Chromium, the inbox', () => {
     await ui.see('It reaches: host/flow/till.', '.halt-plan');
     await ui.page.getByLabel('Reason').fill(MARKUP);
     await ui.checkScreen('inbox-halt');
-    await ui.page.press('.hold', 'Enter');
+    await ui.page.$eval('.hold', (button) => ['pointerdown', 'pointerup', 'click'].map((type) => button.dispatchEvent(new Event(type))));
+    expect(await ui.page.textContent('.halt-report')).toBe('');
     await holdToHalt(ui);
     await ui.see(/halt\/1 is in force.*acknowledged\s+host\/flow\/till/s, 'dialog');
     await ui.press('Close');

@@ -79,7 +79,7 @@ export const CONFLICT_ROUTES: readonly Route[] = [
           throw notFound(`there is no open conflict ${params.conflict}: it may already have been resolved`);
         await opened.resolve(params.conflict, body, person.name);
       };
-      await CONFLICTS.change(context, () => withMemory(context, stored, resolve));
+      await CONFLICTS.change(context, () => reach(context, stored, resolve));
       return params;
     },
   }),
@@ -91,7 +91,7 @@ async function conflictsOf(context: ApiContext, stored: StoredMemory): Promise<r
   const known = await context.shared(`conflicts ${stored.ledger}`, () => ({ version: '', conflicts: [] as Conflict[] }));
   const version = records.map(({ value }) => value).join();
   if (version === known.version) return known.conflicts;
-  const open = records.length === 0 ? [] : await withMemory(context, stored, (opened) => opened.conflicts());
+  const open = records.length === 0 ? [] : await reach(context, stored, (opened) => opened.conflicts());
   const conflicts = open.map(({ id, scope, kind, about, question, sides }) => {
     const shown = sides.map((side) => ({ ...side, at: iso(side.at) }));
     return { memory: stored.ledger, id, scope, kind, about, question: question?.text ?? null, sides: shown };
@@ -99,14 +99,8 @@ async function conflictsOf(context: ApiContext, stored: StoredMemory): Promise<r
   return Object.assign(known, { version, conflicts }).conflicts;
 }
 
-async function withMemory<T>({ home }: ApiContext, stored: StoredMemory, use: (opened: MemoryAccess) => Promise<T>): Promise<T> {
-  const { reachMemory } = await import('../../../features/memory/index.ts');
-  const { host, realm, isEncrypted } = stored;
-  // Opening a plain memory with a passphrase would encrypt it.
-  const opened = await reachMemory({ home, realm, ...(host === null ? {} : { host }), ...(isEncrypted ? {} : { passphrase: '' }) });
-  try {
-    return await use(opened);
-  } finally {
-    await opened.close();
-  }
+async function reach<T>({ home }: ApiContext, stored: StoredMemory, use: (opened: MemoryAccess) => Promise<T>): Promise<T> {
+  const { withMemory } = await import('../../../features/memory/index.ts');
+  const { host, realm } = stored;
+  return withMemory({ options: { home, realm, ...(host === null ? {} : { host }) }, stored }, use);
 }

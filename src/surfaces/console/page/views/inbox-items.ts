@@ -130,7 +130,7 @@ function DeadLetterCard({ item, since }: Props<DeadLetter>): View {
     keyed('r', html`<${Action} label="Retry" role="operator" kind="primary" disabled=${retryPending && 'A retry is already pending.'} run=${() => api.post(`${address}/retry`)} done=${retried} />`),
   ];
   const title = type === '' ? `A timer of ${host}` : `${type} for ${fleet === null ? audience : `${fleet}/${audience.split('/').at(-1)}`}`;
-  const about = html`<span>${reason} after ${plural(attempts, 'attempt')}${retryPending && ', retry pending'}</span>${timeline(fleet, item.correlation)}`;
+  const about = html`<span>${plural(attempts, 'attempt')}, ${reason}${retryPending && ', retry pending'}</span>${timeline(fleet, item.correlation)}`;
   const attempt = (one: Attempt): View => html`<li><${Time} at=${one.at} /> <b>${one.reason}</b> <${Clipped} text=${one.detail} chars=${300} /></li>`;
   const details = ({ history, data }: Whole): View =>
     html`${data !== undefined && html`<${Json} value=${data} label="Message" />`}<ul>${history.map(attempt)}</ul>`;
