@@ -26,6 +26,7 @@ export {
 } from './surface.ts';
 export { type Call, Calls, parsed, tasksOf, flagsOfRun } from './calls.ts';
 export {
+  ACCESS,
   HOME,
   KEY,
   REMOTE,
