@@ -91,7 +91,7 @@ export class MessageClient {
   }
 
   /** Yields the current state and then each change, until the message has ended or `waitMs` have passed. */
-  async *watch(id: string, signal: AbortSignal, waitMs = Infinity): AsyncGenerator<MessageState> {
+  async *watch(id: string, signal: AbortSignal, waitMs: number = Infinity): AsyncGenerator<MessageState> {
     const until = performance.now() + waitMs;
     for (let last = ''; last === '' || performance.now() < until;) {
       // oxlint-disable-next-line no-await-in-loop -- polling for approvals

@@ -4,7 +4,6 @@ import type { MessageClient, MessageState } from '../../features/fleet/index.ts'
 import { messageOf, sha256Hex, SkeinError } from '../../kernel/index.ts';
 
 type Sdk = typeof import('@modelcontextprotocol/server');
-type Schema = Parameters<Sdk['fromJsonSchema']>[0];
 
 const WAIT_S = 50; // many clients time out after a minute
 const NAME_CHARS_MAX = 64;
@@ -32,7 +31,7 @@ export function registerFleetTools(mcp: McpServer, sdk: Sdk, client: MessageClie
   const schemaOf = (make: (inner: unknown) => object, contract: unknown = {}) => {
     const shown = (): Record<string, unknown> => ({ ...make(contract) });
     return {
-      '~standard': { ...sdk.fromJsonSchema(make({}) as Schema)['~standard'], jsonSchema: { input: shown, output: shown } },
+      '~standard': { ...sdk.fromJsonSchema(make({}))['~standard'], jsonSchema: { input: shown, output: shown } },
     };
   };
   const follow = async (id: string, seconds: number, signal: AbortSignal, endsAtHold: boolean): Promise<MessageState> => {

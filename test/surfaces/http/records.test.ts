@@ -69,7 +69,7 @@ describe('the records of a state directory', () => {
     for (const query of ['cursor=x', 'kind=x', 'correlation=x']) expect((await api.get(`${entries}?${query}`)).status).toBe(400);
   });
 
-  it('searches memories with provenance, and shows what the command line shows', async () => {
+  it('searches memories with provenance, and shows private scopes only to operators', async () => {
     const found = () => api.get('/memories/search?memory=fleet-shop&q=kettles').then(({ body }) => body.items);
     await expect.poll(found).toMatchObject([{ text: MARKUP, author: 'agent:shop/pay' }]);
     const other = await openMemory({ home: api.home, agent: 'agent:memory/other' });
@@ -80,11 +80,14 @@ describe('the records of a state directory', () => {
     const { items } = await read(api, '/memories/search?q=harbour');
     expect(items.find(({ text }) => text === 'a public harbour')).toMatchObject({ sources: [source], tags: ['sea'] });
     expect(JSON.stringify(items)).not.toContain('a private harbour');
+    expect((await api.get('/memories/search?scope=agent/other', { as: 'viewer' })).status).toBe(403);
+    const all = (await api.get('/memories/search?q=harbour', { as: 'operator' })).body.items;
+    expect(all.map(({ text }) => text)).toContain('a private harbour');
     const { found: shown } = await openContext({ surface: { ...processSurface(), cwd: api.cwd }, home: api.home }).command(
       { name: 'ada' },
       ['memory', 'recall', 'harbour'],
     );
-    expect(items.map(({ text }) => text)).toEqual(shown.filter(({ host }) => host === undefined).map(({ text }) => text));
+    expect(all.map(({ text }) => text)).toEqual(shown.filter(({ host }) => host === undefined).map(({ text }) => text));
   });
 
   it('keeps an encrypted memory closed without its passphrase', async () => {

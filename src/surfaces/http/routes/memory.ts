@@ -1,4 +1,4 @@
-/** The memories of the state directory. A search sees exactly what `skein memory recall` sees. */
+/** The memories of the state directory. An operator sees what `skein memory recall` sees, and anyone else only the scope `universal`. */
 import { MemoryRefused, memoryTargets, searchedScopes, withMemory } from '../../../features/memory/index.ts';
 import { Type } from '../../../protocol/index.ts';
 import { ApiError, notFound } from '../errors.ts';
@@ -59,21 +59,26 @@ export const MEMORY_ROUTES: readonly Route[] = [
       limit: Type.Optional(Type.Integer({ minimum: 1, maximum: 100, default: 25 })),
     }),
     response: Type.Object({ items: Type.Array(Hit), gaps: Texts, scopes: Texts }),
-    async handle({ context, query: { memory, q = '', scope, limit = 25 } }) {
+    async handle({ context, person, query: { memory, q = '', scope, limit = 25 } }) {
       const target = memoryTargets(context.home).find(({ options }) => options.host === memory);
       if (target === undefined) throw notFound(`there is no memory ${memory === undefined ? 'without a name' : `"${memory}"`}`);
       return withMemory(target, async (opened) => {
-        const all = await opened.scopes();
+        const stored = (await opened.scopes()).filter((each) => searchedScopes([each]).length > 0);
+        const mayRead = (name: string): boolean => person.roles.includes('operator') || name.startsWith('universal');
+        const all = stored.filter(mayRead);
+        if (scope !== undefined && !mayRead(scope)) throw new ApiError(403, 'denied', 'private scopes require the operator role');
         if (scope !== undefined && !all.includes(scope)) throw notFound(`the memory has no scope "${scope}"`);
+        const withheld = scope === undefined && all.length < stored.length ? ['Private scopes require the operator role, and were not searched.'] : [];
         const scopes = searchedScopes(scope === undefined ? all : [scope]);
+        if (scopes.length === 0) return { items: [], gaps: withheld, scopes };
         const { found, gaps, records } = await opened.recallRecords({ text: q, limit, hops: 1, scopes });
         const items = found.flatMap((hit, i) => {
           const record = records[i];
-          if (record == null) return []; // erased meanwhile
+          if (record == null || !mayRead(hit.scope)) return []; // erased meanwhile, or reached by a link
           const { tags, changed: changedAt, values: versions, sources, origin, imported } = record;
           return { ...hit, tags, changedAt, versions, sources, origin, importedAuthor: imported?.author ?? null };
         });
-        return { items, gaps, scopes: all.filter((each) => searchedScopes([each]).length > 0) };
+        return { items, gaps: [...gaps, ...withheld], scopes: all };
       }).catch((error: unknown) => {
         throw error instanceof MemoryRefused && error.reason === 'denied' ? new ApiError(403, 'denied', error.message) : error;
       });
