@@ -251,3 +251,24 @@ it('shows plain flows and shards', async () => {
     expect.objectContaining({ name: 'worker', capabilities: ['add'] }),
   );
 });
+
+it('knows the end of an input whose call was withdrawn, or whose message the policy gate refused', async () => {
+  const [Start, Ask] = ['start', 'ask'].map((name) => defineContract(name, Type.Object({ pays: Type.Boolean() })));
+  const Pay = defineContract('race.intent.pay.v1', Type.Object({}), { risk: 'gated' });
+  const agents = [
+    agent('caller', { inputs: [Start], outputs: [Pay] }, async (data, ctx) => {
+      await Promise.race([ctx.call(Ask, data), ctx.sleep(1)]);
+      if (data.pays) ctx.emit(Pay, {});
+    }),
+    agent('silent', { offers: [Ask] }, (_, ctx) => ctx.waitForSignal('never')),
+    agent('payer', { inputs: [Pay] }, () => {}),
+  ];
+  const flow = await openFlow({ home: api.home, name: 'race', inputs: [Start], agents });
+  onTestFinished(() => flow.close());
+  const sent = [await flow.send(Start, { pays: false }), await flow.send(Start, { pays: true })];
+  await flow.settled();
+  const [withdrawn, refused] = await Promise.all(sent.map(({ id }) => timeline(id, 'race')));
+  expect(withdrawn).toMatchObject({ state: 'completed', awaited: [] });
+  expect(refused).toMatchObject({ state: 'failed', deadLetters: [{ type: Pay.type }] });
+  expect(outlineOf(refused)).toContain('- dead-letter race.intent.pay.v1: failed');
+});

@@ -50,7 +50,13 @@ export async function readHistory(source: FleetSource, outline: StoredOutline, s
   const open = stored.flatMap(({ items }) => items.flatMap(({ key, value }) => rowOfItem(key, value) ?? []));
   const isOpen = ({ agent, message }: TimelineEvent): boolean => open.some((row) => row.id === message && row.agent === agent);
   const isCancelled = events.some(({ kind }) => kind === 'cancel');
-  const hasEnded = ({ agent, message }: TimelineEvent): boolean => isCancelled || ended.has(`${agent}/${message}`);
+  // A call whose caller ends is withdrawn without a record.
+  const calls = new Set(events.flatMap(({ kind, message, name }) => (kind === 'call' ? [`${message} ${name}`] : [])));
+  const isCall = (id: string): boolean => {
+    const { causation, type } = facts.messages.get(id)?.message ?? {};
+    return calls.has(`${causation} ${type}`);
+  };
+  const hasEnded = ({ agent, message }: TimelineEvent): boolean => isCancelled || isCall(message) || ended.has(`${agent}/${message}`);
   for (const event of events) if (event.status === 'waiting' && !isOpen(event) && hasEnded(event)) event.status = 'abandoned';
   const deadLetters = stored.flatMap(({ ledger, letters }) =>
     letters.map(({ value }) => {
@@ -61,8 +67,8 @@ export async function readHistory(source: FleetSource, outline: StoredOutline, s
   const input = [...facts.correlations].find((id) => facts.messages.has(id));
   const prunedBefore = Math.max(...stored.map((one) => one.prunedBefore));
   const isPruned = prunedBefore > 0 && (input === undefined || events[0]!.at < prunedBefore);
-  // A message may be between two partitions, or have moved on since the history was read. A call may be withdrawn without a record.
-  const isMoving = unfinished.size > 0 && facts.isComplete && !isPruned && !isCancelled && facts.letters.size === 0;
+  // A message may be between two partitions, or have moved on since the history was read.
+  const isMoving = facts.isComplete && !isPruned && !isCancelled && [...unfinished].some((item) => !isCall(item.slice(-32)));
   const hasFailed = [...facts.letters.keys()].some((key) => !facts.messages.has(key.slice(-32))) || deadLetters.length > 0;
   const final = isMoving ? 'running' : hasFailed ? 'failed' : isCancelled ? 'cancelled' : 'completed';
   const correlation = input ?? [...facts.correlations][0]!;
