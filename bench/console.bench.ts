@@ -3,7 +3,6 @@
  * over 10,000. A real fleet writes both stores, which takes minutes, so they are kept in `skein-console-bench` for the next run.
  */
 import { type ChildProcess, spawn } from 'node:child_process';
-import { once } from 'node:events';
 import { existsSync, mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
@@ -73,10 +72,16 @@ async function filled(count: number): Promise<string> {
   return home;
 }
 
+async function urlOf(server: ChildProcess): Promise<URL> {
+  for await (const line of createInterface({ input: server.stdout! })) {
+    const url = /"url": ?"(.+?)"/.exec(line)?.[1];
+    if (url !== undefined) return new URL(url);
+  }
+  throw new Error('skein console ended without printing its URL');
+}
+
 async function clientOf(server: ChildProcess): Promise<Get> {
-  const lines = createInterface({ input: server.stdout! });
-  const [line] = (await Promise.race([once(lines, 'line'), once(lines, 'close')])) as [string?];
-  const { origin, hash } = new URL((JSON.parse(line ?? '{}') as { url: string }).url);
+  const { origin, hash } = await urlOf(server);
   const headers = { authorization: `Bearer ${hash.slice('#k='.length)}` };
   return async (path) => {
     const response = await fetch(`${origin}/api/v1/fleets/growth${path}`, { headers });
