@@ -415,9 +415,10 @@ export class LiveMesh {
   /** Applies an operator action such as `heal`, `freeze` or `thaw`, without confirmation. */
   async operate(said: Omit<mesh.Operate, 'by'>): Promise<Json> {
     checkArgument('mesh.operate', 'said', said, is.object);
+    const isThaw = said.action === 'thaw';
     const done = this.#operate(said);
     // Queue the catch-up now, so that a broadcast issued during the thaw comes after it.
-    if (said.action === 'thaw') await this.#broadcaster.afterThaw(done);
+    if (isThaw) await this.#broadcaster.afterThaw(done);
     return done;
   }
 
