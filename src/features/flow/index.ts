@@ -52,7 +52,7 @@ export {
 } from './approval-store.ts';
 export { type FlowClient, inputsOf, type Input, acceptInput, anId, inputFor } from './client.ts';
 export { warnOfConflict } from './key-conflict.ts';
-export type { FlowHalt } from './halt-state.ts';
+export { type FlowHalt, haltOf } from './halt-state.ts';
 export { aName } from './operations.ts';
 export { aTimeout, newId, resultWithin } from './real-time.ts';
 export type { Acting, ActingOptions, ActionContext, ActionHandlers } from './actions.ts';

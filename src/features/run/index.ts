@@ -71,7 +71,7 @@ export { NO_CHECKS } from './io/checks/detect.ts';
 export { landRun } from './delivery/land-run.ts';
 export { type ChangedFile, changedFiles, filePatch } from './evidence/changed-files.ts';
 export { addTask, cancelTask } from './delivery/edit-tasks.ts';
-export { sendSigned } from './delivery/signed-commands.ts';
+export { sendSigned, personOf } from './delivery/signed-commands.ts';
 export { publishRun } from './delivery/publish-run.ts';
 export { haltScopes } from './halt-scopes.ts';
 export { withGoalModules } from './goal-modules.ts';

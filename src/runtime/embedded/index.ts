@@ -210,7 +210,7 @@ export { clearPendingHalt, isHaltPending, markHaltPending, PENDING_HALT } from '
 export { entryAt, realPath, removeAll, within } from './paths.ts';
 export { applyCommitRules } from './repository/commit-rules.ts';
 export { readCommit } from './repository/commits.ts';
-export { git, type GitOptions, repositoryAt, gitOk, runtimeDirectory } from './repository/git.ts';
+export { git, type GitOptions, repositoryAt, gitOk, runtimeDirectory, type GitResult } from './repository/git.ts';
 export { unlandedCommits } from './repository/landed.ts';
 export { taskSlug, runtimeGitOf } from './repository/names.ts';
 export { blobsOf } from './repository/read-tree.ts';
@@ -234,7 +234,7 @@ export { NewerFormatError, checkFileFormat } from './format-version.ts';
 export { pollHaltRecord } from './halt/poll.ts';
 export { placeholderNotes } from './agents/shell-line.ts';
 export { type StorePlace, StoreReader } from './store/store-reader.ts';
-export { privateDirectory } from './control/server.ts';
+export { privateDirectory, REQUEST_BYTES_MAX } from './control/server.ts';
 export { machineName } from './machine-name.ts';
 export { appendFollowed } from './halt/lease-stream.ts';
 export { temporaryOperator } from './halt/operator.ts';
