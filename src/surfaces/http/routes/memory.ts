@@ -68,7 +68,10 @@ export const MEMORY_ROUTES: readonly Route[] = [
         const all = stored.filter(mayRead);
         if (scope !== undefined && !mayRead(scope)) throw new ApiError(403, 'denied', 'private scopes require the operator role');
         if (scope !== undefined && !all.includes(scope)) throw notFound(`the memory has no scope "${scope}"`);
-        const withheld = scope === undefined && all.length < stored.length ? ['Private scopes require the operator role, and were not searched.'] : [];
+        const withheld =
+          scope === undefined && all.length < stored.length
+            ? ['Private scopes require the operator role, and were not searched.']
+            : [];
         const scopes = searchedScopes(scope === undefined ? all : [scope]);
         if (scopes.length === 0) return { items: [], gaps: withheld, scopes };
         const { found, gaps, records } = await opened.recallRecords({ text: q, limit, hops: 1, scopes });
