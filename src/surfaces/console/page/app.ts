@@ -47,10 +47,7 @@ function SignIn(): View {
     );
   };
   const form = html`<form class="stack" onSubmit=${submit}>
-    <p>
-      The token is missing or no longer valid. Open or paste the URL that <code>skein console</code> or
-      <code>skein up</code> printed.
-    </p>
+    <p>The token is missing or no longer valid. Open or paste the URL that <code>skein console</code> printed.</p>
     <label class="field">URL or token<input type="password" autocomplete="off" required /></label>
     <button type="submit" class="button primary">Sign in</button>
   </form>`;
