@@ -73,7 +73,7 @@ function Ledgers(): View {
     const checked = verification?.ledgers.filter((one) => one.name === name) ?? []; // an imported fleet has two
     if (checked.length === 0) return html`<span class="dim">not verified</span>`;
     if (checked.some(({ sound }) => !sound)) return html`<${Badge} tone="bad">failed<//>`;
-    return html`<${Badge} tone="ok">unchanged<//>
+    return html`<${Badge} tone="ok">unchanged<//>${' '}
       <span class="dim">${plural(checked.at(-1)!.entries, 'entry', 'entries')} checked</span>`;
   };
   const columns = [
