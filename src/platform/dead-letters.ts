@@ -56,7 +56,11 @@ export async function settleLetter(
       if (record === undefined) return null;
       const letter = JSON.parse(record.value) as host.DeadLetter;
       const value = action === 'drop' ? null : canonicalJson({ ...letter, retry: true });
-      return { write: { ...record, value }, body: { letter: key, done, by: person ?? 'operator' }, causation: host.messageIn(letter) };
+      return {
+        write: { ...record, value },
+        body: { letter: key, done, by: person ?? 'operator' },
+        causation: host.messageIn(letter),
+      };
     });
     if (isDone) return { ok: true, value: done };
     return refuse('refused', `dead letter ${key} does not exist: it may already have been retried or dropped`, [], 'skein dlq');

@@ -64,4 +64,13 @@ export {
   type PruneRecord,
 } from './history.ts';
 export { eachRecord, type KeyedValue, type RecordSource } from './record-source.ts';
-export { NO_TRACE, packTrace, parseTrace, sampledIds, type TraceContext, traceIds, traceOf, unpackTrace } from './trace-context.ts';
+export {
+  NO_TRACE,
+  packTrace,
+  parseTrace,
+  sampledIds,
+  type TraceContext,
+  traceIds,
+  traceOf,
+  unpackTrace,
+} from './trace-context.ts';

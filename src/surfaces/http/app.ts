@@ -136,7 +136,8 @@ async function answer(route: Route, http: Http, point: MountPoint, snapshots: Sn
   return stream(
     (async function* () {
       try {
-        for await (const { event, id, data } of result as AsyncIterable<ServerEvent>) yield formatEvent(event, data === undefined ? data : jsonOf(data), id);
+        for await (const { event, id, data } of result as AsyncIterable<ServerEvent>)
+          yield formatEvent(event, data === undefined ? data : jsonOf(data), id);
       } catch (error) {
         if (!signal.aborted) yield failure(error, signal);
       }

@@ -44,7 +44,8 @@ function withData(event: CloudEvent): CloudEvent {
   const { data = {}, data_base64: encoded, datacontenttype } = event;
   if (typeof encoded !== 'string') return { ...event, data };
   const bytes = Buffer.from(encoded, 'base64');
-  if (!isUtf8(bytes)) throw new ApiError(415, 'unsupported-media-type', `the data of the event ${event.id} is neither JSON nor text`);
+  if (!isUtf8(bytes))
+    throw new ApiError(415, 'unsupported-media-type', `the data of the event ${event.id} is neither JSON nor text`);
   return { ...event, data: dataOf(bytes.toString(), mediaType(datacontenttype ?? 'application/json')) };
 }
 

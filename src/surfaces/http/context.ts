@@ -44,11 +44,22 @@ export interface ApiContext {
   shared<T>(key: string, create: () => T | Promise<T>): Promise<T>;
 }
 
-export function openContext({ surface, home, cluster = {}, hasRuns = true }: ContextOptions): ApiContext & { close(): Promise<void> } {
+export function openContext({
+  surface,
+  home,
+  cluster = {},
+  hasRuns = true,
+}: ContextOptions): ApiContext & { close(): Promise<void> } {
   const resources = new Resources();
   const links = new FleetLinks(home, cluster, resources);
   const calls = new Calls(surface.cwd);
-  const env = { ...surface.env, SKEIN_API_TOKEN: undefined, SKEIN_OIDC_CLIENT_SECRET: undefined, SKEIN_HOME: home, ...clusterVariables(cluster) };
+  const env = {
+    ...surface.env,
+    SKEIN_API_TOKEN: undefined,
+    SKEIN_OIDC_CLIENT_SECRET: undefined,
+    SKEIN_HOME: home,
+    ...clusterVariables(cluster),
+  };
   let commands = 0;
   let noRepositoryUntil = 0;
   return {

@@ -95,7 +95,9 @@ describe.skipIf(noChromium)('with Chromium, the inbox', () => {
     await ui.see('It reaches: host/flow/till.', '.halt-plan');
     await ui.page.getByLabel('Reason').fill(MARKUP);
     await ui.checkScreen('inbox-halt');
-    await ui.page.$eval('.hold', (button) => ['pointerdown', 'pointerup', 'click'].map((type) => button.dispatchEvent(new Event(type))));
+    await ui.page.$eval('.hold', (button) =>
+      ['pointerdown', 'pointerup', 'click'].map((type) => button.dispatchEvent(new Event(type))),
+    );
     expect(await ui.page.textContent('.halt-report')).toBe('');
     await holdToHalt(ui);
     await ui.see(/halt\/1 is in force.*acknowledged\s+host\/flow\/till/s, 'dialog');

@@ -22,7 +22,10 @@ export function till() {
 export async function disputedMemory(home) {
   const memory = await openMemory({ home, host: 'notes' });
   const learn = (who, object, text) =>
-    memory.learn({ scope: 'universal', text, subject: 'the shipping time', relation: 'is', object }, { agent: `agent:memory/${who}` });
+    memory.learn(
+      { scope: 'universal', text, subject: 'the shipping time', relation: 'is', object },
+      { agent: `agent:memory/${who}` },
+    );
   await learn('ann', '2 days', `said the carrier ${MARKUP}`);
   await learn('bob', '5 days', 'said the customer');
   return memory;

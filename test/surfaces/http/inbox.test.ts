@@ -20,7 +20,12 @@ const ledger = () => ledgerOf(api.home, 'host/flow/till');
 test('an approval is bound to the message that was shown, is given once, and names the person', async () => {
   await order(9000, MARKUP);
   const [waiting] = await itemsOf(api, 'approval');
-  expect(waiting).toMatchObject({ fleet: 'till', agents: ['clerk'], reason: 'large orders need a person', data: { note: MARKUP } });
+  expect(waiting).toMatchObject({
+    fleet: 'till',
+    agents: ['clerk'],
+    reason: 'large orders need a person',
+    data: { note: MARKUP },
+  });
   expect((await api.get('/approvals?fleet=till')).body).toEqual({ items: [waiting], next: null, unreadable: [] });
   const approve = (body) => api.post(`/approvals/${encodeURIComponent(waiting.id)}/approve`, body, APPROVER);
   expect((await approve({ hash: '0'.repeat(64) })).body).toMatchObject({ status: 409, code: 'changed' });
@@ -42,7 +47,11 @@ test('a large message is listed without its data, and its rejection is a dead le
   const reject = (comment) => api.post(`/approvals/${encodeURIComponent(waiting.id)}/reject`, { comment }, APPROVER);
   expect([(await reject(' ')).status, (await reject('too long')).status]).toEqual([422, 200]);
   const [letter] = await itemsOf(api, 'dead-letter');
-  expect(letter).toMatchObject({ fleet: 'till', correlation: waiting.correlation, detail: expect.stringMatching(/by ada .*too long/) });
+  expect(letter).toMatchObject({
+    fleet: 'till',
+    correlation: waiting.correlation,
+    detail: expect.stringMatching(/by ada .*too long/),
+  });
   expect((await api.get(letterPath(letter))).body.data).toEqual({ cents: 9000, note });
   expect((await api.post(`${letterPath(letter)}/drop`, {}, OPERATOR)).body.done).toBe('dropped');
   expect((await api.post(`${letterPath(letter)}/drop`)).status).toBe(404);
@@ -59,7 +68,12 @@ test('the inbox is paged by urgency, and a store that cannot be read is its firs
   for (const kind of ['dead-letter', 'approval', 'conflict', 'unreadable']) await itemsOf(api, kind);
   const first = (await api.get('/inbox?limit=2')).body;
   const second = (await api.get(`/inbox?limit=2&cursor=${first.next}`)).body;
-  expect([...first.items, ...second.items].map(({ kind }) => kind)).toEqual(['unreadable', 'approval', 'dead-letter', 'conflict']);
+  expect([...first.items, ...second.items].map(({ kind }) => kind)).toEqual([
+    'unreadable',
+    'approval',
+    'dead-letter',
+    'conflict',
+  ]);
   expect(first.counts).toMatchObject({ unreadable: 1, approval: 1, halt: 0 });
   expect((await api.get('/inbox?kind=halt')).body.items).toMatchObject([{ item: { detail: expect.stringContaining(broken) } }]);
   expect((await api.get('/approvals/0123456789abcdef')).body).toMatchObject({ status: 503, code: 'unreadable' });
@@ -79,8 +93,14 @@ test('a retried dead letter is handled, and the ledger names the person', async 
 test('a conflict of a closed memory is resolved once, and the ledger names the person', async () => {
   const [conflict] = (await api.get('/memory-conflicts')).body.items;
   expect(conflict.sides.map(({ author }) => author).toSorted()).toEqual(['agent:memory/ann', 'agent:memory/bob']);
-  const resolve = (body) => api.post(`/memory-conflicts/${encodeURIComponent(conflict.memory)}/${conflict.id}/resolve`, body, OPERATOR);
-  for (const [body, status] of [[{ text: ' ' }, 422], [{ side: 5 }, 409], [{ text: '3 days' }, 200], [{ side: 0 }, 404]])
+  const resolve = (body) =>
+    api.post(`/memory-conflicts/${encodeURIComponent(conflict.memory)}/${conflict.id}/resolve`, body, OPERATOR);
+  for (const [body, status] of [
+    [{ text: ' ' }, 422],
+    [{ side: 5 }, 409],
+    [{ text: '3 days' }, 200],
+    [{ side: 0 }, 404],
+  ])
     expect((await resolve(body)).status, JSON.stringify(body)).toBe(status);
   expect((await api.get('/memory-conflicts')).body.items).toEqual([]);
   expect(ledgerOf(api.home, conflict.memory)).toContain(`"by":"ada","conflict":"${conflict.id}"`);
@@ -92,7 +112,10 @@ test('a halt has a plan, lists the acknowledgements, and is lifted in the name o
   expect(plan.scopes).toEqual(['agent/till:clerk', 'host/flow/till']);
   for (const body of [{ scope: '--kill' }, { level: 'KILLED' }]) expect((await api.post('/halts', body)).status).toBe(422);
   const { status, body } = await api.post('/halts', { scope: 'host/flow/till', reason: '--kill' }, OPERATOR);
-  expect([status, body]).toMatchObject([201, { level: 'HALTED', everybody: true, warnings: [], by: expect.stringMatching(SIGNED_BY_ADA) }]);
+  expect([status, body]).toMatchObject([
+    201,
+    { level: 'HALTED', everybody: true, warnings: [], by: expect.stringMatching(SIGNED_BY_ADA) },
+  ]);
   expect(body.answers).toMatchObject([{ name: 'host/flow/till', state: 'acknowledged' }]);
   expect(await itemsOf(api, 'halt')).toMatchObject([{ id: body.id, reason: '--kill', resumable: true }]);
   const resume = () => api.post(`/halts/${encodeURIComponent(body.id)}/resume`, { reason: 'fixed' }, APPROVER);
@@ -109,7 +132,11 @@ test('with named operators, the server can halt, but no role lets it approve or 
   const { id } = (await api.post('/halts', { reason: ' \0' })).body;
   expect(id).toMatch(/^halt\//);
   for (const path of [`/approvals/${encodeURIComponent(waiting.id)}/approve`, `/halts/${encodeURIComponent(id)}/resume`])
-    expect((await api.post(path)).body).toMatchObject({ status: 403, code: 'operator-key-required', next: expect.stringContaining('--key') });
+    expect((await api.post(path)).body).toMatchObject({
+      status: 403,
+      code: 'operator-key-required',
+      next: expect.stringContaining('--key'),
+    });
   expect((await api.get('/halts')).body.total).toBe(1);
   expect(state.handled).not.toContain('held');
 });

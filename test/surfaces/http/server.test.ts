@@ -164,6 +164,7 @@ test('another machine gets the probes, and nothing else in plain HTTP', async ()
   const wide = await startApi({ probes: (_request, response) => void response.end('alive') });
   onTestFinished(() => wide.close());
   wide.server.prependListener('connection', (socket) => Object.defineProperty(socket, 'remoteAddress', { value: '192.0.2.1' }));
-  const statusOf = async (path) => (await fetch(wide.origin + path, { headers: { authorization: `Bearer ${wide.token}` } })).status;
+  const statusOf = async (path) =>
+    (await fetch(wide.origin + path, { headers: { authorization: `Bearer ${wide.token}` } })).status;
   expect(await Promise.all(['/healthz', '/', '/live', '/api/v1/server'].map(statusOf))).toEqual([200, 403, 403, 403]);
 });

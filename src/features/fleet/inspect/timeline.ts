@@ -56,7 +56,8 @@ export async function readHistory(source: FleetSource, outline: StoredOutline, s
     const { causation, type } = facts.messages.get(id)?.message ?? {};
     return calls.has(`${causation} ${type}`);
   };
-  const hasEnded = ({ agent, message }: TimelineEvent): boolean => isCancelled || isCall(message) || ended.has(`${agent}/${message}`);
+  const hasEnded = ({ agent, message }: TimelineEvent): boolean =>
+    isCancelled || isCall(message) || ended.has(`${agent}/${message}`);
   for (const event of events) if (event.status === 'waiting' && !isOpen(event) && hasEnded(event)) event.status = 'abandoned';
   const deadLetters = stored.flatMap(({ ledger, letters }) =>
     letters.map(({ value }) => {

@@ -66,7 +66,8 @@ export interface Outline {
 
 /** The stored outline also has the contract types, from which the console draws the graph, and the encrypted fields. */
 export function outlineOf(title: string, { agents, takes, says }: FlowPlan, slo: number | null): Outline {
-  const types = (contracts: FlowPlan['takes']): string[] => contracts.flatMap(({ type }) => (type.startsWith('skein.') ? [] : [type]));
+  const types = (contracts: FlowPlan['takes']): string[] =>
+    contracts.flatMap(({ type }) => (type.startsWith('skein.') ? [] : [type]));
   const shown = agents.filter(({ name }) => !isSystemAgent(name));
   const contracts = [...takes, ...says, ...agents.flatMap((agent) => [...agent.takes, ...agent.says])];
   const outline = {

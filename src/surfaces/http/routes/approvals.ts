@@ -143,7 +143,12 @@ async function findWaiting(context: ApiContext, word: string, status: 404 | 409)
 function approvalOf({ flow, record }: Waiting, isWhole: boolean): Approval {
   const stored = record.message.data;
   const { data, agents, requestedAt, ...request } = requestOf(flow.name, record, isWhole ? flow.load(stored) : stored);
-  return { ...request, agents: [...agents], requestedAt: iso(requestedAt), ...(isWhole || blobOf(stored) === null ? { data } : {}) };
+  return {
+    ...request,
+    agents: [...agents],
+    requestedAt: iso(requestedAt),
+    ...(isWhole || blobOf(stored) === null ? { data } : {}),
+  };
 }
 
 function decide(

@@ -70,7 +70,9 @@ export const DEAD_LETTER_ROUTES: readonly Route[] = [
     query: Type.Object({ ...PAGE, host: Type.Optional(Host) }),
     response: Type.Object({ ...Page(DeadLetter).properties, unreadable: Unreadable }),
     async handle({ context, query }) {
-      const { items, unreadable } = await (query.host === undefined ? DEAD_LETTERS.read(context) : readLetters(context, query.host));
+      const { items, unreadable } = await (query.host === undefined
+        ? DEAD_LETTERS.read(context)
+        : readLetters(context, query.host));
       return { ...paginate(items, query, ({ at, host, key }) => [at, host, key]), unreadable };
     },
   }),
@@ -104,7 +106,9 @@ function settleRoute(action: 'retry' | 'drop', summary: string): Route {
     response: Type.Object({
       host: Host,
       key: Text,
-      done: Type.Enum(['handed-in', 'dropped', 'noted'], { description: '`noted`: the host is stopped, and retries it when it opens' }),
+      done: Type.Enum(['handed-in', 'dropped', 'noted'], {
+        description: '`noted`: the host is stopped, and retries it when it opens',
+      }),
     }),
     handle: ({ context, person, params: { host, key } }) =>
       DEAD_LETTERS.change(context, async () => {

@@ -27,7 +27,9 @@ const OFFERED = /^(?:mesh|run\/\d+|host\/flow\/(?![\da-f]{12}$)[^/]+|agent\/[^:/
 
 export async function planHalt(context: ApiContext, scope: string): Promise<HaltPlan> {
   const halts = haltsIn(context.home);
-  const running = halts.running().map(({ who, scopes, activityScopes = [] }) => ({ who, scopes: [...scopes, ...activityScopes] }));
+  const running = halts
+    .running()
+    .map(({ who, scopes, activityScopes = [] }) => ({ who, scopes: [...scopes, ...activityScopes] }));
   const offered = running.flatMap(({ scopes }) => scopes).filter((one) => OFFERED.test(one));
   const { isLocalScope } = await import('../../../features/fleet/cluster/control/halt-mirror.ts');
   const link = isLocalScope(scope) ? null : await context.cluster();

@@ -14,7 +14,10 @@ import { Reading, Texts, Unreadable } from './inbox-sources.ts';
 const VERBS = { FROZEN: 'freeze', REDUCING: 'reduce', HALTED: 'halt' } as const;
 const Text = Type.String();
 const Scope = Type.Optional(
-  Type.String({ default: 'global', description: '`global`, `host/flow/FLEET`, `agent/FLEET:AGENT`, `run/7`, or another halt scope' }),
+  Type.String({
+    default: 'global',
+    description: '`global`, `host/flow/FLEET`, `agent/FLEET:AGENT`, `run/7`, or another halt scope',
+  }),
 );
 const Reason = Type.Optional(Type.String({ maxLength: 500 }));
 
@@ -76,14 +79,28 @@ export const HALT_ROUTES: readonly Route[] = [
     async handle({ context, person, body }) {
       // No reason may stop a halt: a flag cannot be empty, and an argument cannot hold a NUL.
       const reason = (body.reason ?? '').replaceAll('\0', ' ').trim();
-      const args = [VERBS[body.level ?? 'HALTED'], ...(reason === '' ? [] : [`--reason=${reason}`]), '--', checkedScope(body.scope)];
+      const args = [
+        VERBS[body.level ?? 'HALTED'],
+        ...(reason === '' ? [] : [`--reason=${reason}`]),
+        '--',
+        checkedScope(body.scope),
+      ];
       const report = await HALTS.change(context, () => context.command<Ordered>(person, args));
       const { id, scope, level, by, everybody } = report;
       const answers = report.answers.map(({ who, host, acknowledged, stopped, left, detail }) => {
         const state = acknowledged ? ('acknowledged' as const) : ('silent' as const);
         return { name: host ?? participantName(who), state, stopped, left: acknowledged ? left : [], detail };
       });
-      return { id, cluster: report.cluster?.reached === true, scope, level, by, everybody, answers, warnings: warningsOf(report) };
+      return {
+        id,
+        cluster: report.cluster?.reached === true,
+        scope,
+        level,
+        by,
+        everybody,
+        answers,
+        warnings: warningsOf(report),
+      };
     },
   }),
   route({
@@ -117,14 +134,22 @@ export const HALT_ROUTES: readonly Route[] = [
 
 function checkedScope(scope = 'global'): string {
   if (isHaltScope(scope)) return scope;
-  throw new ApiError(422, 'invalid-request', `"${scope}" is not a halt scope: use global, host/flow/FLEET, agent/FLEET:AGENT or run/N`);
+  throw new ApiError(
+    422,
+    'invalid-request',
+    `"${scope}" is not a halt scope: use global, host/flow/FLEET, agent/FLEET:AGENT or run/N`,
+  );
 }
 
 function warningsOf({ id, scope, reason, cluster, unknown, unreached = [], elsewhere = [] }: Ordered): string[] {
   return [
     ...(id === 'halt/pending' ? [`everything is halted, but the order could not be recorded: ${reason}`] : []),
-    ...(cluster?.reached === false ? [`the cluster was not reached, so this halt holds only in this state directory: ${cluster.error}`] : []),
-    ...(unknown === undefined ? [] : [`nothing that is running matches ${scope}; the halt still applies to anything that starts`]),
+    ...(cluster?.reached === false
+      ? [`the cluster was not reached, so this halt holds only in this state directory: ${cluster.error}`]
+      : []),
+    ...(unknown === undefined
+      ? []
+      : [`nothing that is running matches ${scope}; the halt still applies to anything that starts`]),
     ...[...unreached, ...elsewhere].map((name) => `not stopped: ${name}; run skein halt there`),
   ];
 }

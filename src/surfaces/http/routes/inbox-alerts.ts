@@ -21,7 +21,10 @@ export type Alert = Static<typeof Alert>;
 export const ALERTS = new Source<Alert>('the alerts', 5000, async (context, reading) => {
   const { hosts, unreadable } = listHosts(context.home);
   reading.unreadable.push(...unreadable);
-  await Promise.all([...hosts.map((host) => reading.add(host.label, () => ofHost(host))), reading.addClusters(context, ofCluster)]);
+  await Promise.all([
+    ...hosts.map((host) => reading.add(host.label, () => ofHost(host))),
+    reading.addClusters(context, ofCluster),
+  ]);
 });
 
 async function ofHost(host: StoredHost): Promise<Alert[]> {

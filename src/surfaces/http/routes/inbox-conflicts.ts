@@ -24,7 +24,14 @@ export const Conflict = Type.Object({
   about: Text,
   question: Type.Union([Text, Type.Null()]),
   sides: Type.Array(
-    Type.Object({ id: Text, author: Text, text: Text, confidence: Type.Integer({ description: '0 to 1000' }), at: Text, local: Type.Boolean() }),
+    Type.Object({
+      id: Text,
+      author: Text,
+      text: Text,
+      confidence: Type.Integer({ description: '0 to 1000' }),
+      at: Text,
+      local: Type.Boolean(),
+    }),
     { description: 'Newest first' },
   ),
 });
@@ -38,7 +45,9 @@ export const CONFLICTS = new Source<Conflict>('the memory conflicts', 1000, asyn
     if (memories.some(({ host }) => host === `fleet-${name}`)) return [];
     const [table] = await database.query<{ has: boolean }>("SELECT to_regclass('skein.memory_row') IS NOT NULL AS has");
     if (table!.has && (await database.query('SELECT 1 FROM skein.memory_row WHERE fleet = $1 LIMIT 1', [name])).length > 0)
-      reading.unreadable.push(`the memory conflicts of the fleet ${name} can be read only by a server in the home of one of its nodes`);
+      reading.unreadable.push(
+        `the memory conflicts of the fleet ${name} can be read only by a server in the home of one of its nodes`,
+      );
     return [];
   });
 });

@@ -44,7 +44,9 @@ export class Reading<T> {
   /** The error for an item that was not found, which proves nothing while a source is unreadable. */
   missing(status: number, code: string, detail: string): ApiError {
     if (this.unreadable.length === 0) return new ApiError(status, code, detail);
-    return new ApiError(503, 'unreadable', 'the item was not found, but not every source could be read', { details: this.unreadable });
+    return new ApiError(503, 'unreadable', 'the item was not found, but not every source could be read', {
+      details: this.unreadable,
+    });
   }
 }
 

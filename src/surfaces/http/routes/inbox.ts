@@ -48,7 +48,10 @@ export const INBOX_ROUTES: readonly Route[] = [
     summary: 'List what needs a person, most urgent first',
     role: 'viewer',
     live: 1000,
-    query: Type.Object({ ...PAGE, kind: Type.Optional(Type.Enum([...KINDS], { description: 'Unreadable sources are always listed' })) }),
+    query: Type.Object({
+      ...PAGE,
+      kind: Type.Optional(Type.Enum([...KINDS], { description: 'Unreadable sources are always listed' })),
+    }),
     response: Type.Object({
       ...Page(InboxItem).properties,
       total: Type.Integer({ description: 'Of all kinds' }),
@@ -86,10 +89,20 @@ async function readInbox(context: ApiContext): Promise<InboxItem[]> {
   return [
     ...[...unreadable].map((detail): InboxItem => ({ kind: 'unreadable', id: detail, since: null, item: { detail } })),
     ...alerts.items.map((item): InboxItem => ({ kind: 'alert', id: `${item.subject} ${item.detail}`, since: null, item })),
-    ...halts.items.map((item): InboxItem => ({ kind: 'halt', id: item.cluster ? `cluster ${item.id}` : item.id, since: item.at, item })),
+    ...halts.items.map((item): InboxItem => ({
+      kind: 'halt',
+      id: item.cluster ? `cluster ${item.id}` : item.id,
+      since: item.at,
+      item,
+    })),
     ...approvals.items.map((item): InboxItem => ({ kind: 'approval', id: item.id, since: item.requestedAt, item })),
     ...changes.items.map((item): InboxItem => ({ kind: 'change', id: `${item.run} ${item.task}`, since: item.since, item })),
     ...letters.items.map((item): InboxItem => ({ kind: 'dead-letter', id: `${item.host} ${item.key}`, since: item.at, item })),
-    ...conflicts.items.map((item): InboxItem => ({ kind: 'conflict', id: `${item.memory} ${item.id}`, since: item.sides[0]!.at, item })),
+    ...conflicts.items.map((item): InboxItem => ({
+      kind: 'conflict',
+      id: `${item.memory} ${item.id}`,
+      since: item.sides[0]!.at,
+      item,
+    })),
   ];
 }

@@ -82,7 +82,11 @@ export const MEMBER_ROUTES: readonly Route[] = [
     role: 'operator',
     params: InFleet,
     body: Type.Object(
-      { contract: ContractName, ...REQUEST, quorum: Type.Optional(Type.Union([Share, Type.Object({ count: Type.Integer() }, closed)])) },
+      {
+        contract: ContractName,
+        ...REQUEST,
+        quorum: Type.Optional(Type.Union([Share, Type.Object({ count: Type.Integer() }, closed)])),
+      },
       closed,
     ),
     response: Type.Object({

@@ -19,10 +19,14 @@ export const OUTPUT_ROUTES: readonly Route[] = [
     role: 'viewer',
     params: InFleet,
     query: Type.Object({
-      after: Type.Optional(Type.Integer({ minimum: 0, description: '0 starts at the earliest stored output. Default: only new ones' })),
+      after: Type.Optional(
+        Type.Integer({ minimum: 0, description: '0 starts at the earliest stored output. Default: only new ones' }),
+      ),
       contract: Type.Optional(Type.Array(ContractName)),
     }),
-    headers: Type.Object({ 'last-event-id': Type.Optional(Type.Integer({ minimum: 0, description: 'Takes precedence over after' })) }),
+    headers: Type.Object({
+      'last-event-id': Type.Optional(Type.Integer({ minimum: 0, description: 'Takes precedence over after' })),
+    }),
     response: Type.Object({
       number: Type.Integer(),
       id: Type.String(),
@@ -36,7 +40,8 @@ export const OUTPUT_ROUTES: readonly Route[] = [
       const types = await Promise.all((query.contract ?? []).map((word) => typeIn(fleet, 'outputs', word)));
       const resumed = headers['last-event-id'];
       const stored = async (): Promise<FlowStatus['outputs']> => (await ask<FlowStatus>(fleet, { op: 'status' }, signal)).outputs;
-      let cursor = resumed ?? (query.after === 0 ? Math.max(0, (await stored()).first - 1) : (query.after ?? (await stored()).last));
+      let cursor =
+        resumed ?? (query.after === 0 ? Math.max(0, (await stored()).first - 1) : (query.after ?? (await stored()).last));
       let page = refuseGap(await ask<Outputs>(fleet, { op: 'read', after: cursor, wait: false }, signal), cursor);
       return (async function* () {
         yield { id: cursor };
@@ -56,7 +61,10 @@ export const OUTPUT_ROUTES: readonly Route[] = [
 function refuseGap(page: Outputs, cursor: number): Outputs {
   const first = page[0]?.number ?? cursor + 1;
   if (first === cursor + 1) return page;
-  throw new SkeinError('outputs-expired', `outputs ${cursor + 1} to ${first - 1} were deleted by retention: continue with after=${first - 1}`);
+  throw new SkeinError(
+    'outputs-expired',
+    `outputs ${cursor + 1} to ${first - 1} were deleted by retention: continue with after=${first - 1}`,
+  );
 }
 
 const reads = new WeakMap<FleetConnection, Map<number, Promise<Outputs>>>();
@@ -65,6 +73,10 @@ const reads = new WeakMap<FleetConnection, Map<number, Promise<Outputs>>>();
 function nextPage(fleet: FleetConnection, after: number): Promise<Outputs> {
   const open = reads.get(fleet) ?? new Map<number, Promise<Outputs>>();
   reads.set(fleet, open);
-  if (!open.has(after)) open.set(after, fleet.request<Outputs>({ op: 'read', after, wait: true }).finally(() => open.delete(after)));
+  if (!open.has(after))
+    open.set(
+      after,
+      fleet.request<Outputs>({ op: 'read', after, wait: true }).finally(() => open.delete(after)),
+    );
   return open.get(after)!;
 }

@@ -87,19 +87,35 @@ export function haltTitle({ scope, level }: Pick<Halt, 'scope' | 'level'>): stri
 
 function scopeName(scope: string): string {
   if (scope === 'global') return 'Everything';
-  return scope.replace(/^host\/flow\//, 'Fleet ').replace(/^agent\//, 'Agent ').replace(/^run\//, 'Run ').replace(/^mesh$/, 'The mesh');
+  return scope
+    .replace(/^host\/flow\//, 'Fleet ')
+    .replace(/^agent\//, 'Agent ')
+    .replace(/^run\//, 'Run ')
+    .replace(/^mesh$/, 'The mesh');
 }
 
 export function Resume({ halt }: { readonly halt: Halt }): View {
-  if (!halt.resumable) return halt.next === '' ? html`<span class="dim">This halt is permanent.</span>` : html`<code>${halt.next}</code>`;
-  type Resumed = { readonly over: boolean; readonly confirmed: readonly string[]; readonly needs: number; readonly still: readonly string[] };
+  if (!halt.resumable)
+    return halt.next === '' ? html`<span class="dim">This halt is permanent.</span>` : html`<code>${halt.next}</code>`;
+  type Resumed = {
+    readonly over: boolean;
+    readonly confirmed: readonly string[];
+    readonly needs: number;
+    readonly still: readonly string[];
+  };
   const done = ({ over, confirmed, needs, still }: Resumed): string =>
     over
       ? `${halt.id} is lifted.${still.length === 0 ? '' : ` Still in force: ${still.join(', ')}.`}`
       : `${halt.id} is still active: ${confirmed.length} of ${needs} operators have confirmed. The others run ${halt.next} with their keys.`;
   const body = `${haltTitle(halt)} by ${halt.by}${halt.reason === '' ? '' : `: ${visible(halt.reason)}`}. Once the halt is lifted, work continues${halt.cluster ? ' on every node' : ''}.`;
   const run = (reason: string): Promise<Resumed> => api.post(path`/halts/${halt.id}/resume`, { reason, cluster: halt.cluster });
-  return html`<${Action} label="Resume…" role="approver" confirm=${{ title: `Lift ${halt.id}?`, body, comment: 'optional' }} run=${run} done=${done} />`;
+  return html`<${Action}
+    label="Resume…"
+    role="approver"
+    confirm=${{ title: `Lift ${halt.id}?`, body, comment: 'optional' }}
+    run=${run}
+    done=${done}
+  />`;
 }
 
 function HaltBanner(): View | null {
@@ -108,11 +124,15 @@ function HaltBanner(): View | null {
   if (total + unreadable.length === 0) return null;
   const row = (halt: Halt): View =>
     html`<div class="row" key=${`${halt.cluster} ${halt.id}`}>
-      <span><b>${haltTitle(halt)}</b> by ${halt.by}${halt.reason !== '' && `: ${visible(halt.reason)}`} <span class="dim">${halt.id}</span></span>
+      <span
+        ><b>${haltTitle(halt)}</b> by ${halt.by}${halt.reason !== '' && `: ${visible(halt.reason)}`}
+        <span class="dim">${halt.id}</span></span
+      >
       <${Resume} halt=${halt} />
     </div>`;
   return html`<div class="notice tone-bad halted" role="alert">
-    ${items.map(row)} ${total > items.length && html`<a href=${link('/inbox', { kind: 'halt' })}>${plural(total - items.length, 'more halt')}</a>`}
+    ${items.map(row)}
+    ${total > items.length && html`<a href=${link('/inbox', { kind: 'halt' })}>${plural(total - items.length, 'more halt')}</a>`}
     ${unreadable.map((why) => html`<span><b>There may be halts that are not shown:</b> ${why}</span>`)}
   </div>`;
 }
@@ -140,7 +160,11 @@ function HaltDialog({ first, close }: { readonly first: string; readonly close: 
       <legend>Level</legend>
       ${LEVELS.map(
         ([value, name, effect]) =>
-          html`<label><input type="radio" name="level" checked=${level === value} onChange=${() => setLevel(value)} /><span><b>${name}</b> ${effect}</span></label>`,
+          html`<label
+            ><input type="radio" name="level" checked=${level === value} onChange=${() => setLevel(value)} /><span
+              ><b>${name}</b> ${effect}</span
+            ></label
+          >`,
       )}
     </fieldset>
     <label class="field">
@@ -154,10 +178,14 @@ function HaltDialog({ first, close }: { readonly first: string; readonly close: 
     ${refusal !== '' && html`<${Notice}>${refusal}<//>`} ${problem !== null && html`<${Failure} problem=${problem} />`}`;
   return html`<${Dialog} title=${report === null ? 'Halt work?' : haltTitle(report)} onClose=${close}>
     ${report === null && form}
-    <div class="stack halt-report" role="status">${report === null ? isPending && 'Waiting for the acknowledgements…' : reportText(report)}</div>
+    <div class="stack halt-report" role="status">
+      ${report === null ? isPending && 'Waiting for the acknowledgements…' : reportText(report)}
+    </div>
     <div class="row end">
       <button type="button" class="button" onClick=${close}>${report === null && !isPending ? 'Keep running' : 'Close'}</button>
-      <${HoldButton} disabled=${refusal !== '' || isPending || report !== null} onHeld=${order}>Hold to ${level === 'HALTED' ? 'halt' : 'reduce'}<//>
+      <${HoldButton} disabled=${refusal !== '' || isPending || report !== null} onHeld=${order}
+        >Hold to ${level === 'HALTED' ? 'halt' : 'reduce'}<//
+      >
     </div>
   <//>`;
 }
@@ -172,7 +200,8 @@ function planText({ cluster, participants, resumeNeeds, roles, serverCanResume }
       ? 'An approver can resume it here.'
       : `${keys}. This console counts as one.`;
   return html`<p class="dim halt-plan">
-    ${names.length === 0 ? 'Nothing is running in this scope; the halt blocks the next start.' : `${reach}: ${names.join(', ')}.`} ${resume}
+    ${names.length === 0 ? 'Nothing is running in this scope; the halt blocks the next start.' : `${reach}: ${names.join(', ')}.`}
+    ${resume}
   </p>`;
 }
 
@@ -187,5 +216,10 @@ function reportText({ id, everybody, answers, warnings }: Report): Content {
     </li>`;
   return html`<${Notice} tone=${everybody && warnings.length === 0 ? 'ok' : 'bad'}>${id} is in force. ${summary}<//>
     ${warnings.map((warning) => html`<${Notice} tone="bad">${warning}<//>`)}
-    ${answers.length > 0 && html`<ul class="halt-list">${answers.map(answer)}</ul>`}`;
+    ${
+      answers.length > 0 &&
+      html`<ul class="halt-list">
+        ${answers.map(answer)}
+      </ul>`
+    }`;
 }

@@ -1,5 +1,24 @@
 /** One card for each kind of item in the inbox: what a person needs in order to decide, and the actions. */
-import { Action, api, Badge, Clipped, Code, type Content, html, Json, link, Load, path, plural, Time, type Tone, useData, useState, type View, visible } from '../ui.ts';
+import {
+  Action,
+  api,
+  Badge,
+  Clipped,
+  Code,
+  type Content,
+  html,
+  Json,
+  link,
+  Load,
+  path,
+  plural,
+  Time,
+  type Tone,
+  useData,
+  useState,
+  type View,
+  visible,
+} from '../ui.ts';
 import { type Halt, haltTitle, Resume } from './halt.ts';
 
 interface Approval {
@@ -72,11 +91,17 @@ export const CARDS: Readonly<Record<string, (props: Props<never>) => View>> = {
   conflict: ConflictCard,
 };
 
-function Card(props: Pick<Props<never>, 'since'> & Record<'title' | 'about' | 'actions' | 'children', Content> & { label: string; tone: Tone }): View {
+function Card(
+  props: Pick<Props<never>, 'since'> &
+    Record<'title' | 'about' | 'actions' | 'children', Content> & { label: string; tone: Tone },
+): View {
   return html`<article class=${`panel inbox-card tone-${props.tone}`} data-row>
     <div class="panel-head">
       <div class="inbox-title">
-        <div class="row"><${Badge} tone=${props.tone}>${props.label}<//><h2>${props.title}</h2></div>
+        <div class="row">
+          <${Badge} tone=${props.tone}>${props.label}<//>
+          <h2>${props.title}</h2>
+        </div>
         <div class="row dim">${props.about} ${props.since != null && html`<${Time} at=${props.since} />`}</div>
       </div>
       <div class="row">${props.actions}</div>
@@ -91,7 +116,9 @@ function keyed(key: string, button: View): View {
 }
 
 function timeline(fleet: string | null, correlation: string | null): Content {
-  return fleet !== null && correlation !== null && html`<a href=${link(path`/fleets/${fleet}/messages/${correlation}`)}>Timeline</a>`;
+  return (
+    fleet !== null && correlation !== null && html`<a href=${link(path`/fleets/${fleet}/messages/${correlation}`)}>Timeline</a>`
+  );
 }
 
 function ApprovalCard({ item, since }: Props<Approval>): View {
@@ -102,13 +129,46 @@ function ApprovalCard({ item, since }: Props<Approval>): View {
   const message = data !== undefined && html`<${Json} value=${data} label="Message" />`;
   const receivers = agents.length === 0 ? `the outputs of ${fleet}` : agents.map((agent) => `${fleet}/${agent}`).join(', ');
   type Decided = { readonly applied: string };
-  const decide = (decision: string) => (comment: string) => api.post<Decided>(path`/approvals/${id}/${decision}`, { hash, comment });
-  const done = (verb: string) => (decided: Decided) => (decided.applied === 'now' ? verb : `${verb}. It takes effect when ${fleet} next starts.`);
-  const approval = { title: 'Approve this message?', body: html`<p>${type} is released to ${receivers}.</p>${message}`, comment: 'optional' };
-  const rejection = { title: 'Reject this message?', body: html`<p>${type} becomes a dead letter.</p>${message}`, comment: 'required' };
+  const decide = (decision: string) => (comment: string) =>
+    api.post<Decided>(path`/approvals/${id}/${decision}`, { hash, comment });
+  const done = (verb: string) => (decided: Decided) =>
+    decided.applied === 'now' ? verb : `${verb}. It takes effect when ${fleet} next starts.`;
+  const approval = {
+    title: 'Approve this message?',
+    body: html`<p>${type} is released to ${receivers}.</p>
+      ${message}`,
+    comment: 'optional',
+  };
+  const rejection = {
+    title: 'Reject this message?',
+    body: html`<p>${type} becomes a dead letter.</p>
+      ${message}`,
+    comment: 'required',
+  };
   const actions = [
-    keyed('x', html`<${Action} label="Reject…" role="approver" kind="danger" confirm=${rejection} run=${decide('reject')} done=${done('Rejected')} />`),
-    keyed('a', html`<${Action} label="Approve…" role="approver" kind="primary" disabled=${data === undefined && 'Show the message first.'} confirm=${approval} run=${decide('approve')} done=${done('Approved')} />`),
+    keyed(
+      'x',
+      html`<${Action}
+        label="Reject…"
+        role="approver"
+        kind="danger"
+        confirm=${rejection}
+        run=${decide('reject')}
+        done=${done('Rejected')}
+      />`,
+    ),
+    keyed(
+      'a',
+      html`<${Action}
+        label="Approve…"
+        role="approver"
+        kind="primary"
+        disabled=${data === undefined && 'Show the message first.'}
+        confirm=${approval}
+        run=${decide('approve')}
+        done=${done('Approved')}
+      />`,
+    ),
   ];
   const about = html`<span><code>${type}</code> for ${receivers}</span>${timeline(fleet, item.correlation)}`;
   return html`<${Card} label="Approval" tone="review" title=${visible(reason)} about=${about} since=${since} actions=${actions}>
@@ -123,17 +183,48 @@ function DeadLetterCard({ item, since }: Props<DeadLetter>): View {
   type Whole = { readonly history: readonly Attempt[]; readonly data?: unknown };
   const whole = useData<Whole>(isOpen ? address : null);
   const retried = ({ done }: { readonly done: string }): string =>
-    done === 'noted' ? `It will be retried when ${fleet ?? host} next starts.` : 'Resubmitted. If it fails again, it returns to the inbox.';
-  const drop = { title: 'Drop this dead letter?', body: 'The message is deleted and cannot be retried. The ledger records that you dropped it.' };
+    done === 'noted'
+      ? `It will be retried when ${fleet ?? host} next starts.`
+      : 'Resubmitted. If it fails again, it returns to the inbox.';
+  const drop = {
+    title: 'Drop this dead letter?',
+    body: 'The message is deleted and cannot be retried. The ledger records that you dropped it.',
+  };
   const actions = [
-    keyed('x', html`<${Action} label="Drop…" role="operator" kind="danger" confirm=${drop} run=${() => api.post(`${address}/drop`)} done="Dropped" />`),
-    keyed('r', html`<${Action} label="Retry" role="operator" kind="primary" disabled=${retryPending && 'A retry is already pending.'} run=${() => api.post(`${address}/retry`)} done=${retried} />`),
+    keyed(
+      'x',
+      html`<${Action}
+        label="Drop…"
+        role="operator"
+        kind="danger"
+        confirm=${drop}
+        run=${() => api.post(`${address}/drop`)}
+        done="Dropped"
+      />`,
+    ),
+    keyed(
+      'r',
+      html`<${Action}
+        label="Retry"
+        role="operator"
+        kind="primary"
+        disabled=${retryPending && 'A retry is already pending.'}
+        run=${() => api.post(`${address}/retry`)}
+        done=${retried}
+      />`,
+    ),
   ];
-  const title = type === '' ? `A timer of ${host}` : `${type} for ${fleet === null ? audience : `${fleet}/${audience.split('/').at(-1)}`}`;
-  const about = html`<span>${plural(attempts, 'attempt')}, ${reason}${retryPending && ', retry pending'}</span>${timeline(fleet, item.correlation)}`;
-  const attempt = (one: Attempt): View => html`<li><${Time} at=${one.at} /> <b>${one.reason}</b> <${Clipped} text=${one.detail} chars=${300} /></li>`;
+  const title =
+    type === '' ? `A timer of ${host}` : `${type} for ${fleet === null ? audience : `${fleet}/${audience.split('/').at(-1)}`}`;
+  const about = html`<span>${plural(attempts, 'attempt')}, ${reason}${retryPending && ', retry pending'}</span
+    >${timeline(fleet, item.correlation)}`;
+  const attempt = (one: Attempt): View =>
+    html`<li><${Time} at=${one.at} /> <b>${one.reason}</b> <${Clipped} text=${one.detail} chars=${300} /></li>`;
   const details = ({ history, data }: Whole): View =>
-    html`${data !== undefined && html`<${Json} value=${data} label="Message" />`}<ul>${history.map(attempt)}</ul>`;
+    html`${data !== undefined && html`<${Json} value=${data} label="Message" />`}
+      <ul>
+        ${history.map(attempt)}
+      </ul>`;
   return html`<${Card} label="Dead letter" tone="bad" title=${title} about=${about} since=${since} actions=${actions}>
     <${Code} text=${detail} label="Error" />
     <details onToggle=${(event: Event) => setOpen((event.target as HTMLDetailsElement).open)}>
@@ -145,22 +236,50 @@ function DeadLetterCard({ item, since }: Props<DeadLetter>): View {
 
 function ConflictCard({ item: { memory, id, scope, about, question, sides }, since }: Props<Conflict>): View {
   const resolve = (verdict: object): Promise<unknown> => api.post(path`/memory-conflicts/${memory}/${id}/resolve`, verdict);
-  const choice = (label: string, title: string, body: Content, run: (comment: string, fields: Record<string, string>) => unknown): View =>
-    html`<${Action} label=${label} role="operator" confirm=${{ title, body }} run=${run} done="Resolved. Other replicas get the result at their next sync." />`;
+  const choice = (
+    label: string,
+    title: string,
+    body: Content,
+    run: (comment: string, fields: Record<string, string>) => unknown,
+  ): View =>
+    html`<${Action}
+      label=${label}
+      role="operator"
+      confirm=${{ title, body }}
+      run=${run}
+      done="Resolved. Other replicas get the result at their next sync."
+    />`;
   const correction = html`<label class="field">Corrected text<textarea name="text" rows="4" required></textarea></label>`;
   const actions = [
     choice('Correct…', 'Replace all sides?', correction, (_, { text }) => resolve({ text })),
-    choice(sides.length === 2 ? 'Keep both…' : 'Keep all…', 'Keep every side?', 'They stay as they are, and are no longer a conflict.', () => resolve({ take: 'both' })),
+    choice(
+      sides.length === 2 ? 'Keep both…' : 'Keep all…',
+      'Keep every side?',
+      'They stay as they are, and are no longer a conflict.',
+      () => resolve({ take: 'both' }),
+    ),
   ];
   const side = ({ author, text, confidence, at }: Conflict['sides'][number], i: number): View => {
     const said = html`<p><${Clipped} text=${text} chars=${600} /></p>`;
     return html`<div class="inbox-side">
       ${said}
       <div class="row dim"><span>${author}, ${Math.round(confidence / 10)} % confidence</span><${Time} at=${at} /></div>
-      <div>${keyed(`${i + 1}`, choice(`Keep side ${i + 1}…`, 'Keep only this side?', said, () => resolve({ side: i })))}</div>
+      <div>
+        ${keyed(
+          `${i + 1}`,
+          choice(`Keep side ${i + 1}…`, 'Keep only this side?', said, () => resolve({ side: i })),
+        )}
+      </div>
     </div>`;
   };
-  return html`<${Card} label="Memory conflict" tone="review" title=${visible(about)} about=${html`<span>in the scope ${scope} of ${memory}</span>`} since=${since} actions=${actions}>
+  return html`<${Card}
+    label="Memory conflict"
+    tone="review"
+    title=${visible(about)}
+    about=${html`<span>in the scope ${scope} of ${memory}</span>`}
+    since=${since}
+    actions=${actions}
+  >
     ${question !== null && html`<p>${visible(question)}</p>`}
     <div class="columns">${sides.map(side)}</div>
   <//>`;
@@ -171,24 +290,44 @@ function ChangeCard({ item: { run, task, title, agent, filesTotal, reasons }, si
   const review = keyed('a', html`<a class="button primary" href=${link(path`/runs/${run}/tasks/${task}`)}>Review the diff</a>`);
   const about = html`<span>run ${run}, ${plural(filesTotal, 'file')} changed by ${agent}</span>`;
   return html`<${Card} label="Held change" tone="review" title=${visible(title)} about=${about} since=${since} actions=${review}>
-    <ul>${reasons.map(({ kind, detail }) => html`<li><b>${kind}</b> <${Clipped} text=${detail} chars=${300} /></li>`)}</ul>
+    <ul>
+      ${reasons.map(({ kind, detail }) => html`<li><b>${kind}</b> <${Clipped} text=${detail} chars=${300} /></li>`)}
+    </ul>
   <//>`;
 }
 
 function HaltCard({ item, since }: Props<Halt>): View {
   const { id, cluster, by, reason, confirmed } = item;
   const about = html`<span>${id}${cluster && ' of the cluster'}, by ${by}</span>`;
-  return html`<${Card} label="Halt" tone="bad" title=${haltTitle(item)} about=${about} since=${since} actions=${keyed('r', html`<${Resume} halt=${item} />`)}>
-    ${reason !== '' && html`<p>${visible(reason)}</p>`} ${confirmed.length > 0 && html`<p>The resume is confirmed by ${confirmed.join(', ')}.</p>`}
+  return html`<${Card}
+    label="Halt"
+    tone="bad"
+    title=${haltTitle(item)}
+    about=${about}
+    since=${since}
+    actions=${keyed('r', html`<${Resume} halt=${item} />`)}
+  >
+    ${reason !== '' && html`<p>${visible(reason)}</p>`}
+    ${confirmed.length > 0 && html`<p>The resume is confirmed by ${confirmed.join(', ')}.</p>`}
   <//>`;
 }
 
 function AlertCard({ item: { subject, rule, severity, detail, advice, runbook } }: Props<Alert>): View {
   // Of Markdown, a runbook uses only paragraphs, code and links into the manual.
   const paragraph = (text: string): View =>
-    html`<p>${text.replaceAll(/\[([^\]]*)\]\([^)]*\)/g, '$1').split('`').map((part, i) => (i % 2 === 0 ? part : html`<code>${part}</code>`))}</p>`;
+    html`<p>
+      ${text
+        .replaceAll(/\[([^\]]*)\]\([^)]*\)/g, '$1')
+        .split('`')
+        .map((part, i) => (i % 2 === 0 ? part : html`<code>${part}</code>`))}
+    </p>`;
   const about = html`<span>${rule}</span>${runbook !== null && html`<span>Runbook: <code>${runbook}</code></span>`}`;
-  return html`<${Card} label="Alert" tone=${severity === 'page' ? 'bad' : 'busy'} title=${visible(`${subject}: ${detail}`)} about=${about}>
+  return html`<${Card}
+    label="Alert"
+    tone=${severity === 'page' ? 'bad' : 'busy'}
+    title=${visible(`${subject}: ${detail}`)}
+    about=${about}
+  >
     ${advice !== '' && (runbook === null ? html`<p>Next: ${advice}</p>` : advice.split('\n\n').map(paragraph))}
   <//>`;
 }

@@ -1,5 +1,23 @@
 /** The inbox, the console's first screen: everything that needs a person, most urgent first. */
-import { type Area, Empty, html, link, Load, type Page, PageHeader, Pager, plural, Tabs, useData, usePaged, useRef, useShortcut, type View, type ViewProps, withQuery } from '../ui.ts';
+import {
+  type Area,
+  Empty,
+  html,
+  link,
+  Load,
+  type Page,
+  PageHeader,
+  Pager,
+  plural,
+  Tabs,
+  useData,
+  usePaged,
+  useRef,
+  useShortcut,
+  type View,
+  type ViewProps,
+  withQuery,
+} from '../ui.ts';
 import { CARDS } from './inbox-items.ts';
 
 interface Item {
@@ -49,14 +67,18 @@ function InboxView({ query }: ViewProps): View {
     count: (id === '' ? total : counts?.[id]) || undefined,
     href: link('/inbox', { kind: id }),
   }));
-  const lede = total === undefined || total === 0 ? null : `${plural(total, 'item needs', 'items need')} attention, most urgent first.`;
+  const lede =
+    total === undefined || total === 0 ? null : `${plural(total, 'item needs', 'items need')} attention, most urgent first.`;
   const empty =
     inbox.previous !== null
       ? html`<${Empty} title="Nothing is left on this page" />`
       : kind === ''
-        ? html`<${Empty} title="Nothing needs you">Approvals, held changes, dead letters, memory conflicts, alerts and halts appear here.<//>`
+        ? html`<${Empty} title="Nothing needs you"
+            >Approvals, held changes, dead letters, memory conflicts, alerts and halts appear here.<//
+          >`
         : html`<${Empty} title=${`No ${KINDS.get(kind)!.toLowerCase()}`} />`;
-  const card = (one: Item): View => html`<${CARDS[one.kind]} key=${`${one.kind} ${one.id}`} item=${one.item} since=${one.since} />`;
+  const card = (one: Item): View =>
+    html`<${CARDS[one.kind]} key=${`${one.kind} ${one.id}`} item=${one.item} since=${one.since} />`;
   return html`<${PageHeader} title="Inbox" lede=${lede} />
     <${Tabs} label="Kinds" tabs=${tabs} current=${kind} />
     <${Load} of=${inbox} empty=${empty}>${({ items }: Inbox) => html`<div class="stack">${items.map(card)}</div>`}<//>

@@ -93,7 +93,12 @@ export function TaskView({ params: { run, task: id }, query }: ViewProps<'run' |
       </div>
       ${shown && html`<${AttemptView} key=${`${id} ${shown.attempt}`} run=${run} task=${task} attempt=${shown} />`}`;
   };
-  return html`<${PageHeader} title=${visible(data?.title ?? id)} trail=${trail} status=${data && badge(data.state)} lede=${html`Task <code>${id}</code>`}>
+  return html`<${PageHeader}
+      title=${visible(data?.title ?? id)}
+      trail=${trail}
+      status=${data && badge(data.state)}
+      lede=${html`Task <code>${id}</code>`}
+    >
       <a class="button" href=${link(path`/runs/${run}`, { around: id })}>Show in graph</a>
       ${mayCancel && html`<${CancelTask} run=${run} task=${id} />`}
     <//>
