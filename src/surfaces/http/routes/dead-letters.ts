@@ -21,7 +21,7 @@ const RUN = /^[1-9]\d{0,8}$/;
 const Text = Type.String();
 const Host = Type.String({ description: 'A ledger name such as `host/flow/support`, or the number of a run' });
 
-export const DeadLetter = Type.Object({
+export const LetterSummary = Type.Object({
   host: Host,
   key: Text,
   fleet: Type.Union([Text, Type.Null()]),
@@ -35,10 +35,10 @@ export const DeadLetter = Type.Object({
   attempts: Type.Integer(),
   retryPending: Type.Boolean({ description: 'It will be retried when its host is next opened' }),
 });
-export type DeadLetter = Static<typeof DeadLetter>;
+export type LetterSummary = Static<typeof LetterSummary>;
 
-const WholeDeadLetter = Type.Object({
-  ...DeadLetter.properties,
+const WholeLetter = Type.Object({
+  ...LetterSummary.properties,
   history: Type.Array(Type.Object({ at: Text, reason: Text, detail: Text }), { description: 'The last 16 attempts' }),
   data: Type.Optional(Type.Unknown({ description: 'Absent for a timer, and for a message that was too large to keep' })),
 });
@@ -51,7 +51,7 @@ interface Holder {
   settle(key: string, action: 'retry' | 'drop', person: string): Promise<Outcome<DeadLetterDone>>;
 }
 
-export const DEAD_LETTERS = new Source<DeadLetter>('the dead letters', 1000, async (context, reading) => {
+export const DEAD_LETTERS = new Source<LetterSummary>('the dead letters', 1000, async (context, reading) => {
   const { items, unreadable } = await readLetters(context, null);
   reading.unreadable.push(...unreadable);
   for (const one of items) reading.items.push(one);
@@ -68,7 +68,7 @@ export const DEAD_LETTER_ROUTES: readonly Route[] = [
     role: 'viewer',
     live: 1000,
     query: Type.Object({ ...PAGE, host: Type.Optional(Host) }),
-    response: Type.Object({ ...Page(DeadLetter).properties, unreadable: Unreadable }),
+    response: Type.Object({ ...Page(LetterSummary).properties, unreadable: Unreadable }),
     async handle({ context, query }) {
       const { items, unreadable } = await (query.host === undefined
         ? DEAD_LETTERS.read(context)
@@ -83,7 +83,7 @@ export const DEAD_LETTER_ROUTES: readonly Route[] = [
     summary: 'Read a dead letter with its message and its attempts',
     role: 'viewer',
     params,
-    response: WholeDeadLetter,
+    response: WholeLetter,
     async handle({ context, params: { host, key } }) {
       const { holder, letter } = await findLetter(context, host, key);
       const { data } = messageOf(letter);
@@ -122,13 +122,16 @@ function messageOf({ bytes }: own.DeadLetter): { readonly correlation?: string; 
   return parsed(bytes ?? '') ?? {};
 }
 
-function summaryOf({ host, fleet }: Holder, letter: own.DeadLetter): DeadLetter {
+function summaryOf({ host, fleet }: Holder, letter: own.DeadLetter): LetterSummary {
   const { key, type, source, audience, reason, detail, triesTotal: attempts } = letter;
   const more = { correlation: messageOf(letter).correlation ?? null, at: iso(letter.at), retryPending: letter.retry === true };
   return { host, key, fleet, type, source, audience, reason, detail, attempts, ...more };
 }
 
-async function readLetters(context: ApiContext, only: string | null): Promise<Pick<Reading<DeadLetter>, 'items' | 'unreadable'>> {
+async function readLetters(
+  context: ApiContext,
+  only: string | null,
+): Promise<Pick<Reading<LetterSummary>, 'items' | 'unreadable'>> {
   const { items, unreadable } = await readHolders(context, only);
   return { items: items.flatMap((holder) => holder.letters.map((letter) => summaryOf(holder, letter))), unreadable };
 }

@@ -5,7 +5,7 @@ import type { ApiContext } from '../context.ts';
 import { Page, PAGE, paginate } from '../pagination.ts';
 import { type Route, route } from '../route.ts';
 import { Approval, APPROVAL_ROUTES, APPROVALS } from './approvals.ts';
-import { DEAD_LETTER_ROUTES, DEAD_LETTERS, DeadLetter } from './dead-letters.ts';
+import { DEAD_LETTER_ROUTES, DEAD_LETTERS, LetterSummary } from './dead-letters.ts';
 import { Halt, HALTS } from './halts-state.ts';
 import { HALT_ROUTES } from './halts.ts';
 import { Alert, ALERTS } from './inbox-alerts.ts';
@@ -28,7 +28,7 @@ const InboxItem = Type.Union([
   itemOf('halt', Halt),
   itemOf('approval', Approval),
   itemOf('change', HeldChange),
-  itemOf('dead-letter', DeadLetter),
+  itemOf('dead-letter', LetterSummary),
   itemOf('conflict', Conflict),
 ]);
 type InboxItem = Static<typeof InboxItem>;

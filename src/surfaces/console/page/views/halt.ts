@@ -85,6 +85,10 @@ export function haltTitle({ scope, level }: Pick<Halt, 'scope' | 'level'>): stri
   return `${scopeName(scope)} is ${level.toLowerCase()}`;
 }
 
+function orderedBy({ by, reason }: Halt): string {
+  return visible(reason === '' ? `by ${by}` : `by ${by}: ${reason}`);
+}
+
 function scopeName(scope: string): string {
   if (scope === 'global') return 'Everything';
   return scope
@@ -107,7 +111,7 @@ export function Resume({ halt }: { readonly halt: Halt }): View {
     over
       ? `${halt.id} is lifted.${still.length === 0 ? '' : ` Still in force: ${still.join(', ')}.`}`
       : `${halt.id} is still active: ${confirmed.length} of ${needs} operators have confirmed. The others run ${halt.next} with their keys.`;
-  const body = `${haltTitle(halt)} by ${halt.by}${halt.reason === '' ? '' : `: ${visible(halt.reason)}`}. Once the halt is lifted, work continues${halt.cluster ? ' on every node' : ''}.`;
+  const body = `${haltTitle(halt)} ${orderedBy(halt)}. Once the halt is lifted, work continues${halt.cluster ? ' on every node' : ''}.`;
   const run = (reason: string): Promise<Resumed> => api.post(path`/halts/${halt.id}/resume`, { reason, cluster: halt.cluster });
   return html`<${Action}
     label="Resume…"
@@ -124,16 +128,13 @@ function HaltBanner(): View | null {
   if (total + unreadable.length === 0) return null;
   const row = (halt: Halt): View =>
     html`<div class="row" key=${`${halt.cluster} ${halt.id}`}>
-      <span
-        ><b>${haltTitle(halt)}</b> by ${halt.by}${halt.reason !== '' && `: ${visible(halt.reason)}`}
-        <span class="dim">${halt.id}</span></span
-      >
+      <span><b>${haltTitle(halt)}</b>${` ${orderedBy(halt)} (${halt.id})`}</span>
       <${Resume} halt=${halt} />
     </div>`;
   return html`<div class="notice tone-bad halted" role="alert">
     ${items.map(row)}
     ${total > items.length && html`<a href=${link('/inbox', { kind: 'halt' })}>${plural(total - items.length, 'more halt')}</a>`}
-    ${unreadable.map((why) => html`<span><b>There may be halts that are not shown:</b> ${why}</span>`)}
+    ${unreadable.map((why) => html`<span><b>There may be halts that are not shown:</b>${` ${why}`}</span>`)}
   </div>`;
 }
 
@@ -162,7 +163,7 @@ function HaltDialog({ first, close }: { readonly first: string; readonly close: 
         ([value, name, effect]) =>
           html`<label
             ><input type="radio" name="level" checked=${level === value} onChange=${() => setLevel(value)} /><span
-              ><b>${name}</b> ${effect}</span
+              ><b>${name}</b>${` ${effect}`}</span
             ></label
           >`,
       )}
@@ -184,7 +185,7 @@ function HaltDialog({ first, close }: { readonly first: string; readonly close: 
     <div class="row end">
       <button type="button" class="button" onClick=${close}>${report === null && !isPending ? 'Keep running' : 'Close'}</button>
       <${HoldButton} disabled=${refusal !== '' || isPending || report !== null} onHeld=${order}
-        >Hold to ${level === 'HALTED' ? 'halt' : 'reduce'}<//
+        >${level === 'HALTED' ? 'Hold to halt' : 'Hold to reduce'}<//
       >
     </div>
   <//>`;
@@ -199,10 +200,9 @@ function planText({ cluster, participants, resumeNeeds, roles, serverCanResume }
     : resumeNeeds === 1
       ? 'An approver can resume it here.'
       : `${keys}. This console counts as one.`;
-  return html`<p class="dim halt-plan">
-    ${names.length === 0 ? 'Nothing is running in this scope; the halt blocks the next start.' : `${reach}: ${names.join(', ')}.`}
-    ${resume}
-  </p>`;
+  const who =
+    names.length === 0 ? 'Nothing is running in this scope; the halt blocks the next start.' : `${reach}: ${names.join(', ')}.`;
+  return html`<p class="dim halt-plan">${`${who} ${resume}`}</p>`;
 }
 
 function reportText({ id, everybody, answers, warnings }: Report): Content {
@@ -211,10 +211,10 @@ function reportText({ id, everybody, answers, warnings }: Report): Content {
   const answer = ({ name, state, stopped, left, detail }: Report['answers'][number]): View =>
     html`<li class="row">
       <${Badge} tone=${state === 'acknowledged' && left.length === 0 ? 'ok' : 'bad'}>${state}<//><b>${name}</b>
-      <span class="dim">${stopped.length > 0 && `stopped ${plural(stopped.length, 'activity', 'activities')}`} ${detail}</span>
+      <span class="dim">${stopped.length > 0 && `stopped ${plural(stopped.length, 'activity', 'activities')} `}${detail}</span>
       ${left.length > 0 && html`<span class="tone-bad toned">did not stop ${left.join(', ')}</span>`}
     </li>`;
-  return html`<${Notice} tone=${everybody && warnings.length === 0 ? 'ok' : 'bad'}>${id} is in force. ${summary}<//>
+  return html`<${Notice} tone=${everybody && warnings.length === 0 ? 'ok' : 'bad'}>${`${id} is in force. ${summary}`}<//>
     ${warnings.map((warning) => html`<${Notice} tone="bad">${warning}<//>`)}
     ${
       answers.length > 0 &&

@@ -219,7 +219,7 @@ function DeadLetterCard({ item, since }: Props<DeadLetter>): View {
   const about = html`<span>${plural(attempts, 'attempt')}, ${reason}${retryPending && ', retry pending'}</span
     >${timeline(fleet, item.correlation)}`;
   const attempt = (one: Attempt): View =>
-    html`<li><${Time} at=${one.at} /> <b>${one.reason}</b> <${Clipped} text=${one.detail} chars=${300} /></li>`;
+    html`<li><${Time} at=${one.at} /> <b>${` ${one.reason} `}</b><${Clipped} text=${one.detail} chars=${300} /></li>`;
   const details = ({ history, data }: Whole): View =>
     html`${data !== undefined && html`<${Json} value=${data} label="Message" />`}
       <ul>
@@ -291,7 +291,7 @@ function ChangeCard({ item: { run, task, title, agent, filesTotal, reasons }, si
   const about = html`<span>run ${run}, ${plural(filesTotal, 'file')} changed by ${agent}</span>`;
   return html`<${Card} label="Held change" tone="review" title=${visible(title)} about=${about} since=${since} actions=${review}>
     <ul>
-      ${reasons.map(({ kind, detail }) => html`<li><b>${kind}</b> <${Clipped} text=${detail} chars=${300} /></li>`)}
+      ${reasons.map(({ kind, detail }) => html`<li><b>${`${kind} `}</b><${Clipped} text=${detail} chars=${300} /></li>`)}
     </ul>
   <//>`;
 }
