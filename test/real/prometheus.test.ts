@@ -63,7 +63,7 @@ async function startPrometheus(origins: readonly string[]) {
   await expect.poll(() => log, PATIENCE).toContain('Server is ready');
   const [, address] = /"Listening on".*address=(127\.0\.0\.1:\d+)/.exec(log);
   return async (path: string, query = {}) => {
-    const answer = await (await fetch(`http://${address}/api/v1/${path}?${new URLSearchParams(query)}`)).json();
+    const answer = await (await fetch(`http://${address}/api/v1/${path}?${new URLSearchParams(query).toString()}`)).json();
     if (answer.status !== 'success') throw new Error(`${JSON.stringify(query)}: ${answer.error}`);
     return answer.data;
   };
