@@ -2,6 +2,7 @@
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, test } from 'vitest';
 import { openMesh } from '../../src/index.ts';
 import { SHAPE } from '../../src/features/mesh/core/index.ts';
@@ -42,9 +43,9 @@ test('an agent of a live mesh whose program lies gets no more work', async ({ an
   writeFileSync(join(home, 'agent.mjs'), PROGRAM);
   const mesh = await openMesh({ agents: 600, hosts: 1, home, work: join(home, 'agent.mjs') });
   const isFound = async (): Promise<boolean> => (await mesh.status()).quarantined > 0;
-  let asked = 0;
-  // What is looked at is who answers what, however busy this machine is.
-  for (; asked < 60 && !(await isFound()); asked++) {
+  // Only contradictions that are a second apart count, so the number of questions depends on the machine's speed.
+  for (let asked = 0; asked < 1000 && !(await isFound()); asked++) {
+    await sleep(50);
     await mesh.ask('is your disk full?', { windowMs: 2_000 });
     await mesh.ask(asked % 2 === 0 ? `is market ${asked} open?` : 'who are you?', { windowMs: 2_000 });
   }
