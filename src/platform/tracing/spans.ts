@@ -54,16 +54,19 @@ export function startSpan(name: string, kind: keyof typeof KINDS, parent: TraceC
   const { api, tracer } = loaded;
   try {
     const { traceparent, tracestate } = parent;
-    const outer =
+    const remote =
       traceparent === undefined
-        ? api.ROOT_CONTEXT
-        : api.trace.setSpanContext(api.ROOT_CONTEXT, {
+        ? null
+        : api.trace.wrapSpanContext({
             traceId: traceparent.slice(3, 35),
             spanId: traceparent.slice(36, 52),
             traceFlags: Number.parseInt(traceparent.slice(53), 16),
             isRemote: true,
             ...(tracestate === undefined ? {} : { traceState: api.createTraceState(tracestate) }),
           });
+    // The sampler has decided when the message was sent. Asking it again for every handler of a dropped trace only costs time.
+    if (kind === 'consumer' && remote !== null && remote.spanContext().traceFlags % 2 === 0) return new ApiSpan(api, remote);
+    const outer = remote === null ? api.ROOT_CONTEXT : api.trace.setSpan(api.ROOT_CONTEXT, remote);
     const options = startTime === undefined ? { kind: KINDS[kind] } : { kind: KINDS[kind], startTime };
     return new ApiSpan(api, tracer.startSpan(name, options, outer));
   } catch (error) {
