@@ -3,6 +3,7 @@
  * micro-units of the currency, and times in integer milliseconds.
  */
 export * from './work/specs.ts';
+export * from './work/reputation.ts';
 export * from './work/intents.ts';
 export type * from './work/verdicts.ts';
 export type * from './work/goal-protocol.ts';

@@ -4,12 +4,16 @@ import type { Contract } from '../../protocol/index.ts';
 import { defineContract } from '../../protocol/contract.ts';
 import { Type } from '../../protocol/schema.ts';
 import { closed, Count, Name, Policy, Sha } from './fields.ts';
+import { Standings } from './reputation.ts';
 import { Limits, RunSpec, TaskSpec } from './specs.ts';
 
 /** `why`: what a person reads as the run's reason to stop. */
 const Control = Type.Object({ run: Name, why: Type.Optional(Type.String({ maxLength: 500 })) }, closed);
 /** `tipTree`: for a run of an older version, whose records do not have it. */
-const Resume = Type.Object({ run: Name, limits: Limits, policy: Type.Optional(Policy), tipTree: Type.Optional(Sha) }, closed);
+const Resume = Type.Object(
+  { run: Name, limits: Limits, policy: Type.Optional(Policy), tipTree: Type.Optional(Sha), standings: Type.Optional(Standings) },
+  closed,
+);
 export type Resume = Static<typeof Resume>;
 
 export const RunIntent: Contract<RunSpec> = defineContract('work.intent.run.v1', RunSpec, {

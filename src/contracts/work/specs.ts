@@ -3,6 +3,7 @@ import type { Static } from 'typebox';
 import { Type } from '../../protocol/schema.ts';
 import { REVIEW_KINDS, type ReviewKind } from '../../protocol/review-kinds.ts';
 import { closed, Count, Name, Policy, Sha } from './fields.ts';
+import { AgentCard, AgentStanding } from './reputation.ts';
 
 const Text = Type.String({ maxLength: 32_768 });
 /** What a halt may name: `venue/x`, `client/acme`. */
@@ -102,6 +103,12 @@ export const AgentSpec = Type.Object(
     only: Type.Union([Name, Type.Null()]),
     /** A halt of one of them stops it, besides one of `agent/<name>`. */
     scopes: Type.Optional(Scopes),
+    /** Missing = it declares no capabilities. */
+    card: Type.Optional(AgentCard),
+    /** Hash of its command or model as the user gave it. A reputation belongs to a name and a definition. */
+    definition: Type.Optional(Type.String({ pattern: '^[0-9a-f]{16}$' })),
+    /** From other runs, as of the start of this session; missing = `NEW_STANDING`. */
+    standing: Type.Optional(AgentStanding),
   },
   closed,
 );

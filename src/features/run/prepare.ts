@@ -27,6 +27,7 @@ import { changedAllowances, NOTHING_SAID, usualAllowances } from '../../platform
 import { planGoalPrograms, wantedGoals } from './plan-goals.ts';
 import { refuse } from '../../platform/problem.ts';
 import { readTasks } from './read-tasks.ts';
+import { cardOf } from './reputation/card.ts';
 import { fromRuns } from './run-memory.ts';
 import type { AgentChoice, CheckChoice, PlannedCommand, PlanView, Prepared, RunRequest } from './types.ts';
 import type { Outcome, Problem } from '../../platform/types.ts';
@@ -213,7 +214,14 @@ function resolveAgents(choices: readonly AgentChoice[], request: RunRequest, pat
     const answer = resolveAgent(choice, { cwd: request.cwd, path, env: process.env });
     if (!answer.ok) return refuse(answer.kind === 'unknown' ? 'usage' : 'missing', answer.what, [], answer.next);
     const scopes = choice.scopes === undefined || choice.scopes.length === 0 ? {} : { scopes: [...choice.scopes] };
-    agents.push({ ...answer.agent, ...scopes, passEnv: [...new Set([...answer.agent.passEnv, ...request.passEnv])] });
+    const card = cardOf(choice);
+    if (!card.ok) return card;
+    agents.push({
+      ...answer.agent,
+      ...scopes,
+      ...card.value,
+      passEnv: [...new Set([...answer.agent.passEnv, ...request.passEnv])],
+    });
   }
   return { ok: true, value: agents };
 }

@@ -106,6 +106,10 @@ export interface AgentChoice {
   readonly attemptPrice: number | null;
   /** Halt scopes that stop it, in addition to `agent/<name>`. */
   readonly scopes?: readonly string[];
+  /** What it can do, as lower-case labels such as `typescript`. */
+  readonly capabilities?: readonly string[];
+  /** One line about it, shown by `skein agents`. */
+  readonly description?: string;
   /** Settings of a `model:<provider>/<name>` agent; null selects the default. Prices are in millionths of a USD per million tokens. */
   readonly model?: {
     readonly baseUrl: string | null;

@@ -40,6 +40,11 @@ const CheckEntry = Type.Object(
 );
 const Scopes = Type.Array(Type.String({ pattern: `^(?:${HALT_SCOPES.join('|')})/[!-~]{1,200}$` }), { maxItems: 14 });
 const Shared = {
+  description: option('One line about this agent, shown by `skein agents`.', Type.String({ minLength: 1, maxLength: 500 })),
+  capabilities: option(
+    'What this agent can do, as labels such as `typescript`. Case is ignored.',
+    Type.Array(Type.String({ pattern: '^[A-Za-z0-9][A-Za-z0-9+#._/-]{0,63}$' }), { maxItems: 64 }),
+  ),
   'pass-env': option('Names of environment variables to pass to this agent.', Type.Array(Word, { maxItems: 64 })),
   minutes: option('Time limit of one attempt in minutes. Default: 30.', Minutes),
   limits: option('Limits for all attempts of this agent together.', AgentAmounts),

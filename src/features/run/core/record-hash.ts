@@ -4,13 +4,14 @@
  */
 import { canonicalJson, sha256Hex } from '../../../kernel/index.ts';
 import type { work } from '../../../contracts/index.ts';
+import { withStandings } from './standings.ts';
 
 export function hashOfRecords(records: readonly unknown[]): string {
   return sha256Hex(records.map((record) => sha256Hex(canonicalJson(record))).join(' '));
 }
 
-/** What a run was asked for. Its limits may change with every sitting, and the ledger says them in words. */
+/** What a run was asked for. Its limits and standings may change with every session, and the ledger has them in full. */
 export function hashOfRequest(spec: work.RunRecord['spec'], tasks: readonly work.TaskSpec[]): string {
   const { limits: _, ...rest } = spec;
-  return hashOfRecords([rest, ...tasks]);
+  return hashOfRecords([{ ...rest, agents: withStandings(rest.agents, []) }, ...tasks]);
 }

@@ -139,6 +139,8 @@ export function requestOf(
       attemptPrice: typeof entry?.price === 'number' ? micros(entry.price) : null,
       model: modelOf(entry, env, price.value),
       scopes: entry?.scopes ?? [],
+      ...(entry?.capabilities === undefined ? {} : { capabilities: entry.capabilities }),
+      ...(entry?.description === undefined ? {} : { description: entry.description }),
     };
   };
   for (const spec of asked.filter((text) => text !== '')) agents.push(choiceOf(spec));

@@ -15,6 +15,7 @@ import { hashOfRecords } from '../record-hash.ts';
 import { fitted } from '../record-size.ts';
 import { idOf, newEntry, newTask } from '../records.ts';
 import { rivalsOf } from '../rivals.ts';
+import { standingsField } from '../standings.ts';
 
 export type Step = 'workspace' | 'agent' | 'take' | 'vet' | 'review' | 'compose' | 'check' | 'land';
 
@@ -177,7 +178,7 @@ export class RunState {
   auditSession(policy: work.PolicyInForce | undefined): void {
     const { spec, sittings } = this.active;
     const body = { run: spec.run, resumed: sittings, limits: spec.limits, policy: policy ?? null, rules: work.RULES_VERSION };
-    this.effects.audit({ kind: 'config', body });
+    this.effects.audit({ kind: 'config', body: { ...body, ...standingsField(spec.agents) } });
   }
 }
 

@@ -3,6 +3,7 @@ import { system, work } from '../../../../contracts/index.ts';
 import { RateLimits } from '../rate-limits.ts';
 import { hashOfRequest } from '../record-hash.ts';
 import { isActive, newProbe, newRun, newTask, outOfOrder } from '../records.ts';
+import { standingsField, withStandings } from '../standings.ts';
 import { tipBaselineOf } from '../landing/tip-baseline.ts';
 import { keyOf, type RunState } from './run-state.ts';
 import { type Baselines, BASELINE_FENCES } from './baselines.ts';
@@ -45,12 +46,13 @@ export class Sessions {
         asked,
         policy: policy ?? null,
         rules: work.RULES_VERSION,
+        ...standingsField(spec.agents),
       },
     });
     this.#baselines.start(1);
   }
 
-  resume({ limits, policy, tipTree }: work.Resume): void {
+  resume({ limits, policy, tipTree, standings }: work.Resume): void {
     const run = this.#state.run;
     if (run === null) return;
     const deadline = this.#state.now + limits.wallTime;
@@ -58,7 +60,11 @@ export class Sessions {
     const settled = !isActive(run);
     this.#state.putRun({
       ...run,
-      spec: { ...run.spec, limits },
+      spec: {
+        ...run.spec,
+        limits,
+        agents: standings === undefined ? run.spec.agents : withStandings(run.spec.agents, standings),
+      },
       // Activities that are still being cancelled come back as interruptions and are retried.
       phase: run.baseline === null ? 'baseline' : 'working',
       reason: '',

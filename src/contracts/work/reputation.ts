@@ -1,0 +1,58 @@
+/** What an agent declares about itself (its card) and what earlier runs have shown (its standing). Integers only. */
+import type { Static } from 'typebox';
+import { Type } from '../../protocol/schema.ts';
+import { closed, Count, Name } from './fields.ts';
+
+/** A label that the user chooses, such as `typescript` or `db/migrations`. Lower case, and compared exactly. */
+export const Capability = Type.String({ pattern: '^[a-z0-9][a-z0-9+#._/-]{0,63}$' });
+export const CAPABILITIES_MAX = 64;
+
+/** The price on the card is the agent's `attemptPrice`. */
+export const AgentCard = Type.Object(
+  {
+    capabilities: Type.Array(Capability, { maxItems: CAPABILITIES_MAX }),
+    description: Type.Optional(Type.String({ minLength: 1, maxLength: 500 })),
+  },
+  closed,
+);
+export type AgentCard = Static<typeof AgentCard>;
+
+const Thousandths = Type.Integer({ minimum: 0, maximum: 1000 });
+/** Decayed counts of verdicts in thousandths: a verdict of today adds 1000. */
+const tally = { successes: Count, failures: Count };
+
+/** An agent's reputation when a session starts. It leaves out the run's own attempts, which the run has in its records. */
+export const AgentStanding = Type.Object(
+  {
+    ...tally,
+    /** The same counts over the tasks that required a capability. */
+    capabilities: Type.Array(Type.Object({ name: Capability, ...tally }, closed), { maxItems: CAPABILITIES_MAX }),
+    /** Of one attempt, in micro-units; null = no attempt has a known cost. */
+    meanCost: Type.Union([Count, Type.Null()]),
+    /** Changes that landed and were not reverted. Not decayed. */
+    landed: Count,
+    /** Changes that landed and were reverted. Not decayed. */
+    reverted: Count,
+    /** EigenTrust. 500 is the average, and the value of an agent that nobody has rated. */
+    trust: Thousandths,
+    /** 500 for an agent without verdicts. */
+    score: Thousandths,
+  },
+  closed,
+);
+export type AgentStanding = Static<typeof AgentStanding>;
+
+/** The standing of an agent without history, and what a missing standing means. */
+export const NEW_STANDING: AgentStanding = {
+  successes: 0,
+  failures: 0,
+  capabilities: [],
+  meanCost: null,
+  landed: 0,
+  reverted: 0,
+  trust: 500,
+  score: 500,
+};
+
+export const Standings = Type.Array(Type.Object({ agent: Name, standing: AgentStanding }, closed), { maxItems: 64 });
+export type Standings = Static<typeof Standings>;

@@ -1,0 +1,16 @@
+/** Moves standings into and out of a run's agents. Like the limits, they change with every session. */
+import type { work } from '../../../contracts/index.ts';
+
+/** Replaces the standings of all agents. An agent that is not listed has no history. */
+export function withStandings(agents: readonly work.AgentSpec[], standings: work.Standings): work.AgentSpec[] {
+  return agents.map(({ standing: _, ...agent }) => {
+    const standing = standings.find((each) => each.agent === agent.name)?.standing;
+    return standing === undefined ? agent : { ...agent, standing };
+  });
+}
+
+/** The field of a session's ledger entry that records its standings; empty if no agent has one. */
+export function standingsField(agents: readonly work.AgentSpec[]): { readonly standings?: work.Standings } {
+  const standings = agents.flatMap(({ name, standing }) => (standing === undefined ? [] : [{ agent: name, standing }]));
+  return standings.length === 0 ? {} : { standings };
+}
