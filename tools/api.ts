@@ -2,4 +2,4 @@
 import { writeFileSync } from 'node:fs';
 import { apiPage } from './api/page.ts';
 
-writeFileSync('docs/reference/api.md', apiPage('src/index.ts', 'src/deprecated.ts'));
+writeFileSync('docs/reference/api.md', apiPage('src/index.ts', 'src/deprecated.ts', 'src/features/decide/core/index.ts'));

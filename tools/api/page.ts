@@ -11,7 +11,7 @@ const INTRODUCTION = `# API reference
 
 <!-- Generated from TSDoc by \`npm run generate\`. Do not edit. -->
 
-Everything on this page is imported from \`skein\`. The package also has \`skein/checks\`, with parsers and import graphs for the programs of a [goal](../guides/goals.md); \`skein/delegation\`, the built-in goals; and \`skein/cli\`, which runs the CLI inside your process.`;
+Everything on this page is imported from \`skein\`, except the [decision blocks](#decision-blocks), which are in \`skein/decide\`. The package also has \`skein/checks\`, with parsers and import graphs for the programs of a [goal](../guides/goals.md); \`skein/delegation\`, the built-in goals; and \`skein/cli\`, which runs the CLI inside your process.`;
 
 const TAG_LABELS: Readonly<Record<string, string>> = {
   returns: 'Returns',
@@ -20,8 +20,8 @@ const TAG_LABELS: Readonly<Record<string, string>> = {
   default: 'Default',
 };
 
-export function apiPage(entry: string, deprecatedEntry: string): string {
-  const sections = Map.groupBy(exportsOf(entry), ({ section }) => section);
+export function apiPage(entry: string, deprecatedEntry: string, ...otherEntries: readonly string[]): string {
+  const sections = Map.groupBy([entry, ...otherEntries].flatMap(exportsOf), ({ section }) => section);
   const titles = [...sections.keys(), 'Deprecated'];
   const deprecated = exportsOf(deprecatedEntry).map(({ name }) => `\`${name}\``);
   return `${[

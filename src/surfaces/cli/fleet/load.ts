@@ -9,7 +9,10 @@ import { describeValue, messageOf } from '../../../kernel/index.ts';
 import type { Outcome } from '../../../platform/index.ts';
 import { refuse } from '../../../platform/problem.ts';
 
-const OWN_API = new URL(`../../../index${extname(import.meta.url)}`, import.meta.url).href;
+const OWN_MODULES = new Map([
+  ['skein', '../../../index'],
+  ['skein/decide', '../../../features/decide/core/index'],
+]);
 const DEFAULT_FILES = ['fleet.ts', 'fleet.mts', 'fleet.js', 'fleet.mjs'];
 const ESM_SYNTAX = /^\s*(?:import\s*[\w{*'"]|export\s)/m;
 const MODULE_FORMATS: Readonly<Record<string, string>> = { '.ts': 'module-typescript', '.js': 'module' };
@@ -57,11 +60,13 @@ export async function loadFleet(file: string, cwd: string): Promise<Outcome<Flee
 }
 
 const resolveImport: ResolveHookSync = (specifier, context, next) => {
-  if (specifier === 'skein')
+  const own = OWN_MODULES.get(specifier);
+  if (own !== undefined)
     try {
       return next(specifier, context);
     } catch {
-      return { url: OWN_API, shortCircuit: true }; // the project has no copy of its own, as with a global install
+      // The project has no copy of its own, as with a global install.
+      return { url: new URL(own + extname(import.meta.url), import.meta.url).href, shortCircuit: true };
     }
   const isRelative = /^(?:\.\.?\/|#)/.test(specifier);
   if (!localFiles.has(pathOf(isRelative ? context.parentURL : specifier))) return next(specifier, context);

@@ -1,0 +1,42 @@
+/** What the bandits share: named arms, a state with one entry for each, and the choice of the highest score. */
+import { getField, is, type OptionRule } from '../../../kernel/index.ts';
+import { distinctNames } from './numbers.ts';
+
+const ARMS_MAX = 10_000;
+
+/** The decision of a bandit. */
+export interface Choice<A extends string = string> {
+  /** The arm with the highest score. */
+  readonly arm: A;
+  /** The score of each arm, for logs and explanations. */
+  readonly scores: Readonly<Record<A, number>>;
+}
+
+export const someArms: OptionRule = is.required(distinctNames(ARMS_MAX));
+
+/** Entries of other arms are ignored and kept, so arms can be added and removed between deployments. */
+export function aStateOf(arms: readonly string[], entry: OptionRule): OptionRule {
+  return (state, name) => {
+    let problem = is.object(state, name);
+    for (const arm of arms) problem ??= is.optional(entry)(getField(state, arm), `${name}.${arm}`);
+    return problem;
+  };
+}
+
+export function entryOf<T>(state: Readonly<Record<string, T>>, arm: string, initial: T): T {
+  return (getField(state, arm) as T | undefined) ?? initial;
+}
+
+/** Among equal scores, `pick` gets their number and returns an index. */
+export function choiceOf<A extends string>(
+  arms: readonly A[],
+  scores: readonly number[],
+  pick: (ties: number) => number,
+): Choice<A> {
+  const best = scores.reduce((a, b) => Math.max(a, b));
+  const ties = arms.filter((_, i) => scores[i] === best);
+  return {
+    arm: ties[pick(ties.length)]!,
+    scores: Object.fromEntries(arms.map((arm, i) => [arm, scores[i]])) as Record<A, number>,
+  };
+}

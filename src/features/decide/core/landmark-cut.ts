@@ -1,0 +1,99 @@
+/** The landmark-cut heuristic (Helmert and Domshlak, 2009): a lower bound on the cost of a plan, from the problem without deletes. */
+import { Heap } from './heap.ts';
+
+/** Facts are numbers from 0, each at most once in a list. */
+export interface RelaxedAction {
+  readonly requires: readonly number[];
+  readonly adds: readonly number[];
+  readonly cost: number;
+}
+
+const UNREACHED = -1;
+
+export class LandmarkCut {
+  /** Two artificial facts: one that always holds, and one that the goal adds. */
+  readonly #always: number;
+  readonly #goal: number;
+  readonly #actions: readonly RelaxedAction[];
+  /** By fact: the actions that require it, and those that add it. */
+  readonly #users: number[][];
+  readonly #adders: number[][];
+  /** By action: the cost that no landmark has used yet, and the most expensive precondition. */
+  #costs: number[] = [];
+  readonly #supporters: Int32Array;
+
+  constructor(facts: number, actions: readonly RelaxedAction[], goal: readonly number[]) {
+    this.#always = facts;
+    this.#goal = facts + 1;
+    this.#actions = [...actions, { requires: goal, adds: [this.#goal], cost: 0 }].map(({ requires, adds, cost }) => ({
+      requires: requires.length === 0 ? [this.#always] : requires,
+      adds,
+      cost,
+    }));
+    this.#users = Array.from({ length: facts + 2 }, () => []);
+    this.#adders = Array.from({ length: facts + 2 }, () => []);
+    this.#supporters = new Int32Array(this.#actions.length);
+    for (const [index, { requires, adds }] of this.#actions.entries()) {
+      for (const fact of requires) this.#users[fact]!.push(index);
+      for (const fact of adds) this.#adders[fact]!.push(index);
+    }
+  }
+
+  /** `Infinity` if the goal cannot be reached even without deletes. */
+  estimate(state: readonly number[]): number {
+    const start = [this.#always, ...state];
+    const costs = (this.#costs = this.#actions.map(({ cost }) => cost));
+    for (let total = 0; ;) {
+      const remaining = this.#maxCost(start);
+      if (remaining === 0 || remaining === Infinity) return total + remaining;
+      const cut = this.#cut(start, this.#goalZone());
+      const least = cut.reduce((low, action) => Math.min(low, costs[action]!), Infinity);
+      for (const action of cut) costs[action]! -= least;
+      total += least;
+    }
+  }
+
+  /** h-max of the goal. Also sets the supporters. */
+  #maxCost(start: readonly number[]): number {
+    const reached = new Float64Array(this.#users.length).fill(Infinity);
+    const missing = this.#actions.map(({ requires }) => requires.length);
+    const queue = new Heap<readonly [number, number]>((a, b) => (a[0] - b[0] || a[1] - b[1]) < 0);
+    this.#supporters.fill(UNREACHED);
+    for (const fact of start) queue.push([(reached[fact] = 0), fact]);
+    for (let next = queue.pop(); next !== undefined; next = queue.pop()) {
+      const [cost, fact] = next;
+      if (cost > reached[fact]!) continue;
+      for (const action of this.#users[fact]!) {
+        if (--missing[action]! > 0) continue;
+        this.#supporters[action] = fact;
+        const after = cost + this.#costs[action]!;
+        for (const added of this.#actions[action]!.adds)
+          if (after < reached[added]!) queue.push([(reached[added] = after), added]);
+      }
+    }
+    return reached[this.#goal]!;
+  }
+
+  /** The facts from which free actions lead to the goal. */
+  #goalZone(): ReadonlySet<number> {
+    const zone = new Set([this.#goal]);
+    for (const fact of zone)
+      for (const action of this.#adders[fact]!)
+        if (this.#costs[action] === 0 && this.#supporters[action] !== UNREACHED) zone.add(this.#supporters[action]!);
+    return zone;
+  }
+
+  /** The actions that enter the zone. Every plan has one of them. */
+  #cut(start: readonly number[], zone: ReadonlySet<number>): number[] {
+    const cut: number[] = [];
+    const before = new Set(start);
+    for (const fact of before)
+      for (const action of this.#users[fact]!) {
+        if (this.#supporters[action] !== fact) continue;
+        const { adds } = this.#actions[action]!;
+        if (adds.some((added) => zone.has(added))) cut.push(action);
+        else for (const added of adds) before.add(added);
+      }
+    return cut;
+  }
+}
