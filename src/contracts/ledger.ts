@@ -1,6 +1,6 @@
 /**
  * What hosts say to each other about their ledgers, so that a tail that was cut and a history that was shown in two versions are
- * found by others. Data and types only; texts are signed checkpoints (`protocol/checkpoint`).
+ * found by others. No host sends these messages; they keep their numbers in the released catalogue.
  */
 import type { Static } from 'typebox';
 import { defineContract, type Contract, Type } from '../protocol/index.ts';
@@ -52,19 +52,3 @@ export const CountersignedEvent: Contract<Countersigned> = defineContract('ledge
 export const SplitViewEvent: Contract<Static<typeof Split>> = defineContract('ledger.event.split-view.v1', Split, {
   orderingKey: 'origin',
 });
-
-/** Name of the room that sends and takes them. */
-export const WITNESS_ROOM = 'witness';
-/** Activity that signs what the host's own log is now and proves that it continues these sizes; those it never had are left out.
- *  `pure`: it writes no entry, or a host that does nothing would have a growing log. */
-export const CHECKPOINT_ACTIVITY = 'ledger.checkpoint';
-
-export interface CheckpointWish {
-  readonly from: readonly number[];
-  /** What it has to state: later than every checkpoint before. */
-  readonly at: number;
-}
-export interface CheckpointMade {
-  readonly checkpoint: string;
-  readonly proofs: readonly { readonly before: number; readonly path: readonly string[] }[];
-}

@@ -85,4 +85,3 @@ export {
 } from './activation.ts';
 export { type AutomaticHalt, type BreachRule, HALT_RULES, type HaltRules, HaltWatchdog } from './halt-rules.ts';
 export { type RandomRequest, randomRequests } from './random-requests.ts';
-export { type SplitView, WITNESS_EVERY, type WitnessOptions, WitnessRoom, type WitnessView } from './witness-room.ts';

@@ -87,7 +87,7 @@ export function asyncApiOf(registry: ContractRegistry, { title, version, aliases
       schemas: { Envelope: ENVELOPE, ...schemas },
       parameters: {
         realm: { description: 'The namespace of one fleet' },
-        bucket: { description: `Hash of the ordering key: 0 to ${TOPIC_BUCKETS - 1}` },
+        bucket: { description: `Chosen by the sender: 0 to ${TOPIC_BUCKETS - 1}` },
       },
       correlationIds: {
         correlation: { description: 'Shared by all messages of one operation', location: '$message.header#/correlation' },

@@ -6,7 +6,7 @@ import { defineContract } from './contract.ts';
 import { type Envelope, makeEnvelope } from './envelope.ts';
 import { Exchange } from './exchange.ts';
 import { Routes } from './routes.ts';
-import { bucketOf, controlSubject, parseSubject, subjectOf, topicSubject } from './subject.ts';
+import { parseSubject, subjectOf } from './subject.ts';
 
 const Said = defineContract('test.event.said.v1', Type.Object({ key: Type.String() }), { orderingKey: 'key' });
 
@@ -22,24 +22,14 @@ describe('subjects', () => {
     for (const kind of ['host', 'group', 'pool'] as const) {
       expect(parseSubject(subjectOf('r', kind, 'n'))).toEqual({ kind, realm: 'r', name: 'n', bucket: null });
     }
-    expect(parseSubject(controlSubject('r'))).toEqual({ kind: 'control', realm: 'r', name: '', bucket: null });
-    const topic = topicSubject('r', Said, { id: id(1), data: { key: 'k' } });
-    const free = { ...Said, orderingKey: null };
-    expect(topicSubject('r', free, { id: id(1), data: {} })).toBe(`sk.r.t.${Said.type}.${bucketOf(id(1))}`);
-    expect(parseSubject(topic)).toEqual({ kind: 'topic', realm: 'r', name: Said.type, bucket: bucketOf('k') });
+    expect(parseSubject('sk.r.c')).toEqual({ kind: 'control', realm: 'r', name: '', bucket: null });
+    const topic = `sk.r.t.${Said.type}.7`;
+    expect(parseSubject(topic)).toEqual({ kind: 'topic', realm: 'r', name: Said.type, bucket: 7 });
     expect(parseSubject(topic.slice(0, topic.lastIndexOf('.')))).toMatchObject({ kind: 'topic', bucket: null });
     for (const text of ['host:r/a', 'sk.r.t.a.event.b.v1.64', 'sk.r.g.', 'sk.r.g.a.b', 'sk..g.a', 'sk.r.t.a.event.b.v1.07']) {
       expect(parseSubject(text)).toBeNull();
     }
     expect(() => subjectOf('r', 'group', 'a.b')).toThrow(/cannot be part of a subject/);
-  });
-
-  it('have a bucket for each key that never changes, spread over all 64', () => {
-    expect(['', 'a', 'ada', 'größe'].map(bucketOf)).toEqual([5, 45, 55, 27]);
-    const counts = Array.from({ length: 64 }, () => 0);
-    for (let n = 0; n < 6400; n++) counts[bucketOf(`agent:r/${n}`)]! += 1;
-    expect(Math.min(...counts)).toBeGreaterThan(50);
-    expect(Math.max(...counts)).toBeLessThan(170);
   });
 });
 

@@ -132,17 +132,7 @@ export {
   PRESSURED_ABOVE,
   type Receive,
 } from './exchange.ts';
-export {
-  bucketOf,
-  controlSubject,
-  parseSubject,
-  type Subject,
-  type SubjectKind,
-  isToken,
-  subjectOf,
-  TOPIC_BUCKETS,
-  topicSubject,
-} from './subject.ts';
+export { parseSubject, type Subject, type SubjectKind, isToken, subjectOf, TOPIC_BUCKETS } from './subject.ts';
 export { Routes } from './routes.ts';
 export { HostKeys, type Rotation } from './host-keys.ts';
 export { CLOCK_BOUND_MAX, LEASE_LIFE, LEASE_PERIOD, LeaseKeeper, type LeaseWord, type PermissionLease } from './lease-keeper.ts';
@@ -183,15 +173,7 @@ export {
   splitNotes,
 } from './checkpoint.ts';
 export { checking, provideChecking, Type } from './schema.ts';
-export {
-  contradiction,
-  type Continuation,
-  fleetRoot,
-  judgeCheckpoint,
-  type Judged,
-  type Sighting,
-  SIGHTINGS_MAX,
-} from './witness.ts';
+export { type Continuation, fleetRoot, judgeCheckpoint, type Judged, type Sighting } from './witness.ts';
 export {
   isRecord,
   Meeting,

@@ -4,14 +4,13 @@
  *
  *   sk.<realm>.h.<host>                                    the host
  *   sk.<realm>.g.<group>                                   every member of the group
- *   sk.<realm>.t.<domain>.<kind>.<name>.v<N>.<bucket>      every subscriber; the bucket is that of the ordering key
+ *   sk.<realm>.t.<domain>.<kind>.<name>.v<N>.<bucket>      every subscriber of the bucket, which the sender chooses
  *   sk.<realm>.q.<pool>                                    one of the competing members
  *   sk.<realm>.c                                           control
  *
  * A topic without its bucket stands for all 64. Nothing here sends.
  */
-import { assert, canonicalJson, getField, type Id, utf8 } from '../kernel/index.ts';
-import type { Contract } from './contract.ts';
+import { assert } from '../kernel/index.ts';
 
 export const TOPIC_BUCKETS = 64;
 
@@ -58,28 +57,4 @@ export function subjectOf(realm: string, kind: 'host' | 'group' | 'pool', name: 
     assert(TOKEN.test(token), `"${token}" cannot be part of a subject: use 1 to 64 letters, digits, _ or -`);
   }
   return `sk.${realm}.${LETTERS[kind]}.${name}`;
-}
-
-export function controlSubject(realm: string): string {
-  assert(TOKEN.test(realm), `"${realm}" cannot be part of a subject: use 1 to 64 letters, digits, _ or -`);
-  return `sk.${realm}.c`;
-}
-
-/**
- * Where a message of this contract is published: its bucket follows its ordering key, so that one key keeps one order. Where the
- * contract keeps no order, messages are spread by their id.
- */
-export function topicSubject(realm: string, contract: Contract, message: { readonly id: Id; readonly data: unknown }): string {
-  const field = contract.orderingKey;
-  const value = field === null ? message.id : getField(message.data, field);
-  return `sk.${realm}.t.${contract.type}.${bucketOf(typeof value === 'string' ? value : canonicalJson(value ?? null))}`;
-}
-
-/** 0..63. FNV-1a over the bytes, its halves folded: the same everywhere and for ever, because stored streams depend on it. */
-export function bucketOf(orderingKey: string): number {
-  let hash = 0x811c9dc5;
-  for (const byte of utf8(orderingKey)) hash = Math.imul(hash ^ byte, 0x01000193);
-  hash ^= hash >>> 16;
-  hash ^= hash >>> 8;
-  return hash & (TOPIC_BUCKETS - 1);
 }

@@ -35,9 +35,6 @@ export type Judged =
   | { readonly kind: 'unproven'; readonly from: readonly number[] }
   | { readonly kind: 'split'; readonly known: Sighting; readonly detail: string };
 
-/** How many checkpoints of one log wait to be continued: the one countersigned last and some that others were shown. */
-export const SIGHTINGS_MAX = 4;
-
 /** Whether the log that `offered` signs continues every one of `known`, all of the same log. */
 export function judgeCheckpoint(
   known: readonly Sighting[],
@@ -73,7 +70,7 @@ export function judgeCheckpoint(
 }
 
 /** Why no honest log signs both, as far as the two texts show it; null: they may belong together. Symmetric. */
-export function contradiction(a: Checkpoint, b: Checkpoint): string | null {
+function contradiction(a: Checkpoint, b: Checkpoint): string | null {
   if (a.size === b.size) return equalBytes(a.root, b.root) ? null : `two logs of ${a.size} entries have different roots`;
   if (a.at === undefined || b.at === undefined) return null;
   const [shorter, longer] = a.size < b.size ? [a, b] : [b, a];
