@@ -206,3 +206,4 @@ export {
 } from './halt-order.ts';
 export { type Confirmed, type HaltInForce, HaltLog } from './halt-log.ts';
 export { type KeyFact, KeyHistory } from './key-history.ts';
+export { metricHeader } from './metric-help.ts';

@@ -1,21 +1,27 @@
-/** The first example of the model servers guide, with two loopback servers and a free port in place of its addresses. */
+/** The proxies of the model servers guide, with two loopback servers and a free port in place of its addresses. */
 import { expect, onTestFinished, test } from 'vitest';
 import { endpoint, says } from '../runtime/model-agent/endpoint.ts';
 import { blockOf, blocksOf, scratchProject } from './examples.ts';
 
-test('a request to the proxy is answered by one of the servers, which it names', async () => {
-  const page = blocksOf('docs/guides/model-servers.md');
-  const servers = await Promise.all([endpoint(says('Hi')), endpoint(says('Hi'))]);
-  onTestFinished(async () => void (await Promise.all(servers.map((server) => server.close()))));
-  const project = scratchProject();
-  const command = blockOf(page, { containing: 'models serve' }).text.trim();
-  const proxy = project.start(`${command.replace(/http:\/\/gpu(\d):8000/g, (_, n) => servers[n - 1].url)} --listen 0`);
-  const [url] = await proxy.waitFor(/http:\/\/127\.0\.0\.1:\d+\/v1/);
-  project.write({ 'request.mjs': blockOf(page, { file: 'request.mjs' }).text.replace('http://127.0.0.1:4321/v1', url) });
-  const { code, stdout, stderr } = await project.run('node request.mjs');
-  expect(code, stderr).toBe(0);
-  const used = servers.filter(({ sent }) => sent.length > 0).map((server) => new URL(server.url).host);
-  expect(used).toEqual([stdout.split('\n')[0]]);
-  expect(stdout).toContain('Hi');
-  await proxy.stop();
-}, 60_000);
+test.for([0, 1])(
+  'a request to proxy %i is answered by one of the servers, which it names',
+  { timeout: 60_000 },
+  async (example) => {
+    const page = blocksOf('docs/guides/model-servers.md');
+    const servers = await Promise.all([endpoint(says('Hi')), endpoint(says('Hi'))]);
+    onTestFinished(async () => void (await Promise.all(servers.map((server) => server.close()))));
+    const project = scratchProject();
+    const command = page.filter(({ text }) => text.startsWith('skein models serve'))[example].text.trim();
+    const proxy = project.start(`${command.replace(/http:\/\/gpu(\d):8000/g, (_, n) => servers[n - 1].url)} --listen 0`);
+    const [url] = await proxy.waitFor(/http:\/\/127\.0\.0\.1:\d+\/v1/);
+    project.write({ 'request.mjs': blockOf(page, { file: 'request.mjs' }).text.replace('http://127.0.0.1:4321/v1', url) });
+    const { code, stdout, stderr } = await project.run('node request.mjs');
+    expect(code, stderr).toBe(0);
+    const used = servers
+      .filter(({ sent }) => sent.some(({ body }) => 'messages' in body))
+      .map((server) => new URL(server.url).host);
+    expect(used).toEqual([stdout.split('\n')[0]]);
+    expect(stdout).toContain('Hi');
+    await proxy.stop();
+  },
+);

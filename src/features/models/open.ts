@@ -1,9 +1,9 @@
 /** Several model servers behind one address: the room that decides, and the connections. */
 import type { inference } from '../../contracts/index.ts';
-import { checkOptions, is, type OptionRules, TIMER_MS_MAX } from '../../kernel/index.ts';
+import { checkArgument, checkOptions, is, type OptionRules, TIMER_MS_MAX } from '../../kernel/index.ts';
 import { blocksOf, Router } from './core/index.ts';
 import { Metrics } from '../../runtime/embedded/index.ts';
-import { type ModelCall, type ModelTally, serveModels } from './io/index.ts';
+import { type KvOptions, type ModelCall, type ModelTally, serveModels } from './io/index.ts';
 
 /** Options of `openModels`. */
 export interface ModelsOptions {
@@ -17,11 +17,18 @@ export interface ModelsOptions {
   readonly atOnce: number;
   /** Interval and timeout of health checks, in milliseconds. Default: 5,000. */
   readonly lookMs?: number;
+  /**
+   * Turns on admission control: the KV-cache tokens that requests in progress may reserve on one server. `auto` reads the size from the
+   * server. A list has one entry for each server. Default: no budget.
+   */
+  readonly kvBudget?: number | 'auto' | readonly (number | 'auto')[];
+  /** The market weights of clients, from 0.01 to 100, by their `x-skein-client` header or `user` field. Needs `kvBudget`. Default: 1 each. */
+  readonly weights?: Readonly<Record<string, number>>;
 }
 
 /** The state and counters of one model server. */
 export interface ModelServer extends inference.ServerPicture, Readonly<ModelTally> {
-  /** Its host and port. */
+  /** Its host and port, and its path if another server shares them. */
   readonly server: string;
 }
 
@@ -51,18 +58,22 @@ const aServer = is.rule('an http or https URL', (value) => {
   return typeof text === 'string' && /^https?:\/\//i.test(text) && URL.canParse(text);
 });
 
+const isBudget = (value: unknown): boolean => value === 'auto' || (Number.isSafeInteger(value) && (value as number) > 0);
+
 const OPTIONS: OptionRules<ModelsOptions> = {
   servers: is.required(is.listOf(aServer, 1)),
   port: is.required(is.integer(0, 65_535)),
   host: is.required(is.text),
   atOnce: is.required(is.integer(1)),
   lookMs: is.integer(1, TIMER_MS_MAX),
+  kvBudget: is.rule("a positive integer, 'auto' or a list of these", (value) => [value].flat().every(isBudget)),
+  weights: is.recordOf(is.number(0.01, 100)),
 };
 
 /**
  * Starts an HTTP proxy that sends each request to the model server with the lowest predicted time to first token.
  * @throws InvalidOptionError if an option is missing, unknown or invalid.
- * @throws If it cannot listen on the address.
+ * @throws If it cannot listen on the address, or a server whose `kvBudget` is `auto` does not report its size.
  * @example
  * const proxy = await openModels({ servers: [new URL('http://gpu1:8000')], host: '127.0.0.1', port: 0, atOnce: 32 });
  * console.log(`${proxy.address}/v1`);
@@ -72,19 +83,39 @@ export async function openModels(options: ModelsOptions): Promise<ModelServers> 
   checkOptions<ModelsOptions>('openModels', options, OPTIONS);
   const { atOnce, port, host, lookMs = LOOK_MS } = options;
   const servers = options.servers.map(withoutVersion);
+  const kv = kvOf(options);
   const routing = new Router<ModelCall>({ servers: servers.length, atOnce, cacheBlocks: CACHE_BLOCKS, waitingMax: WAITING_MAX });
-  const front = await serveModels({ servers, routing, blocksOf, metrics: new Metrics(), port, host, lookMs });
+  const front = await serveModels({ servers, routing, blocksOf, metrics: new Metrics(), port, host, lookMs, kv });
   return {
     address: front.address,
     waiting: () => routing.waiting,
     refused: () => front.refused(),
     servers: () => {
       const picture = routing.picture(performance.now());
-      return servers.map((server, i) => ({ server: server.host, ...picture[i]!, ...front.tallies[i]! }));
+      return front.names.map((server, i) => ({ server, ...picture[i]!, ...front.tallies[i]! }));
     },
     drain: () => front.drain(),
     close: () => front.close(),
   };
+}
+
+function kvOf({ servers, kvBudget, weights = {} }: ModelsOptions): KvOptions | null {
+  if (kvBudget === undefined) {
+    checkArgument(
+      'openModels',
+      'weights',
+      weights,
+      is.rule('absent without kvBudget', () => Object.keys(weights).length === 0),
+    );
+    return null;
+  }
+  const budgets = typeof kvBudget === 'object' ? [...kvBudget] : servers.map(() => kvBudget);
+  const oneEach = is.rule(
+    `one value, or a list with one for each of the ${servers.length} servers`,
+    () => budgets.length === servers.length,
+  );
+  checkArgument('openModels', 'kvBudget', kvBudget, oneEach);
+  return { budgets, weights: new Map(Object.entries(weights)) };
 }
 
 function withoutVersion(server: URL): URL {

@@ -3,6 +3,7 @@
  * A name may carry labels as Prometheus writes them. Times are those of the last interval, so that a good hour hides no bad minute.
  */
 import type { Telemetry } from '../../ports/index.ts';
+import { metricHeader } from '../../protocol/metric-help.ts';
 import { QuantileSketch } from '../../structures/quantile.ts';
 
 export interface Measured {
@@ -65,7 +66,7 @@ export class Metrics implements Telemetry {
 export function exposition(measured: readonly Measured[]): string {
   const lines: string[] = [];
   for (const metric of new Set(measured.map((each) => each.metric))) {
-    lines.push(`# TYPE ${metric} ${metric.endsWith('_total') ? 'counter' : 'gauge'}`);
+    lines.push(metricHeader(metric));
     for (const each of measured) if (each.metric === metric) lines.push(`${metric}${each.labels} ${each.value}`);
   }
   return `${lines.join('\n')}\n`;

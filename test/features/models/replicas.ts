@@ -7,6 +7,7 @@ import { readFileSync } from 'node:fs';
 export interface Conversation {
   readonly at: number;
   readonly tokens: number;
+  readonly outputTokens: number;
   readonly blocks: readonly number[];
 }
 
@@ -16,8 +17,10 @@ const TOKEN_MS = 0.05;
 export function conversations(file: string): Conversation[] {
   const lines = readFileSync(file, 'utf8').trimEnd().split('\n');
   return lines.map((line) => {
-    const { timestamp, input_length, hash_ids } = JSON.parse(line) as Record<string, number> & { hash_ids: number[] };
-    return { at: timestamp!, tokens: input_length!, blocks: hash_ids };
+    const { timestamp, input_length, output_length, hash_ids } = JSON.parse(line) as Record<string, number> & {
+      hash_ids: number[];
+    };
+    return { at: timestamp!, tokens: input_length!, outputTokens: output_length!, blocks: hash_ids };
   });
 }
 

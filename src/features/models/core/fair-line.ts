@@ -1,6 +1,6 @@
 /**
  * A bounded line in which callers take turns by the work that they ask for, not by how many requests they send: whoever floods it waits
- * behind himself. Keeps nothing of a caller who has nothing waiting.
+ * behind himself. A caller with nothing waiting is remembered only until the others have caught up with it.
  * Source: Goyal, Vin and Cheng, Start-time Fair Queueing, 1996.
  */
 interface Turn<T> {
@@ -12,6 +12,8 @@ interface Turn<T> {
 export class FairLine<T> {
   readonly #most: number;
   readonly #turns = new Map<string, Turn<T>>();
+  /** The next start of callers whose last request was taken, while it is ahead of `#taken`. */
+  readonly #ahead = new Map<string, number>();
   #size = 0;
   #taken = 0;
 
@@ -26,7 +28,8 @@ export class FairLine<T> {
   /** Gives back who has to go because the line is full: the last one of whoever has most in it. */
   add(caller: string, one: T, work: number): T | null {
     let turn = this.#turns.get(caller);
-    if (turn === undefined) this.#turns.set(caller, (turn = { start: this.#taken, waiting: [] }));
+    if (turn === undefined)
+      this.#turns.set(caller, (turn = { start: Math.max(this.#taken, this.#ahead.get(caller) ?? 0), waiting: [] }));
     turn.waiting.push({ one, work });
     this.#size += 1;
     if (this.#size <= this.#most) return null;
@@ -36,14 +39,23 @@ export class FairLine<T> {
     return last;
   }
 
-  /** The first, in the order of turns, whom `fits` lets go. */
-  take(fits: (one: T) => boolean): T | null {
-    for (const [caller, turn] of [...this.#turns].toSorted((a, b) => a[1].start - b[1].start)) {
+  /** The first entry of each caller. */
+  heads(): T[] {
+    return [...this.#turns.values()].map(({ waiting }) => waiting[0]!.one);
+  }
+
+  /** The first, in the order of turns, whom `fits` lets go. `shareOf` gives its caller's fraction of all work; by default they are equal. */
+  take(fits: (one: T) => boolean, shareOf: (one: T) => number = () => 1 / this.#turns.size): T | null {
+    const order = [...this.#turns].toSorted((a, b) => a[1].start - b[1].start);
+    for (const [caller, turn] of order) {
       const { one, work } = turn.waiting[0]!;
       if (!fits(one)) continue;
-      this.#taken = Math.max(this.#taken, turn.start);
-      turn.start += work;
+      // Virtual time advances with every entry, as in WF2Q+. Otherwise new callers could keep overtaking one that waits.
+      const taken = Math.max(this.#taken, turn.start) + work;
+      turn.start += work / shareOf(one);
+      this.#taken = Math.max(this.#taken, Math.min(taken, Math.max(turn.start, order.at(-1)![1].start)));
       this.remove(caller, one);
+      if (turn.waiting.length === 0) this.#remember(caller, turn.start);
       return one;
     }
     return null;
@@ -58,5 +70,14 @@ export class FairLine<T> {
     this.#size -= 1;
     if (turn.waiting.length === 0) this.#turns.delete(caller);
     return true;
+  }
+
+  #remember(caller: string, start: number): void {
+    this.#ahead.delete(caller);
+    this.#ahead.set(caller, start);
+    for (const [oldest, at] of this.#ahead) {
+      if (at > this.#taken && this.#ahead.size <= this.#most) break;
+      this.#ahead.delete(oldest);
+    }
   }
 }

@@ -4,6 +4,7 @@
  */
 import type { inference } from '../../../contracts/index.ts';
 import { type BreakerState, CircuitBreaker } from '../../../structures/index.ts';
+import { KvBudget } from './kv-budget.ts';
 import { PrefixIndex } from './prefix-index.ts';
 
 const BREAKER_RULES = {
@@ -32,6 +33,7 @@ export interface Reading {
 
 export class Server {
   readonly cache: PrefixIndex;
+  readonly kv: KvBudget = new KvBudget();
   readonly breaker: CircuitBreaker = new CircuitBreaker(BREAKER_RULES);
   /** What it says it has; null = it never said. */
   models: ReadonlySet<string> | null = null;

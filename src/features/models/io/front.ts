@@ -11,8 +11,11 @@ import { answerHealth, type HealthServer, listen } from '../../../runtime/embedd
 import { createGuardedServer, type GuardOptions } from '../../../runtime/embedded/http-guard.ts';
 import { exposition, type Metrics } from '../../../runtime/embedded/metrics.ts';
 import { retryAfterMs } from '../../../runtime/embedded/retry-after.ts';
-import { askModels, mergeModels } from './models.ts';
-import { PATHS, promptOf } from './prompt.ts';
+import { type Budgeted, KvAdmission, type KvOptions } from './kv-admission.ts';
+import { askModels, mergeModels, pickModel, toHeaders } from './models.ts';
+import { bidOf, PATHS, promptOf } from './prompt.ts';
+import { routeOf, serverNames } from './server-url.ts';
+import { count, emptyTally, serverSamples, type Tally } from './tally.ts';
 import { UsageReader } from './usage.ts';
 
 /** One request, until it is answered. */
@@ -22,12 +25,14 @@ export interface Call extends inference.Ask {
   readonly body: Buffer;
   readonly response: ServerResponse;
   readonly at: number;
+  /** False where only the tokenizer runs, so that the tokens in the response are no usage. */
+  readonly usesModel: boolean;
   /** Ends what its server has of it. */
   cut: (why: string) => void;
 }
 
 /** Decides; sends nothing itself. */
-export interface Routing {
+export interface Routing extends Budgeted {
   ask(call: Call): void;
   next(now: number): inference.Step<Call> | null;
   begun(call: Call, now: number): void;
@@ -47,6 +52,8 @@ export interface FrontOptions {
   readonly host: string;
   /** Each server is asked so often how it is, and has so long to answer. */
   readonly lookMs: number;
+  /** null: requests are admitted without regard to the KV cache. */
+  readonly kv: KvOptions | null;
 }
 
 const BODY_BYTES_MAX = 16 * 2 ** 20; // a million tokens, or a dozen pictures
@@ -63,32 +70,11 @@ const TURN_MS = 250; // what only time changes is looked at so often: a server h
 const ABSENT: ReadonlySet<string> = new Set(['ECONNREFUSED', 'EHOSTUNREACH', 'ENETUNREACH', 'ENOTFOUND', 'EHOSTDOWN']);
 /** Of one connection, or set by whoever sends. Without `accept-encoding` answers come as text, so that their tokens can be counted. */
 const OWN_HEADERS =
-  /^(connection|keep-alive|proxy-.*|te|trailer|transfer-encoding|upgrade|host|content-length|expect|accept-encoding)$/;
-
-/** Requests by how they ended at this server, and tokens as it counted them. */
-export interface Tally {
-  /** Requests that completed. */
-  done: number;
-  /** Requests that ended with a server error or a broken response. */
-  failed: number;
-  /** Requests for which the server was unreachable. */
-  gone: number;
-  /** Requests that the server rejected as overloaded. */
-  busy: number;
-  /** Requests that the caller abandoned. */
-  left: number;
-  /** Prompt tokens that the server reported. */
-  promptTokens: number;
-  /** How many of those it had cached. */
-  cachedTokens: number;
-  /** Estimated cached tokens, for responses that do not report them. */
-  expectedTokens: number;
-  /** Responses without token counts. */
-  uncounted: number;
-}
+  /^(connection|keep-alive|proxy-.*|te|trailer|transfer-encoding|upgrade|host|content-length|expect|accept-encoding|x-skein-(client|bid))$/;
 
 export interface ModelFront extends HealthServer {
-  /** In the order of the servers. */
+  /** In the order of the servers, as are the tallies. */
+  readonly names: readonly string[];
   readonly tallies: readonly Readonly<Tally>[];
   /** Requests that no server had. */
   refused(): number;
@@ -99,6 +85,9 @@ export interface ModelFront extends HealthServer {
 export async function serveModels(options: FrontOptions): Promise<ModelFront> {
   const front = new Front(options);
   await front.look();
+  const [unsized] = front.unsized();
+  if (unsized !== undefined)
+    throw new Error(`the model server ${unsized} does not report the size of its KV cache; give its budget in tokens`);
   const guard: GuardOptions = {
     host: options.host,
     bodyBytesMax: BODY_BYTES_MAX,
@@ -119,6 +108,7 @@ export async function serveModels(options: FrontOptions): Promise<ModelFront> {
   ];
   return {
     address: open.address,
+    names: front.names,
     tallies: front.tallies,
     refused: () => front.refused,
     drain: () => {
@@ -136,35 +126,34 @@ class Front {
   readonly #options: FrontOptions;
   readonly #routing: Routing;
   readonly #metrics: Metrics;
+  readonly #kv: KvAdmission | null;
+  readonly names: readonly string[];
   readonly tallies: readonly Tally[];
   refused = 0;
   isEnding = false;
   #heldBytes = 0;
+  #auctions = 0;
+  #credits = 0;
 
   constructor(options: FrontOptions) {
     this.#options = options;
     this.#routing = options.routing;
     this.#metrics = options.metrics;
-    this.tallies = options.servers.map(() => ({
-      done: 0,
-      failed: 0,
-      gone: 0,
-      busy: 0,
-      left: 0,
-      promptTokens: 0,
-      cachedTokens: 0,
-      expectedTokens: 0,
-      uncounted: 0,
-    }));
+    this.names = serverNames(options.servers);
+    this.tallies = options.servers.map(emptyTally);
+    this.#kv = options.kv === null ? null : new KvAdmission(options.servers, options.kv, options.routing);
     this.#metrics.gauges(() => this.#measured());
   }
 
   answer(request: IncomingMessage, response: ServerResponse): void {
     if (request.headers.origin !== undefined) return refuse(response, 403, 'requests from browsers are not allowed');
+    // The model servers' own name for the readiness check.
+    if (request.url === '/health' || request.url === '/v1/health') request.url = '/readyz';
     const metrics = (): string => exposition(this.#metrics.read());
     if (answerHealth(request, response, metrics, () => this.#readiness())) return;
     const path = (request.url ?? '').replace(/\?.*$/, '');
-    if (request.method === 'GET' && path === '/v1/models') return void this.#models(request, response);
+    const listing = request.method === 'GET' ? /^(?:\/v1)?\/models(?:\/(.+))?$/.exec(path) : null;
+    if (listing !== null) return void this.#models(request, response, listing[1]);
     if (request.method !== 'POST' || !PATHS.includes(path))
       return refuse(response, 404, `unknown route ${request.method} ${path}; use GET /v1/models or POST ${PATHS.join(', ')}`);
     if (this.isEnding) return refuse(response, 503, 'the proxy is shutting down');
@@ -176,19 +165,39 @@ class Front {
     await Promise.all(
       this.#options.servers.map(async (server, i) => {
         const { status, models } = await askModels(server, {}, this.#options.lookMs);
-        this.#routing.heard(i, status !== null && status < 500, models?.map(({ id }) => id) ?? null, performance.now());
+        const isUp = status !== null && status < 500;
+        if (isUp) await this.#kv?.refresh(i, this.#options.lookMs);
+        this.#routing.heard(i, isUp, models?.map(({ id }) => id) ?? null, performance.now());
       }),
     );
     this.turn();
+  }
+
+  /** Servers that are up but have no budget although admission is on. */
+  unsized(): string[] {
+    const picture = this.#kv === null ? [] : this.#routing.picture(performance.now());
+    return picture.flatMap(({ state, kvBudget }, i) => (state !== 'down' && kvBudget === undefined ? this.names[i]! : []));
   }
 
   /** Does what the routing says is to be done. */
   turn(): void {
     for (let step; (step = this.#routing.next(performance.now())) !== null;) {
       const { ask: call } = step;
-      if (step.kind === 'send') this.#send(call, step.server, step.held);
-      else if (step.kind === 'cut') call.cut('the model server stopped responding');
-      else {
+      if (step.kind === 'send') {
+        this.#auctions += step.price === undefined ? 0 : 1;
+        this.#credits += step.price ?? 0;
+        this.#send(call, step.server, step.held, step.price);
+      } else if (step.kind === 'cut') call.cut('the model server stopped responding');
+      else if (step.why === 'too-large') {
+        this.refused += 1;
+        const sizes = `about ${call.tokensMin} tokens, but the largest KV-cache budget of a server for this model is ${step.budget}`;
+        refuse(
+          call.response,
+          400,
+          `the prompt is too long: it has ${sizes}; shorten it or raise the budget`,
+          'context_length_exceeded',
+        );
+      } else {
         const full = step.why === 'full';
         this.refused += 1;
         call.response.setHeader('retry-after', '5');
@@ -219,16 +228,34 @@ class Front {
     const body = Buffer.concat(chunks);
     const prompt = promptOf(path, request.headers, body);
     if (prompt === null) return refuse(response, 400, 'the request body is not a JSON object');
-    const { parts, ...asked } = prompt;
+    const bid = bidOf(request.headers);
+    if (bid === null)
+      return refuse(
+        response,
+        400,
+        `invalid x-skein-bid "${String(request.headers['x-skein-bid'])}": expected a number of credits, such as 25`,
+      );
+    const headers = kept(request.headers);
+    const need = this.#kv === null ? {} : { bid, ...(await this.#kv.needOf(prompt, toHeaders(headers))) };
+    if (response.destroyed) return; // the client left while its tokens were counted
+    const { caller, model, isStream, parts } = prompt;
+    const usesModel = prompt.kind !== 'counts';
     const call: Call = {
-      ...asked,
-      blocks: this.#options.blocksOf(parts),
+      ...need,
+      caller,
+      model,
+      isStream,
+      usesModel,
+      blocks: usesModel ? this.#options.blocksOf([model, ...parts]) : [],
       path: request.url!,
-      headers: kept(request.headers),
+      headers,
       body,
       response,
       at,
-      cut: () => void this.#routing.ended(call, 'left', performance.now()),
+      cut: () => {
+        this.#routing.ended(call, 'left', performance.now());
+        queueMicrotask(() => this.turn()); // a server may have been kept for it
+      },
     };
     response.once('close', () => {
       if (!response.writableFinished) call.cut('the client disconnected');
@@ -237,10 +264,11 @@ class Front {
     this.turn();
   }
 
-  #send(call: Call, index: number, held: number): void {
+  #send(call: Call, index: number, held: number, price?: number): void {
     const { response, body } = call;
+    const paid = price === undefined ? {} : { 'x-skein-price': String(Math.round(price * 100) / 100) };
     const server = this.#options.servers[index]!;
-    const tally = this.tallies[index]!;
+    const [name, tally] = [this.names[index]!, this.tallies[index]!];
     const usage = new UsageReader();
     const waiting = call.cut;
     let isBegun = false;
@@ -256,12 +284,12 @@ class Front {
     const broken = (why: string, how: inference.End = 'failed'): void => {
       if (state === 'moved' || (state === 'asked' && end(response.destroyed ? 'left' : how))) return;
       if (isBegun) response.destroy(); // a clean end would pass for a whole answer
-      else refuse(response, 502, `${server.host} did not respond: ${why}`);
+      else refuse(response, 502, `${name} did not respond: ${why}`);
     };
     const { request: send } = process.getBuiltinModule(server.protocol === 'https:' ? 'node:https' : 'node:http');
     const headers = { ...call.headers, 'content-length': String(body.length), 'accept-encoding': 'identity' };
     // A connection of its own: one that the server closes just when it is used again looks like a server that failed.
-    const outgoing = send(new URL(server.pathname.replace(/\/$/, '') + call.path, server), {
+    const outgoing = send(routeOf(server, call.path), {
       method: 'POST',
       headers,
       agent: false,
@@ -276,7 +304,11 @@ class Front {
       const { statusCode: status = 502, headers: answered } = incoming;
       const restMs = retryAfterMs(answered);
       const isBusy = status === 429 || (status === 503 && restMs !== null);
-      if ((isBusy || status >= 500) && end(isBusy ? 'busy' : 'failed', Math.min(restMs ?? REST_MS, REST_MS_MAX)))
+      // 501 says that the server was started without this route, not that it is failing.
+      if (
+        (isBusy || (status >= 500 && status !== 501)) &&
+        end(isBusy ? 'busy' : 'failed', Math.min(restMs ?? REST_MS, REST_MS_MAX))
+      )
         return void outgoing.destroy();
       // Not before the first piece: until then another server can still take over.
       const begin = (): void => {
@@ -286,7 +318,7 @@ class Front {
         this.#routing.begun(call, performance.now());
         if (call.isStream && state === 'asked')
           this.#metrics.measure('skein_inference_first_word_ms', performance.now() - call.at);
-        response.writeHead(status, { ...kept(answered), 'x-skein-server': server.host });
+        response.writeHead(status, { ...kept(answered), 'x-skein-server': name, ...paid });
       };
       incoming.on('data', (chunk: Buffer) => {
         begin();
@@ -301,18 +333,18 @@ class Front {
         response.end();
         if (state !== 'asked') return; // an error that was passed on
         end('done');
-        count(tally, usage, held / Math.max(1, call.blocks.length));
+        if (call.usesModel) count(tally, usage, held / Math.max(1, call.blocks.length));
       });
     });
     outgoing.end(body);
   }
 
-  async #models(request: IncomingMessage, response: ServerResponse): Promise<void> {
+  async #models(request: IncomingMessage, response: ServerResponse, name?: string): Promise<void> {
     const headers = kept(request.headers);
     const answers = await Promise.all(this.#options.servers.map((server) => askModels(server, headers, this.#options.lookMs)));
     for (const [i, { models }] of answers.entries())
       if (models !== null) this.#routing.heard(i, true, models.map(({ id }) => id), performance.now()); // prettier-ignore
-    const { status, body } = mergeModels(answers);
+    const { status, body } = name === undefined ? mergeModels(answers) : pickModel(answers, name);
     response.writeHead(status, { 'content-type': 'application/json' }).end(JSON.stringify(body));
   }
 
@@ -320,38 +352,20 @@ class Front {
     yield ['skein_inference_waiting', this.#routing.waiting];
     yield ['skein_inference_refused_total', this.refused];
     const picture = this.#routing.picture(performance.now());
-    for (const [i, { host }] of this.#options.servers.entries()) {
-      const [tally, { state, running }] = [this.tallies[i]!, picture[i]!];
-      const labels = `server="${host}"`;
-      yield [`skein_inference_up{${labels}}`, state === 'down' ? 0 : 1];
-      yield [`skein_inference_running{${labels}}`, running];
-      for (const outcome of ['done', 'failed', 'gone', 'busy', 'left'] as const)
-        yield [`skein_inference_requests_total{${labels},outcome="${outcome}"}`, tally[outcome]];
-      yield [`skein_inference_prompt_tokens_total{${labels}}`, tally.promptTokens];
-      yield [`skein_inference_cached_tokens_total{${labels}}`, tally.cachedTokens];
-      yield [`skein_inference_expected_cached_tokens_total{${labels}}`, tally.expectedTokens];
-      yield [`skein_inference_uncounted_answers_total{${labels}}`, tally.uncounted];
-    }
+    for (const [i, name] of this.names.entries()) yield* serverSamples(name, this.tallies[i]!, picture[i]!);
+    if (this.#kv === null) return;
+    yield ['skein_inference_auctions_total', this.#auctions];
+    yield ['skein_inference_auction_credits_total', this.#credits];
   }
 
   #readiness(): ReturnType<Parameters<typeof answerHealth>[3]> {
     const down = this.#routing.picture(performance.now()).flatMap(({ state }, i) => (state === 'down' ? [i] : []));
-    const { servers } = this.#options;
-    const status = down.length === 0 ? 'ready' : down.length < servers.length ? 'degraded' : 'not-ready';
-    return { status, reasons: down.map((i) => `${servers[i]!.host} is not responding`) };
+    const reasons = [
+      ...down.map((i) => `${this.names[i]!} is not responding`),
+      ...this.unsized().map((name) => `${name} does not report the size of its KV cache and has no budget`),
+    ];
+    return { status: reasons.length === 0 ? 'ready' : down.length < this.names.length ? 'degraded' : 'not-ready', reasons };
   }
-}
-
-/** `expected`: the share of the prompt that should have been cached. */
-function count(tally: Tally, reader: UsageReader, expected: number): void {
-  const usage = reader.usage();
-  if (usage === null) {
-    tally.uncounted += 1;
-    return;
-  }
-  tally.promptTokens += usage.prompt;
-  if (usage.cached === null) tally.expectedTokens += Math.round(usage.prompt * expected);
-  else tally.cachedTokens += usage.cached;
 }
 
 function kept(headers: IncomingMessage['headers']): Record<string, string | string[]> {
@@ -363,8 +377,10 @@ function kept(headers: IncomingMessage['headers']): Record<string, string | stri
 }
 
 /** As OpenAI's errors are written: clients show `message`. */
-function refuse(response: ServerResponse, status: number, message: string): void {
+function refuse(response: ServerResponse, status: number, message: string, code?: string): void {
   if (response.headersSent || response.destroyed) return;
-  const body = { error: { message: `skein models: ${message}`, type: status < 500 ? 'invalid_request_error' : 'server_error' } };
+  const body = {
+    error: { message: `skein models: ${message}`, type: status < 500 ? 'invalid_request_error' : 'server_error', code },
+  };
   response.writeHead(status, { 'content-type': 'application/json' }).end(JSON.stringify(body));
 }

@@ -1,4 +1,7 @@
 /** `GET /v1/models` of one server, and of several as if they were one. */
+import { unescape } from 'node:querystring';
+import { routeOf } from './server-url.ts';
+
 interface Model {
   readonly id: string;
 }
@@ -20,8 +23,7 @@ export async function askModels(
   waitMs: number,
 ): Promise<ModelsAnswer> {
   try {
-    const url = new URL(`${server.pathname.replace(/\/$/, '')}/v1/models`, server);
-    const sent = new Headers(Object.entries(headers).map(([name, value]): [string, string] => [name, String(value)]));
+    const [url, sent] = [routeOf(server, '/v1/models'), toHeaders(headers)];
     const response = await fetch(url, { headers: sent, signal: AbortSignal.timeout(waitMs), redirect: 'error' });
     const body: unknown = await response.json().catch(() => null);
     const data = response.ok ? (body as { readonly data?: unknown } | null)?.data : null;
@@ -30,6 +32,10 @@ export async function askModels(
   } catch {
     return { status: null, body: null, models: null };
   }
+}
+
+export function toHeaders(headers: Readonly<Record<string, string | string[]>>): Headers {
+  return new Headers(Object.entries(headers).map(([name, value]): [string, string] => [name, String(value)]));
 }
 
 function isModel(value: unknown): value is Model {
@@ -46,4 +52,16 @@ export function mergeModels(answers: readonly ModelsAnswer[]): { readonly status
   const said = answers.find(({ status }) => status !== null);
   if (said !== undefined) return { status: said.status!, body: said.body };
   return { status: 503, body: { error: { message: 'skein models: no model server is available', type: 'server_error' } } };
+}
+
+/** The answer to `GET /v1/models/NAME`, from the merged list. `name` may be percent-encoded. */
+export function pickModel(answers: readonly ModelsAnswer[], name: string): ReturnType<typeof mergeModels> {
+  const all = answers.flatMap(({ models }) => models ?? []);
+  const model = all.find(({ id }) => id === name || id === unescape(name));
+  if (model !== undefined) return { status: 200, body: model };
+  if (answers.every(({ models }) => models === null)) return mergeModels(answers);
+  return {
+    status: 404,
+    body: { error: { message: `skein models: no server has the model ${name}`, type: 'invalid_request_error' } },
+  };
 }

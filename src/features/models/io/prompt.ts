@@ -1,43 +1,95 @@
 /**
- * What of a request the model reads, in the order in which servers put it before the model: the part that a prompt cache can know. The
- * request itself is passed on as it came.
+ * The routes that are forwarded, and what the model reads of a request, in the order in which servers put it before the model: the part
+ * that a prompt cache can know. The request itself is passed on as it came.
  */
+import { createHash } from 'node:crypto';
 import type { IncomingHttpHeaders } from 'node:http';
+import { unescape } from 'node:querystring';
 
-/** Fields of the body, by path: templates put the tools before the conversation. */
-const READ: Readonly<Record<string, readonly string[]>> = {
-  '/v1/chat/completions': ['tools', 'messages'],
-  '/v1/completions': ['prompt'],
-  '/v1/responses': ['instructions', 'tools', 'input'],
-  '/v1/messages': ['tools', 'system', 'messages'],
-  '/v1/embeddings': ['input'],
-};
+interface Route {
+  /** `counts`: only the tokenizer runs. `reads`: the model reads the input. `generates`: it also writes a response. */
+  readonly kind: 'counts' | 'reads' | 'generates';
+  /** Fields of the body: templates put the tools before the conversation. */
+  readonly fields: readonly string[];
+}
 
-export const PATHS: readonly string[] = Object.keys(READ);
+const routes = (kind: Route['kind'], fields: readonly string[], ...paths: readonly string[]): (readonly [string, Route])[] =>
+  paths.map((path) => [path, { kind, fields }]);
+
+/** The stateless JSON routes of llama.cpp, vLLM and SGLang. Routes that administer one server are left out on purpose. */
+const ROUTES: ReadonlyMap<string, Route> = new Map([
+  ...routes('generates', ['tools', 'messages'], '/v1/chat/completions', '/chat/completions'),
+  ...routes('generates', ['prompt'], '/v1/completions', '/completions', '/completion'),
+  ...routes('generates', ['instructions', 'tools', 'input'], '/v1/responses', '/responses'),
+  ...routes('generates', ['tools', 'system', 'messages'], '/v1/messages'),
+  ...routes('generates', ['input_extra', 'input_prefix', 'input_suffix', 'prompt'], '/infill'),
+  ...routes('generates', ['text', 'input_ids'], '/generate'),
+  ...routes('reads', ['input', 'content', 'messages'], '/v1/embeddings', '/embeddings', '/embedding', '/pooling'),
+  ...routes('reads', ['input', 'text', 'messages'], '/v1/classify', '/classify'),
+  ...routes('reads', ['query', 'documents', 'texts'], '/v1/rerank', '/v2/rerank', '/rerank', '/v1/reranking', '/reranking'),
+  ...routes('reads', ['query', 'items', 'text_1', 'text_2'], '/v1/score', '/score'),
+  ...routes('counts', [], '/v1/messages/count_tokens', '/v1/responses/input_tokens', '/v1/chat/completions/input_tokens'),
+  ...routes('counts', [], '/v1/tokenize', '/tokenize', '/v1/detokenize', '/detokenize', '/apply-template'),
+]);
+
+export const PATHS: readonly string[] = [...ROUTES.keys()];
+
+const OUTPUT_FIELDS = ['max_completion_tokens', 'max_tokens', 'max_output_tokens', 'n_predict', 'max_new_tokens'];
+const OUTPUT_TOKENS = 1_024; // assumed for a request that sets no limit
 
 export interface Prompt {
+  readonly kind: Route['kind'];
   readonly model: string;
+  /** JSON texts, one for each message or tool. */
   readonly parts: readonly string[];
-  /** Who asks: the key that came with it, and the `user` that it names. Kept while it waits, shown nowhere. */
+  /** Who asks: a hash of the key, the `user` and the client name that came with it. */
   readonly caller: string;
+  /** From `x-skein-client`, which may be percent-encoded, else `user`. */
+  readonly client: string;
   readonly isStream: boolean;
+  /** The most that the response may have. */
+  readonly outputTokens: number;
 }
 
 /** null: the body is no JSON object. */
 export function promptOf(path: string, headers: IncomingHttpHeaders, body: Buffer): Prompt | null {
+  const { kind, fields } = ROUTES.get(path)!;
   let request: Readonly<Record<string, unknown>>;
   let parts: string[];
   try {
     request = JSON.parse(body.toString('utf8')) as typeof request;
     if (typeof request !== 'object' || request === null || Array.isArray(request)) return null;
     // One text for each message: all of it at once would be a second copy of the whole conversation.
-    parts = READ[path]!.flatMap((field) => [request[field] ?? []].flat().map((part) => JSON.stringify(part)));
+    parts = fields.flatMap((field) => [request[field] ?? []].flat().map((part) => JSON.stringify(part)));
   } catch {
     return null; // also where it is so deep that it cannot be written again
   }
   const { model, user, stream } = request;
-  const name = typeof model === 'string' ? model : '';
   const key = headers.authorization ?? headers['x-api-key'] ?? '';
-  const caller = `${String(key)}\n${typeof user === 'string' ? user : ''}`;
-  return { model: name, parts: [name, ...parts], caller, isStream: stream === true };
+  const [named, client] = [typeof user === 'string' ? user : '', unescape(String(headers['x-skein-client'] ?? ''))];
+  return {
+    kind,
+    model: typeof model === 'string' ? model : '',
+    parts,
+    caller: createHash('sha256')
+      .update(JSON.stringify([key, client || named]))
+      .digest('base64'),
+    client: client || named,
+    isStream: stream === true,
+    outputTokens: kind === 'generates' ? outputTokensOf(request) : 0,
+  };
+}
+
+/** The credits in `x-skein-bid`: 0 without the header, null if it is not a number. */
+export function bidOf(headers: IncomingHttpHeaders): number | null {
+  const text = String(headers['x-skein-bid'] ?? '0');
+  return /^\d{1,15}(?:\.\d+)?$/.test(text) ? Number(text) : null;
+}
+
+function outputTokensOf(request: Readonly<Record<string, unknown>>): number {
+  const nested = request['sampling_params'];
+  const settings: Readonly<Record<string, unknown>> = typeof nested === 'object' ? { ...request, ...nested } : request;
+  const isCount = (value: unknown): value is number => Number.isSafeInteger(value) && (value as number) >= 0;
+  const limit = OUTPUT_FIELDS.map((field) => settings[field]).find(isCount) ?? OUTPUT_TOKENS;
+  return Math.min(2 ** 31, limit * (isCount(settings['n']) ? Math.max(1, settings['n']) : 1));
 }

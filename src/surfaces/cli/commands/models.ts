@@ -1,5 +1,6 @@
 /** `skein models serve`: several model servers of one's own behind one address, until it is stopped. */
-import type { ModelServers } from '../../../features/models/index.ts';
+import type { ModelServers, ModelsOptions } from '../../../features/models/index.ts';
+import type { Outcome } from '../../../platform/index.ts';
 import { listenOf } from '../config/config.ts';
 import { type Parsed, usage } from '../../shared/flags.ts';
 import { Painter } from '../run/progress.ts';
@@ -38,13 +39,17 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const atOnce = Number(flags.text('at-once') ?? 32);
   if (!(Number.isSafeInteger(atOnce) && atOnce >= 1))
     return wrong(`invalid --at-once "${flags.text('at-once')}": expected a positive integer`, '--at-once 32');
+  const admission = admissionOf(flags, servers.length);
+  if (!admission.ok) return fail(surface, json, admission.problem);
 
   const { openModels } = await import('../../../features/models/index.ts');
   let models: ModelServers;
   try {
-    models = await openModels({ servers, host, port, atOnce });
+    models = await openModels({ servers, host, port, atOnce, ...admission.value });
   } catch (error) {
-    return fail(surface, json, { kind: 'missing', what: (error as Error).message, details: [], next: `${EXAMPLE} --listen 0` });
+    const { message } = error as Error;
+    const next = `${EXAMPLE} ${message.includes('KV cache') ? '--kv-budget 131072' : '--listen 0'}`;
+    return fail(surface, json, { kind: 'missing', what: message, details: [], next });
   }
   const url = `${models.address}/v1`;
   const style = styleOf(surface, surface.stderr);
@@ -70,6 +75,31 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const document = { schema: 'skein.models.v1', url, ...sums, refused: models.refused(), servers: all };
   emit(surface, json, document, (look) => [modelsLine(models, look)]);
   return 0;
+}
+
+function admissionOf(flags: Parsed, servers: number): Outcome<Pick<ModelsOptions, 'kvBudget' | 'weights'>> {
+  const given = flags.all('kv-budget');
+  if (given.length === 0)
+    return flags.all('weight').length === 0
+      ? { ok: true, value: {} }
+      : usage('--weight needs --kv-budget', 'add --kv-budget auto');
+  const wrong = given.find((text) => !/^(?:auto|[1-9]\d{0,11})$/.test(text));
+  if (wrong !== undefined)
+    return usage(`invalid --kv-budget "${wrong}": expected "auto" or a number of tokens, in digits only`, '--kv-budget 131072');
+  if (given.length !== 1 && given.length !== servers)
+    return usage(
+      `--kv-budget is given ${given.length} times for ${plural(servers, 'server')}`,
+      'give it once for all servers, or once for each',
+    );
+  const budgets = given.map((text) => (text === 'auto' ? text : Number(text)));
+  const weights: [string, number][] = [];
+  for (const text of flags.all('weight')) {
+    const [, client, weight] = /^(.+)=([\d.]+)$/.exec(text) ?? [];
+    if (client === undefined || !(Number(weight) >= 0.01 && Number(weight) <= 100))
+      return usage(`invalid --weight "${text}": expected CLIENT=N, with N from 0.01 to 100`, '--weight senior=3');
+    weights.push([client, Number(weight)]);
+  }
+  return { ok: true, value: { kvBudget: budgets.length === 1 ? budgets[0]! : budgets, weights: Object.fromEntries(weights) } };
 }
 
 function signal(surface: Surface): Promise<void> {
@@ -99,10 +129,12 @@ export function modelsLine(models: ModelServers, style: Style): string {
   const running = servers.reduce((all, each) => all + each.running, 0);
   const saved = cachedTokens + expectedTokens;
   const share = `${Math.round((saved * 100) / promptTokens)} %${cachedTokens === 0 ? ', estimated' : ''}`;
+  const tokens = (name: 'kvBudget' | 'kvReserved'): number => servers.reduce((all, each) => all + (each[name] ?? 0), 0);
   const parts = [
     `${servers.length - down.length}/${servers.length} servers`,
     `${running} running`,
     models.waiting() > 0 ? `${models.waiting()} waiting` : '',
+    tokens('kvBudget') > 0 ? `${whole(tokens('kvReserved'))} of ${whole(tokens('kvBudget'))} KV tokens reserved` : '',
     `${done} answered`,
     promptTokens > 0 ? `${whole(saved)} of ${whole(promptTokens)} prompt tokens were cached (${share})` : '',
     uncounted > 0 ? `${plural(uncounted, 'response')} without token counts` : '',

@@ -1,5 +1,6 @@
 /** The metrics of the hosts of a state directory, in the Prometheus text format. */
 import { healthOf, type StoredHost } from '../../../platform/home-hosts.ts';
+import { metricHeader } from '../../../protocol/metric-help.ts';
 
 /** Adds the samples of these hosts, each with a `host` label, to `text`. `skein_host_up` is 0 for one that does not answer or has failed. */
 export async function withHostMetrics(text: string, hosts: readonly StoredHost[]): Promise<string> {
@@ -28,6 +29,6 @@ function samplesIn(text: string): string[] {
 /** The format allows each metric one TYPE line, followed by all of its samples. */
 export function grouped(lines: readonly string[]): string {
   return [...Map.groupBy(lines, (line) => /^[^{ ]*/.exec(line)![0])]
-    .map(([metric, group]) => `# TYPE ${metric} ${metric.endsWith('_total') ? 'counter' : 'gauge'}\n${group.join('\n')}\n`)
+    .map(([metric, group]) => `${metricHeader(metric)}\n${group.join('\n')}\n`)
     .join('');
 }

@@ -1,0 +1,38 @@
+/** The clients' budgets in the KV-cache market. A payment lowers a budget, which then refills at a constant rate. */
+import type { inference } from '../../../contracts/index.ts';
+
+type Client = Pick<inference.Ask, 'caller' | 'weight'>;
+
+const CREDITS_PER_WEIGHT = 100;
+const REFILL_MS = 60_000; // from empty to full
+const KEPT_SHARE = 0.1; // cannot be bid, so that a client always has a share of the market
+
+export class Credits {
+  /** When each budget will be full again, in the order of the last payments. A full one has no entry. */
+  readonly #fullAt = new Map<string, number>();
+
+  budget(client: Client, now: number): number {
+    const missingMs = Math.max(0, (this.#fullAt.get(client.caller) ?? now) - now);
+    return fullBudget(client) * (1 - missingMs / REFILL_MS);
+  }
+
+  /** The highest bid that the client can pay. */
+  spendable(client: Client, now: number): number {
+    return Math.max(0, this.budget(client, now) - KEPT_SHARE * fullBudget(client));
+  }
+
+  /** `price` is at most what is spendable. */
+  pay(client: Client, price: number, now: number): void {
+    const from = Math.max(now, this.#fullAt.get(client.caller) ?? now);
+    this.#fullAt.delete(client.caller);
+    for (const [caller, fullAt] of this.#fullAt) {
+      if (fullAt > now) break;
+      this.#fullAt.delete(caller);
+    }
+    this.#fullAt.set(client.caller, from + (price / fullBudget(client)) * REFILL_MS);
+  }
+}
+
+function fullBudget({ weight = 1 }: Client): number {
+  return CREDITS_PER_WEIGHT * weight;
+}

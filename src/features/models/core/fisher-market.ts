@@ -1,0 +1,50 @@
+/**
+ * The equilibrium of a linear Fisher market, by proportional response: each buyer splits its budget among the goods in proportion to the
+ * utility that each gave it in the previous round. The Eisenberg-Gale duality gap bounds the distance from the equilibrium.
+ * Source: Zhang, Proportional response dynamics in the Fisher market, 2011.
+ */
+import { naturalLog } from '../../../kernel/index.ts';
+
+export interface Buyer {
+  /** Positive. */
+  readonly budget: number;
+  /** The value of the whole supply of each good. At least one is positive. */
+  readonly utilities: readonly number[];
+}
+
+export interface Equilibrium {
+  /** Of the whole supply of each good; 0 for one that nobody wants. */
+  readonly prices: readonly number[];
+  /** The fraction of each good that each buyer gets. */
+  readonly shares: readonly (readonly number[])[];
+  /** The duality gap per unit of budget; 0 at the equilibrium. */
+  readonly gap: number;
+}
+
+/** Stops when the gap is at most `gapMax`, or after `roundsMax` rounds. The shares of every round are feasible. */
+export function clearMarket(buyers: readonly Buyer[], gapMax: number, roundsMax: number): Equilibrium {
+  const money = sum(buyers.map(({ budget }) => budget));
+  let bids = buyers.map(({ budget, utilities }) => split(budget, utilities));
+  for (let round = 1; ; round++) {
+    const prices = (bids[0] ?? []).map(() => 0);
+    for (const row of bids) for (const [good, bid] of row.entries()) prices[good]! += bid;
+    const shares = bids.map((row) => row.map((bid, good) => (bid === 0 ? 0 : bid / prices[good]!)));
+    let gap = 0;
+    bids = buyers.map(({ budget, utilities }, i) => {
+      const gains = utilities.map((utility, good) => utility * shares[i]![good]!);
+      const bestRate = Math.max(...utilities.map((utility, good) => (utility === 0 ? 0 : utility / prices[good]!)));
+      gap += (budget / money) * naturalLog((budget * bestRate) / sum(gains));
+      return split(budget, gains);
+    });
+    if (gap <= gapMax || round >= roundsMax) return { prices, shares, gap };
+  }
+}
+
+function split(budget: number, weights: readonly number[]): number[] {
+  const total = sum(weights);
+  return weights.map((weight) => (budget * weight) / total);
+}
+
+function sum(values: readonly number[]): number {
+  return values.reduce((total, value) => total + value, 0);
+}

@@ -1,0 +1,77 @@
+/**
+ * Who gets the servers' KV cache when requests have to wait for it. A Fisher market gives each waiting client its share of the admitted
+ * tokens, and a second-price auction lets a critical request go first. Both draw on the same credits.
+ */
+import type { inference } from '../../../contracts/index.ts';
+import { secondPrice } from './auction.ts';
+import { Credits } from './credits.ts';
+import { clearMarket } from './fisher-market.ts';
+
+const RESERVE_PRICE = 5; // without one, going first would be free whenever nobody else bids
+const GAP_MAX = 1e-3;
+const ROUNDS_MAX = 200;
+const ENTRIES_MAX = 50_000; // buyers × servers × rounds of one clearing: about a millisecond
+
+/** The first request of one queue. */
+export interface Demand {
+  readonly ask: inference.Ask;
+  /** The value to it of one token on each server; 0 where it cannot run. */
+  readonly values: readonly number[];
+}
+
+export interface Sale<A> {
+  readonly ask: A;
+  readonly price: number;
+}
+
+export class KvMarket<A extends inference.Ask> {
+  readonly #credits = new Credits();
+  /** Waiting requests with a bid, oldest first. */
+  readonly #bidding = new Set<A>();
+  /** After a sale the first request in the fair order goes next, so that bids cannot starve it. */
+  #isLaneOpen = true;
+
+  enter(ask: A): void {
+    if ((ask.bid ?? 0) > 0) this.#bidding.add(ask);
+  }
+
+  leave(ask: A): void {
+    this.#bidding.delete(ask);
+  }
+
+  /** The request that may go first and its price, which is due only when it is admitted. */
+  auction(now: number): Sale<A> | null {
+    if (!this.#isLaneOpen) return null;
+    const bids = [...this.#bidding].map((ask) => ({
+      ask,
+      bidder: ask.caller,
+      amount: Math.min(ask.bid!, this.#credits.spendable(ask, now)),
+    }));
+    const result = secondPrice(bids, RESERVE_PRICE);
+    return result === null ? null : { ask: result.winner.ask, price: result.price };
+  }
+
+  settle({ ask, price }: Sale<A>, now: number): void {
+    this.#credits.pay(ask, price, now);
+    this.#isLaneOpen = false;
+  }
+
+  reopenLane(): void {
+    this.#isLaneOpen = true;
+  }
+
+  /** The fraction of the tokens in demand that `ask`, one of `demands`, buys at the equilibrium. `supply` is in tokens per server. */
+  shareOf(ask: A, demands: readonly Demand[], supply: readonly number[], now: number): number {
+    const queues = new Map<string, number>();
+    for (const { ask: { caller } } of demands) queues.set(caller, (queues.get(caller) ?? 0) + 1); // prettier-ignore
+    const buyers = demands.map((demand) => ({
+      budget: this.#credits.budget(demand.ask, now) / queues.get(demand.ask.caller)!,
+      utilities: demand.values.map((value, server) => value * supply[server]!),
+    }));
+    const rounds = Math.min(ROUNDS_MAX, Math.ceil(ENTRIES_MAX / (buyers.length * supply.length)));
+    const { prices, shares } = clearMarket(buyers, GAP_MAX, rounds);
+    const own = shares[demands.findIndex((demand) => demand.ask === ask)]!;
+    const bought = supply.reduce((total, tokens, server) => total + tokens * own[server]!, 0);
+    return bought / supply.reduce((total, tokens, server) => total + (prices[server]! > 0 ? tokens : 0), 0);
+  }
+}

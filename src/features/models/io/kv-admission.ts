@@ -1,0 +1,44 @@
+/** The I/O of KV-cache admission: keeps the servers' budgets current, and gives each request its size and its client's weight. */
+import type { inference } from '../../../contracts/index.ts';
+import { KvCapacity } from './kv-capacity.ts';
+import type { Prompt } from './prompt.ts';
+import { TokenCounter } from './token-counter.ts';
+
+export interface KvOptions {
+  /** Tokens for each server, or `auto` to read them from it. */
+  readonly budgets: readonly (number | 'auto')[];
+  /** By client name. */
+  readonly weights: ReadonlyMap<string, number>;
+}
+
+export interface Budgeted {
+  setBudget(server: number, tokens: number): void;
+  /** The servers that are up and have the model. */
+  serving(model: string, now: number): readonly number[];
+}
+
+export class KvAdmission {
+  readonly #routing: Budgeted;
+  readonly #weights: KvOptions['weights'];
+  readonly #capacities: readonly (KvCapacity | null)[];
+  readonly #counter: TokenCounter;
+
+  constructor(servers: readonly URL[], { budgets, weights }: KvOptions, routing: Budgeted) {
+    this.#routing = routing;
+    this.#weights = weights;
+    this.#capacities = servers.map((server, i) => (budgets[i] === 'auto' ? new KvCapacity(server) : null));
+    this.#counter = new TokenCounter(servers);
+    for (const [i, budget] of budgets.entries()) if (budget !== 'auto') routing.setBudget(i, budget);
+  }
+
+  /** A server may have been restarted with another size. If it does not answer, its last budget stays. */
+  async refresh(server: number, timeoutMs: number): Promise<void> {
+    const tokens = (await this.#capacities[server]?.read(timeoutMs)) ?? null;
+    if (tokens !== null) this.#routing.setBudget(server, tokens);
+  }
+
+  async needOf(prompt: Prompt, headers: Headers): Promise<Pick<inference.Ask, 'tokens' | 'tokensMin' | 'weight'>> {
+    const need = await this.#counter.count(prompt, this.#routing.serving(prompt.model, performance.now()), headers);
+    return { ...need, weight: this.#weights.get(prompt.client) ?? 1 };
+  }
+}

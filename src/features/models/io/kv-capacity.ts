@@ -1,0 +1,50 @@
+/** Reads the size of a model server's KV cache from the server. */
+import { routeOf } from './server-url.ts';
+
+type Source = readonly [path: string, read: (body: string) => unknown];
+
+const SOURCES: readonly Source[] = [
+  // llama.cpp reports the context of one slot. By default all slots share it, and it does not report when they do not.
+  ['/v1/models', (body) => valueAt(body, 'data', '0', 'meta', 'n_ctx')],
+  ['/props', (body) => valueAt(body, 'default_generation_settings', 'n_ctx')],
+  ['/metrics', vllmTokens],
+  ['/server_info', (body) => valueAt(body, 'max_total_num_tokens')], // SGLang
+  ['/get_server_info', (body) => valueAt(body, 'max_total_num_tokens')],
+];
+
+export class KvCapacity {
+  readonly #server: URL;
+  /** The one that answered last comes first. */
+  #sources = SOURCES;
+
+  constructor(server: URL) {
+    this.#server = server;
+  }
+
+  /** In tokens; null if the server does not report it. */
+  async read(timeoutMs: number): Promise<number | null> {
+    const signal = AbortSignal.timeout(timeoutMs);
+    for (const source of this.#sources) {
+      const [path, read] = source;
+      // oxlint-disable-next-line no-await-in-loop -- the first answer ends the search
+      const tokens = await fetch(routeOf(this.#server, path), { signal, redirect: 'error' })
+        .then(async (response) => read(await response.text()))
+        .catch(() => null);
+      if (typeof tokens !== 'number' || !Number.isSafeInteger(tokens) || tokens <= 0) continue;
+      this.#sources = [source, ...SOURCES.filter((other) => other !== source)];
+      return tokens;
+    }
+    return null;
+  }
+}
+
+function valueAt(json: string, ...keys: readonly string[]): unknown {
+  return keys.reduce<unknown>((value, key) => (value as Record<string, unknown> | undefined)?.[key], JSON.parse(json));
+}
+
+/** Of the first engine, because one request cannot use the cache of several. */
+function vllmTokens(metrics: string): number {
+  const labels = /^vllm:cache_config_info(\{.*)$/m.exec(metrics)?.[1] ?? '';
+  const label = (name: string): number => Number(new RegExp(`[{,]${name}="(\\d+)"`).exec(labels)?.[1] ?? 0);
+  return label('kv_cache_size_tokens') || label('num_gpu_blocks') * label('block_size');
+}

@@ -1,0 +1,85 @@
+/** How many KV-cache tokens a request needs: by a server's own tokenizer where it offers one, else estimated from the size. */
+import type { Prompt } from './prompt.ts';
+import { routeOf } from './server-url.ts';
+
+export interface TokenNeed {
+  /** To reserve, for the prompt and the response. */
+  readonly tokens: number;
+  /** For the prompt alone, counted low, because a request is rejected on this figure. */
+  readonly tokensMin: number;
+}
+
+const TIMEOUT_MS = 5_000;
+const PAUSE_MS = 60_000; // before a server without a tokenizer is asked again
+const [BYTES_PER_TOKEN_MIN, BYTES_PER_TOKEN_MAX] = [3, 6]; // code has about 3.5, and prose about 4.5
+const TEMPLATE_TOKENS = 32; // what a chat template adds to a prompt
+const MESSAGE_TOKENS = 8; // and to each message
+const MEDIA_TOKENS = 1_500; // assumed for an image or a recording
+const MEDIA = /"(?:data:[^",]{0,100},|(?<="data":"))[A-Za-z0-9+/]{64}[^"]*"/g;
+
+export class TokenCounter {
+  readonly #servers: readonly URL[];
+  readonly #pausedUntil = new Map<number, number>();
+
+  constructor(servers: readonly URL[]) {
+    this.#servers = servers;
+  }
+
+  /** `candidates`: the servers that are up and have the model. `headers` carry the caller's key. */
+  async count(prompt: Prompt, candidates: readonly number[], headers: Headers): Promise<TokenNeed> {
+    if (prompt.kind === 'counts') return { tokens: 0, tokensMin: 0 };
+    const { text, media, ids } = contentOf(prompt.parts);
+    const server = candidates.find((i) => (this.#pausedUntil.get(i) ?? 0) <= performance.now());
+    const counted = server === undefined ? null : await this.#tokenize(server, prompt.model, text, headers);
+    const bytes = Buffer.byteLength(text);
+    const added = TEMPLATE_TOKENS + MESSAGE_TOKENS * (prompt.parts.length - ids) + MEDIA_TOKENS * media;
+    return {
+      tokens: (counted ?? Math.ceil(bytes / BYTES_PER_TOKEN_MIN)) + ids + added + prompt.outputTokens,
+      // The inputs of a batch need not be in the cache together.
+      tokensMin: prompt.kind === 'reads' ? 0 : (counted ?? Math.floor(bytes / BYTES_PER_TOKEN_MAX)) + ids,
+    };
+  }
+
+  async #tokenize(server: number, model: string, text: string, given: Headers): Promise<number | null> {
+    const headers = new Headers(given);
+    headers.set('content-type', 'application/json');
+    // llama.cpp reads `content`; vLLM and SGLang read `prompt`.
+    const body = JSON.stringify({ ...(model === '' ? {} : { model }), content: text, prompt: text });
+    const send = async (): Promise<number | null> => {
+      const signal = AbortSignal.timeout(TIMEOUT_MS);
+      const response = await fetch(routeOf(this.#servers[server]!, '/tokenize'), {
+        method: 'POST',
+        headers,
+        body,
+        signal,
+        redirect: 'error',
+      });
+      const answer = await response.text();
+      // vLLM also answers 404 for an unknown model, which says nothing about the route.
+      if (response.status === 404 && (model === '' || !answer.includes(model)))
+        this.#pausedUntil.set(server, performance.now() + PAUSE_MS);
+      const { tokens } = (response.ok ? JSON.parse(answer) : {}) as { readonly tokens?: unknown };
+      return Array.isArray(tokens) ? tokens.length : null;
+    };
+    // llama.cpp closes kept connections without notice, so a request that fails at once is sent again.
+    return send()
+      .catch((error: unknown) => (error instanceof TypeError ? send() : null))
+      .catch(() => null);
+  }
+}
+
+/** The text of the parts without JSON's escapes, and the numbers of media files and of token ids among them. */
+function contentOf(parts: readonly string[]): { readonly text: string; readonly media: number; readonly ids: number } {
+  const texts: string[] = [];
+  let [media, ids] = [0, 0];
+  for (const part of parts) {
+    if (/^\d+$/.test(part)) ids += 1;
+    else
+      texts.push(
+        part
+          .replace(MEDIA, () => ((media += 1), '""'))
+          .replace(/\\(["\\nt])/g, (_, c: string) => (c === 'n' ? '\n' : c === 't' ? '\t' : c)),
+      );
+  }
+  return { text: texts.join(''), media, ids };
+}

@@ -1,0 +1,106 @@
+/** KV-cache admission over HTTP, with stand-ins for the servers that cannot be installed here. `test/real` has llama.cpp. */
+import { once } from 'node:events';
+import { createServer, type ServerResponse } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import { expect, it, onTestFinished } from 'vitest';
+import { type ModelServers, type ModelsOptions, openModels } from '../../../src/index.ts';
+import { typedHere } from '../run/process.ts';
+
+/** Answers `pages`, and holds chat requests until the test ends them. It has no tokenizer. */
+async function server(pages: Record<string, string> = {}) {
+  const held: { response: ServerResponse; headers: object }[] = [];
+  const http = createServer((request, response) => {
+    request.resume();
+    const page = { '/v1/models': '{"data":[]}', ...pages }[request.url!];
+    if (request.url!.endsWith('/chat/completions')) held.push({ response, headers: request.headers });
+    else response.writeHead(page === undefined ? 404 : 200).end(page);
+  });
+  await once(http.listen(0, '127.0.0.1'), 'listening');
+  onTestFinished(() => http.close().closeAllConnections());
+  return { url: `http://127.0.0.1:${(http.address() as AddressInfo).port}`, held };
+}
+
+async function proxy(urls: string[], more: Partial<ModelsOptions> = {}) {
+  const models = await openModels({ servers: urls.map((url) => new URL(url)), host: '127.0.0.1', port: 0, atOnce: 32, ...more });
+  onTestFinished(() => models.close());
+  return models;
+}
+
+const chat = (models: ModelServers, content: unknown, headers = {}) =>
+  fetch(`${models.address}/v1/chat/completions`, {
+    method: 'POST',
+    headers,
+    body: JSON.stringify({ messages: [{ role: 'user', content }], max_tokens: 600 }),
+  });
+const eventually = <T>(read: () => T) => expect.poll(read, { timeout: 30_000 });
+
+it('reads the budget of vLLM and SGLang, and does not start without one', async () => {
+  const servers = await Promise.all([
+    server({ '/metrics': 'vllm:cache_config_info{block_size="16",mamba_block_size="4",num_gpu_blocks="1000"} 1.0\n' }),
+    server({ '/metrics': 'vllm:cache_config_info{block_size="16",kv_cache_size_tokens="900",num_gpu_blocks="1000"} 1.0\n' }),
+    server({ '/metrics': 'sglang:num_running_reqs 0\n', '/server_info': '{"max_total_num_tokens":70000}' }),
+    server(),
+  ]);
+  const urls = servers.map(({ url }) => url);
+  const models = await proxy(urls, { kvBudget: ['auto', 'auto', 'auto', 5] });
+  expect(models.servers().map(({ kvBudget }) => kvBudget)).toEqual([16_000, 900, 70_000, 5]);
+  await expect(proxy(urls, { kvBudget: 'auto' })).rejects.toThrow(`${new URL(urls[3]!).host} does not report the size`);
+  await expect(proxy(urls, { kvBudget: [1, 2] })).rejects.toThrow('one for each of the 4 servers');
+  await expect(proxy(urls, { weights: { a: 2 } })).rejects.toThrow('kvBudget');
+});
+
+it('lets a bid overtake the queue, reports its price, and keeps its own headers from the server', async () => {
+  const { url, held } = await server();
+  const models = await proxy([url], { kvBudget: 1_000 });
+  const plain = [chat(models, 'a'), chat(models, 'b')];
+  await eventually(() => [held.length, models.waiting()]).toEqual([1, 1]);
+  const critical = chat(models, 'c', { 'x-skein-client': 'planner', 'x-skein-bid': '40' });
+  await eventually(() => models.waiting()).toBe(2);
+  held[0]!.response.end('{}');
+  await eventually(() => held.length).toBe(2);
+  held[1]!.response.end('{}');
+  expect((await critical).headers.get('x-skein-price')).toBe('5');
+  expect(Object.keys(held[1]!.headers).filter((name) => name.startsWith('x-skein'))).toEqual([]);
+  await eventually(() => held.length).toBe(3);
+  held[2]!.response.end('{}');
+  expect((await Promise.all(plain)).map(({ headers }) => headers.get('x-skein-price'))).toEqual([null, null]);
+  expect(await (await fetch(`${models.address}/metrics`)).text()).toContain('\nskein_inference_auction_credits_total 5\n');
+  expect(await (await chat(models, 'd', { 'x-skein-bid': 'high' })).text()).toContain('invalid x-skein-bid');
+});
+
+it('does not count the bytes of an image as text', async () => {
+  const { url, held } = await server();
+  const models = await proxy([url], { kvBudget: 5_000 });
+  expect((await chat(models, 'word '.repeat(10_000))).status).toBe(400);
+  const data = 'A'.repeat(4_000_000);
+  const answer = chat(models, [{ image_url: { url: `data:image/png;base64,${data}` } }, { source: { data } }]);
+  await eventually(() => held.length).toBe(1);
+  expect(Math.floor(models.servers()[0]!.kvReserved! / 100)).toBe(36); // two images, the response and a few words
+  held[0]!.response.end('{}');
+  expect((await answer).status).toBe(200);
+});
+
+it('gives servers on one host their own metric series, each with a description', async () => {
+  const { url } = await server();
+  const models = await proxy([`${url}/a/v1`, `${url}/b`, `${url}/b`], { kvBudget: 10 });
+  const { host } = new URL(url);
+  expect(models.servers().map((each) => each.server)).toEqual([`${host}/a`, `${host}/b`, `${host}/b#2`]);
+  const page = await (await fetch(`${models.address}/metrics`)).text();
+  const series = page.match(/^skein_\S+/gm)!;
+  expect(new Set(series).size).toBe(series.length);
+  for (const name of series.map((each) => each.replace(/\{.*/, '')))
+    expect(page).toMatch(new RegExp(`^# HELP ${name} [A-Z0-9]`, 'm'));
+});
+
+it('says what is wrong with a budget or a weight', async () => {
+  const { url } = await server();
+  const wrong = async (...args: string[]) => {
+    const { code, stdout } = await typedHere(process.cwd(), ['models', 'serve', url, '--listen', '0', ...args]);
+    return `${code} ${JSON.parse(stdout).what}`;
+  };
+  expect(await wrong('--kv-budget', '32,768')).toMatch(/^2 invalid --kv-budget "32,768"/);
+  expect(await wrong('--kv-budget', '1', '--kv-budget', '2')).toBe('2 --kv-budget is given 2 times for 1 server');
+  expect(await wrong('--weight', 'a=2')).toBe('2 --weight needs --kv-budget');
+  expect(await wrong('--kv-budget', '9', '--weight', 'a=0')).toMatch(/^2 invalid --weight "a=0"/);
+  expect(await wrong('--kv-budget', 'auto')).toMatch(/^4 the model server .* does not report the size of its KV cache/);
+});
