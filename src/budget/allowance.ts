@@ -123,7 +123,8 @@ export function agentNamed(spec: Spender['spec'], name: string): work.AgentSpec 
 const NOTHING: work.Used = { cost: 0, tokens: 0 };
 
 export function sum(a: work.Used, b: work.Used): work.Used {
-  return { cost: a.cost + b.cost, tokens: a.tokens + b.tokens };
+  const cachedTokens = (a.cachedTokens ?? 0) + (b.cachedTokens ?? 0);
+  return { cost: a.cost + b.cost, tokens: a.tokens + b.tokens, ...(cachedTokens === 0 ? {} : { cachedTokens }) };
 }
 
 function over(scope: work.Over['scope'], who: string, allowed: work.Allowance | undefined, used: work.Used): work.Over | null {

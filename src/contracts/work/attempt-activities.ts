@@ -1,5 +1,6 @@
 /** Payloads and results of the activities of an attempt: workspace, agent, reviewer, take, vet and discard. */
 import type { BlobRef } from '../../ports/index.ts';
+import type { Dependencies } from './results.ts';
 import type { AgentSpec, Allowance, CheckSpec, RunSpec, TaskSpec } from './specs.ts';
 import type { ReviewReason, Violation } from './verdicts.ts';
 
@@ -36,7 +37,7 @@ export interface WorkspaceResult {
   readonly ms: number;
 }
 
-/** once: the agent's process. It gets the workspace, its task and its own failures; nothing of any other agent. */
+/** once: the agent's process. It gets the workspace, its task, its own failures and the landed results that the task needs. */
 export interface AgentPayload {
   readonly run: string;
   readonly repository: string;
@@ -53,6 +54,10 @@ export interface AgentPayload {
   readonly continues?: boolean;
   /** Set when the agent reviews the attempt `fence` instead of making it: its transcript is kept apart. */
   readonly role?: 'reviewer';
+  /** Set when the task needs others. */
+  readonly dependencies?: Dependencies;
+  /** Set for a model agent: the commit that the run began with, and the one that the workspace holds. */
+  readonly commits?: { readonly run: string; readonly attempt: string };
 }
 
 /** What a running agent has used so far. Reported while it runs, so that an interrupted attempt is charged too. */
@@ -82,6 +87,8 @@ export interface AgentResult {
   readonly cost: number | null;
   readonly tokens: number | null;
   readonly session: string | null;
+  /** The part of `tokens` that came from the provider's cache. */
+  readonly cachedTokens?: number;
   readonly tail: string;
   readonly output: BlobRef | null;
   /** Changes seen in the user's repository while it ran without a sandbox: refs, config, hooks, stash. */

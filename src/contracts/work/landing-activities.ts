@@ -1,5 +1,6 @@
 /** Payloads and results of the activities of the landing queue: baseline, compose, check and land. */
 import type { BlobRef } from '../../ports/index.ts';
+import type { LandedChanges } from './results.ts';
 import type { CheckSpec, RunSpec } from './specs.ts';
 import type { ReviewReason, VerdictSummary, Violation } from './verdicts.ts';
 
@@ -134,7 +135,13 @@ export interface LandPayload {
 }
 export type LandResult =
   /** `commits`: what each entry of the chain landed as; missing = the chain's own commits. */
-  | { readonly ok: true; readonly commit: string; readonly already: boolean; readonly commits?: readonly string[] }
+  | {
+      readonly ok: true;
+      readonly commit: string;
+      readonly already: boolean;
+      readonly commits?: readonly string[];
+      readonly changes?: LandedChanges;
+    }
   /** `landed`: how many of the chain's first commits are on the branch already, by a try whose outcome got lost. */
   | {
       readonly ok: false;
@@ -142,6 +149,7 @@ export type LandResult =
       readonly landed: number;
       /** Ids of those commits on the branch. */
       readonly commits?: readonly string[];
+      readonly changes?: LandedChanges;
       /** The tree of `found`. */
       readonly tree?: string;
       /** Tasks that had landed up to `expected` and that `found` no longer contains. */

@@ -3,6 +3,7 @@ import type { BlobRef } from '../../ports/index.ts';
 import type { AgentUsage, FileChange, Over, VetResult } from './attempt-activities.ts';
 import type { ProbeResult } from './goal-protocol.ts';
 import type { BaselineResult, CheckResult, UnusableCheck } from './landing-activities.ts';
+import type { LandedChange } from './results.ts';
 import type { ProbeSpec, RunSpec, TaskSpec } from './specs.ts';
 import type { ReviewReason, VerdictSummary, Violation } from './verdicts.ts';
 
@@ -23,6 +24,8 @@ export interface AlertRecord {
 export interface Used {
   readonly cost: number;
   readonly tokens: number;
+  /** The part of `tokens` that came from a provider's cache; missing = none was reported. */
+  readonly cachedTokens?: number;
 }
 
 export interface TipBaseline {
@@ -232,6 +235,8 @@ export interface TaskRecord {
   readonly attempts: readonly AttemptRecord[];
   /** Commit on the run's branch. */
   readonly commit: string | null;
+  /** What `commit` changed. Written once, when it lands. */
+  readonly landedChange?: LandedChange;
   readonly verdicts: readonly VerdictSummary[];
   /** Commit whose tree the verdicts are about: its own, or the last one of the batch that it landed with. */
   readonly checkedAs?: string | null;

@@ -10,6 +10,8 @@ import {
 } from '../../runtime/embedded/index.ts';
 import { probeActivity, type ProbeNeeds, sharedOf, vetActivity } from './io/index.ts';
 import { transcribed } from '../../runtime/embedded/agents/transcript/recorder.ts';
+import { briefings } from './context/briefing.ts';
+import { describingChanges } from './context/landed-changes.ts';
 import { agentNeeds } from './workspace/agent-needs.ts';
 import { confiner } from './workspace/confinement.ts';
 import { OWN_CODE, VERSION } from '../../platform/sandbox-paths.ts';
@@ -37,7 +39,8 @@ export function workTable(options: WorkTableOptions): WorkTable {
   const named = confiner(options);
   const workspace = preparedWorkspace(options);
   const secrets = new PassedSecrets(options.passEnv, options.agents ?? []);
-  const agent = transcribed(agentActivity(agentNeeds(options)), places, (text) => secrets.mask(text));
+  const mask = (text: string): string => secrets.mask(text);
+  const agent = transcribed(agentActivity({ ...agentNeeds(options), briefing: briefings(mask) }), places, mask);
   const take = screenedTake(options);
   const lookers = (repository: string): ProbeNeeds => ({
     checks: checks(repository),
@@ -88,7 +91,7 @@ export function workTable(options: WorkTableOptions): WorkTable {
       ),
     'work.compose': composeActivity({ places }),
     'work.check': (payload, io) => groupingLandedChecks(check)(payload, named(payload.task, payload.repository, io)),
-    'work.land': landActivity(),
+    'work.land': describingChanges(landActivity()),
     'work.discard': discardActivity({ places }),
   };
   return secrets.guard(table, (options.access?.files.length ?? 0) > 0);

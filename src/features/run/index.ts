@@ -75,3 +75,4 @@ export { sendSigned, personOf } from './delivery/signed-commands.ts';
 export { publishRun } from './delivery/publish-run.ts';
 export { haltScopes } from './halt-scopes.ts';
 export { withGoalModules } from './goal-modules.ts';
+export { prefixesOf, resultLines, resultsOf } from './context/run-context.ts';

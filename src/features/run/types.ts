@@ -116,9 +116,21 @@ export interface AgentChoice {
     /** Name of the variable that holds the key. */
     readonly apiKeyEnv: string | null;
     /** Micro-units for a million tokens. */
-    readonly price: { readonly input: number; readonly output: number } | null;
+    readonly price: {
+      readonly input: number;
+      readonly output: number;
+      readonly cacheRead?: number;
+      readonly cacheWrite?: number;
+    } | null;
     readonly steps: number | null;
     readonly tokens: number | null;
+    /** The repository map's size in characters, whether tasks share it, pruning, and how prompt caching is requested. */
+    readonly context?: {
+      readonly map?: number;
+      readonly share?: boolean;
+      readonly prune?: boolean;
+      readonly cache?: 'auto' | 'anthropic' | 'openai' | 'llama.cpp' | 'none';
+    };
   };
 }
 

@@ -5,6 +5,9 @@ export { type ActivitiesOptions, type ActivityTable, embeddedActivities } from '
 export { type AgentNeeds, agentActivity, type LoopDetector } from './agents/activity.ts';
 export { Meter } from './agents/meter.ts';
 export { isInstalled, modelNote, type ModelWish, chooseModel, NO_WISH } from './agents/model/choice.ts';
+export { contextOf, modelOf } from './agents/model/choice.ts';
+export type { Briefing } from './agents/needs.ts';
+export { changeLines, quotedPath, resultLines } from './agents/results-text.ts';
 export { type AgentAnswer, agentsOnPath, type AgentWish, findOnPath, loginOf, resolveAgent } from './agents/presets/presets.ts';
 export { type Blobs, fileBlobs, blobPath, readBlobSync } from './blobs.ts';
 export { type BusOptions, inProcessBus } from './bus/in-process-bus.ts';

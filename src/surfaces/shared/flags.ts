@@ -118,7 +118,7 @@ export const RUN: Flags = {
   'model-price': {
     type: 'string',
     value: 'IN/OUT',
-    help: 'Price of `model:` agents in USD per million input and output tokens',
+    help: 'Price of `model:` agents in USD per million input and output tokens; append `/READ/WRITE` for cached input',
     default: 'unknown',
   },
   'pass-env': { type: 'string', multiple: true, value: 'NAME', help: 'Pass this environment variable to agents and checks' },

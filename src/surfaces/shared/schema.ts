@@ -259,8 +259,10 @@ export const RunSummary = Type.Object(
       closed,
     ),
     used: described(
-      'Usage per agent, over all sessions.',
-      Type.Array(Type.Object({ agent: Text, attempts: Count, cost: Money, tokens: Money }, closed)),
+      "Usage per agent, over all sessions. `cachedTokens` is the part of a model agent's `tokens` that came from the provider's cache.",
+      Type.Array(
+        Type.Object({ agent: Text, attempts: Count, cost: Money, tokens: Money, cachedTokens: Type.Optional(Count) }, closed),
+      ),
     ),
     alerts: described(
       'Alerts, newest first.',

@@ -84,7 +84,12 @@ export const AGENTS = {
         Type.Union([
           Usd,
           Type.Object(
-            { input: described('USD per million input tokens.', Usd), output: described('USD per million output tokens.', Usd) },
+            {
+              input: described('USD per million input tokens.', Usd),
+              output: described('USD per million output tokens.', Usd),
+              cacheRead: option('USD per million input tokens read from the cache. Default: `input`.', Usd),
+              cacheWrite: option('USD per million input tokens written to the cache. Default: 1.25 times `input`.', Usd),
+            },
             closed,
           ),
         ]),
@@ -93,6 +98,33 @@ export const AGENTS = {
       tokens: option(
         'Maximum number of tokens per attempt. Default: 2000000.',
         Type.Integer({ minimum: 1, maximum: 1_000_000_000 }),
+      ),
+      context: option(
+        'What the model is sent besides its task.',
+        Type.Object(
+          {
+            map: option(
+              'Size of the repository map in characters, or 0 for none. Default: 24000.',
+              Type.Integer({ minimum: 0, maximum: 1_000_000 }),
+            ),
+            share: option(
+              'Put one map before all tasks. With `false`, each attempt gets a current map after its task. Default: true.',
+              Type.Boolean(),
+            ),
+            prune: option('Drop superseded, failed and unused results from the conversation. Default: false.', Type.Boolean()),
+            cache: option(
+              'Which fields request prompt caching. Default: `auto`.',
+              Type.Union([
+                Type.Literal('auto'),
+                Type.Literal('anthropic'),
+                Type.Literal('openai'),
+                Type.Literal('llama.cpp'),
+                Type.Literal('none'),
+              ]),
+            ),
+          },
+          closed,
+        ),
       ),
       ...Shared,
     },

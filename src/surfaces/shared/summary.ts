@@ -269,10 +269,10 @@ function usedBy({ run, tasks }: RunView): RunSummary['used'] {
   const reviewers = reviewer !== undefined && run.used?.[reviewer] !== undefined ? [reviewer] : [];
   return [...new Set([...attempts.map(({ agent }) => agent), ...reviewers])].map((agent) => {
     const own = attempts.filter((attempt) => attempt.agent === agent);
-    const { cost, tokens } = run.used?.[agent] ?? { cost: 0, tokens: 0 };
+    const { cost, tokens, ...cached } = run.used?.[agent] ?? { cost: 0, tokens: 0 };
     const known =
       agent === reviewer ? cost > 0 || run.spec.reviewer?.attemptPrice !== null : own.every((attempt) => attempt.cost !== null);
-    return { agent, attempts: own.length, cost: known ? cost : 'unknown', tokens: tokens === 0 ? 'unknown' : tokens };
+    return { agent, attempts: own.length, cost: known ? cost : 'unknown', tokens: tokens === 0 ? 'unknown' : tokens, ...cached };
   });
 }
 

@@ -27,5 +27,6 @@ export { isReadByTests, mayBeCode, mayJudge, referencesTo } from './screening/do
 export { withFailingExits } from './screening/early-exits.ts';
 export { onlyAddsTests } from './screening/test-edits.ts';
 export { whyNotAdded, whyNotCancelled } from './task-edits.ts';
+export { resultOf } from './results.ts';
 export { recordedResult } from './found-tasks.ts';
 export { hasSecret, newAttempt, newProbe, newRun, newTask, withAttempt } from './records.ts';

@@ -5,6 +5,7 @@ import { commitMessage } from './landing/commit-message.ts';
 import { guardsOf, tipInstallsOnline } from './landing/landing-queue.ts';
 import { attemptOf, lastAttempt } from './records.ts';
 import { mayInstallOnline } from './landing/review.ts';
+import { dependenciesOf } from './results.ts';
 import { rivalsOf } from './rivals.ts';
 
 export function baselinePayload(run: work.RunRecord, now: number): work.BaselinePayload {
@@ -30,7 +31,12 @@ export function workspacePayload(
   return { ...placeOf(run), task: task.spec.id, fence, base, from, setup, sandbox, installOnline };
 }
 
-export function agentPayload(run: work.RunRecord, task: work.TaskRecord, workspace: work.WorkspaceResult): work.AgentPayload {
+export function agentPayload(
+  run: work.RunRecord,
+  task: work.TaskRecord,
+  workspace: work.WorkspaceResult,
+  tasks: ReadonlyMap<string, work.TaskRecord>,
+): work.AgentPayload {
   const { agents, sandbox } = run.spec;
   const attempt = lastAttempt(task);
   const agent = agents.find(({ name }) => name === attempt.agent);
@@ -53,6 +59,8 @@ export function agentPayload(run: work.RunRecord, task: work.TaskRecord, workspa
     budget: attempt.budget ?? null,
     sandbox,
     continues: before?.resumable === true && (workspace.applied || session !== null),
+    ...(task.spec.needs.length === 0 ? {} : { dependencies: dependenciesOf(task.spec, tasks) }),
+    ...(agent.kind === 'model' ? { commits: { run: run.spec.base, attempt: attempt.base } } : {}),
   };
 }
 

@@ -72,6 +72,7 @@ async function labour(payload: work.AgentPayload, io: ActivityIo, needs: AgentNe
     durationMs: result.durationMs,
     cost: usage.cost ?? (result.ended === 'exit' && result.exitCode === 0 ? null : usage.estimate),
     tokens: usage.tokens,
+    ...(usage.tokens === null || usage.cachedTokens === undefined ? {} : { cachedTokens: usage.cachedTokens }),
     session: usage.session,
     tail: tailOf(result, usage, error),
     output,

@@ -3,6 +3,7 @@
  * nothing a task, a check or a file name says can be run. Pure.
  */
 import type { work } from '../../../contracts/index.ts';
+import { resultsText } from './results-text.ts';
 import { PLACEHOLDER, shellLine } from './shell-line.ts';
 
 export interface CommandValues {
@@ -25,6 +26,7 @@ const TASK_BYTES_MAX = 48 * 1024;
 const FAILURE_BYTES_MAX = 48 * 1024;
 const FILES_BYTES_MAX = 16 * 1024;
 const CHECKS_BYTES_MAX = 8 * 1024;
+const PROMPT_BYTES_MAX = 126 * 1024;
 
 export function taskText(task: work.TaskSpec): string {
   const text = task.text.trim();
@@ -56,13 +58,15 @@ const CONTINUES =
   'An earlier attempt at this task was interrupted. Its edits are in the files (see `git status`): continue from there.';
 
 /** From what all tasks share to what changes with each attempt. Begins with a word, never with a dash: a message may be a positional argument. */
-export function promptText(task: work.TaskSpec, failure: string, continues = false): string {
+export function promptText(task: work.TaskSpec, failure: string, continues = false, dependencies?: work.Dependencies): string {
   const parts = [RULE, `Task ${task.id}: ${taskText(task)}`];
   if (task.claims.length > 0) parts.push(`Change only files that match one of these:\n${filesText(task)}`);
   if (task.checks.length > 0)
     parts.push(`These commands must pass afterwards:\n${clip(task.checks.join('\n'), CHECKS_BYTES_MAX)}`);
   if (failure !== '') parts.push(`Earlier attempts at this task were rejected. What was wrong:\n\n${failure}`);
   if (continues) parts.push(CONTINUES);
+  const left = PROMPT_BYTES_MAX - Buffer.byteLength(parts.join('\n\n'));
+  if (dependencies !== undefined) parts.splice(2, 0, resultsText(dependencies, left));
   return parts.join('\n\n');
 }
 

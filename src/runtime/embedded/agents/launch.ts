@@ -9,7 +9,7 @@ import { hasProxy, settingNames } from './agent-variables.ts';
 import { commandOf, type CommandValues, failureText, filesText, promptText, taskText, variables } from './command.ts';
 import { modelOf, programOf, readableOf } from './model/choice.ts';
 import type { ModelJob } from './model/main.ts';
-import type { AgentNeeds } from './needs.ts';
+import type { AgentNeeds, Briefing } from './needs.ts';
 import { presetCommand } from './presets/preset-command.ts';
 import { presetBehind, presetStartedBy } from './presets/preset-table.ts';
 import { pathOf, prepareState } from './state-folders.ts';
@@ -38,7 +38,11 @@ export async function prepareLaunch(
   const shared = needs.shared?.(payload.run) ?? null;
   writeFileSync(
     taskFile,
-    JSON.stringify({ id, title, text, claims, checks, goal, input, shared, failures: payload.failures }, null, 2),
+    JSON.stringify(
+      { id, title, text, claims, checks, goal, input, shared, failures: payload.failures, ...payload.dependencies },
+      null,
+      2,
+    ),
   );
 
   const settings = agent.network ? settingNames(preset, process.env) : [];
@@ -57,10 +61,12 @@ export async function prepareLaunch(
     // These programs keep lock and temporary files beside their state folders.
     ...(preset === undefined ? {} : { preserved: state.preserved, home: given.HOME ?? homedir() }),
   };
+  const briefing = (await needs.briefing?.(payload)) ?? { prefix: '', delta: '' };
   const common = { env, sandbox, journal: null };
 
   return (isResuming) => {
-    if (agent.kind === 'model') return { ...common, argv: programOf(agent.argv), ...modelInput(payload, values.prompt, env) };
+    if (agent.kind === 'model')
+      return { ...common, argv: programOf(agent.argv), ...modelInput(payload, values.prompt, briefing, env) };
     if (agent.kind === 'acp') return { ...common, argv: acpProgram(agent.argv), stdin: acpJob(payload, values.prompt) };
     // A shell reads the values from variables; a preset gets them as arguments and needs no second copy.
     if (agent.kind !== 'preset' || preset === undefined) {
@@ -96,7 +102,8 @@ function valuesOf(payload: work.AgentPayload, needs: AgentNeeds, scratch: string
     failure,
     workspace: payload.workspace,
     session: payload.session ?? '',
-    prompt: review ?? needs.prompt?.(task, failure) ?? promptText(task, failure, payload.continues === true),
+    prompt:
+      review ?? needs.prompt?.(task, failure) ?? promptText(task, failure, payload.continues === true, payload.dependencies),
     scratch,
     usd: budget === null ? '' : (Math.floor(budget / 1e4) / 100).toFixed(2),
   };
@@ -119,7 +126,8 @@ function isFileIn(workspace: string, claim: string): boolean {
 /** A model agent's key goes to stdin and leaves the environment, where every program that it starts could read it. */
 function modelInput(
   { agent, budget, repository, sandbox, task }: work.AgentPayload,
-  prompt: string,
+  taskPrompt: string,
+  { prefix, delta }: Briefing,
   given: Readonly<Record<string, string>>,
 ): Pick<Launch, 'env' | 'stdin'> {
   const model = modelOf(agent.argv);
@@ -128,7 +136,9 @@ function modelInput(
   const isLocal = /^https?:\/\/(?:localhost|127\.|\[::1\])/.test(model?.baseUrl ?? '');
   const proxy = hasProxy(env) && !isLocal ? { NODE_USE_ENV_PROXY: '1' } : {};
   // What the model wrote runs in a check: only where it cannot write elsewhere.
-  const checks = sandbox === 'full' ? task.checks : [];
-  const job: ModelJob = { prompt, key, budget, timeoutMs: agent.timeout, checks, project: repository };
+  const offersCheck = sandbox === 'full';
+  const checks = offersCheck ? task.checks : [];
+  const prompt = delta === '' ? taskPrompt : `${taskPrompt}\n\n${delta}`;
+  const job: ModelJob = { prompt, prefix, key, budget, timeoutMs: agent.timeout, checks, offersCheck, project: repository };
   return { env: { ...proxy, ...env }, stdin: JSON.stringify(job) };
 }

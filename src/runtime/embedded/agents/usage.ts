@@ -15,6 +15,8 @@ export interface Usage {
   /** Micro-USD by tokens and list prices, for a program that reports its cost only at the end. */
   readonly estimate: number | null;
   readonly tokens: number | null;
+  /** The part of `tokens` that came from the provider's cache, where the program reports it. */
+  readonly cachedTokens?: number;
   readonly session: string | null;
   readonly saidDone: boolean;
   /** Its last words, for people. */
@@ -314,6 +316,7 @@ function ownLines(state: State): (line: string) => void {
     if (event?.type === 'usage') {
       state.tokens = sum(event.tokens);
       state.cost = sum(event.costMicros);
+      if (event.cachedTokens !== undefined) state.cachedTokens = sum(event.cachedTokens) ?? 0;
     }
     if (event?.type === 'session') state.session = text(event.session) ?? state.session;
     if (event?.type === 'text') say(state, event.text);

@@ -227,30 +227,43 @@ function programOf(entry: AgentEntry): string {
 }
 
 /** The file is about this agent, the variable about all of them: the file wins where it says something. */
-function modelOf(
-  entry: AgentEntry | undefined,
-  env: Env,
-  flagPrice: { readonly input: number; readonly output: number } | null,
-): NonNullable<AgentChoice['model']> {
+function modelOf(entry: AgentEntry | undefined, env: Env, flagPrice: TokenPrice | null): NonNullable<AgentChoice['model']> {
   const own: Partial<Static<typeof AGENTS.model>> = entry !== undefined && 'model' in entry ? entry : {};
   const { price } = own;
-  const declared = typeof price === 'object' ? { input: micros(price.input), output: micros(price.output) } : null;
+  const declared = typeof price === 'object' ? inMicros(price) : null;
   return {
     baseUrl: own.baseUrl ?? (env.SKEIN_MODEL_BASE_URL === '' ? null : (env.SKEIN_MODEL_BASE_URL ?? null)),
     apiKeyEnv: own.apiKeyEnv ?? null,
     price: flagPrice ?? declared,
     steps: own.steps ?? null,
     tokens: own.tokens ?? null,
+    ...(own.context === undefined ? {} : { context: own.context }),
   };
 }
 
-function tokenPrice(text: string | null): Outcome<{ input: number; output: number } | null> {
+type TokenPrice = NonNullable<NonNullable<AgentChoice['model']>['price']>;
+
+function inMicros({
+  input,
+  output,
+  cacheRead,
+  cacheWrite,
+}: Pick<TokenPrice, 'input' | 'output'> & Partial<Record<'cacheRead' | 'cacheWrite', number | undefined>>): TokenPrice {
+  return {
+    input: micros(input),
+    output: micros(output),
+    ...(cacheRead === undefined ? {} : { cacheRead: micros(cacheRead) }),
+    ...(cacheWrite === undefined ? {} : { cacheWrite: micros(cacheWrite) }),
+  };
+}
+
+function tokenPrice(text: string | null): Outcome<TokenPrice | null> {
   if (text === null) return { ok: true, value: null };
-  const [, input, output] = /^(\d{1,6}(?:\.\d+)?)\/(\d{1,6}(?:\.\d+)?)$/.exec(text) ?? [];
-  if (input !== undefined && output !== undefined)
-    return { ok: true, value: { input: micros(Number(input)), output: micros(Number(output)) } };
+  const [input = 0, output = 0, cacheRead, cacheWrite] = text.split('/').map(Number);
+  if (/^\d{1,6}(?:\.\d+)?(?:\/\d{1,6}(?:\.\d+)?){1,3}$/.test(text))
+    return { ok: true, value: inMicros({ input, output, cacheRead, cacheWrite }) };
   return usage(
-    `--model-price is "${text}", but must be INPUT/OUTPUT in USD per million tokens`,
+    `--model-price is "${text}", but must be INPUT/OUTPUT in USD per million tokens, optionally followed by /CACHE_READ/CACHE_WRITE`,
     'for example --model-price 0.25/2',
   );
 }

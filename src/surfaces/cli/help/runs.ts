@@ -84,6 +84,24 @@ export const RUNNING: Commands = {
     guide: 'guides/logs.md',
     load: () => import('../run/commands/logs.ts'),
   },
+  context: {
+    usage: '[run] [task]',
+    argumentsMax: 2,
+    summary: 'Show the verified results that dependent tasks receive',
+    description: [
+      `Prints the result of each landed task: its commit, files, changed signatures and checks. With a task, prints the results that it receives, and its own. ${NEWEST}`,
+    ],
+    flags: {
+      prefix: { type: 'boolean', help: "Print the repository map and skills that the run's model agents share" },
+      ...HOME,
+    },
+    examples: [
+      ['skein context 12 parser', 'Show what one task of run 12 receives'],
+      ['skein context --prefix', 'Show the repository map of the newest run'],
+    ],
+    guide: 'guides/context.md',
+    load: () => import('../run/commands/context.ts'),
+  },
   task: {
     usage: '<add | cancel> <title | task>',
     argumentsMax: 2,

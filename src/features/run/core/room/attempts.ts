@@ -75,7 +75,7 @@ export class Attempts {
     // While draining, an attempt that has not begun yet does not begin.
     if (this.#state.active.phase !== 'working' || task.cancelledBy !== undefined)
       return this.#abandon(task, { status: 'cancelled', detail: 'the run stopped before the agent began' });
-    const payload = agentPayload(this.#state.active, task, outcome.value);
+    const payload = agentPayload(this.#state.active, task, outcome.value, this.#state.tasks);
     this.#state.perform(
       { ...task, state: 'working', workspace: payload.workspace, session: payload.session, errors: 0, metered: null },
       'agent',

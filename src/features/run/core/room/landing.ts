@@ -23,6 +23,7 @@ import { composePayload } from '../payloads.ts';
 import { clip } from '../record-size.ts';
 import { attemptOf, newEntry, withAttempt } from '../records.ts';
 import { asViolations, reasonsAsJson, boundedReasons, mayInstallOnline } from '../landing/review.ts';
+import { withChanges } from '../results.ts';
 import { followUp } from '../rivals.ts';
 import { advanced, tipBaselineOf } from '../landing/tip-baseline.ts';
 import { ERRORS_MAX, CONFLICTS_MAX, VIOLATIONS_MAX, FAILURE_MAX } from './bounds.ts';
@@ -107,7 +108,7 @@ export class Landing {
     const { value } = outcome;
     const landed = value.ok ? batch : batch.slice(0, value.landed);
     if (value.ok || landed.length > 0) {
-      this.#batchLanded(landed, value.commits ?? landed.map(({ landing }) => landing!.commit));
+      this.#batchLanded(withChanges(landed, value.changes), value.commits ?? landed.map(({ landing }) => landing!.commit));
       // Only a prefix of the batch had landed; the rest stays queued on top of it.
       if (landed.length < batch.length) this.#notLanded(task, 0);
       return;

@@ -24,7 +24,7 @@ export class Metering {
   /** Returns the cost that was charged. An unreported cost counts as the declared price or as unknown, never as zero. */
   charge(
     task: work.TaskRecord,
-    { cost: reported, tokens, durationMs, over, machine }: Spending,
+    { cost: reported, tokens, cachedTokens = 0, durationMs, over, machine }: Spending,
     reviewer?: work.AgentSpec,
   ): number | null {
     const { fence, agent: author } = lastAttempt(task);
@@ -33,7 +33,7 @@ export class Metering {
     const declared = (reviewer ?? agentNamed(run.spec, agent))?.attemptPrice ?? null;
     const cost = reported ?? declared;
     const before = run.used?.[agent] ?? { cost: 0, tokens: 0 };
-    const used = { ...run.used, [agent]: sum(before, { cost: cost ?? 0, tokens: tokens ?? 0 }) };
+    const used = { ...run.used, [agent]: sum(before, { cost: cost ?? 0, tokens: tokens ?? 0, cachedTokens }) };
     this.#state.putRun({
       ...run,
       spent: run.spent + (cost ?? 0),

@@ -13,6 +13,21 @@ import type { work } from '../../../../contracts/index.ts';
 export interface TokenPrice {
   readonly input: number;
   readonly output: number;
+  /** Of input that is read from the provider's cache. Default: `input`. */
+  readonly cacheRead?: number;
+  /** Of input that is written to it. Default: 1.25 times `input`. */
+  readonly cacheWrite?: number;
+}
+
+export type CacheStyle = 'auto' | 'anthropic' | 'openai' | 'llama.cpp' | 'none';
+
+export interface ContextSettings {
+  /** Size of the repository map in characters; 0 = no map. */
+  readonly map: number;
+  /** True: one map of the run's base precedes every task. False: each attempt gets a current map after its task. */
+  readonly share: boolean;
+  readonly prune: boolean;
+  readonly cache: CacheStyle;
 }
 
 /** What the user declared; null = the usual. */
@@ -22,6 +37,7 @@ export interface ModelWish {
   readonly price: TokenPrice | null;
   readonly steps: number | null;
   readonly tokens: number | null;
+  readonly context?: Partial<ContextSettings>;
 }
 
 export interface Model {
@@ -36,6 +52,8 @@ export interface Model {
   /** Tokens in and out in one attempt. */
   readonly tokensMax: number;
   readonly price: TokenPrice | null;
+  /** What differs from the defaults. */
+  readonly context?: Partial<ContextSettings>;
 }
 
 export const NO_WISH: ModelWish = { baseUrl: null, apiKeyEnv: null, price: null, steps: null, tokens: null };
@@ -44,6 +62,9 @@ export const COMPATIBLE = 'openai-compatible';
 const SDK = { name: 'ai', major: 7 } as const;
 const STEPS = 60; // answers; published agents end well-formed tasks of a file or two within 40
 const TOKENS = 2_000_000; // each answer sends the whole conversation again: 60 times some 30,000
+
+// The map is at most as large as one tool result.
+const CONTEXT: ContextSettings = { map: 24_000, share: true, prune: false, cache: 'auto' };
 
 /** Where the usual name is not `<PROVIDER>_API_KEY`. */
 const USUAL_KEYS: Readonly<Record<string, string>> = {
@@ -120,8 +141,14 @@ export function chooseModel(
       stepsMax: wish.steps ?? STEPS,
       tokensMax: wish.tokens ?? TOKENS,
       price: wish.price,
+      ...(wish.context === undefined ? {} : { context: wish.context }),
     },
   };
+}
+
+export function contextOf({ context = {} }: Pick<Model, 'context'>): ContextSettings {
+  const { map = CONTEXT.map, share = CONTEXT.share, prune = CONTEXT.prune, cache = CONTEXT.cache } = context;
+  return { map, share, prune, cache };
 }
 
 export function argvOf(model: Model): string[] {
@@ -135,6 +162,9 @@ export function argvOf(model: Model): string[] {
     '--tokens',
     String(model.tokensMax),
     ...(model.price === null ? [] : ['--price', `${model.price.input / 1e6}/${model.price.output / 1e6}`]),
+    ...(model.price?.cacheRead === undefined ? [] : ['--cache-read-price', String(model.price.cacheRead / 1e6)]),
+    ...(model.price?.cacheWrite === undefined ? [] : ['--cache-write-price', String(model.price.cacheWrite / 1e6)]),
+    ...(model.context === undefined ? [] : ['--context', JSON.stringify(model.context)]),
   ];
 }
 
@@ -146,7 +176,13 @@ export function modelOf(argv: readonly string[]): Model | null {
     const at = argv.indexOf(flag, 2);
     return at < 0 ? null : (argv[at + 1] ?? null);
   };
-  const [input, output] = (option('--price') ?? '').split('/').map((usd) => Math.round(Number(usd) * 1e6));
+  const micros = (usd: string): number => Math.round(Number(usd) * 1e6);
+  const [input, output] = (option('--price') ?? '').split('/').map(micros);
+  const [read, write, context] = [option('--cache-read-price'), option('--cache-write-price'), option('--context')];
+  const cachePrices = {
+    ...(read === null ? {} : { cacheRead: micros(read) }),
+    ...(write === null ? {} : { cacheWrite: micros(write) }),
+  };
   return {
     provider,
     name,
@@ -154,7 +190,8 @@ export function modelOf(argv: readonly string[]): Model | null {
     keyFrom: option('--key-from') ?? '',
     stepsMax: Number(option('--steps')),
     tokensMax: Number(option('--tokens')),
-    price: output === undefined ? null : { input: input!, output },
+    price: output === undefined ? null : { input: input!, output, ...cachePrices },
+    ...(context === null ? {} : { context: JSON.parse(context) as Partial<ContextSettings> }),
   };
 }
 
@@ -163,9 +200,10 @@ export function modelNote(agent: work.AgentSpec): string | null {
   const model = agent.kind === 'model' ? modelOf(agent.argv) : null;
   if (model === null) return null;
   const usd = (micros: number): string => `$${micros / 1e6}`;
+  const cached = model.price?.cacheRead === undefined ? '' : ` (${usd(model.price.cacheRead)} from the cache)`;
   const price =
     model.price !== null
-      ? `${usd(model.price.input)} in and ${usd(model.price.output)} out per million tokens, as declared`
+      ? `${usd(model.price.input)} in${cached} and ${usd(model.price.output)} out per million tokens, as declared`
       : agent.attemptPrice !== null
         ? `${usd(agent.attemptPrice)} per attempt, as declared`
         : 'price unknown';

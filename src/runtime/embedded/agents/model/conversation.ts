@@ -9,7 +9,9 @@
 import { fullJitter } from '../../../../structures/index.ts';
 import { type AgentError, refusalOf } from '../provider-errors.ts';
 import type { TokenPrice } from './choice.ts';
-import type { Answer, Ask, Call, ModelMessage } from './provider.ts';
+import type { Answer, Ask, Call, ModelMessage, Question } from './provider.ts';
+import { type Exchange, fitHistory, prune } from './pruning.ts';
+import { Spending, type Spent } from './spending.ts';
 import type { Tool } from './tools.ts';
 
 export interface Bounds {
@@ -22,6 +24,8 @@ export interface Bounds {
   readonly idleMs: number;
   /** Of `now`. */
   readonly deadline: number;
+  /** Whether superseded, failed and unused results are dropped. */
+  readonly prunes?: boolean;
 }
 
 /** A line of its output; `usage.ts` reads them. */
@@ -29,8 +33,8 @@ export type Said =
   | { readonly type: 'text'; readonly text: string }
   | { readonly type: 'tool'; readonly tool: string; readonly input: string; readonly ok: boolean }
   | { readonly type: 'retry'; readonly why: string; readonly waitMs: number }
-  /** Sums so far; null = unknown. */
-  | { readonly type: 'usage'; readonly tokens: number | null; readonly costMicros: number | null }
+  | { readonly type: 'note'; readonly text: string }
+  | ({ readonly type: 'usage' } & Spent)
   | ({ readonly type: 'end' } & Ended & EndDetails);
 
 /** `status` where the endpoint refused; `isOwn` for every other failure, whose text may quote the model. */
@@ -55,15 +59,16 @@ const WAIT_BASE_MS = 1_000;
 const WAIT_CAP_MS = 30_000;
 const WRONG_MAX = 5; // steps in a row with nothing but calls that cannot be run
 const SAME_MAX = 4; // the same calls in a row: a file that did not change says the same again
-const HISTORY_CHARS_MAX = 400_000; // some 100,000 tokens: what the smaller models of today can hold
-const HISTORY_CHARS_KEPT = 200_000; // of a longer one: cut to the limit each time, it would begin anew with every question, and no cache would know it
 const INPUT_SHOWN_MAX = 2_000;
 
 const INSTRUCTIONS =
   'You are a software engineer working alone in one repository, and you cannot ask questions. Read the code first, make the smallest change ' +
   'that does the task, and change files only with the tools. When the change is in the files, say in one or two sentences what it is, and call no tool.';
 
-export async function converse(prompt: string, bounds: Bounds, world: World): Promise<Ended> {
+/** `prefix` follows the instructions. It is the same for every task of a run, so that a server reads it once. */
+export async function converse(prompt: string, bounds: Bounds, world: World, prefix = ''): Promise<Ended> {
+  const instructions = prefix === '' ? INSTRUCTIONS : `${INSTRUCTIONS}\n\n${prefix}`;
+  const exchanges: Exchange[] = [];
   const messages: ModelMessage[] = [{ role: 'user', content: prompt }];
   const signal = AbortSignal.timeout(Math.max(1, Math.min(Math.ceil(bounds.deadline - world.now()), 2 ** 31 - 1)));
   const spent = new Spending(bounds.price);
@@ -75,9 +80,11 @@ export async function converse(prompt: string, bounds: Bounds, world: World): Pr
   let same = 0;
   let before = '';
   for (let step = 0; step < bounds.stepsMax; step++) {
-    shorten(messages);
+    for (const pruned of [bounds.prunes === true ? prune(messages, exchanges, step) : null, fitHistory(messages)])
+      if (pruned !== null)
+        world.say({ type: 'note', text: `dropped ${pruned.chars} characters from ${pruned.messages} earlier messages` });
     // oxlint-disable-next-line no-await-in-loop -- a conversation
-    const answer = await persist(messages, bounds, world, spent, signal);
+    const answer = await persist({ instructions, messages, signal }, bounds, world, spent);
     world.say({ type: 'usage', ...spent.sums() });
     if (!answer.ok && answer.status !== undefined)
       return end(false, answer.what, { status: answer.status, retryAfterMs: answer.retryAfterMs });
@@ -92,7 +99,7 @@ export async function converse(prompt: string, bounds: Bounds, world: World): Pr
     before = asked;
     if (same >= SAME_MAX) return end(false, `the model made the same calls ${SAME_MAX} times in a row: ${asked.slice(0, 200)}`);
     // oxlint-disable-next-line no-await-in-loop -- as above
-    const problems = await perform(answer.calls, messages, world);
+    const problems = await perform(answer.calls, messages, world, (exchange) => exchanges.push({ ...exchange, step }));
     wrong = problems.length === answer.calls.length ? wrong + 1 : 0;
     if (wrong >= WRONG_MAX)
       return end(false, `the model made calls that cannot be run ${WRONG_MAX} times in a row; the last: ${problems.at(-1)}`);
@@ -106,15 +113,14 @@ export async function converse(prompt: string, bounds: Bounds, world: World): Pr
 
 /** Asks until there is an answer, at most so often and for so long. */
 async function persist(
-  messages: readonly ModelMessage[],
+  question: Pick<Question, 'instructions' | 'messages' | 'signal'>,
   bounds: Bounds,
   world: World,
   spent: Spending,
-  signal: AbortSignal,
 ): Promise<Answer> {
   for (let tries = 1; ; tries++) {
     // oxlint-disable-next-line no-await-in-loop -- one try after another
-    const answer = await world.ask({ instructions: INSTRUCTIONS, messages, tools: world.tools, idleMs: bounds.idleMs, signal });
+    const answer = await world.ask({ ...question, tools: world.tools, idleMs: bounds.idleMs });
     spent.add(answer);
     if (answer.ok || !answer.retryable) return answer;
     if (answer.status !== undefined && refusalOf({ message: answer.what, status: answer.status })?.kind === 'quota')
@@ -133,13 +139,20 @@ async function persist(
 }
 
 /** Runs the calls in order; gives back what was wrong with those that could not be run. */
-async function perform(calls: readonly Call[], messages: ModelMessage[], world: World): Promise<string[]> {
+async function perform(
+  calls: readonly Call[],
+  messages: ModelMessage[],
+  world: World,
+  record: (exchange: Omit<Exchange, 'step'>) => void,
+): Promise<string[]> {
   const problems: string[] = [];
   // The SDK has answered those that it could not read.
   const answered = new Set(
-    messages.flatMap(({ role, content }) =>
-      role === 'tool' ? content.flatMap((part) => (part.type === 'tool-result' ? [part.toolCallId] : [])) : [],
-    ),
+    messages
+      .slice(messages.findLastIndex(({ role }) => role === 'assistant'))
+      .flatMap(({ role, content }) =>
+        role === 'tool' ? content.flatMap((part) => (part.type === 'tool-result' ? [part.toolCallId] : [])) : [],
+      ),
   );
   for (const { id, tool, input, wrong } of calls) {
     const known = Object.hasOwn(world.tools, tool) ? world.tools[tool] : undefined;
@@ -151,58 +164,8 @@ async function perform(calls: readonly Call[], messages: ModelMessage[], world: 
     world.say({ type: 'tool', tool, input: shown, ok: result.ok });
     if (answered.has(id)) continue;
     const output = { type: result.ok ? ('text' as const) : ('error-text' as const), value: result.text };
+    record({ at: messages.length, tool, input, ok: result.ok });
     messages.push({ role: 'tool', content: [{ type: 'tool-result', toolCallId: id, toolName: tool, output }] });
   }
   return problems;
-}
-
-/** Takes the texts of the oldest tool results away, many at once. */
-function shorten(messages: ModelMessage[]): void {
-  const sizes = messages.map((message) => JSON.stringify(message).length);
-  let size = sizes.reduce((all, each) => all + each, 0);
-  if (size <= HISTORY_CHARS_MAX) return;
-  for (let i = 0; i < messages.length && size > HISTORY_CHARS_KEPT; i++) {
-    const message = messages[i]!;
-    if (message.role !== 'tool') continue;
-    const output = { type: 'text' as const, value: '[omitted to save space: ask again if you need it]' };
-    const content = message.content.map((part) => (part.type === 'tool-result' ? { ...part, output } : part));
-    messages[i] = { ...message, content };
-    size -= sizes[i]! - JSON.stringify(messages[i]).length;
-  }
-}
-
-/** What was reported and what that costs; one answer without a report makes the sum unknown, never smaller. */
-class Spending {
-  readonly #price: TokenPrice | null;
-  #input = 0;
-  #output = 0;
-  #unreported = 0;
-
-  constructor(price: TokenPrice | null) {
-    this.#price = price;
-  }
-
-  add(answer: Answer): void {
-    if (!answer.ok) this.#unreported += answer.begun ? 1 : 0;
-    else if (answer.tokens === null) this.#unreported += 1;
-    else {
-      this.#input += answer.tokens.input;
-      this.#output += answer.tokens.output;
-    }
-  }
-
-  get tokens(): number {
-    return this.#input + this.#output;
-  }
-
-  /** Micro-USD, as far as reported and priced. */
-  get known(): number {
-    if (this.#price === null) return 0;
-    return Math.ceil((this.#input * this.#price.input + this.#output * this.#price.output) / 1e6);
-  }
-
-  sums(): { tokens: number | null; costMicros: number | null } {
-    const whole = this.#unreported === 0;
-    return { tokens: whole ? this.tokens : null, costMicros: whole && this.#price !== null ? this.known : null };
-  }
 }

@@ -5,7 +5,7 @@
  */
 import { text } from 'node:stream/consumers';
 import { setTimeout as wait } from 'node:timers/promises';
-import { modelOf } from './choice.ts';
+import { contextOf, modelOf } from './choice.ts';
 import { converse, type Said } from './conversation.ts';
 import { connectModel, wordsOf } from './provider.ts';
 import { toolsOf } from './tools.ts';
@@ -13,6 +13,8 @@ import { toolsOf } from './tools.ts';
 /** What stands on stdin, as JSON. */
 export interface ModelJob {
   readonly prompt: string;
+  /** What every task of the run is told before its prompt. */
+  readonly prefix: string;
   /** '' = none. */
   readonly key: string;
   /** Micro-USD; null = no cap. */
@@ -21,6 +23,9 @@ export interface ModelJob {
   readonly timeoutMs: number;
   /** The task's own checks, where a sandbox holds them; else none. */
   readonly checks: readonly string[];
+  readonly offersCheck: boolean;
+  /** Sent with every request to an `openai-compatible` endpoint. */
+  readonly headers?: Readonly<Record<string, string>>;
   /** The user's repository: where the SDK is looked for when it does not lie beside Skein. */
   readonly project: string;
 }
@@ -44,13 +49,23 @@ async function attempt(): Promise<string> {
   if (model === null) return `these arguments name no model: ${process.argv.slice(2).join(' ')}`;
   const { stepsMax, tokensMax, price } = model;
   const deadline = performance.now() + Math.max(job.timeoutMs - GRACE_MS, job.timeoutMs / 2);
-  const ask = await connectModel(model, job.key, job.project);
+  const ask = await connectModel(model, job.key, job.project, {
+    headers: job.headers ?? {},
+    onRejected: (why) => say({ type: 'note', text: why }),
+  });
   const env = Object.fromEntries(Object.entries(process.env).filter((pair): pair is [string, string] => pair[1] !== undefined));
-  const tools = toolsOf({ root: process.cwd(), checks: job.checks, env, signal: AbortSignal.timeout(job.timeoutMs) });
+  const tools = toolsOf({
+    root: process.cwd(),
+    checks: job.checks,
+    offersCheck: job.offersCheck,
+    env,
+    signal: AbortSignal.timeout(job.timeoutMs),
+  });
   const ended = await converse(
     job.prompt,
-    { stepsMax, tokensMax, price, budget: job.budget, idleMs: IDLE_MS, deadline },
+    { stepsMax, tokensMax, price, budget: job.budget, idleMs: IDLE_MS, deadline, prunes: contextOf(model).prune },
     { ask, tools, say, now: () => performance.now(), wait: (ms) => wait(ms), random: () => Math.random() },
+    job.prefix,
   );
   return ended.ok ? '' : ended.why;
 }

@@ -1,11 +1,12 @@
 /**
  * Loads the AI SDK and one provider, from beside Skein or from the user's project, and makes of them one question at a time: a streamed
- * answer of the model with the tool calls it asks for. Retries nothing, runs no tool, keeps no state; every failure is a value that
- * says whether another try makes sense.
+ * answer of the model with the tool calls it asks for. Runs no tool, and repeats a request only to leave out caching fields that
+ * the endpoint rejected; every failure is a value that says whether another try makes sense.
  */
 import { pathToFileURL } from 'node:url';
-import type { JSONSchema7, LanguageModel, ModelMessage, streamText as StreamText, ToolSet } from 'ai';
+import type { JSONSchema7, LanguageModel, LanguageModelUsage, ModelMessage, streamText as StreamText, ToolSet } from 'ai';
 import { COMPATIBLE, findPackage, type Model, packageOf } from './choice.ts';
+import { type CacheHints, cacheHintsOf, type Prompt, withCacheFields, withCacheOptions } from './prompt-cache.ts';
 import type { Tool } from './tools.ts';
 import { retryAfterMs } from '../../retry-after.ts';
 
@@ -19,6 +20,14 @@ export interface Call {
   readonly wrong: string | null;
 }
 
+export interface Tokens {
+  /** All input tokens, including those read from or written to a cache. */
+  readonly input: number;
+  readonly output: number;
+  readonly cacheRead?: number;
+  readonly cacheWrite?: number;
+}
+
 export type Answer =
   | {
       readonly ok: true;
@@ -28,7 +37,7 @@ export type Answer =
       readonly finish: string;
       readonly messages: readonly ModelMessage[];
       /** Null = not reported. */
-      readonly tokens: { readonly input: number; readonly output: number } | null;
+      readonly tokens: Tokens | null;
     }
   | {
       readonly ok: false;
@@ -53,6 +62,13 @@ export interface Question {
 
 export type Ask = (question: Question) => Promise<Answer>;
 
+export interface AttemptOptions {
+  /** Sent only to an `openai-compatible` endpoint. */
+  readonly headers?: Readonly<Record<string, string>>;
+  /** Called when the endpoint has rejected the caching fields and answered without them. */
+  readonly onRejected: (why: string) => void;
+}
+
 interface Sdk {
   readonly streamText: typeof StreamText;
   readonly jsonSchema: typeof import('ai').jsonSchema;
@@ -61,8 +77,11 @@ interface Sdk {
 const ANSWER_CHARS_MAX = 2_000_000; // of one answer with its arguments: larger than every output limit in use
 const DETAIL_MAX = 500;
 
-/** `project` is where packages are looked for that do not lie beside Skein. */
-export async function connectModel(model: Model, key: string, project: string): Promise<Ask> {
+/** `project` is where packages are looked for that do not lie beside Skein. Only for an `attempt` is the provider asked to cache. */
+export async function connectModel(model: Model, key: string, project: string, attempt?: AttemptOptions): Promise<Ask> {
+  let hints: CacheHints = attempt === undefined ? 'none' : cacheHintsOf(model);
+  const isCompatible = model.provider === COMPATIBLE;
+  const transformRequestBody = (body: Record<string, unknown>): Record<string, unknown> => withCacheFields(hints, body);
   const load = async (name: string): Promise<Record<string, unknown>> => {
     const found = findPackage(name, project);
     if (found === null) throw new Error(`${name} is not installed: npm install ${name}`);
@@ -75,10 +94,21 @@ export async function connectModel(model: Model, key: string, project: string): 
   const provider = create({
     ...(key === '' ? {} : { apiKey: key }),
     ...(model.baseUrl === null ? {} : { baseURL: model.baseUrl }),
-    ...(model.provider === COMPATIBLE ? { name: COMPATIBLE, includeUsage: true } : {}),
+    ...(isCompatible ? { name: COMPATIBLE, includeUsage: true, transformRequestBody, headers: attempt?.headers } : {}),
   });
   const languageModel = provider(model.name);
-  return (question) => ask(sdk, languageModel, question);
+  const askOnce: Ask = (question) => {
+    const prompt = withCacheOptions(isCompatible ? 'none' : hints, model, question.instructions, [...question.messages]);
+    return ask(sdk, languageModel, question, prompt);
+  };
+  return async (question) => {
+    const answer = await askOnce(question);
+    if (answer.ok || hints === 'none' || (answer.status !== 400 && answer.status !== 422)) return answer;
+    hints = 'none';
+    const plain = await askOnce(question);
+    if (plain.ok) attempt?.onRejected(`continuing without the fields that ask for prompt caching, because ${answer.what}`);
+    return plain;
+  };
 }
 
 type Factory = (settings: Record<string, unknown>) => (model: string) => LanguageModel;
@@ -91,19 +121,18 @@ function factoryOf(module: Record<string, unknown>, provider: string): Factory |
   return name === undefined ? null : (module[name] as Factory);
 }
 
-async function ask(sdk: Sdk, model: LanguageModel, question: Question): Promise<Answer> {
+async function ask(sdk: Sdk, model: LanguageModel, question: Question, prompt: Prompt): Promise<Answer> {
   const idle = new AbortController();
   let timer = setTimeout(() => idle.abort(), question.idleMs);
   let failure: unknown = null;
   let size = 0;
-  let tokens: { input: number; output: number } | null = null;
+  let tokens: Tokens | null = null;
   let finish = '';
   const calls: Call[] = [];
   try {
     const result = sdk.streamText({
       model,
-      instructions: question.instructions,
-      messages: [...question.messages],
+      ...prompt,
       tools: toolSet(sdk, question.tools),
       maxRetries: 0, // ours are spread, bounded by the attempt, and written down
       abortSignal: AbortSignal.any([idle.signal, question.signal]),
@@ -127,8 +156,7 @@ async function ask(sdk: Sdk, model: LanguageModel, question: Question): Promise<
         });
       if (part.type === 'finish-step') {
         finish = part.finishReason;
-        const { inputTokens: input, outputTokens: output } = part.usage;
-        if (input !== undefined && output !== undefined) tokens = { input, output };
+        tokens = tokensOf(part.usage) ?? tokens;
       }
     }
     if (failure !== null) throw failure;
@@ -141,6 +169,20 @@ async function ask(sdk: Sdk, model: LanguageModel, question: Question): Promise<
     clearTimeout(timer);
     idle.abort(); // ends a stream that was left in the middle
   }
+}
+
+/** Gateways report cache use in fields that the SDK passes on unread. */
+function tokensOf({ inputTokens: input, outputTokens: output, inputTokenDetails, raw }: LanguageModelUsage): Tokens | null {
+  if (input === undefined || output === undefined) return null;
+  const details = raw?.prompt_tokens_details as { readonly cache_write_tokens?: unknown } | null | undefined;
+  const first = (...counts: unknown[]): number =>
+    counts.find((count): count is number => Number.isSafeInteger(count) && Number(count) > 0) ?? 0;
+  return {
+    input,
+    output,
+    cacheRead: first(inputTokenDetails.cacheReadTokens, raw?.cache_read_input_tokens, raw?.prompt_cache_hit_tokens),
+    cacheWrite: first(inputTokenDetails.cacheWriteTokens, details?.cache_write_tokens, raw?.cache_creation_input_tokens),
+  };
 }
 
 function toolSet(sdk: Sdk, tools: Readonly<Record<string, Tool>>): ToolSet {

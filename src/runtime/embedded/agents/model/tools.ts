@@ -25,12 +25,14 @@ export interface Workshop {
   readonly root: string;
   /** Shell lines of the task; none are offered when they could write elsewhere. */
   readonly checks: readonly string[];
+  /** Offers the tool `check` also to a task without checks, so that all tasks of a run have the same tools. */
+  readonly offersCheck?: boolean;
   readonly env: Readonly<Record<string, string>>;
   readonly signal: AbortSignal;
 }
 
 const ANSWER_CHARS_MAX = 24_000; // some 6,000 tokens: a few of them fit into every model
-const LINES_MAX = 400;
+export const LINES_MAX = 400;
 const LINE_CHARS_MAX = 500;
 const ENTRIES_MAX = 500;
 const MATCHES_MAX = 100;
@@ -120,11 +122,12 @@ export function toolsOf(workshop: Workshop): Readonly<Record<string, Tool>> {
       return good(`removed ${path}`);
     }),
   };
-  if (workshop.checks.length > 0)
+  if (workshop.checks.length > 0 || workshop.offersCheck === true)
     tools.check = tool(
-      'Runs the commands that must pass for this task. Takes no arguments.',
+      'Runs the commands that must pass for this task, if the task lists any. Takes no arguments.',
       Type.Object({}, closed),
       async () => {
+        if (workshop.checks.length === 0) return bad('this task lists no commands, so nothing was run');
         for (const line of workshop.checks) {
           // oxlint-disable-next-line no-await-in-loop -- one after another, and not after one that failed
           const answer = await shell(line, root, workshop);

@@ -178,6 +178,7 @@ function ownLines(sink: Sink): (event: Fields) => void {
     if (event.type === 'result' || (event.type === 'tool' && event.ok !== undefined))
       sink.add({ type: 'tool-result', tool, ok: event.ok === true, text: text(event.text) });
     if (event.type === 'denial') sink.add({ type: 'denial', tool, text: text(event.text) });
+    if (event.type === 'note') sink.add({ type: 'stdout', text: text(event.text) });
     if (event.type === 'retry') sink.add(retry(text(event.why), event.waitMs));
     if (event.type === 'end' && event.ok !== true) sink.add({ type: 'error', text: text(event.why) });
   };

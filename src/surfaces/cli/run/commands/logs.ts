@@ -79,7 +79,7 @@ async function withoutRun(fleet: Fleet, problem: Problem, flags: Parsed, surface
 }
 
 /** One word names a run if there is such a run, and otherwise a task of the newest run. */
-async function select(fleet: Fleet, [first, second]: readonly string[]): Promise<Outcome<Selection>> {
+export async function select(fleet: Fleet, [first, second]: readonly string[]): Promise<Outcome<Selection>> {
   const read = async (word: string | undefined): Promise<Outcome<RunReading>> => {
     const run = await chosenRun(fleet, word);
     return run.ok ? fleet.read(run.value) : run;

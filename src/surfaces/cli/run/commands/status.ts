@@ -190,11 +190,12 @@ export function statusText({ reading, summary }: Read, now: number, style: Style
     ]),
   );
   lines.push('', title(style, 'cost', costText(summary.cost)), ...table(style, leases, [0]));
-  const used = summary.used.map(({ agent, attempts, cost, tokens }): Cell[] => [
+  const used = summary.used.map(({ agent, attempts, cost, tokens, cachedTokens }): Cell[] => [
     { text: clean(agent) },
     { text: plural(attempts, 'attempt'), tone: 'dim' },
     { text: cost === 'unknown' ? 'cost unknown' : money(cost) },
     { text: tokens === 'unknown' ? 'tokens unknown' : `${tokens} tokens`, tone: 'dim' },
+    { text: cachedTokens === undefined ? '' : `${cachedTokens} of them cached`, tone: 'dim' },
   ]);
   if (used.length > 0) lines.push('', title(style, 'by agent', ''), ...table(style, used, [0]));
   lines.push('', title(style, 'disk', `private clones ${bytes(reading.disk.usedBytes)}, free ${bytes(reading.disk.freeBytes)}`));

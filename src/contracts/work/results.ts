@@ -1,0 +1,43 @@
+/** The verified result of a task: an immutable register that is written when its change lands, and that dependent tasks receive. */
+import type { VerdictSummary } from './verdicts.ts';
+
+export interface ChangedFile {
+  readonly path: string;
+  readonly status: 'added' | 'modified' | 'deleted';
+}
+
+export interface ChangedSignature {
+  readonly path: string;
+  readonly status: 'added' | 'changed' | 'removed';
+  /** The declaration without its body or value, on one line. Of a removed one, as it was. */
+  readonly signature: string;
+}
+
+/** What one commit changed, read from git's objects. It holds nothing that an agent said. */
+export interface LandedChange {
+  readonly files: readonly ChangedFile[];
+  readonly filesOmitted: number;
+  readonly signatures: readonly ChangedSignature[];
+  readonly signaturesOmitted: number;
+}
+
+/** One entry for each commit that landed, in order. */
+export type LandedChanges = readonly LandedChange[];
+
+export interface TaskResult extends LandedChange {
+  readonly task: string;
+  readonly title: string;
+  readonly commit: string;
+  /** The verdicts that let it land, at most 20. A check that was already failing may still fail. */
+  readonly checks: readonly Pick<VerdictSummary, 'check' | 'status'>[];
+  readonly checksOmitted: number;
+  /** Tests or checks that failed before the change and pass with it. */
+  readonly verifiedBy: readonly string[];
+}
+
+/** The results of the tasks that a task needs, in the order of its `needs`. */
+export interface Dependencies {
+  readonly results: readonly TaskResult[];
+  /** Results beyond the size limit. */
+  readonly resultsOmitted: number;
+}

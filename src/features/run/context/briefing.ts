@@ -1,0 +1,58 @@
+/**
+ * What a model agent is told about the repository. The prefix is made from the commit that the run began with, so it is the same for
+ * every task, machine and session, and a server reads it once. What has landed since then follows the task.
+ */
+import type { work } from '../../../contracts/index.ts';
+import { contextOf, modelOf } from '../../../runtime/embedded/agents/model/choice.ts';
+import type { Briefing } from '../../../runtime/embedded/agents/needs.ts';
+import { changeLines } from '../../../runtime/embedded/agents/results-text.ts';
+import { direct } from '../../../runtime/embedded/index.ts';
+import { GitObjects, isCredentialFile } from './git-objects.ts';
+import { describeChange } from './landed-changes.ts';
+import { repositoryMap } from './repository-map.ts';
+import { skillsText } from './skills-text.ts';
+
+const NOTHING: Briefing = { prefix: '', delta: '' };
+
+/** `mask` hides the secrets that the run passes to its programs. */
+export function briefings(mask: (text: string) => string): (payload: work.AgentPayload) => Promise<Briefing> {
+  const prefixes = new Map<string, Promise<string>>();
+  return async ({ agent, commits, repository }) => {
+    const model = modelOf(agent.argv);
+    if (commits === undefined || model === null) return NOTHING;
+    const { map, share } = contextOf(model);
+    const objects = await GitObjects.open({ exec: direct }, repository);
+    // A worker lacks the run's base when the branch was moved to a history without it.
+    if (!share || !(await objects.hasCommit(commits.run)))
+      return { prefix: '', delta: mask(await overviewOf(objects, commits.attempt, map)) };
+    const key = `${commits.run} ${map}`;
+    if (!prefixes.has(key)) prefixes.set(key, overviewOf(objects, commits.run, map));
+    const prefix = await prefixes.get(key)!.catch((error: unknown) => {
+      prefixes.delete(key);
+      throw error;
+    });
+    return { prefix: mask(prefix), delta: map === 0 ? '' : mask(await changesSince(objects, commits)) };
+  };
+}
+
+/** The repository map and the skills of a commit. */
+export async function overviewOf(objects: GitObjects, commit: string, mapChars: number): Promise<string> {
+  const files = await objects.files(commit);
+  const parts = [mapChars === 0 ? '' : await repositoryMap(objects, files, mapChars), await skillsText(objects, files)];
+  return parts.filter((part) => part !== '').join('\n\n');
+}
+
+/** Only what makes the map wrong: files that came or went, and declarations that changed. */
+async function changesSince(objects: GitObjects, { run, attempt }: NonNullable<work.AgentPayload['commits']>): Promise<string> {
+  if (run === attempt) return '';
+  const [versions = []] = await objects.changes([attempt], run);
+  const change = await describeChange(
+    objects,
+    versions.filter(({ path }) => !isCredentialFile(path)),
+  );
+  const files = change.files.filter(
+    ({ path, status }) => status !== 'modified' || change.signatures.some((each) => each.path === path),
+  );
+  const lines = changeLines({ ...change, files });
+  return lines.length === 0 ? '' : ['Changes that have landed since the repository map was made:', ...lines].join('\n');
+}

@@ -1,0 +1,126 @@
+/**
+ * Finds the main declarations of a source file by the look of its lines, without a parser: what a module exports, or defines at its
+ * top level, and the methods of its types. A signature ends before the body or value, so that it holds none of the file's data. Pure.
+ */
+export interface Declaration {
+  readonly name: string;
+  readonly signature: string;
+  /** A method: the repository map leaves it out. */
+  readonly isMember: boolean;
+}
+
+interface Language {
+  readonly files: RegExp;
+  /** The first group that matched is the name. */
+  readonly top: readonly RegExp[];
+  readonly member?: RegExp;
+}
+
+const LINE_CHARS_MAX = 400; // longer lines are generated or minified
+const SIGNATURE_CHARS_MAX = 240;
+const SIGNATURE_LINES_MAX = 20;
+const KEYWORD = /^(?:if|else|for|while|switch|catch|return|function|await|new|throw|sizeof|super|defined)$/;
+
+const SCRIPT_KIND = String.raw`(?:function\*?|class|interface|type|enum|namespace)`;
+const JVM_MODIFIERS = String.raw`(?:(?:public|internal|protected|open|abstract|final|sealed|static|data|partial|case|enum|inline|suspend|override|async|readonly) )*`;
+const LANGUAGES: readonly Language[] = [
+  {
+    files: /\.(?:[cm]?[jt]sx?|vue|svelte)$/,
+    top: [
+      new RegExp(
+        String.raw`^export (?:(?:default|declare|abstract|async) )*(?:const enum|${SCRIPT_KIND}|const|let|var) \*?([\p{L}\p{N}_$]+)`,
+        'u',
+      ),
+      /^(?:module\.)?exports\.([\w$]+) ?=/,
+    ],
+    member: /^(?: {2}| {4}|\t)(?:(?:public|static|async|get|set|override) )*([a-zA-Z$][\w$]*)(?:<[^(]*>)?\(/,
+  },
+  {
+    files: /\.pyi?$/,
+    top: [/^(?:async def|def|class) (\p{L}[\p{L}\p{N}_]*)/u, /^([A-Z][A-Z0-9_]+)(?:: [^=]+)? = /],
+    member: /^(?: {4}|\t)(?:async )?def (__init__|[a-zA-Z]\w*)/,
+  },
+  { files: /\.go$/, top: [/^(?:func|type|var|const) ([A-Z]\w*|main\b)/], member: /^func \([^)]*\) ([A-Z]\w*)/ },
+  {
+    files: /\.rs$/,
+    top: [/^pub(?:\(\w+\))? (?:(?:async|unsafe|const|extern "C") )*(?:fn|struct|enum|trait|type|mod|const|static|union) (\w+)/],
+    member: /^ {4}pub(?:\(\w+\))? (?:(?:async|unsafe|const) )*fn (\w+)/,
+  },
+  {
+    files: /\.(?:java|kts?|cs|scala|swift|php|dart)$/,
+    top: [
+      new RegExp(String.raw`^(?: {4}|\t)?${JVM_MODIFIERS}(?:class|interface|enum|record|struct|object|trait|protocol) (\w+)`),
+      new RegExp(String.raw`^${JVM_MODIFIERS}(?:fun|func|function|def) (\w+)`),
+    ],
+    member: /^\s{1,8}(?:public [^(=]*?|(?:(?:override|suspend|static) )*(?:fun|func|def) )(\w+) ?\(/,
+  },
+  {
+    files: /\.(?:rb|exs?)$/,
+    top: [/^ {0,4}(?:class|module|defmodule) ([\w:.]+)/, /^def (\w+[?!]?)/],
+    member: /^ {2,6}def ([\w.]+[?!]?)/,
+  },
+  {
+    files: /\.(?:[ch]|[ch]pp|cc|hh|cxx)$/,
+    top: [/^(?:typedef )?(?:struct|class|enum|union) (\w+)(?: ?[{:]|$)/, /^(?!static|typedef)\w[\w:<>,*& ]*[ *&]([\w:~]+) ?\(/],
+  },
+  { files: /\.(?:sh|bash)$/, top: [/^(?:function )?([a-zA-Z][\w-]*) ?\(\)/] },
+];
+/** Of a script without `export`, such as a CommonJS module. */
+const UNEXPORTED = /^(?:async )?(?:function\*?|class) \*?([\w$]+)/;
+const OPENS_TYPE = /^(?:export )?(?:(?:default|declare|abstract) )*(?:class|interface) /;
+
+export function hasDeclarations(path: string): boolean {
+  return LANGUAGES.some(({ files }) => files.test(path)) && !/\.min\.[cm]?js$/.test(path);
+}
+
+/** In the order of the file. */
+export function declarationsOf(path: string, text: string): Declaration[] {
+  const language = LANGUAGES.find(({ files }) => files.test(path));
+  if (language === undefined) return [];
+  const isScript = language === LANGUAGES[0];
+  const top = isScript && !/^export /m.test(text) ? [...language.top, UNEXPORTED] : language.top;
+  const lines = text.replace(/^\uFEFF/, '').split(/\r?\n/);
+  const found: Declaration[] = [];
+  // A call in a script's function is indented like a method, so methods count only at the first indentation of a type.
+  let memberIndent: string | null = null;
+  let isInType = false;
+  for (const [at, line] of lines.entries()) {
+    if (line.length > LINE_CHARS_MAX || line.trim() === '') continue;
+    const name = top.map((pattern) => pattern.exec(line)?.[1]).find((each) => each !== undefined);
+    const indent = /^\s*/.exec(line)![0];
+    if (indent === '') [isInType, memberIndent] = [name !== undefined && OPENS_TYPE.test(line), null];
+    else memberIndent ??= indent;
+    const member = isScript && !(isInType && indent === memberIndent) ? undefined : language.member?.exec(line)?.[1];
+    const declared = name ?? member;
+    if (declared === undefined || KEYWORD.test(declared)) continue;
+    found.push({ name: declared, signature: signatureAt(lines, at), isMember: name === undefined });
+  }
+  return found;
+}
+
+/** Up to the first `{`, `=`, `;`, comment or line end outside brackets. Quoted default values are blanked. */
+function signatureAt(lines: readonly string[], at: number): string {
+  const text = lines
+    .slice(at, at + SIGNATURE_LINES_MAX)
+    .map((line) => line.slice(0, LINE_CHARS_MAX))
+    .join('\n')
+    .replaceAll(/(=\s*[a-z]?)(["'`])(?:\\.|(?!\2)[^\\\n])*\2?/g, '$1$2…$2')
+    .replaceAll(/\/\*[^]*?\*\/|(?:^|\s)(?:\/\/|# ).*/g, '');
+  const isFunctionValue = /^[^(=\n]*= ?(?:async )?(?:function\b|\([^()]*\)(?:: [^=\n]+)? ?=>)/.test(text);
+  let [depth, end, skips] = [0, 0, isFunctionValue ? 1 : 0];
+  for (; end < text.length; end++) {
+    const char = text[end]!;
+    if (depth === 0 && char === '=' && skips-- > 0) continue;
+    if (depth === 0 && '{=;\n'.includes(char)) break;
+    if ('([{'.includes(char) || (char === '<' && /\w/.test(text[end - 1] ?? '') && text.includes('>', end))) depth += 1;
+    else if (')]}'.includes(char) || (char === '>' && !'=-'.includes(text[end - 1]!))) depth = Math.max(0, depth - 1);
+  }
+  const signature = text
+    .slice(0, end)
+    .replaceAll(/\s+/g, ' ')
+    .replaceAll('( ', '(')
+    .replaceAll(/,? \)/g, ')')
+    .trim()
+    .replace(/:$/, '');
+  return signature.length <= SIGNATURE_CHARS_MAX ? signature : `${signature.slice(0, SIGNATURE_CHARS_MAX).toWellFormed()}…`;
+}

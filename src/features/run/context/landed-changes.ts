@@ -1,0 +1,69 @@
+/** Describes what commits changed: their files, and the declarations that were added, changed or removed. */
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import type { work } from '../../../contracts/index.ts';
+import type { WorkTable } from '../activity-options.ts';
+import { declarationsOf, hasDeclarations } from './declarations.ts';
+import { type FileVersions, GitObjects } from './git-objects.ts';
+
+const FILES_CHARS_MAX = 2_500;
+const SIGNATURES_CHARS_MAX = 4_000;
+const ENTRY_CHARS = 40; // of an entry's field names and status
+
+/** Adds to the result of a landing what each landed commit changed, which the task's record then keeps. */
+export function describingChanges(land: WorkTable['work.land']): WorkTable['work.land'] {
+  return async (payload, io) => {
+    const result = await land(payload, io);
+    const commits = result.commits ?? [];
+    if (commits.length === 0) return result;
+    try {
+      const objects = await GitObjects.open(io, payload.repository);
+      const changes = await Promise.all((await objects.changes(commits)).map((files) => describeChange(objects, files)));
+      return { ...result, changes };
+    } catch {
+      return result; // the branch has moved, so the landing must not fail; its results list the attempt's files instead
+    }
+  };
+}
+
+/** Source files come first. What exceeds the limits is counted; the signatures of an omitted file are not looked for. */
+export async function describeChange(objects: GitObjects, all: readonly FileVersions[]): Promise<work.LandedChange> {
+  const ordered = all.toSorted((a, b) => Number(hasDeclarations(b.path)) - Number(hasDeclarations(a.path)));
+  const files = within(FILES_CHARS_MAX, ordered, ({ path }) => path.length);
+  const sources = files.filter(({ path }) => hasDeclarations(path));
+  const texts = await objects.texts(sources.flatMap(({ before, after }) => [before ?? [], after ?? []].flat()));
+  const found: work.ChangedSignature[] = [];
+  for (const { path, before, after } of sources) {
+    const [was, now] = [before, after].map((blob) => (blob === null ? '' : texts.get(blob)));
+    if (was !== undefined && now !== undefined) found.push(...changedSignatures(path, was, now));
+    // oxlint-disable-next-line no-await-in-loop -- the host goes on between two files
+    await nextTurn();
+  }
+  const signatures = within(SIGNATURES_CHARS_MAX, found, ({ path, signature }) => path.length + signature.length);
+  return {
+    files: files.map(({ path, status }) => ({ path, status })),
+    filesOmitted: all.length - files.length,
+    signatures,
+    signaturesOmitted: found.length - signatures.length,
+  };
+}
+
+export function changedSignatures(path: string, before: string, after: string): work.ChangedSignature[] {
+  const [was, now] = [declarationsOf(path, before), declarationsOf(path, after)];
+  const [old, current] = [new Set(was.map(({ signature }) => signature)), new Set(now.map(({ signature }) => signature))];
+  const gone = was.filter(({ signature }) => !current.has(signature));
+  const fresh = now.filter(({ signature }) => !old.has(signature));
+  const [goneNames, freshNames] = [new Set(gone.map(({ name }) => name)), new Set(fresh.map(({ name }) => name))];
+  return [
+    ...fresh.map(({ name, signature }) => ({
+      path,
+      status: goneNames.has(name) ? ('changed' as const) : ('added' as const),
+      signature,
+    })),
+    ...gone.filter(({ name }) => !freshNames.has(name)).map(({ signature }) => ({ path, status: 'removed' as const, signature })),
+  ];
+}
+
+function within<T>(chars: number, entries: readonly T[], sizeOf: (entry: T) => number): T[] {
+  let used = 0;
+  return entries.filter((entry) => (used += sizeOf(entry) + ENTRY_CHARS) <= chars);
+}

@@ -1,0 +1,116 @@
+/**
+ * The files of a commit with their main symbols, within a given size. The text depends on the commit's tree alone. Where not all of
+ * it fits, the files that are imported most come first, and the map says what it leaves out.
+ */
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import { quotedPath } from '../../../runtime/embedded/agents/results-text.ts';
+import { isManifest, isTestFile } from '../core/index.ts';
+import { declarationsOf, hasDeclarations } from './declarations.ts';
+import type { GitObjects, TreeFile } from './git-objects.ts';
+
+export interface MappedFile {
+  readonly path: string;
+  readonly symbols: readonly string[];
+}
+
+const SOURCES_MAX = 5_000; // files that are read for their symbols
+const SYMBOLS_MAX = 8; // of one file
+const HEADING = 'Repository map: each directory, then its files with their main symbols.';
+const IMPORT =
+  /^\s{0,8}(?:import|from|use|using|require|require_relative|mod|#include)\b.{0,300}|\b(?:from |require\()['"].{0,200}/gm;
+
+export async function repositoryMap(objects: GitObjects, files: readonly TreeFile[], chars: number): Promise<string> {
+  const ordered = files.toSorted((a, b) => tierOf(a.path) - tierOf(b.path) || depthOf(a.path) - depthOf(b.path));
+  const sources = ordered.filter(({ path, blob }) => blob !== null && hasDeclarations(path));
+  const texts = await objects.texts(sources.slice(0, SOURCES_MAX).map(({ blob }) => blob!));
+  const symbols = new Map<string, string[]>();
+  const imports = new Map<string, number>();
+  for (const { path, blob } of sources) {
+    const text = texts.get(blob!);
+    if (text === undefined) continue;
+    symbols.set(path, [...new Set(declarationsOf(path, text).flatMap(({ name, isMember }) => (isMember ? [] : [name])))]);
+    for (const word of new Set((text.match(IMPORT) ?? []).flatMap((line) => line.match(/[\w-]+/g) ?? [])))
+      imports.set(word, (imports.get(word) ?? 0) + 1);
+    // oxlint-disable-next-line no-await-in-loop -- the host goes on between two files
+    await nextTurn();
+  }
+  const ranked = ordered
+    .map(({ path }) => ({ path, symbols: symbols.get(path) ?? [], tier: tierOf(path) }))
+    .map((file) => ({ ...file, uses: file.symbols.length === 0 ? -1 : (imports.get(stemOf(file.path)) ?? 0) }))
+    .toSorted((a, b) => a.tier - b.tier || b.uses - a.uses);
+  return mapText(ranked, chars, sources.length - symbols.size);
+}
+
+/** `files` are in order of importance, and `unread` of them were not read. Empty when `chars` is too little even for a heading. */
+export function mapText(files: readonly MappedFile[], chars: number, unread = 0): string {
+  const all = files.length;
+  const render = (named: number, described: number): string => {
+    const lacking = unread + files.slice(described, named).filter(({ symbols }) => symbols.length > 0).length;
+    const left = [
+      ...(named < all ? [`${all - named} of ${all} files`] : []),
+      ...(lacking > 0 ? [`the symbols of ${lacking} files`] : []),
+    ];
+    const note = left.length === 0 ? '' : ` It is abridged: it omits ${left.join(' and ')}. Use list and search for those.`;
+    const shown = files.slice(0, named).map((file, i) => (i < described ? file : { ...file, symbols: [] }));
+    return [`${HEADING}${note}`, ...directoryLines(shown), ...(named < all ? [outline] : [])].join('\n');
+  };
+  const outline = outlineOf(files, chars / 5);
+  if (all === 0) return '';
+  // Every name is worth more than the symbols of a few more files, as long as a third of the map is left for symbols.
+  const mayFit = all <= chars / 3;
+  if (mayFit && render(all, all).length <= chars) return render(all, all);
+  const hasAllNames = mayFit && render(all, 0).length <= (2 * chars) / 3;
+  const withFirst = (count: number): string => render(hasAllNames ? all : count, count);
+  let [low, high] = [0, Math.min(all, chars)];
+  while (low < high) {
+    const middle = Math.ceil((low + high) / 2);
+    if (withFirst(middle).length <= chars) low = middle;
+    else high = middle - 1;
+  }
+  return withFirst(low).length <= chars ? withFirst(low) : '';
+}
+
+function directoryLines(files: readonly MappedFile[]): string[] {
+  const byDirectory = Map.groupBy(files, ({ path }) => path.slice(0, path.lastIndexOf('/') + 1));
+  return [...byDirectory.keys()].toSorted().flatMap((directory) => [
+    directory === '' ? './' : quotedPath(directory),
+    ...byDirectory
+      .get(directory)!
+      .map(({ path, symbols }) => {
+        const more = symbols.length > SYMBOLS_MAX ? [`+${symbols.length - SYMBOLS_MAX} more`] : [];
+        const names = [...symbols.slice(0, SYMBOLS_MAX), ...more].join(', ');
+        return ` ${quotedPath(path.slice(directory.length))}${names === '' ? '' : `: ${names}`}`;
+      })
+      .toSorted(),
+  ]);
+}
+
+/** The number of files below each directory, as deep as fits. */
+function outlineOf(files: readonly MappedFile[], chars: number): string {
+  let outline = '';
+  for (let depth = 1; depth <= 3; depth++) {
+    const groups = Map.groupBy(files, ({ path }) => path.split('/').slice(0, -1).slice(0, depth).join('/') || '.');
+    const counts = [...groups.keys()].toSorted().map((name) => `${quotedPath(name)}/ ${groups.get(name)!.length}`);
+    const text = `All files, counted by directory: ${counts.join(', ')}`;
+    if (text.length > chars) break;
+    outline = text;
+  }
+  return outline;
+}
+
+function tierOf(path: string): number {
+  if (depthOf(path) === 1 && (isManifest(path) || /^(?:readme|agents|contributing)\b/i.test(path))) return 0;
+  if (/(?:^|\/)(?:vendor|third_party|dist)\//.test(path)) return 4;
+  return isTestFile(path) ? 2 : hasDeclarations(path) ? 1 : 3;
+}
+
+function depthOf(path: string): number {
+  return path.split('/').length;
+}
+
+/** The word by which other files import this one. */
+function stemOf(path: string): string {
+  const [name = '', directory = ''] = path.split('/').toReversed();
+  const stem = name.split('.')[0]!;
+  return /^(?:index|mod|lib|__init__)$/.test(stem) || name.endsWith('.go') ? directory : stem;
+}

@@ -1,0 +1,36 @@
+/** What the agents of a run receive besides their tasks, for people who want to see it. */
+import type { work } from '../../../contracts/index.ts';
+import { contextOf, modelOf } from '../../../runtime/embedded/agents/model/choice.ts';
+import { direct } from '../../../runtime/embedded/index.ts';
+import { resultOf } from '../core/index.ts';
+import type { RunView } from '../types.ts';
+import { overviewOf } from './briefing.ts';
+import { GitObjects } from './git-objects.ts';
+
+export { resultLines } from '../../../runtime/embedded/agents/results-text.ts';
+
+/** The results of the landed tasks; with `task`, those that it receives and then its own. */
+export function resultsOf({ tasks }: RunView, task?: work.TaskSpec): work.TaskResult[] {
+  const byId = new Map(tasks.map((each) => [each.spec.id, each]));
+  const chosen = task === undefined ? tasks : [...task.needs, task.id].flatMap((id) => byId.get(id) ?? []);
+  return chosen.flatMap((each) => resultOf(each) ?? []);
+}
+
+/** The prefix of each model agent that shares one. Null when the run's base commit is no longer in the repository. */
+export async function prefixesOf(
+  repository: string,
+  { run: { spec } }: RunView,
+): Promise<{ readonly agents: readonly string[]; readonly text: string }[] | null> {
+  const sharing = spec.agents.flatMap(({ name, kind, argv }) => {
+    const model = kind === 'model' ? modelOf(argv) : null;
+    return model !== null && contextOf(model).share ? [{ name, map: contextOf(model).map }] : [];
+  });
+  const objects = await GitObjects.open({ exec: direct }, repository);
+  if (sharing.length > 0 && !(await objects.hasCommit(spec.base))) return null;
+  return Promise.all(
+    [...Map.groupBy(sharing, ({ map }) => map)].map(async ([map, agents]) => ({
+      agents: agents.map(({ name }) => name),
+      text: await overviewOf(objects, spec.base, map),
+    })),
+  );
+}

@@ -1,0 +1,70 @@
+/** The results of landed tasks. A result is made only of fields that are written when the task lands, so it never changes. */
+import type { work } from '../../../contracts/index.ts';
+
+const CHECKS_MAX = 20;
+// Both are of all results of one payload, which is stored as a record.
+const WHOLE_CHARS_MAX = 32 * 1024;
+const RESULTS_CHARS_MAX = 48 * 1024;
+
+/** Null unless the task has landed. */
+export function resultOf(task: work.TaskRecord): work.TaskResult | null {
+  const { spec, state, commit, verdicts, verifiedBy = [] } = task;
+  if (state !== 'landed' || commit === null) return null;
+  const checks = verdicts
+    .toSorted((a, b) => Number(a.status === 'green') - Number(b.status === 'green'))
+    .slice(0, CHECKS_MAX)
+    .map(({ check, status }) => ({ check, status }));
+  const change = task.landedChange ?? changeOfAttempt(task);
+  return {
+    task: spec.id,
+    title: spec.title,
+    commit,
+    ...change,
+    checks,
+    checksOmitted: verdicts.length - checks.length,
+    verifiedBy,
+  };
+}
+
+/** Of a task that needs very many others, the later results lose their lists, and then are only counted. */
+export function dependenciesOf({ needs }: work.TaskSpec, tasks: ReadonlyMap<string, work.TaskRecord>): work.Dependencies {
+  const all = [...new Set(needs)].flatMap((id) => (tasks.has(id) ? (resultOf(tasks.get(id)!) ?? []) : []));
+  const results: work.TaskResult[] = [];
+  let chars = 0;
+  for (const whole of all) {
+    const result = chars + JSON.stringify(whole).length <= WHOLE_CHARS_MAX ? whole : withoutLists(whole);
+    chars += JSON.stringify(result).length;
+    if (chars > RESULTS_CHARS_MAX) break;
+    results.push(result);
+  }
+  return { results, resultsOmitted: all.length - results.length };
+}
+
+/** The tasks of a batch that has landed, each with what its commit changed. */
+export function withChanges(batch: readonly work.TaskRecord[], changes: work.LandedChanges = []): work.TaskRecord[] {
+  return batch.map((task, at) => (changes[at] === undefined ? task : { ...task, landedChange: changes[at] }));
+}
+
+function withoutLists(result: work.TaskResult): work.TaskResult {
+  return {
+    ...result,
+    files: [],
+    filesOmitted: result.filesOmitted + result.files.length,
+    signatures: [],
+    signaturesOmitted: result.signaturesOmitted + result.signatures.length,
+    checks: [],
+    checksOmitted: result.checksOmitted + result.checks.length,
+    verifiedBy: [],
+  };
+}
+
+/** For a task that an earlier version landed, or whose commit could not be read: the files are known, the signatures are not. */
+function changeOfAttempt({ attempts }: work.TaskRecord): work.LandedChange {
+  const { files = [], filesTotal = 0 } = attempts.findLast(({ outcome }) => outcome === 'landed') ?? {};
+  return {
+    files: files.map(({ path, status }) => ({ path, status: status === 'added' || status === 'deleted' ? status : 'modified' })),
+    filesOmitted: filesTotal - files.length,
+    signatures: [],
+    signaturesOmitted: 0,
+  };
+}

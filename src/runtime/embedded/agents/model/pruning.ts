@@ -1,0 +1,135 @@
+/**
+ * Drops from a conversation what the model no longer needs. Only texts are replaced, each by a note that says why, so every tool call
+ * keeps its result. A server caches a prompt up to the first byte that changed, so texts are dropped rarely and many at once. Pure.
+ */
+import { posix } from 'node:path';
+import type { ModelMessage } from './provider.ts';
+import { LINES_MAX } from './tools.ts';
+
+/** A tool call that ran, with the position of its result in the conversation. */
+export interface Exchange {
+  readonly at: number;
+  readonly step: number;
+  readonly tool: string;
+  readonly input: unknown;
+  readonly ok: boolean;
+}
+
+export interface Pruned {
+  readonly messages: number;
+  readonly chars: number;
+}
+
+/** A result expires when no call has named its file for this many steps. */
+export const EXPIRY_STEPS = 12;
+const DROP_CHARS_MIN = 8_000; // less is not worth a cache miss
+const TEXT_CHARS_MIN = 200; // a note is about as long as a shorter text
+const HISTORY_CHARS_MAX = 400_000; // some 100,000 tokens: what the smaller models of today can hold
+const HISTORY_CHARS_KEPT = 200_000; // cut only to the limit, the conversation would miss the cache with every question
+
+/**
+ * Drops dead texts from the earliest position after which at least half of the conversation is dead: what the server must read again
+ * is then never more than what every later question saves. Changes `messages` in place; null when nothing was dropped.
+ */
+export function prune(messages: ModelMessage[], exchanges: readonly Exchange[], step: number): Pruned | null {
+  const reasons = deadMessages(messages, exchanges, step);
+  const drafts = messages.map((message, at) => (reasons.has(at) ? withoutText(message, reasons.get(at)!) : message));
+  let [saved, kept] = [0, 0];
+  let best: { from: number; chars: number } | null = null;
+  for (let at = messages.length - 1; at > 0; at--) {
+    const size = sizeOf(drafts[at]!);
+    kept += size;
+    if (drafts[at] === messages[at]) continue;
+    saved += sizeOf(messages[at]!) - size;
+    if (saved >= DROP_CHARS_MIN && saved >= kept) best = { from: at, chars: saved };
+  }
+  if (best === null) return null;
+  const count = drafts.filter((draft, at) => at >= best.from && draft !== messages[at]).length;
+  messages.splice(best.from, Infinity, ...drafts.slice(best.from));
+  return { messages: count, chars: best.chars };
+}
+
+/** Keeps the conversation within what a model can hold, by dropping the oldest tool results. Applies with and without pruning. */
+export function fitHistory(messages: ModelMessage[]): Pruned | null {
+  const before = messages.reduce((all, message) => all + sizeOf(message), 0);
+  if (before <= HISTORY_CHARS_MAX) return null;
+  let [size, count] = [before, 0];
+  for (const [at, message] of messages.entries()) {
+    if (size <= HISTORY_CHARS_KEPT) break;
+    if (message.role !== 'tool') continue;
+    messages[at] = withoutText(message, 'the conversation became too long; ask again if you need it');
+    size -= sizeOf(message) - sizeOf(messages[at]);
+    if (messages[at] !== message) count += 1;
+  }
+  return count === 0 ? null : { messages: count, chars: before - size };
+}
+
+/** Why each message is no longer needed, by its position. The model has yet to see the results of the last step. */
+function deadMessages(messages: readonly ModelMessage[], exchanges: readonly Exchange[], step: number): Map<number, string> {
+  const reasons = new Map<number, string>();
+  const lastCheck = exchanges.findLast(({ tool }) => tool === 'check');
+  const passedAt = lastCheck?.ok === true ? lastCheck.at : -1;
+  for (const [i, exchange] of exchanges.entries()) {
+    if (exchange.step >= step - 1) break;
+    const later = exchanges.slice(i + 1);
+    const path = pathOf(exchange);
+    const usedAt = (path === null ? undefined : later.findLast((each) => pathOf(each) === path)?.step) ?? exchange.step;
+    if (!exchange.ok && exchange.at < passedAt) reasons.set(exchange.at, 'this failed, and the checks have passed since');
+    else if (later.some((each) => supersedes(each, exchange))) reasons.set(exchange.at, 'a later call has replaced this result');
+    else if (step - usedAt > EXPIRY_STEPS && exchange !== lastCheck)
+      reasons.set(exchange.at, `not used for ${EXPIRY_STEPS} steps; ask again if you need it`);
+  }
+  const failedAt = exchanges.findLast(({ tool, ok, at }) => tool === 'check' && !ok && at < passedAt)?.at ?? -1;
+  for (const [at, { role }] of messages.entries())
+    if (role === 'assistant' && at < failedAt)
+      reasons.set(at, 'reasoning from before a failed check; the checks have passed since');
+  return reasons;
+}
+
+function supersedes(later: Exchange, earlier: Exchange): boolean {
+  if (later.tool === 'check') return earlier.tool === 'check';
+  if (!later.ok) return false;
+  if (earlier.tool !== 'read')
+    return later.tool === earlier.tool && JSON.stringify(later.input) === JSON.stringify(earlier.input);
+  if (pathOf(later) !== pathOf(earlier)) return false;
+  if (later.tool === 'write' || later.tool === 'remove') return true;
+  const [was, now] = [linesOf(earlier), linesOf(later)];
+  return later.tool === 'read' && now.from <= was.from && now.to >= was.to;
+}
+
+function pathOf({ input }: Exchange): string | null {
+  const path = (input as { readonly path?: unknown } | null)?.path;
+  return typeof path === 'string' ? posix.normalize(path) : null;
+}
+
+function linesOf({ input }: Exchange): { readonly from: number; readonly to: number } {
+  const { from = 1, to = Infinity } = (input ?? {}) as { readonly from?: number; readonly to?: number };
+  return { from, to: Math.min(to, from + LINES_MAX - 1) };
+}
+
+/** The same object when there is nothing to drop. A part with provider options stays: it may be signed, or stored under an id. */
+function withoutText(message: ModelMessage, why: string): ModelMessage {
+  const note = `[dropped: ${why}]`;
+  if (message.role === 'tool') {
+    const content = message.content.map((part) =>
+      part.type === 'tool-result' && JSON.stringify(part.output).length >= TEXT_CHARS_MIN
+        ? { ...part, output: { type: 'text' as const, value: note } }
+        : part,
+    );
+    return content.every((part, i) => part === message.content[i]) ? message : { ...message, content };
+  }
+  if (message.role !== 'assistant' || typeof message.content === 'string') return message;
+  const parts = message.content;
+  const content = parts.map((part) =>
+    (part.type === 'text' || part.type === 'reasoning') &&
+    part.providerOptions === undefined &&
+    part.text.length >= TEXT_CHARS_MIN
+      ? { ...part, text: note }
+      : part,
+  );
+  return content.every((part, i) => part === parts[i]) ? message : { ...message, content };
+}
+
+function sizeOf(message: ModelMessage): number {
+  return JSON.stringify(message).length;
+}
