@@ -273,7 +273,7 @@ export type {
   LandReport,
   PublishOptions,
 } from './features/run/types.ts';
-export type { NewTask, TaskEditOptions } from './features/run/index.ts';
+export type { AddedTasks, AddTaskOptions, NewTask, TaskEditOptions } from './features/run/index.ts';
 export type { HaltRequest, HaltReport } from './platform/halt/types.ts';
 export type { LedgerReport } from './features/run/types.ts';
 

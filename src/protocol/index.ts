@@ -1,6 +1,7 @@
 /** What hosts say to each other and write down: envelopes, contracts, refusal reasons, ledger bytes. */
 export { completionText } from './completion.ts';
 export { REVIEW_KINDS, type ReviewKind } from './review-kinds.ts';
+export { ROUTING_STRATEGIES, type RoutingStrategy } from './routing-strategies.ts';
 export { isRetryable, type Refusal, type RefusalReason, REFUSALS } from './refusal.ts';
 export {
   type Coordination,

@@ -78,11 +78,11 @@ export type Review = Static<typeof Review>;
 /** A person's decision about a held change. On a run that has ended it lands the change and starts no agent. */
 export const ReviewIntent: Contract<Review> = defineContract('work.intent.review.v1', Review);
 
-const { title, text, needs, claims } = TaskSpec.properties;
-const AddTask = Type.Object({ run: Name, task: Name, by: Name, title, text, needs, claims }, closed);
+const { title, text, needs, claims, capabilities } = TaskSpec.properties;
+const AddTask = Type.Object({ run: Name, task: Name, by: Name, title, text, needs, claims, capabilities }, closed);
 export type AddTask = Static<typeof AddTask>;
 /** A person adds a task to a live run. It cannot name an agent, a check or a limit. */
-export const AddTaskIntent: Contract<AddTask> = defineContract('work.intent.add-task.v1', AddTask);
+export const AddTaskIntent: Contract<AddTask> = defineContract('work.intent.add-task.v1', AddTask, { minor: 1 });
 
 const CancelTask = Type.Object({ run: Name, task: Name, by: Name }, closed);
 export type CancelTask = Static<typeof CancelTask>;

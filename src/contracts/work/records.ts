@@ -4,6 +4,7 @@ import type { AgentUsage, FileChange, Over, VetResult } from './attempt-activiti
 import type { ProbeResult } from './goal-protocol.ts';
 import type { BaselineResult, CheckResult, UnusableCheck } from './landing-activities.ts';
 import type { LandedChange } from './results.ts';
+import type { RouteReason } from './routing.ts';
 import type { ProbeSpec, RunSpec, TaskSpec } from './specs.ts';
 import type { ReviewReason, VerdictSummary, Violation } from './verdicts.ts';
 
@@ -109,6 +110,8 @@ export interface AttemptRecord {
   readonly fence: number;
   readonly agent: string;
   readonly base: string;
+  /** Why this agent got it. */
+  readonly route?: RouteReason;
   /** Where it ran, if not here. */
   readonly machine?: string;
   /** 1 first try, 2 the same agent again with its diff and the error, 3 a fresh agent with both failures. */
@@ -250,6 +253,8 @@ export interface TaskRecord {
   readonly flaky?: readonly string[];
   /** It landed with permission to install its dependencies from the network. */
   readonly installOnline?: boolean;
+  /** It has used its attempts, and the senior agent has the last one. */
+  readonly escalated?: boolean;
   /** Who added it while the run was live. Its claims restrict it, but waive no review. */
   readonly addedBy?: string;
   /** Who cancelled it. It becomes `failed` as soon as its running step has ended. */

@@ -3,7 +3,8 @@ import type { Static } from 'typebox';
 import { Type } from '../../protocol/schema.ts';
 import { REVIEW_KINDS, type ReviewKind } from '../../protocol/review-kinds.ts';
 import { closed, Count, Name, Policy, Sha } from './fields.ts';
-import { AgentCard, AgentStanding } from './reputation.ts';
+import { AgentCard, AgentStanding, CAPABILITIES_MAX, Capability } from './reputation.ts';
+import { Routing } from './routing.ts';
 
 const Text = Type.String({ maxLength: 32_768 });
 /** What a halt may name: `venue/x`, `client/acme`. */
@@ -22,7 +23,7 @@ export const TaskSpec = Type.Object(
     claims: Type.Array(Type.String({ minLength: 1, maxLength: 1024 }), { maxItems: 256 }),
     /** Extra checks (shell lines) that only this task must pass. */
     checks: Type.Array(Type.String({ minLength: 1, maxLength: 4096 }), { maxItems: 32 }),
-    /** Name of the agent that does it; null = the run's agents in turn. */
+    /** Name of the agent that does it; null = the run's routing chooses. */
     agent: Type.Union([Name, Type.Null()]),
     estimate: Count,
     /** True when a person asked for it: the exit code answers for these. */
@@ -39,6 +40,10 @@ export const TaskSpec = Type.Object(
     input: Type.String({ maxLength: 16_384 }),
     /** Kinds of change that land without review for this task, in addition to those of the run. */
     allow: Type.Optional(Allow),
+    /** Only an agent whose card lists all of them works on it. */
+    capabilities: Type.Optional(Type.Array(Capability, { maxItems: CAPABILITIES_MAX })),
+    /** It is on the critical path of the run's plan. */
+    critical: Type.Optional(Type.Boolean()),
   },
   closed,
 );
@@ -253,6 +258,8 @@ export const RunSpec = Type.Object(
     allow: Type.Optional(Allow),
     /** Compares each diff with its task. It can hold a change for review and nothing else. */
     reviewer: Type.Optional(AgentSpec),
+    /** Missing = the agents take turns, and no reasons are recorded. */
+    routing: Type.Optional(Routing),
     access: Type.Optional(Access),
     /** The branch that was checked out when the run started, without `refs/heads/`; missing = a detached HEAD. */
     baseBranch: Type.Optional(Type.String({ minLength: 1, maxLength: 1024 })),

@@ -27,6 +27,7 @@ function formatAttempt(kind: string, body: Body): string | null {
   const { held, approved, refused, reviewer, hold, by, comment } = body;
   const person = typeof by === 'string' ? ` by ${by}` : '';
   const remark = typeof comment === 'string' && comment !== '' ? ` ("${comment}")` : '';
+  if (typeof body.routed === 'string') return `assigned to ${String(body.agent)}: ${String(body.detail)}`;
   if (Array.isArray(held)) return `held for review${formatReasons(held)}`;
   if (Array.isArray(approved)) return `approved${person}${remark}${formatReasons(approved)}`;
   if (Array.isArray(refused)) return `rejected${person}${remark}${formatReasons(refused)}`;

@@ -22,7 +22,15 @@ const request = is.shape({
 });
 
 const person = is.optional(is.shape({ by: text }));
-const newTask = is.shape({ title: is.required(text), text, needs: is.listOf(text), files: is.listOf(text), id: text });
+const newTask = is.shape({
+  title: is.required(text),
+  text,
+  needs: is.listOf(text),
+  files: is.listOf(text),
+  capabilities: is.listOf(text),
+  id: text,
+});
+const adding = is.optional(is.shape({ by: text, wait: is.boolean }));
 
 /** In the order of the parameters. */
 const RULES: Readonly<Record<Method, Readonly<Record<string, OptionRule>>>> = {
@@ -55,7 +63,8 @@ const RULES: Readonly<Record<Method, Readonly<Record<string, OptionRule>>>> = {
   reportOf: { run },
   list: {},
   review: { run, decision: is.object },
-  addTask: { run, task: newTask, options: person },
+  addTask: { run, task: newTask, options: adding },
+  addTasks: { run, file: text, options: adding },
   cancelTask: { run, task: text, options: person },
   land: { run, tasks: is.listOf(text), options },
   publish: { run, text: is.object, options },

@@ -11,6 +11,8 @@ import type {
   ReviewDecision,
   LandOptions,
   NewTask,
+  AddedTasks,
+  AddTaskOptions,
   TaskEditOptions,
   PublishOptions,
   LandReport,
@@ -91,7 +93,12 @@ export interface Fleet {
    */
   review(run: string, decision: ReviewDecision): Promise<Outcome<RunView>>;
   /** Adds a task to a live run, in whichever process it runs. Resolves with the task once it is durable. */
-  addTask(run: string, task: NewTask, options?: TaskEditOptions): Promise<Outcome<RunView['tasks'][number]>>;
+  addTask(run: string, task: NewTask, options?: AddTaskOptions): Promise<Outcome<RunView['tasks'][number]>>;
+  /**
+   * Adds the tasks of a task file to a live run; `-` is standard input. Nothing is added unless all of them are valid. Tasks that the run
+   * already has with the same id and content are skipped, so a call that was interrupted can be repeated.
+   */
+  addTasks(run: string, file: string, options?: AddTaskOptions): Promise<Outcome<AddedTasks>>;
   /** Cancels one task of a live run for good: its agent is stopped, its change does not land, and its dependents are blocked. */
   cancelTask(run: string, task: string, options?: TaskEditOptions): Promise<Outcome<RunView['tasks'][number]>>;
   /** Lands the run, or only some of its tasks, on the branch that is checked out. */

@@ -9,6 +9,8 @@ export type {
   LiveProcess,
   LiveRun,
   NewTask,
+  AddedTasks,
+  AddTaskOptions,
   TaskEditOptions,
   PublishOptions,
   PullRequest,
@@ -70,7 +72,7 @@ export type { Goal, GoalPack, GoalPlan, GoalScene } from './goal-types.ts';
 export { NO_CHECKS } from './io/checks/detect.ts';
 export { landRun } from './delivery/land-run.ts';
 export { type ChangedFile, changedFiles, filePatch } from './evidence/changed-files.ts';
-export { addTask, cancelTask } from './delivery/edit-tasks.ts';
+export { addTask, addTasks, cancelTask } from './delivery/edit-tasks.ts';
 export { sendSigned, personOf } from './delivery/signed-commands.ts';
 export { publishRun } from './delivery/publish-run.ts';
 export { haltScopes } from './halt-scopes.ts';

@@ -36,7 +36,8 @@ import { pureThread, type WorkTable, workTable } from './activities.ts';
 import { StagedAgents, watchRun } from '../../platform/halt/halt-watch.ts';
 import { openHome } from '../../platform/halt/halts.ts';
 import { agentScopes } from './core/held.ts';
-import { elsewhere, type Machines } from './remote/remote-workers.ts';
+import { elsewhere } from './remote/placement.ts';
+import type { Machines } from './remote/remote-workers.ts';
 import { CannotStart } from '../../platform/open-host.ts';
 import { isProven, type SignedVerb } from './delivery/signed-commands.ts';
 import { reviewerActivity } from './verification/reviewer.ts';
@@ -149,6 +150,7 @@ export async function openLive(options: LiveOptions): Promise<LiveRun> {
       // A report that is lost leaves the previous one in force, and the agent's result has the final figures.
       return host.say(work.UsageIntent, reported).catch(() => undefined);
     };
+    const onWait = (wait: work.Wait): Promise<void> => host.say(work.WaitIntent, wait);
     const local = workTable({
       places,
       passEnv: options.passEnv,
@@ -167,8 +169,8 @@ export async function openLive(options: LiveOptions): Promise<LiveRun> {
       table: after(
         connected.promise,
         repository,
-        elsewhere(local, machines, { halts, scopes, limits: options.limits, onUsage }, (table) =>
-          watched(table, staged, (wait) => host.say(work.WaitIntent, wait)),
+        elsewhere(local, machines, { halts, scopes, limits: options.limits, onUsage, onWait, staged }, (table) =>
+          watched(table, staged, onWait),
         ),
         reviewerActivity(local),
       ),

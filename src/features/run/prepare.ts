@@ -22,9 +22,11 @@ import { shellWord } from '../../kernel/shell-quote.ts';
 import { type ChecksConfig, detectChecks } from './io/index.ts';
 import { templateProblem } from './core/landing/commit-message.ts';
 import { makePlan } from './core/plan.ts';
+import { inOrderOfNeeds } from './core/task-order.ts';
 import { checkedAccess, hiddenLoginNotes } from './workspace/access.ts';
 import { changedAllowances, NOTHING_SAID, usualAllowances } from '../../platform/default-limits.ts';
 import { planGoalPrograms, wantedGoals } from './plan-goals.ts';
+import { firstRoutes, markCritical, planRouting, withSenior } from './plan-routing.ts';
 import { refuse } from '../../platform/problem.ts';
 import { readTasks } from './read-tasks.ts';
 import { cardOf } from './reputation/card.ts';
@@ -45,7 +47,7 @@ export async function prepare(io: GitIo, opened: OpenRepository, given: RunReque
   const tasks = await readTasks(request);
   if (!tasks.ok) return tasks;
   const path = userPath(process.env);
-  const agents = resolveAgents(request.agents, request, path);
+  const agents = resolveAgents(withSenior(request), request, path);
   if (!agents.ok) return agents;
   const reviewers = resolveAgents(request.reviewer === undefined ? [] : [request.reviewer], request, path);
   if (!reviewers.ok) return reviewers;
@@ -57,11 +59,13 @@ export async function prepare(io: GitIo, opened: OpenRepository, given: RunReque
   const priceless = pricelessAgent([...agents.value, ...reviewers.value], request);
   if (priceless !== null) return { ok: false, problem: priceless };
   const found = agentsOnPath(path);
-  const asked = new Set(request.agents.map((agent) => agent.spec));
+  const asked = new Set(withSenior(request).map((agent) => agent.spec));
   if (tasks.value.list.length > 0) {
     const missing = agentProblem(tasks.value.list, agents.value, request);
     if (missing !== null) return { ok: false, problem: missing };
   }
+  const routing = planRouting(request, agents.value, tasks.value.list);
+  if (!routing.ok) return routing;
 
   const tree = await readTree(io, opened.top, opened.head);
   const absent = await absentProgram([...agents.value, ...reviewers.value], {
@@ -95,7 +99,7 @@ export async function prepare(io: GitIo, opened: OpenRepository, given: RunReque
     tree,
     request,
     checks: detected.checks,
-    agents: agents.value,
+    agents: agents.value.slice(0, request.agents.length), // without a reserved senior agent
     sandbox: sandbox.mode,
   });
   if (!goalPlan.ok) return goalPlan;
@@ -123,10 +127,10 @@ export async function prepare(io: GitIo, opened: OpenRepository, given: RunReque
   // Without any agent the names of wanted ones are for later: what is shown and rehearsed is the work.
   const planned = agents.value.length > 0 ? tasks.value.list : tasks.value.list.map((task) => ({ ...task, agent: null }));
   const { durations, failures } = await fromRuns(opened.top, tasks.value.list);
-  const plan = makePlan(planned, { agents: agents.value, checks, limits, durations });
+  const plan = makePlan(planned, { agents: agents.value, checks, limits, durations, ...routing.value });
   if (!plan.ok)
     return refuse('missing', 'the tasks cannot be scheduled', plan.problems, 'correct the task file; nothing was started');
-  const byId = new Map(tasks.value.list.map((task) => [task.id, task]));
+  const byId = new Map(markCritical(tasks.value.list, plan).map((task) => [task.id, task]));
   const ordered = inOrderOfNeeds(plan.order.map((id) => byId.get(id)!)).map((task) => ({ ...task, ...warned(task, failures) }));
   const setup = request.setup ?? detected.setup;
   const spec: Prepared['spec'] = {
@@ -143,6 +147,7 @@ export async function prepare(io: GitIo, opened: OpenRepository, given: RunReque
     sandbox: sandbox.mode,
     passEnv: [...request.passEnv],
     planHash: plan.hash,
+    ...routing.value,
     ...(request.scopes === undefined || request.scopes.length === 0 ? {} : { scopes: [...request.scopes] }),
     ...(request.allow === undefined ? {} : { allow: [...request.allow] }),
     ...(reviewers.value[0] === undefined ? {} : { reviewer: reviewers.value[0] }),
@@ -152,6 +157,7 @@ export async function prepare(io: GitIo, opened: OpenRepository, given: RunReque
   };
   const critical = new Set(plan.criticalPath);
   const rows = new Map(plan.rows.map((row) => [row.id, row]));
+  const routeOf = firstRoutes(spec);
   const view: PlanView = {
     tasks: ordered.map((task, order) => ({
       id: task.id,
@@ -164,6 +170,7 @@ export async function prepare(io: GitIo, opened: OpenRepository, given: RunReque
       start: rows.get(task.id)?.start ?? 0,
       finish: rows.get(task.id)?.landed ?? 0,
       critical: critical.has(task.id),
+      ...routeOf(task, order),
     })),
     criticalPath: plan.criticalPath,
     makespanMs: plan.makespan,
@@ -309,26 +316,6 @@ function checksConfig(choices: readonly CheckChoice[] | null): ChecksConfig {
   };
 }
 
-/** By rank, but never before what it needs: a rank may tie with that of a need. */
-function inOrderOfNeeds(tasks: readonly work.TaskSpec[]): work.TaskSpec[] {
-  const ordered: work.TaskSpec[] = [];
-  const placed = new Set<string>();
-  let waiting = [...tasks];
-  while (waiting.length > 0) {
-    const later: work.TaskSpec[] = [];
-    for (const task of waiting) {
-      if (!task.needs.every((need) => placed.has(need))) {
-        later.push(task);
-        continue;
-      }
-      ordered.push(task);
-      placed.add(task.id);
-    }
-    waiting = later; // the plan has no cycle, so each round places at least one
-  }
-  return ordered;
-}
-
 /** `build1:app` is the clone in `app` on the host `build1`, as `ssh` knows it. */
 export function machineCommand(machine: string): string {
   const [, host, directory] = /^(\w[\w.@-]*):(.+)$/.exec(machine) ?? [];
@@ -361,11 +348,12 @@ function commandsOf(spec: Prepared['spec'], machines: readonly string[]): Planne
     });
   for (const agent of [...spec.agents, ...(spec.reviewer === undefined ? [] : [spec.reviewer])]) {
     if (spec.tasks.length + spec.probes.length === 0) break; // nothing for them to do
+    const flag = agent.name === spec.routing?.senior?.agent ? '--senior' : '--agent';
     commands.push({
       what: 'agent',
       name: agent.name,
       command: agent.argv[0] === 'sh' ? agent.argv.at(-1)! : agent.argv.map(shellWord).join(' '),
-      source: agent === spec.reviewer ? '--reviewer' : agent.only === null ? '--agent' : `goal ${agent.only}`,
+      source: agent === spec.reviewer ? '--reviewer' : agent.only === null ? flag : `goal ${agent.only}`,
     });
   }
   for (const task of spec.tasks)

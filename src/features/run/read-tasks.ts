@@ -16,7 +16,11 @@ export interface Tasks {
 
 const BYTES_MAX = 128 * 1024 * 1024; // above what the parser takes in any encoding, and below what a string can hold
 
-export async function readTasks(request: Pick<RunRequest, 'cwd' | 'tasksFile' | 'messages'>): Promise<Outcome<Tasks>> {
+/** `otherIds`: tasks of a live run that those of the file may need. */
+export async function readTasks(
+  request: Pick<RunRequest, 'cwd' | 'tasksFile' | 'messages'>,
+  otherIds: readonly string[] = [],
+): Promise<Outcome<Tasks>> {
   const list: work.TaskSpec[] = [];
   const notes: string[] = [];
   if (request.tasksFile !== null) {
@@ -36,7 +40,7 @@ export async function readTasks(request: Pick<RunRequest, 'cwd' | 'tasksFile' | 
         "correct the path, or give the task directly: skein run -m 'fix the parser' --agent <agent>",
       );
     }
-    const parsed = await parseTaskFile(bytes, shown);
+    const parsed = await parseTaskFile(bytes, shown, otherIds);
     if (!parsed.ok) {
       const details = parsed.problems.map(({ line, what, todo }) => `${shown}${line > 0 ? `:${line}` : ''}: ${what}; ${todo}`);
       return refuse('missing', `${shown} cannot be used as a task file`, details, `correct ${shown}; nothing was started`);
@@ -61,7 +65,7 @@ export async function readTasks(request: Pick<RunRequest, 'cwd' | 'tasksFile' | 
 }
 
 /** A task file in any supported format and encoding. */
-export async function parseTaskFile(bytes: Buffer, fileName: string): Promise<ParsedTasks> {
+export async function parseTaskFile(bytes: Buffer, fileName: string, otherIds: readonly string[] = []): Promise<ParsedTasks> {
   const refused = (what: string, todo: string): ParsedTasks => ({ ok: false, problems: [{ line: 0, what, todo }] });
   if (bytes.length > BYTES_MAX)
     return refused(`the file has ${bytes.length} bytes, more than ${BYTES_MAX}`, 'split it into several runs');
@@ -72,7 +76,7 @@ export async function parseTaskFile(bytes: Buffer, fileName: string): Promise<Pa
   const text = new TextDecoder(encoding).decode(
     bytes.at(-1) === 0x1a && !encoding.startsWith('utf-16') ? bytes.subarray(0, -1) : bytes,
   );
-  const parsed = parseTasks(text, fileName, readCsv);
+  const parsed = parseTasks(text, fileName, readCsv, otherIds);
   if (!parsed.ok || encoding !== 'windows-1252') return parsed;
   return { ...parsed, notes: [`${fileName} is not valid UTF-8 and is read as Windows-1252`, ...parsed.notes] };
 }

@@ -192,6 +192,10 @@ export interface RunRequest {
   readonly allow?: readonly work.ReviewKind[];
   /** An agent that compares each diff with its task and can hold it for review. */
   readonly reviewer?: AgentChoice;
+  /** How tasks are assigned to agents, like `--routing`. Default: `adaptive`. */
+  readonly routing?: work.RoutingStrategy;
+  /** An agent that gets one more attempt at a task that has used all of its own, like `--senior`. It may be one of `agents`. */
+  readonly senior?: AgentChoice;
   /** Hidden paths, ignored files and local services that the sandbox grants. */
   readonly access?: work.Access;
   /** Template for the messages of landed commits. */
@@ -221,6 +225,8 @@ export interface PlannedTask {
   readonly start: number;
   readonly finish: number;
   readonly critical: boolean;
+  /** The agent that its first attempt would go to, and why. Missing in a run with one agent. */
+  readonly route?: { readonly agent: string } & work.RouteReason;
 }
 
 export interface PlanView {
@@ -286,6 +292,8 @@ export interface NewTask {
   readonly needs?: readonly string[];
   /** Globs of the paths that it may change. Default: any. Unlike a claim in a task list, naming a file waives no review. */
   readonly files?: readonly string[];
+  /** Only an agent whose card lists all of them works on it. A task that no agent of the run can do is refused. */
+  readonly capabilities?: readonly string[];
   /** Default: derived from the title. An id that the run already has is refused. */
   readonly id?: string;
 }
@@ -294,6 +302,22 @@ export interface NewTask {
 export interface TaskEditOptions {
   /** The person, as the ledger records them. Default: the name that git would commit under. */
   readonly by?: string;
+}
+
+/** Options of `Fleet.addTask` and `Fleet.addTasks`. */
+export interface AddTaskOptions extends TaskEditOptions {
+  /** While the run has 1,000 added tasks that have not ended, wait for room instead of refusing. Default: false. */
+  readonly wait?: boolean;
+}
+
+/** The result of `Fleet.addTasks`. */
+export interface AddedTasks {
+  /** All tasks of the file, each after those that it needs. */
+  readonly tasks: readonly work.TaskRecord[];
+  /** Ids of those that an earlier call had already added. */
+  readonly skipped: readonly string[];
+  /** What the file's reader left out or could have read otherwise. */
+  readonly notes: readonly string[];
 }
 
 /** Options of `Fleet.land`. */

@@ -132,6 +132,11 @@ export class StagedAgents {
     }
   }
 
+  /** Whether an agent with these scopes would start at once. */
+  hasSlot(scopes: readonly string[]): boolean {
+    return this.#waitsFor([...this.#options.scopes, ...scopes]) === '';
+  }
+
   #willBeCancelled(scopes: readonly string[]): boolean {
     const { cancelsOnHalt = false, register } = this.#options;
     return (

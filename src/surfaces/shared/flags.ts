@@ -135,6 +135,19 @@ export const RUN: Flags = {
     choices: PRESETS,
     help: 'Agent that compares each diff with its task and can hold it for review',
   },
+  routing: {
+    type: 'string',
+    value: 'STRATEGY',
+    choices: ['adaptive', 'cheapest', 'round-robin'],
+    help: 'How tasks are assigned to several agents: `adaptive`, `cheapest` or `round-robin`',
+    default: 'adaptive',
+  },
+  senior: {
+    type: 'string',
+    value: 'SPEC',
+    choices: PRESETS,
+    help: 'Agent that gets one more attempt at a task before it is left to you',
+  },
   'sandbox-read': {
     type: 'string',
     multiple: true,

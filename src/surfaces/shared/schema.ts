@@ -39,6 +39,7 @@ const Attempt = Type.Object(
   {
     fence: described("Fencing token of the attempt's lease. It increases with every attempt of the task.", Count),
     agent: Text,
+    route: described('Why this agent got the attempt.', Type.Optional(Type.Object({ rule: Text, detail: Text }, closed))),
     machine: described('The remote worker that ran the attempt, as given to `--on`.', Type.Optional(Text)),
     tier: described(
       '1: the first attempt; 2: the same agent, with the error; 3: a fresh agent.',
@@ -132,6 +133,7 @@ const Task = Type.Object(
       Type.Optional(Reasons),
     ),
     approvedBy: Type.Optional(Text),
+    capabilities: described('What the task requires of its agent.', Type.Optional(Type.Array(Text))),
     addedBy: described('Who added the task while the run was live.', Type.Optional(Text)),
     cancelledBy: described('Who cancelled the task. It ends in the state `failed`.', Type.Optional(Text)),
     flaky: described('Tests that failed and then passed on the same tree.', Type.Optional(Type.Array(Text))),
@@ -408,6 +410,11 @@ export const PlanDocument = Type.Object(
           startMs: Count,
           finishMs: Count,
           critical: Type.Boolean(),
+          capabilities: described('What the task requires of its agent.', Type.Optional(Type.Array(Text))),
+          route: described(
+            'The agent that the first attempt would go to, and why.',
+            Type.Optional(Type.Object({ agent: Text, rule: Text, detail: Text }, closed)),
+          ),
         },
         closed,
       ),
@@ -418,6 +425,10 @@ export const PlanDocument = Type.Object(
     ),
     agents: Type.Array(AgentInForce),
     reviewer: Type.Optional(AgentInForce),
+    routing: described(
+      'How tasks are assigned, in a run with several agents.',
+      Type.Optional(Type.Object({ strategy: Text, senior: orNull(Text) }, closed)),
+    ),
     allow: described('Kinds of change that land without review.', Type.Optional(Type.Array(Text))),
     access: described(
       'Sandbox grants: hidden paths, git-ignored files and local services.',

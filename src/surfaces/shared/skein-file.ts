@@ -7,6 +7,7 @@ import { isMap as isMapNode, LineCounter, parseDocument } from 'yaml';
 import type { Outcome, Problem } from '../../platform/index.ts';
 import { HALT_SCOPES } from '../../protocol/halt-order.ts';
 import { REVIEW_KINDS, type ReviewKind } from '../../protocol/review-kinds.ts';
+import { ROUTING_STRATEGIES, type RoutingStrategy } from '../../protocol/routing-strategies.ts';
 import { checking, Type } from '../../protocol/schema.ts';
 import { described } from './described.ts';
 import { AgentAmounts, EachAmounts, RunAmounts } from './limits.ts';
@@ -163,6 +164,10 @@ export const SkeinFile = Type.Object(
     'commit-message': option(
       'Template for the messages of landed commits, with the placeholders `{title}`, `{text}`, `{id}`, `{run}` and `{agent}`.',
       Line,
+    ),
+    routing: option(
+      'How tasks are assigned to several agents. Default: `adaptive`.',
+      Type.Unsafe<RoutingStrategy>({ type: 'string', enum: [...ROUTING_STRATEGIES] }),
     ),
     agents: option(
       'Agent definitions by name. Defining an agent does not start it; `--agent NAME` does.',

@@ -177,6 +177,8 @@ function because(run: work.RunRecord, otherwise: string): string {
 export function planDocument(prepared: Prepared, repository: string, versions: RunSummary['versions']): PlanDocument {
   const { spec, plan } = prepared;
   const allowed = new Map(spec.tasks.map(({ id, allow }) => [id, allow]));
+  const required = new Map(spec.tasks.map(({ id, capabilities }) => [id, capabilities]));
+  const { routing } = spec;
   return {
     schema: 'skein.plan.v1',
     repository,
@@ -204,10 +206,13 @@ export function planDocument(prepared: Prepared, repository: string, versions: R
       startMs: Math.round(task.start),
       finishMs: Math.round(task.finish),
       critical: task.critical,
+      ...listed('capabilities', required.get(task.id)),
+      ...(task.route === undefined ? {} : { route: task.route }),
     })),
     commands: prepared.commands.map(({ what, name, command, source }) => ({ what, name, command, source })),
     agents: spec.agents.map(agentOf),
     ...(spec.reviewer === undefined ? {} : { reviewer: agentOf(spec.reviewer) }),
+    ...(routing === undefined ? {} : { routing: { strategy: routing.strategy, senior: routing.senior?.agent ?? null } }),
     ...listed('allow', spec.allow),
     ...(spec.access === undefined ? {} : { access: spec.access }),
     ...listed('passEnv', spec.passEnv),
@@ -218,7 +223,9 @@ export function planDocument(prepared: Prepared, repository: string, versions: R
 
 /** Agent runs that can be paid for at most, conflicts aside. */
 export function attemptsMost(prepared: Prepared): number {
-  return prepared.spec.tasks.length * prepared.spec.limits.attemptsMax;
+  const { tasks, limits, routing } = prepared.spec;
+  const escalations = routing?.senior === undefined ? 0 : tasks.filter(({ agent }) => agent === null).length;
+  return tasks.length * limits.attemptsMax + escalations;
 }
 
 export function commandLine(argv: readonly string[]): string {
@@ -350,6 +357,7 @@ export function taskOf(run: string, task: work.TaskRecord): RunSummary['tasks'][
     attempts: task.attempts.map((attempt) => ({
       fence: attempt.fence,
       agent: attempt.agent,
+      ...(attempt.route === undefined ? {} : { route: attempt.route }),
       ...(attempt.machine === undefined ? {} : { machine: attempt.machine }),
       tier: attempt.tier,
       outcome: attempt.outcome,
@@ -372,6 +380,7 @@ export function taskOf(run: string, task: work.TaskRecord): RunSummary['tasks'][
     ...(task.state === 'landed' ? landingOf(task) : {}),
     ...listed('needsReview', task.needsReview),
     ...listed('flaky', task.flaky),
+    ...listed('capabilities', spec.capabilities),
     ...(task.addedBy === undefined ? {} : { addedBy: task.addedBy }),
     ...(task.cancelledBy === undefined ? {} : { cancelledBy: task.cancelledBy }),
     ...(next === '' ? {} : { next }),

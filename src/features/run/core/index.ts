@@ -26,7 +26,11 @@ export { type CheckHistory, lostTests, missesCoverageOnly, previousFailures, pro
 export { isReadByTests, mayBeCode, mayJudge, referencesTo } from './screening/doubtful-files.ts';
 export { withFailingExits } from './screening/early-exits.ts';
 export { onlyAddsTests } from './screening/test-edits.ts';
-export { whyNotAdded, whyNotCancelled } from './task-edits.ts';
 export { resultOf } from './results.ts';
+export { ADDED_PENDING_MAX, roomForAdded, whyNotAdded, whyNotCancelled } from './task-edits.ts';
+export { inOrderOfNeeds } from './task-order.ts';
+export { eligibleAgents, whyNobodyCan } from './routing/eligibility.ts';
+export { Estimates } from './routing/estimates.ts';
+export { routesOf } from './routing/routes.ts';
 export { recordedResult } from './found-tasks.ts';
 export { hasSecret, newAttempt, newProbe, newRun, newTask, withAttempt } from './records.ts';

@@ -15,6 +15,7 @@ import { formatDuration } from '../../../kernel/duration.ts';
 import { canonicalJson, sha256Hex } from '../../../kernel/index.ts';
 import { buildDag, dagOfNeeds, bounds, heft } from '../../../structures/index.ts';
 import type { work } from '../../../contracts/index.ts';
+import { seniorFor } from './routing/eligibility.ts';
 
 /** What earlier runs measured, ms. */
 export interface Durations {
@@ -30,6 +31,7 @@ export interface PlanInput {
   readonly checks: readonly work.CheckSpec[];
   readonly limits: work.Limits;
   readonly durations?: Durations;
+  readonly routing?: work.Routing;
 }
 
 /** Times in ms from the start of the first task. */
@@ -167,22 +169,29 @@ export function makePlan(tasks: readonly work.TaskSpec[], input: PlanInput): Pla
     speedup: makespan === 0 ? 1 : sequential / makespan,
     swarm,
     verdict: verdictOf(shape, tasks.length, agentSlots, swarm, limits),
-    attemptsMost: tasks.length * limits.attemptsMax,
-    costMost: costMost(tasks, known, limits),
+    attemptsMost: tasks.length * limits.attemptsMax + tasks.filter((task) => seniorFor(input, task) !== undefined).length,
+    costMost: costMost(tasks, known, input),
     defaults: { attempt: ATTEMPT_DEFAULT, check: CHECK_DEFAULT },
     hash: hashOf(tasks, input, rows),
   };
 }
 
 /** Rows in a fixed order need no sorted keys: several times faster than canonical JSON, which the few other parts get. */
-function hashOf(tasks: readonly work.TaskSpec[], { agents, checks, limits }: PlanInput, rows: readonly PlanRow[]): string {
+function hashOf(
+  tasks: readonly work.TaskSpec[],
+  { agents, checks, limits, routing }: PlanInput,
+  rows: readonly PlanRow[],
+): string {
   const given = tasks.map((t) => {
     const row = [t.id, t.title, t.text, t.needs, t.claims, t.checks, t.agent, t.estimate, t.given];
-    // A task with neither keeps the hash that it had before they existed.
+    // A task without these keeps the hash that it had before they existed.
+    if (t.capabilities !== undefined) return [...row, t.allow ?? [], t.mends, t.capabilities];
     return t.allow === undefined && t.mends === null ? row : [...row, t.allow ?? [], t.mends];
   });
   const planned = rows.map((row) => [row.id, row.worker, row.start, row.finish, row.landed]);
-  return sha256Hex(`${canonicalJson({ agents, checks, limits })}\n${JSON.stringify(given)}\n${JSON.stringify(planned)}`);
+  return sha256Hex(
+    `${canonicalJson({ agents, checks, limits, ...(routing === undefined ? {} : { routing }) })}\n${JSON.stringify(given)}\n${JSON.stringify(planned)}`,
+  );
 }
 
 /** A swarm has to end at least 1.3 times faster: below that, conflicts eat the gain. */
@@ -190,7 +199,7 @@ const SWARM_TENTHS = 13;
 
 function estimateOf(task: work.TaskSpec, { agents, durations = {} }: PlanInput): { ms: number; source: PlanRow['source'] } {
   if (task.estimate > 0) return { ms: task.estimate, source: 'given' };
-  // A task without an agent of its own goes to the run's agents in turn: the slowest of them is the careful guess.
+  // A task without an agent of its own may go to any of the run's agents: the slowest of them is the careful guess.
   const names = task.agent === null ? agents.map((agent) => agent.name) : [task.agent];
   const byAgent = names.map((name) => measured(durations.agents, name) ?? 0).reduce((a, b) => Math.max(a, b), 0);
   const ms = measured(durations.tasks, task.id) ?? (byAgent > 0 ? byAgent : null);
@@ -206,11 +215,8 @@ function measured(table: Readonly<Record<string, number>> | undefined, name: str
   return ms >= 0 && ms <= DURATION_MAX ? ms : null;
 }
 
-function costMost(
-  tasks: readonly work.TaskSpec[],
-  agents: ReadonlyMap<string, work.AgentSpec>,
-  limits: work.Limits,
-): number | null {
+function costMost(tasks: readonly work.TaskSpec[], agents: ReadonlyMap<string, work.AgentSpec>, input: PlanInput): number | null {
+  const { limits } = input;
   let dearest: number | null = 0;
   for (const agent of agents.values()) {
     dearest = dearest === null || agent.attemptPrice === null ? null : Math.max(dearest, agent.attemptPrice);
@@ -218,7 +224,8 @@ function costMost(
   let total: number | null = 0;
   for (const task of tasks) {
     const price = task.agent === null ? dearest : agents.get(task.agent)!.attemptPrice;
-    total = total === null || price === null ? null : total + price * limits.attemptsMax;
+    const attempts = limits.attemptsMax + (seniorFor(input, task) === undefined ? 0 : 1);
+    total = total === null || price === null ? null : total + price * attempts;
   }
   if (total === null) return null;
   const most = Math.min(total, Number.MAX_SAFE_INTEGER);

@@ -25,7 +25,15 @@ function withBriefHistory(task: work.TaskRecord): work.TaskRecord {
   const attempts = task.attempts.map((attempt): work.AttemptRecord => {
     const { fence, outcome, vet, approval } = attempt;
     if (fence === task.fence || fence === task.landing?.fence || outcome === 'candidate') return attempt;
-    const { review: _review, said: _said, baseline: _baseline, budget: _budget, verdicts: _verdicts, ...rest } = attempt;
+    const {
+      review: _review,
+      said: _said,
+      baseline: _baseline,
+      budget: _budget,
+      verdicts: _verdicts,
+      route: _route,
+      ...rest
+    } = attempt;
     return {
       ...rest,
       failure: clip(attempt.failure, 8192),

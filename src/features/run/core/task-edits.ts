@@ -2,31 +2,45 @@
 import type { work } from '../../../contracts/index.ts';
 import { TASKS_MAX } from './found-tasks.ts';
 import { isActive, isOver } from './records.ts';
+import { whyNobodyCan } from './routing/eligibility.ts';
 
 /** Added tasks that have not ended yet. */
 export const ADDED_PENDING_MAX = 1000;
 
-/** Null if it may be added. */
+/** Null if these tasks may be added in this order, once the queue has room for them. */
 export function whyNotAdded(
   run: work.RunRecord,
   tasks: readonly work.TaskRecord[],
-  { task: id, needs }: Pick<work.AddTask, 'task' | 'needs'>,
+  requests: readonly Pick<work.AddTask, 'task' | 'needs' | 'capabilities'>[],
 ): string | null {
   const name = `run ${run.spec.run}`;
   if (!isActive(run)) return `${name} has ended`;
   if (run.phase === 'draining') return `${name} is stopping and starts nothing new`;
   if (!run.spec.agents.some(({ only }) => only === null)) return `${name} was started without an agent`;
   if (tasks.length >= TASKS_MAX) return `${name} has ${TASKS_MAX} tasks, the limit for one run`;
-  if (tasks.filter(({ addedBy, state }) => addedBy !== undefined && !isOver(state)).length >= ADDED_PENDING_MAX)
-    return `${name} has ${ADDED_PENDING_MAX} added tasks that have not ended, which is the limit`;
+  if (tasks.length + requests.length > TASKS_MAX)
+    return `${name} has ${tasks.length} tasks; ${requests.length} more would exceed the limit of ${TASKS_MAX} for one run`;
+  const known = new Map<string, work.TaskRecord | null>(tasks.map((task) => [task.spec.id, task]));
   // Ids become ref names, whose case some file systems ignore.
-  if (tasks.some(({ spec }) => spec.id.toLowerCase() === id.toLowerCase())) return `${name} already has a task ${id}`;
-  for (const need of needs) {
-    const needed = tasks.find(({ spec }) => spec.id === need);
-    if (needed === undefined) return `${name} has no task ${need}`;
-    if (needed.state === 'failed' || needed.cancelledBy !== undefined) return `${id} needs ${need}, which is ${fateOf(needed)}`;
+  const taken = new Set(tasks.map(({ spec }) => spec.id.toLowerCase()));
+  for (const { task: id, needs, capabilities = [] } of requests) {
+    if (taken.has(id.toLowerCase())) return `${name} already has a task ${id}`;
+    for (const need of needs) {
+      const needed = known.get(need);
+      if (needed === undefined) return `${name} has no task ${need}`;
+      if (needed !== null && (needed.state === 'failed' || needed.cancelledBy !== undefined))
+        return `${id} needs ${need}, which is ${fateOf(needed)}`;
+    }
+    const unmatched = whyNobodyCan(run.spec.agents, { id, agent: null, capabilities });
+    if (unmatched !== null) return unmatched;
+    known.set(id, null);
   }
   return null;
+}
+
+/** How many more tasks the queue of added tasks takes now. */
+export function roomForAdded(tasks: readonly work.TaskRecord[]): number {
+  return ADDED_PENDING_MAX - tasks.filter(({ addedBy, state }) => addedBy !== undefined && !isOver(state)).length;
 }
 
 /** Null if it may be cancelled. */

@@ -4,81 +4,192 @@ import type { work } from '../../../contracts/index.ts';
 import { refuse } from '../../../platform/problem.ts';
 import type { Outcome } from '../../../platform/types.ts';
 import { REQUEST_BYTES_MAX } from '../../../runtime/embedded/control/server.ts';
-import { whyNotAdded, whyNotCancelled } from '../core/task-edits.ts';
+import { ADDED_PENDING_MAX, roomForAdded, whyNotAdded, whyNotCancelled } from '../core/task-edits.ts';
 import { taskFromFields } from '../core/task-list/task-file.ts';
-import type { NewTask, RunView, TaskEditOptions } from '../types.ts';
+import { inOrderOfNeeds } from '../core/task-order.ts';
+import { readTasks } from '../read-tasks.ts';
+import type { AddedTasks, AddTaskOptions, NewTask, RunView, TaskEditOptions } from '../types.ts';
 import type { ReviewSite } from './review-run.ts';
 import { personOf, sendSigned, type SignedVerb, wellFormed } from './signed-commands.ts';
 
 const TASK_BYTES_MAX = REQUEST_BYTES_MAX - 1024; // the rest of the request
 const POLL_MS = 200;
+const ROOM_POLL_MS = 1000;
 const TRIES_MAX = 50; // a host that has just opened its store does not listen yet
 
 type Site = Omit<ReviewSite, 'open'>;
 type Edited = Promise<Outcome<work.TaskRecord>>;
 
-export async function addTask(site: Site, run: string, task: NewTask, options: TaskEditOptions): Edited {
+export async function addTask(site: Site, run: string, task: NewTask, options: AddTaskOptions): Edited {
+  const by = await personOf(site.repository, options.by);
+  const { title, text, needs, files: claims, capabilities } = task;
+  for (;;) {
+    const before = await site.read();
+    if (!before.ok) return before;
+    const ids = before.value.view.tasks.map(({ spec }) => spec.id);
+    const parsed = taskFromFields({ id: task.id, title, text, needs, claims, capabilities }, ids);
+    if (!parsed.ok) {
+      const details = parsed.problems.map(({ what, todo }) => `${what}; ${todo}`);
+      return refuse('usage', `the task was not added: ${parsed.problems[0]!.what}`, details, 'correct it and add it again');
+    }
+    const spec = parsed.tasks[0]!;
+    const request = requestOf(run, by, { ...spec, id: task.id || spec.id }); // the parser would rename an id that is taken
+    const tooLarge = whyTooLarge(request);
+    if (tooLarge !== null) return refuse('usage', `the task ${tooLarge}`, [], 'shorten it, or point to a file');
+    if (ids.includes(request.task))
+      return refuse('refused', `run ${run} already has a task ${request.task}`, [], `skein status ${run}`);
+    const added = await enqueue(site, [request], options);
+    if (added.ok) return { ok: true, value: added.value[0]! };
+    const after = await site.read();
+    const holder = after.ok ? after.value.view.tasks.find((one) => one.spec.id === request.task) : undefined;
+    if (isRecordOf(request, holder)) return { ok: true, value: holder! };
+    if (task.id || holder === undefined) return added;
+    // Another caller has taken the derived id meanwhile, so the next one is derived.
+  }
+}
+
+export async function addTasks(site: Site, run: string, file: string, options: AddTaskOptions): Promise<Outcome<AddedTasks>> {
   const before = await site.read();
   if (!before.ok) return before;
-  const ids = before.value.view.tasks.map(({ spec }) => spec.id);
-  const fields = { id: task.id, title: task.title, text: task.text, needs: task.needs, claims: task.files };
-  const parsed = taskFromFields(fields, ids);
-  if (!parsed.ok) {
-    const details = parsed.problems.map(({ what, todo }) => `${what}; ${todo}`);
-    return refuse('usage', `the task was not added: ${parsed.problems[0]!.what}`, details, 'correct it and add it again');
-  }
-  const { id, title, text, needs, claims } = parsed.tasks[0]!;
-  const request: work.AddTask = {
-    run,
-    task: task.id || id, // the parser would rename an id that is taken
-    by: await personOf(site.repository, options.by),
-    title: wellFormed(title),
-    text: wellFormed(text),
-    needs,
-    claims: claims.map(wellFormed),
-  };
-  const bytes = Buffer.byteLength(JSON.stringify(request));
-  if (bytes > TASK_BYTES_MAX)
-    return refuse('usage', `the task has ${bytes} bytes; the limit is ${TASK_BYTES_MAX}`, [], 'shorten it, or point to a file');
-  const contentOf = (one: Omit<work.AddTask, 'run' | 'task' | 'by'>): string =>
-    JSON.stringify([one.title, one.text, one.needs, one.claims]);
-  const isDone = ({ spec, addedBy }: work.TaskRecord): boolean =>
-    addedBy === request.by && contentOf(spec) === contentOf(request);
-  return edit(site, 'add-task', request, (view) => whyNotAdded(view.run, view.tasks, request), isDone);
+  const ids = new Set(before.value.view.tasks.map(({ spec }) => spec.id));
+  const read = await readTasks({ cwd: process.cwd(), tasksFile: file, messages: [] }, [...ids]);
+  if (!read.ok) return read;
+  const by = await personOf(site.repository, options.by);
+  const { specs, notes } = withFreeIds(inOrderOfNeeds(read.value.list), before.value.view.tasks);
+  const requests = specs.map((spec) => requestOf(run, by, spec));
+  const problems = specs.flatMap((spec, i) => {
+    const why = whyNotAddable(spec) ?? whyTooLarge(requests[i]!);
+    return why === null ? [] : [`task ${spec.id} ${why}`];
+  });
+  if (problems.length > 0)
+    return refuse('usage', `no task was added: ${problems[0]}`, problems.slice(1), 'correct the file, or give it to a new run');
+  const added = await enqueue(site, requests, options);
+  if (!added.ok) return added;
+  const skipped = specs.map(({ id }) => id).filter((id) => ids.has(id));
+  return { ok: true, value: { tasks: added.value, skipped, notes: [...read.value.notes, ...notes] } };
 }
 
 /** Resolves once the cancellation is durable. The task's agent may take a moment longer to end. */
-export async function cancelTask(site: Site, run: string, task: string, options: TaskEditOptions): Edited {
+export async function cancelTask(site: Site, run: string, id: string, options: TaskEditOptions): Edited {
   const by = await personOf(site.repository, options.by);
-  const whyNot = (view: RunView): string | null => {
-    const found = view.tasks.find(({ spec }) => spec.id === task);
-    return found === undefined ? `run ${run} has no task ${task}` : whyNotCancelled(view.run, found);
-  };
-  return edit(site, 'cancel-task', { run, task, by }, whyNot, ({ cancelledBy }) => cancelledBy === by);
-}
-
-async function edit(
-  site: Site,
-  verb: SignedVerb,
-  request: work.CancelTask,
-  whyNot: (view: RunView) => string | null,
-  isDone: (task: work.TaskRecord) => boolean,
-): Edited {
-  const { run } = request;
   for (let tries = 0, failure = ''; ; tries++) {
     const read = await site.read();
     if (!read.ok) return read;
     const { view, live } = read.value;
-    const task = view.tasks.find(({ spec }) => spec.id === request.task);
-    if (tries > 0 && task !== undefined && isDone(task)) return { ok: true, value: task };
-    const why = whyNot(view);
+    const task = view.tasks.find(({ spec }) => spec.id === id);
+    if (tries > 0 && task?.cancelledBy === by) return { ok: true, value: task };
+    const why = task === undefined ? `run ${run} has no task ${id}` : whyNotCancelled(view.run, task);
     if (why !== null) return refuse('refused', why, [], `skein status ${run}`);
     if (!live) return refuse('refused', `run ${run} was interrupted`, [], `skein resume ${run}`);
     if (failure !== '' || tries === TRIES_MAX)
       return refuse('refused', failure || `run ${run} did not take the request`, [], `skein status ${run}`);
     if (tries > 0) await sleep(POLL_MS);
-    const reply = await sendSigned(site.places, verb, request);
-    if (reply.kind === 'no-answer') failure = reply.detail;
-    else if (reply.kind === 'answer' && !reply.answer.ok) failure = reply.answer.detail;
+    failure = (await send(site, 'cancel-task', { run, task: id, by })) ?? '';
   }
+}
+
+/**
+ * Sends the requests in order until the run's committed state has all of them. The run ignores an id that it has, so sending one twice
+ * adds it once. Without `wait`, nothing is sent unless the queue has room for all.
+ */
+async function enqueue(
+  site: Site,
+  requests: readonly work.AddTask[],
+  { wait = false }: AddTaskOptions,
+): Promise<Outcome<work.TaskRecord[]>> {
+  for (let tries = 0, failure = '', left = Infinity; ;) {
+    const read = await site.read();
+    if (!read.ok) return read;
+    const { view, live } = read.value;
+    const { run } = view.run.spec;
+    const records = new Map(view.tasks.map((task) => [task.spec.id, task]));
+    const missing = requests.filter((request) => !isRecordOf(request, records.get(request.task)));
+    if (missing.length === 0) return { ok: true, value: requests.map(({ task }) => records.get(task)!) };
+    if (missing.length < left) [tries, left] = [0, missing.length];
+    const added = `${requests.length - missing.length} of ${requests.length} tasks are in the run; adding the file again skips them`;
+    const refused = (what: string, next = `skein status ${run}`): Outcome<never> =>
+      refuse('refused', what, missing.length < requests.length ? [added] : [], next);
+    const why = whyNotAdded(view.run, view.tasks, missing);
+    if (why !== null) return refused(why);
+    if (!live) return refused(`run ${run} was interrupted`, `skein resume ${run}`);
+    const room = roomForAdded(view.tasks);
+    if (room < missing.length && !wait)
+      return refused(queueFull(view, room, missing.length), 'add --wait to wait for room, or try again when tasks have ended');
+    if (failure !== '' || tries === TRIES_MAX) return refused(failure || `run ${run} did not take the request`);
+    if (room <= 0) {
+      await sleep(ROOM_POLL_MS);
+      continue;
+    }
+    if (tries++ > 0) await sleep(POLL_MS);
+    for (const request of missing.slice(0, room)) {
+      const answer = await send(site, 'add-task', request);
+      failure = answer ?? '';
+      if (answer !== '') break;
+    }
+  }
+}
+
+/** '' once the run has handled it, null if no host listens, and otherwise what failed. */
+async function send(site: Site, verb: SignedVerb, request: work.CancelTask): Promise<string | null> {
+  const reply = await sendSigned(site.places, verb, request);
+  if (reply.kind === 'no-answer') return reply.detail;
+  if (reply.kind !== 'answer') return null;
+  return reply.answer.ok ? '' : reply.answer.detail;
+}
+
+/** Renames a task whose id the run uses for a task of another title. The same file gets the same ids when it is added again. */
+function withFreeIds(
+  tasks: readonly work.TaskSpec[],
+  records: readonly work.TaskRecord[],
+): { specs: work.TaskSpec[]; notes: string[] } {
+  const titles = new Map(records.map(({ spec }) => [spec.id.toLowerCase(), spec.title]));
+  const own = new Set(tasks.map(({ id }) => id.toLowerCase()));
+  const renamed = new Map<string, string>();
+  const specs = tasks.map((task) => {
+    const isForeign = (id: string): boolean =>
+      titles.has(id.toLowerCase()) && titles.get(id.toLowerCase()) !== wellFormed(task.title);
+    const needs = task.needs.map((need) => renamed.get(need) ?? need);
+    if (!isForeign(task.id)) return { ...task, needs };
+    let n = 2;
+    while (isForeign(`${task.id}-${n}`) || own.has(`${task.id}-${n}`.toLowerCase())) n += 1;
+    renamed.set(task.id, `${task.id}-${n}`);
+    return { ...task, id: `${task.id}-${n}`, needs };
+  });
+  return { specs, notes: [...renamed].map(([from, to]) => `the run has another task ${from}, so this one is ${to}`) };
+}
+
+function requestOf(run: string, by: string, { id, title, text, needs, claims, capabilities }: work.TaskSpec): work.AddTask {
+  const content = { title: wellFormed(title), text: wellFormed(text), needs, claims: claims.map(wellFormed) };
+  return { run, task: id, by, ...content, ...(capabilities === undefined ? {} : { capabilities }) };
+}
+
+function isRecordOf(request: work.AddTask, record: work.TaskRecord | undefined): boolean {
+  const contentOf = ({ title, text, needs, claims, capabilities }: Omit<work.AddTask, 'run' | 'task' | 'by'>): string =>
+    JSON.stringify([title, text, needs, claims, capabilities]);
+  return record?.addedBy === request.by && contentOf(record.spec) === contentOf(request);
+}
+
+/** What a run was started with was shown in its plan and approved, so an added task brings no command, agent or waiver of its own. */
+function whyNotAddable({ checks, agent, allow, mends, given }: work.TaskSpec): string | null {
+  const has = {
+    checks: checks.length > 0,
+    agent: agent !== null,
+    allow: allow !== undefined,
+    repairs: mends !== null,
+    given: !given,
+  };
+  const names = Object.entries(has).flatMap(([name, isSet]) => (isSet ? [name] : []));
+  return names.length === 0 ? null : `has ${names.join(' and ')}, which a task of a live run cannot set`;
+}
+
+function whyTooLarge(request: work.AddTask): string | null {
+  const bytes = Buffer.byteLength(JSON.stringify(request));
+  return bytes > TASK_BYTES_MAX ? `has ${bytes} bytes; the limit is ${TASK_BYTES_MAX}` : null;
+}
+
+function queueFull({ run }: RunView, room: number, wanted: number): string {
+  const pending = `run ${run.spec.run} has ${ADDED_PENDING_MAX - room} added tasks that have not ended`;
+  return room <= 0
+    ? `${pending}, which is the limit`
+    : `${pending}; ${wanted} more would exceed the limit of ${ADDED_PENDING_MAX}`;
 }

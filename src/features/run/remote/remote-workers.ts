@@ -7,38 +7,39 @@
  *                                       └ no: here            (that machine)                               └▶ into the clone here
  */
 import type { work } from '../../../contracts/index.ts';
-import { haltId } from '../../../protocol/index.ts';
 import {
   ActivityError,
-  type ActivityFunction,
   type ActivityIo,
   type CommandStream,
   commandStream,
-  type HaltRegister,
   InterruptedError,
   packOf,
-  takePack,
 } from '../../../runtime/embedded/index.ts';
 import { MachineLine } from '../io/index.ts';
-import { agentScopes } from '../core/held.ts';
 import { machineCommand } from '../prepare.ts';
 import { refuse } from '../../../platform/problem.ts';
 import type { Outcome } from '../../../platform/types.ts';
 import type { FromWorker, ToWorker } from './worker.ts';
-import { keepTranscript } from '../transcripts.ts';
-import type { WorkTable } from '../activities.ts';
-import type { OnUsage } from '../activity-options.ts';
 
 const CONNECT_MS = 60_000; // `npx` and a login over a slow line
 const CLOSE_MS = 15_000;
 const AGAIN_MS = 10_000;
-const HALTS_MS = 100; // how often it is looked whether somebody halted what runs elsewhere
+const WATCH_MS = 100; // how often a remote attempt is checked for halts and for an idle machine that steals it
 
 type Ended = FromWorker & { readonly do: 'done' | 'failed' };
+
+interface Supervision {
+  /** The halt that stops the attempt; '' = none. */
+  readonly halted: () => string;
+  /** Whether another machine takes it over. Asked until its agent starts. */
+  readonly isStolen: () => boolean;
+  readonly onUsage: (usage: work.AgentUsage) => void;
+}
 
 interface Trying {
   readonly resolve: (ended: Ended, body: Buffer) => void;
   readonly reject: (error: Error) => void;
+  readonly onReady: () => void;
   readonly onUsage: (usage: work.AgentUsage) => void;
 }
 
@@ -48,9 +49,10 @@ interface Connected {
   readonly places: number;
   /** Commits that it has. */
   readonly tips: Set<string>;
+  readonly confirms: boolean;
 }
 
-class Machine {
+export class Machine {
   readonly name: string;
   readonly #version: string;
   readonly #sandbox: work.RunSpec['sandbox'];
@@ -85,6 +87,7 @@ class Machine {
       (message, body) => {
         if (message.do === 'hello') return hello.resolve(message);
         const trying = this.#trying.get(message.id);
+        if (message.do === 'ready') return trying?.onReady();
         if (message.do === 'usage') return trying?.onUsage(message.usage);
         this.#trying.delete(message.id);
         trying?.resolve(message, body);
@@ -97,12 +100,12 @@ class Machine {
     );
     const late = setTimeout(() => hello.reject(new Error(`no response within ${CONNECT_MS / 1000} s`)), CONNECT_MS);
     try {
-      const { version, places, sandbox, tips } = await hello.promise;
+      const { version, places, sandbox, tips, confirms = false } = await hello.promise;
       if (version !== this.#version)
         throw new Error(`it has skein ${version} and this machine has ${this.#version}; install the same version on both`);
       if (this.#sandbox === 'full' && sandbox !== 'full')
         throw new Error(`its sandbox is ${sandbox}, but this run uses a full sandbox`);
-      this.#connected = { line, stream, places, tips: new Set(tips) };
+      this.#connected = { line, stream, places, tips: new Set(tips), confirms };
       if (this.#isClosed) await this.close(); // meanwhile
     } catch (cause) {
       line.close();
@@ -128,45 +131,62 @@ class Machine {
     this.#again = setTimeout(() => void this.connect().catch(() => this.#reconnect()), AGAIN_MS).unref();
   }
 
-  /** An attempt there, up to its change as a pack. */
+  /** An attempt there, up to its change as a pack. Null if it was stolen before its agent started. */
   async try(
-    { workspace, agent, limits }: Omit<ToWorker & { do: 'try' }, 'do' | 'id'>,
+    { workspace, agent, limits }: Pick<ToWorker & { do: 'try' }, 'workspace' | 'agent' | 'limits'>,
     io: ActivityIo,
-    halted: () => string,
-    onUsage: Trying['onUsage'],
-  ): Promise<{ readonly done: FromWorker & { do: 'done' }; readonly body: Buffer }> {
-    const { line, tips } = this.#connected!;
+    { halted, isStolen, onUsage }: Supervision,
+  ): Promise<{ readonly done: FromWorker & { do: 'done' }; readonly body: Buffer } | null> {
+    const { line, tips, confirms } = this.#connected!;
     const id = this.#next++;
-    const ended = Promise.withResolvers<readonly [Ended, Buffer]>();
+    const ended = Promise.withResolvers<readonly [Ended, Buffer] | null>();
     ended.promise.catch(() => {});
-    this.#trying.set(id, { resolve: (message, body) => ended.resolve([message, body]), reject: ended.reject, onUsage }); // has its place
+    let stage: 'packing' | 'preparing' | 'started' | 'stolen' = 'packing';
     let why = '';
     const stop = (): void => line.say({ do: 'stop', id });
+    const onReady = (): void => {
+      if (stage !== 'preparing') return;
+      stage = 'started';
+      line.say({ do: 'go', id });
+    };
+    // It holds a slot until the worker answers, also once it is stolen: a machine that hangs gets nothing more.
+    this.#trying.set(id, { resolve: (message, body) => ended.resolve([message, body]), reject: ended.reject, onReady, onUsage });
     const watching = setInterval(() => {
-      if (why !== '' || (why = halted()) === '') return;
+      if (why !== '') return;
+      if ((why = halted()) !== '') return stop();
+      if (stage !== 'preparing' || io.signal.aborted || !isStolen()) return;
+      stage = 'stolen';
+      this.#restsUntil = performance.now() + AGAIN_MS;
       stop();
-    }, HALTS_MS);
+      ended.resolve(null);
+    }, WATCH_MS);
     try {
       const wanted = [workspace.base, ...(workspace.from === null ? [] : [workspace.from])];
       const missing = wanted.filter((commit) => !tips.has(commit));
-      const packs = await Promise.all(missing.map((commit) => packOf(io, workspace.repository, commit, [...tips])));
+      const packs = await Promise.all(missing.map((commit) => packOf(io, workspace.repository, commit, [...tips]))).catch(
+        (error: unknown) => {
+          this.#trying.delete(id);
+          throw error;
+        },
+      );
       for (const [i, pack] of packs.entries()) {
         line.say({ do: 'keep' }, pack);
         tips.add(missing[i]!);
       }
-      line.say({ do: 'try', id, workspace, agent, limits });
+      line.say({ do: 'try', id, workspace, agent, limits, confirm: confirms });
+      stage = confirms ? 'preparing' : 'started';
       io.signal.addEventListener('abort', stop, { once: true });
-      if (io.signal.aborted) stop();
-      const [message, body] = await ended.promise;
-      if (message.do === 'done') return { done: message, body };
+      if (io.signal.aborted || why !== '') stop();
+      const [message, body] = (await ended.promise) ?? [];
+      if (message?.do === 'done') return { done: message, body: body! };
       for (const commit of missing) tips.delete(commit); // it may be this that could not be kept
+      if (message === undefined) return null;
       if (message.interrupted && why === '' && !io.signal.aborted) this.#restsUntil = performance.now() + AGAIN_MS;
       if (message.interrupted) throw new InterruptedError(why === '' ? message.detail : why);
       throw new ActivityError(`on ${this.name}: ${message.detail}`, message);
     } finally {
       clearInterval(watching);
       io.signal.removeEventListener('abort', stop);
-      this.#trying.delete(id);
     }
   }
 
@@ -211,74 +231,12 @@ export class Machines {
   }
 
   /** Where the next agent may run; null: nowhere but here. */
-  free(): Machine | null {
-    const [most] = this.#machines.toSorted((a, b) => b.free - a.free);
+  free(except: ReadonlySet<Machine>): Machine | null {
+    const [most] = this.#machines.filter((machine) => !except.has(machine)).toSorted((a, b) => b.free - a.free);
     return most !== undefined && most.free > 0 ? most : null;
   }
 
   async close(): Promise<void> {
     await Promise.all(this.#machines.map((machine) => machine.close()));
   }
-}
-
-export interface Elsewhere {
-  readonly halts: HaltRegister;
-  /** Of the run, besides `global`. */
-  readonly scopes: readonly string[];
-  readonly limits: work.Limits;
-  readonly onUsage: OnUsage;
-}
-
-/** Agents run where there is a place, on other machines first, because this one also checks. `here` is what holds for those of here. */
-export function elsewhere(
-  table: WorkTable,
-  machines: Machines | null,
-  { halts, scopes, limits, onUsage }: Elsewhere,
-  here: (table: WorkTable) => WorkTable,
-): WorkTable {
-  const local = here(table);
-  if (machines === null) return local;
-  /** By the clone that was made with it. */
-  const made = new Map<string, work.WorkspacePayload>();
-  const agent: ActivityFunction<work.AgentPayload, work.AgentResult> = async (payload, io) => {
-    const workspace = made.get(payload.workspace);
-    const asked = ['global', ...scopes, ...agentScopes(payload.agent)];
-    // Programs of goals need what lies here; after a halt the first ones go where their stage is watched.
-    const isBound = payload.agent.only !== null || payload.agent.kind === 'recorded' || halts.read().stage(asked).share < 100;
-    const machine = workspace === undefined || isBound ? null : machines.free();
-    if (machine === null) return local['work.agent'](payload, io);
-    const halted = (): string => {
-      const [halt] = halts.read().inForce(asked);
-      return halt === undefined || halt.level === 'FROZEN' || halt.level === 'REDUCING'
-        ? ''
-        : `${haltId(halt.order.epoch)} (${halt.level} ${halt.order.scope})`;
-    };
-    const recording: Promise<void>[] = [];
-    // The edits of an interrupted attempt stay on that machine, so its session cannot be continued.
-    const used = (usage: work.AgentUsage): void => void recording.push(onUsage(payload, { ...usage, session: null }));
-    const trying = machine.try({ workspace: workspace!, agent: payload, limits }, io, halted, used);
-    const { done, body } = await trying.catch(async (error: unknown) => {
-      await Promise.all(recording);
-      throw error;
-    });
-    const { result, change, violations, printed, transcript = 0 } = done;
-    keepTranscript(payload, body.subarray(printed, printed + transcript));
-    await takePack(io, payload.repository, body.subarray(printed + transcript));
-    await table['work.workspace']({ ...workspace!, from: change }, io);
-    const output = result.output === null ? null : await io.blobs.put(body.subarray(0, printed));
-    return { ...result, output, machine: machine.name, ...(violations.length === 0 ? {} : { violations }) };
-  };
-  return {
-    ...local,
-    'work.workspace': async (payload, io) => {
-      const result = await local['work.workspace'](payload, io);
-      made.set(result.path, payload);
-      return result;
-    },
-    'work.agent': agent,
-    'work.discard': (payload, io) => {
-      for (const [path, { task, fence }] of made) if (task === payload.task && fence === payload.fence) made.delete(path);
-      return local['work.discard'](payload, io);
-    },
-  };
 }

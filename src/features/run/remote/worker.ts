@@ -45,7 +45,10 @@ export type ToWorker =
       readonly workspace: work.WorkspacePayload;
       readonly agent: work.AgentPayload;
       readonly limits: work.Limits;
+      /** The worker answers `ready` and waits for `go` before it starts the agent. */
+      readonly confirm?: boolean;
     }
+  | { readonly do: 'go'; readonly id: number }
   | { readonly do: 'stop'; readonly id: number };
 
 /** What it hears. */
@@ -57,7 +60,11 @@ export type FromWorker =
       readonly places: number;
       readonly sandbox: work.RunSpec['sandbox'];
       readonly tips: readonly string[];
+      /** It understands `confirm`. */
+      readonly confirms?: boolean;
     }
+  /** The clone is prepared. Until `go`, the attempt can move to another machine at no cost. */
+  | { readonly do: 'ready'; readonly id: number }
   /** What a running agent has used so far. */
   | { readonly do: 'usage'; readonly id: number; readonly usage: work.AgentUsage }
   /** With what the agent printed (`printed` bytes), its transcript (`transcript` bytes) and the pack of its change. */
@@ -96,6 +103,8 @@ export async function workFor(
   const sandbox = (await detectSandbox()).mode;
   const tips = await tipsOf({ exec: direct }, top);
   const at = new Map<number, AbortController>();
+  /** Lets an attempt that waits for `go` continue. */
+  const confirmations = new Map<number, () => void>();
   const trying = new Set<Promise<void>>();
   let kept: Promise<void> = Promise.resolve();
   const gone = Promise.withResolvers<void>();
@@ -103,6 +112,7 @@ export async function workFor(
     ends,
     (message, pack) => {
       if (message.do === 'stop') return at.get(message.id)?.abort();
+      if (message.do === 'go') return confirmations.get(message.id)?.();
       if (message.do === 'keep') {
         kept = kept
           .catch(() => {}) // who needed that one said so, and it is sent again
@@ -113,6 +123,7 @@ export async function workFor(
       at.set(message.id, stop);
       const done = attempt(message, kept, stop.signal).finally(() => {
         at.delete(message.id);
+        confirmations.delete(message.id);
         trying.delete(done);
       });
       trying.add(done);
@@ -125,6 +136,14 @@ export async function workFor(
   const onUsage: OnUsage = async ({ workspace }, usage) => {
     const id = ids.get(workspace);
     if (id !== undefined) line.say({ do: 'usage', id, usage });
+  };
+
+  const confirmed = async (id: number, signal: AbortSignal): Promise<void> => {
+    const { promise, resolve } = Promise.withResolvers<void>();
+    confirmations.set(id, resolve);
+    signal.addEventListener('abort', () => resolve(), { once: true });
+    line.say({ do: 'ready', id });
+    if (!signal.aborted) await promise;
   };
 
   const attempt = async (message: ToWorker & { do: 'try' }, bases: Promise<void>, signal: AbortSignal): Promise<void> => {
@@ -142,6 +161,11 @@ export async function workFor(
         throw new InterruptedError(`the base commit could not be stored on the worker: ${cause.message}`);
       });
       const { path } = await table['work.workspace']({ ...workspace, ...here }, io);
+      if (message.confirm === true) await confirmed(id, signal);
+      if (signal.aborted) {
+        await table['work.discard']({ run, task: agent.task.id, fence: workspace.fence }, io);
+        throw new InterruptedError('the attempt was stopped before its agent started');
+      }
       const argv = agent.agent.argv.map((word) => word.replaceAll(`${agent.repository}/`, `${top}/`));
       ids.set(path, id);
       const working = table['work.agent']({ ...agent, ...here, agent: { ...agent.agent, argv }, workspace: path }, io);
@@ -169,7 +193,7 @@ export async function workFor(
   };
 
   const agents = Math.max(1, Math.min(availableParallelism(), Math.floor(freemem() / AGENT_MEMORY_BYTES)));
-  line.say({ do: 'hello', version, places: agents, sandbox, tips });
+  line.say({ do: 'hello', version, places: agents, sandbox, tips, confirms: true });
   await gone.promise;
   for (const stop of at.values()) stop.abort();
   for (const host of hosts.values()) await (await host.catch(() => null))?.close();

@@ -6,6 +6,7 @@ import type { Static } from 'typebox';
 import type { AgentChoice, CheckChoice, GoalPack, Origin, ResumeLimits, RunRequest } from '../../../features/run/index.ts';
 import type { Allowances, Outcome } from '../../../platform/index.ts';
 import { REVIEW_KINDS, type ReviewKind } from '../../../protocol/review-kinds.ts';
+import { ROUTING_STRATEGIES } from '../../../protocol/routing-strategies.ts';
 import { allowancesOf } from '../../shared/limits.ts';
 import { type Parsed, usage } from '../../shared/flags.ts';
 import type { AgentEntry, AGENTS, SkeinFile } from '../../shared/skein-file.ts';
@@ -145,6 +146,16 @@ export function requestOf(
   };
   for (const spec of asked.filter((text) => text !== '')) agents.push(choiceOf(spec));
   const reviewer = flags.text('reviewer');
+  const senior = flags.text('senior');
+  const strategy = flags.text('routing') ?? file.routing;
+  const routing = ROUTING_STRATEGIES.find((name) => name === strategy);
+  if (strategy !== undefined && routing === undefined)
+    return usage(`--routing: "${strategy}" is not a routing strategy`, `use one of ${ROUTING_STRATEGIES.join(', ')}`);
+  if (senior !== null && (senior === '' || agents.length === 0))
+    return usage(
+      '--senior needs an agent to escalate to, and --agent one to escalate from',
+      'for example --agent codex --senior claude',
+    );
   const allow = allowOf(flags, file);
   if (!allow.ok) return allow;
   const passEnv = [...flags.all('pass-env'), ...(env.SKEIN_PASS_ENV ?? '').split(',').filter((name) => name !== '')];
@@ -161,7 +172,7 @@ export function requestOf(
       tasksFile: flags.words[0] ?? null,
       messages: flags.all('message'),
       agents,
-      agentsDefined: [...defined.keys()].filter((name) => !asked.includes(name)),
+      agentsDefined: [...defined.keys()].filter((name) => !asked.includes(name) && name !== senior),
       checks: checksOf(flags.all('check'), file),
       setup: file.setup ?? null,
       scopes: file.scopes ?? [],
@@ -176,6 +187,8 @@ export function requestOf(
       passEnv: [...new Set(passEnv)],
       ...(allow.value.length === 0 ? {} : { allow: allow.value }),
       ...(reviewer === null ? {} : { reviewer: choiceOf(reviewer) }),
+      ...(routing === undefined ? {} : { routing }),
+      ...(senior === null ? {} : { senior: agents[asked.filter((text) => text !== '').indexOf(senior)] ?? choiceOf(senior) }),
       ...accessOf(flags, file),
       ...(file['commit-message'] === undefined ? {} : { commitMessage: file['commit-message'] }),
       sandbox: !flags.on('no-sandbox'),

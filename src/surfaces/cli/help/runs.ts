@@ -103,11 +103,12 @@ export const RUNNING: Commands = {
     load: () => import('../run/commands/context.ts'),
   },
   task: {
-    usage: '<add | cancel> <title | task>',
+    usage: '<add | cancel> [title | task]',
     argumentsMax: 2,
     summary: 'Add a task to a live run, or cancel one',
     description: [
       "An added task uses the run's agents, checks and limits. Its title is plain text: parentheses name no attributes.",
+      'A run holds at most 1,000 added tasks that have not ended. `--from` can be repeated after an interruption: it skips the tasks that the run already has.',
       'Cancelling is final. The agent is stopped, its change does not land, and the tasks that need it are blocked.',
     ],
     subcommands: [
@@ -120,9 +121,17 @@ export const RUNNING: Commands = {
       needs: { type: 'string', multiple: true, value: 'TASK', help: 'add: a task that must land first' },
       files: { type: 'string', multiple: true, value: 'GLOB', help: 'add: paths that the task may change', default: 'any' },
       id: { type: 'string', value: 'ID', help: 'add: id of the task', default: 'derived from the title' },
+      capability: { type: 'string', multiple: true, value: 'NAME', help: 'add: a capability that its agent must have' },
+      from: {
+        type: 'string',
+        value: 'FILE',
+        help: 'add: all tasks of a task file, instead of a title; `-` reads standard input',
+      },
+      wait: { type: 'boolean', help: 'add: wait for room in the queue instead of failing when it is full' },
     },
     examples: [
       ["skein task add 'Document the parser' --needs parser --files 'docs/**'", 'Add a task to the newest run'],
+      ['skein task add --from more.md --wait', 'Add a file of tasks, as fast as the run takes them'],
       ['skein task cancel parser --run 12', 'Cancel one task of run 12'],
     ],
     guide: 'guides/run.md',

@@ -26,7 +26,7 @@ export function planText(prepared: Prepared, settings: Settings, style: Style): 
       { text: String(task.order + 1), tone: 'dim' as const },
       { text: clean(task.id), tone: task.critical ? ('strong' as const) : ('plain' as const) },
       { text: titleBeside(task.id, task.title) },
-      { text: task.agent ?? 'any', tone: 'dim' as const },
+      { text: task.agent ?? task.route?.agent ?? 'any', tone: 'dim' as const },
       { text: `${clock(task.start)}-${clock(task.finish)}`, tone: 'dim' as const },
       { text: task.needs.length === 0 ? '' : `after ${task.needs.map(clean).join(', ')}`, tone: 'dim' as const },
     ]);
@@ -44,6 +44,15 @@ export function planText(prepared: Prepared, settings: Settings, style: Style): 
       ),
     );
     lines.push(...wrap(style, plan.swarm.why, 2));
+  }
+  if (spec.routing !== undefined && plan.tasks.length > 0) {
+    const { strategy, senior } = spec.routing;
+    head('routing', `${strategy}${senior === undefined ? '' : `, senior agent ${clean(senior.agent)}`}`);
+    const reasons = Map.groupBy(plan.tasks, ({ route }) => `${route?.agent}: ${route?.detail}`);
+    for (const [reason, tasks] of reasons)
+      lines.push(
+        ...wrap(style, `${tasks.length === 1 ? clean(tasks[0]!.id) : plural(tasks.length, 'task')} to ${clean(reason)}`, 2),
+      );
   }
 
   head('limits');
@@ -114,7 +123,7 @@ function foundLines(prepared: Prepared, style: Style, head: (text: string, rest:
 
 /** Said before the first call that costs money. */
 export function preamble(prepared: Prepared, style: Style): string[] {
-  const { limits, tasks, agents, reviewer, allow = [] } = prepared.spec;
+  const { limits, tasks, agents, reviewer, routing, allow = [] } = prepared.spec;
   if (tasks.length === 0) return [];
   const known = moneyCap(limits);
   const cap = known === null ? 'no cost limit' : `at most ${known}`;
@@ -126,6 +135,7 @@ export function preamble(prepared: Prepared, style: Style): string[] {
     `at most ${formatDuration(limits.wallTime)}`,
     cap,
     `sandbox ${prepared.spec.sandbox}`,
+    ...(routing?.senior === undefined ? [] : [`escalates to ${routing.senior.agent}`]),
     ...(reviewer === undefined ? [] : [`reviewed by ${reviewer.name}`]),
     ...(allow.length === 0 ? [] : [`without review: ${allow.join(', ')}`]),
   ].join(dot);

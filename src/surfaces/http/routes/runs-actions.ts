@@ -62,6 +62,7 @@ export const RUN_ACTION_ROUTES: readonly Route[] = [
         text: Type.Optional(Text),
         needs: Type.Optional(Type.Array(Text, { description: 'Ids of tasks that must land first' })),
         files: Type.Optional(Type.Array(Text, { description: 'Globs of the paths that it may change. They waive no review' })),
+        capabilities: Type.Optional(Type.Array(Text, { description: 'What the task requires of its agent' })),
       },
       closed,
     ),

@@ -10,7 +10,8 @@ import { agentPayload, takePayload, vetPayload, workspacePayload } from '../payl
 import { clip } from '../record-size.ts';
 import { hasSecret, isWaitingForTurn, lastAttempt, mayHaveNothing, newAttempt, onlyEmpty, withAttempt } from '../records.ts';
 import { asViolations, boundedReasons, isAllowed } from '../landing/review.ts';
-import { closes, nextTry, roundOf, share, slim, vetOf } from '../rivals.ts';
+import { closes, roundOf, share, slim, vetOf } from '../rivals.ts';
+import type { Route } from '../routing/routes.ts';
 import { ERRORS_MAX, INTERRUPTIONS_MAX, VIOLATIONS_MAX, DETAIL_MAX } from './bounds.ts';
 import type { RunState } from './run-state.ts';
 import type { Stopping } from './stopping.ts';
@@ -33,11 +34,10 @@ export class Attempts {
     this.#retries = retries;
   }
 
-  start(task: work.TaskRecord, budget: number | null): void {
+  start(task: work.TaskRecord, { agent, tier, again, why }: Route, budget: number | null): void {
     const run = this.#state.active;
     const { spec, tip, tipBaseline } = run;
     const fence = task.fence + 1;
-    const { agent, tier, again } = nextTry(this.#state.agentsFor(task), task)!;
     const rivalled = this.#state.hasRivals(task);
     const round = rivalled ? roundOf(spec.agents, task) : null;
     const base = round?.base ?? tip;
@@ -48,6 +48,7 @@ export class Attempts {
     const attempt = {
       ...newAttempt({ fence, agent, base, tier, budget }, this.#state.now),
       ...(baseline === undefined ? {} : { baseline }),
+      ...(why === undefined ? {} : { route: why }),
     };
     // A session belongs to the agent that began it.
     const session = (resumed !== null || (tier === 2 && !rivalled)) && before?.agent === agent ? task.session : null;

@@ -9,6 +9,7 @@ import { admitted, guestsOf, recordedResult } from '../found-tasks.ts';
 import { isFinal, wordsOf } from '../outcomes.ts';
 import { probePayload } from '../payloads.ts';
 import { idOf, isOver } from '../records.ts';
+import { regularAgents } from '../routing/eligibility.ts';
 import type { RunState } from './run-state.ts';
 
 const PROBE_TRIES_MAX = 3; // per session
@@ -55,7 +56,7 @@ export class Probes {
     }
     const { value } = outcome;
     const given = [...this.#state.tasks.values()].map((task) => task.spec).filter((spec) => spec.given);
-    const guests = guestsOf(this.#state.active.spec.agents, given);
+    const guests = guestsOf(regularAgents(this.#state.active.spec), given);
     const { tasks, refused } = admitted(value.tasks, probe.spec.goal, new Set(this.#state.tasks.keys()), guests);
     const result = recordedResult({ ...value, notes: [...value.notes, ...refused] });
     this.#state.putProbe({ ...ended, state: 'done', detail: '', result, tasks: tasks.map(idOf) });

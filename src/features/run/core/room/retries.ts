@@ -1,5 +1,5 @@
 /**
- * Decides what follows an attempt that did not land: a retry, the next rival, the next candidate, or giving the task up.
+ * Decides what follows an attempt that did not land: a retry, the senior agent, the next rival or candidate, or giving the task up.
  *
  * Rivals take turns on one task from one base. Their best candidate is queued, and the next best follows if it is rejected.
  */
@@ -7,6 +7,7 @@ import type { work } from '../../../../contracts/index.ts';
 import { clip } from '../record-size.ts';
 import { lastAttempt, withAttempt } from '../records.ts';
 import { bestCandidate, failuresOfRivals, rivalsAgain, roundOf, share } from '../rivals.ts';
+import { seniorFor } from '../routing/eligibility.ts';
 import { fateOf } from '../task-edits.ts';
 import { CONFLICTS_MAX, VIOLATIONS_MAX, FAILURE_MAX, DETAIL_MAX } from './bounds.ts';
 import type { RunState } from './run-state.ts';
@@ -52,8 +53,10 @@ export class Retries {
         ? clip(failure.split('\n')[0] ?? '', DETAIL_MAX)
         : clip(`${violations[0].rule}: ${violations[0].detail}`, DETAIL_MAX);
     if (rivalled) return task.landing === null ? this.endTurn({ ...next, detail }) : this.chooseNext({ ...next, detail });
-    if (failures >= limits.attemptsMax) return this.giveUp(next, 'open', detail);
-    this.#state.putTask({ ...next, state: 'ready', detail });
+    if (task.escalated === true) return this.giveUp(next, 'open', detail);
+    if (failures < limits.attemptsMax) return this.#state.putTask({ ...next, state: 'ready', detail });
+    if (seniorFor(this.#state.active.spec, task.spec) === undefined) return this.giveUp(next, 'open', detail);
+    this.#state.putTask({ ...next, state: 'ready', detail, escalated: true });
   }
 
   /** The agent has no change to propose. That is not a failure, and a retry would not help. */
@@ -88,7 +91,8 @@ export class Retries {
 
   /** Stops retrying the task in this session, and blocks the tasks that depend on it. */
   giveUp(task: work.TaskRecord, state: 'open' | 'failed', detail: string): void {
-    this.#state.putTask({ ...task, state, detail, landing: null });
+    const { escalated: _escalated, ...rest } = task; // a resume begins with the regular agents again
+    this.#state.putTask({ ...rest, state, detail, landing: null });
     const lost = new Set([task.spec.id]);
     for (const other of this.#state.tasks.values()) {
       if (other.state !== 'waiting' || !other.spec.needs.some((id) => lost.has(id))) continue;

@@ -15,6 +15,7 @@ import { hashOfRecords } from '../record-hash.ts';
 import { fitted } from '../record-size.ts';
 import { idOf, newEntry, newTask } from '../records.ts';
 import { rivalsOf } from '../rivals.ts';
+import { eligibleAgents } from '../routing/eligibility.ts';
 import { standingsField } from '../standings.ts';
 
 export type Step = 'workspace' | 'agent' | 'take' | 'vet' | 'review' | 'compose' | 'check' | 'land';
@@ -145,8 +146,8 @@ export class RunState {
 
   /** A discovered task never goes to an agent that was named for one of the user's tasks. */
   agentsFor(task: work.TaskRecord): readonly work.AgentSpec[] {
-    const agents = freeFor(this.active, this.active.spec.agents, task.spec);
-    if (task.spec.given || task.spec.rivals.length > 0) return agents;
+    const agents = freeFor(this.active, eligibleAgents(this.active.spec, task), task.spec);
+    if (task.spec.given || task.escalated === true || task.spec.rivals.length > 0) return agents;
     const free = new Set(
       guestsOf(
         agents,

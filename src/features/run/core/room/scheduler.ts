@@ -1,6 +1,7 @@
 /**
  * Decides which tasks are ready and which agents start, within the limits on concurrency and cost.
- * An agent that keeps failing is paused, then tried once; if that fails too, the run stops.
+ * An agent that keeps failing is paused, then tried once; if that fails too and no other agent can take its tasks, the run stops.
+ * All agents take from one queue, so stealing a task means starting it with another agent than the preferred one.
  */
 import type { work } from '../../../../contracts/index.ts';
 import { allot, type Allotment, timeUsedUp, usedUp, wordsOfOver } from '../../../../budget/allowance.ts';
@@ -8,6 +9,8 @@ import { isHeld } from '../held.ts';
 import { ATTEMPTS_MAX } from '../record-size.ts';
 import { count, isBusy, isReviewing, isTaken, lastAttempt } from '../records.ts';
 import { nextTry } from '../rivals.ts';
+import { Estimates } from '../routing/estimates.ts';
+import { type Route, routesOf, stolenFrom } from '../routing/routes.ts';
 import { fateOf } from '../task-edits.ts';
 import { gatedTasks } from '../landing/tip-baseline.ts';
 import type { RunState } from './run-state.ts';
@@ -15,6 +18,21 @@ import type { Stopping } from './stopping.ts';
 import type { Retries } from './retries.ts';
 import type { Attempts } from './attempts.ts';
 import type { Reviews } from './reviews.ts';
+
+/** The state of one pass over the ready tasks. */
+interface Load {
+  /** Agent slots. */
+  free: number;
+  ready: number;
+  readonly running: Map<string, number>;
+  /** By agent, with the reviewer under null. Cleared after every start. */
+  readonly allotments: Map<string | null, Allotment>;
+}
+
+type Admission =
+  | { readonly kind: 'go'; readonly budget: number | null }
+  | { readonly kind: 'wait'; readonly obstacle: string }
+  | { readonly kind: 'stop'; readonly reason: work.RunRecord['reason']; readonly detail: string };
 
 export class Scheduler {
   readonly #state: RunState;
@@ -53,54 +71,105 @@ export class Scheduler {
         this.#state.putTask({ ...task, state: 'ready' });
     }
     if (run.phase !== 'working' || this.#state.now >= run.deadline || this.#state.now < this.#state.startsAt) return;
+    this.#dispatch(run);
+  }
+
+  /** Ready tasks start in scheduling order, which puts the critical path first. */
+  #dispatch(run: work.RunRecord): void {
     const agentsMax = run.spec.limits.agentsMax + (run.spec.limits.agentsElsewhere ?? 0);
-    let [busy, ready] = [0, 0];
-    const running = new Map<string, number>();
-    /** By agent, with the reviewer under null. Cleared after every start. */
-    const allotments = new Map<string | null, Allotment>();
+    const load: Load = { free: agentsMax, ready: 0, running: new Map(), allotments: new Map() };
     for (const task of this.#state.tasks.values()) {
-      if (task.state === 'ready') ready += 1;
+      if (task.state === 'ready') load.ready += 1;
       if (!isBusy(task)) continue;
-      busy += 1;
-      count(running, isReviewing(task) ? run.spec.reviewer!.name : lastAttempt(task).agent);
+      load.free -= 1;
+      count(load.running, isReviewing(task) ? run.spec.reviewer!.name : lastAttempt(task).agent);
     }
+    let estimates: Estimates | null = null;
+    const estimate = (): Estimates => (estimates ??= new Estimates(run.spec.agents, this.#state.tasks.values()));
     for (const task of this.#state.tasks.values()) {
-      if (busy >= agentsMax) return;
+      if (load.free <= 0 || this.#state.active.phase !== 'working') return;
       if (task.state !== 'ready') continue;
       if (isTaken(task)) {
         this.#attempts.take(task);
-        busy += 1;
+        load.free -= 1;
         continue;
       }
-      const reviews = task.reviewer != null;
       if (this.isHalted(task)) continue;
-      const agent = reviews ? run.spec.reviewer!.name : nextTry(this.#state.agentsFor(task), task)!.agent;
-      if (this.#state.rateLimits.isWaiting(agent, this.#state.now)) continue;
-      const slotsMax = run.spec.limits.agents?.find(({ name }) => name === agent)?.atOnce ?? busy + 1;
-      if ((running.get(agent) ?? 0) >= slotsMax) continue;
-      const slots = Math.min(ready, agentsMax - busy);
-      const payer = reviews ? null : agent;
-      const allotted = allotments.get(payer) ?? allot(run, [...this.#state.tasks.values()], agent, slots, reviews);
-      allotments.set(payer, allotted);
-      if (allotted.kind === 'wait') continue;
-      if (allotted.kind === 'over' && allotted.over.scope === 'run' && allotted.over.what === 'cost')
-        return this.#stopping.stop('budget', `the next attempt (${task.spec.id}) would exceed the budget`, false);
-      const over = allotted.kind === 'over' ? allotted.over : (timeUsedUp(run, agent, this.#state.now) ?? usedUp(run, agent));
-      if (over !== null) return this.#stopping.stop('limit', wordsOfOver(over, run.spec.run), false);
-      const failing = this.#state.failing.ask(agent, this.#state.now);
-      if (failing === 'give up') return this.#stopping.stop('agent-failing', this.#state.failing.words(agent), false);
-      if (failing !== null) {
-        this.#state.effects.timer('again', failing);
-        continue;
-      }
-      const budget = allotted.kind === 'go' ? allotted.budget : null;
-      if (reviews) this.#reviews.startReviewer(task, budget);
-      else this.#attempts.start(task, budget);
-      allotments.clear();
-      ready -= 1;
-      busy += 1;
-      count(running, agent);
+      const agent = task.reviewer != null ? this.#startReviewer(task, load) : this.#startAttempt(task, load, estimate);
+      if (agent === null) continue;
+      load.allotments.clear();
+      load.ready -= 1;
+      load.free -= 1;
+      count(load.running, agent);
     }
+  }
+
+  #startReviewer(task: work.TaskRecord, load: Load): string | null {
+    const { name } = this.#state.active.spec.reviewer!;
+    const admission = this.#admit(name, task, load);
+    if (admission.kind === 'stop') this.#stopping.stop(admission.reason, admission.detail, false);
+    if (admission.kind !== 'go') return null;
+    this.#reviews.startReviewer(task, admission.budget);
+    return name;
+  }
+
+  /** Starts the task with its preferred agent, or else with the best idle agent that may steal it. Returns that agent. */
+  #startAttempt(task: work.TaskRecord, load: Load, estimate: () => Estimates): string | null {
+    const agents = this.#state.agentsFor(task);
+    if (agents.every(({ name }) => this.#occupied(name, load) !== null)) return null;
+    const [preferred, ...thieves] = routesOf(this.#state.active.spec, agents, task, estimate);
+    const admission = this.#admit(preferred!.agent, task, load);
+    if (admission.kind === 'go') return this.#start(task, preferred!, admission.budget);
+    // A limit that the user set stops the run. An agent that is broken stops it only when no other can do its work.
+    const isBroken = admission.kind === 'stop' && admission.reason === 'agent-failing';
+    let waits = admission.kind === 'wait';
+    for (const thief of waits || isBroken ? thieves : []) {
+      const own = this.#admit(thief.agent, task, load);
+      const obstacle = admission.kind === 'wait' ? admission.obstacle : 'keeps failing';
+      if (own.kind === 'go') return this.#start(task, stolenFrom(thief, preferred!.agent, obstacle), own.budget);
+      waits ||= own.kind === 'wait';
+    }
+    if (admission.kind === 'stop' && !waits) this.#stopping.stop(admission.reason, admission.detail, false);
+    return null;
+  }
+
+  #start(task: work.TaskRecord, route: Route, budget: number | null): string {
+    const { agent, why } = route;
+    if (why !== undefined) {
+      const attempt = { run: this.#state.active.spec.run, task: task.spec.id, fence: task.fence + 1, agent };
+      this.#state.effects.audit({ kind: 'decision', body: { ...attempt, routed: why.rule, detail: why.detail } });
+    }
+    this.#attempts.start(task, route, budget);
+    return agent;
+  }
+
+  /** After `go` the agent must be started, because a paused agent is let through for one trial only. */
+  #admit(agent: string, task: work.TaskRecord, load: Load): Admission {
+    const { active: run, now } = this.#state;
+    const obstacle = this.#occupied(agent, load);
+    if (obstacle !== null) return { kind: 'wait', obstacle };
+    const reviews = task.reviewer != null;
+    const payer = reviews ? null : agent;
+    const slots = Math.min(load.ready, load.free);
+    const allotted = load.allotments.get(payer) ?? allot(run, [...this.#state.tasks.values()], agent, slots, reviews);
+    load.allotments.set(payer, allotted);
+    if (allotted.kind === 'wait') return { kind: 'wait', obstacle: 'waits for budget' };
+    if (allotted.kind === 'over' && allotted.over.scope === 'run' && allotted.over.what === 'cost')
+      return { kind: 'stop', reason: 'budget', detail: `the next attempt (${task.spec.id}) would exceed the budget` };
+    const over = allotted.kind === 'over' ? allotted.over : (timeUsedUp(run, agent, now) ?? usedUp(run, agent));
+    if (over !== null) return { kind: 'stop', reason: 'limit', detail: wordsOfOver(over, run.spec.run) };
+    const failing = this.#state.failing.ask(agent, now);
+    if (failing === 'give up') return { kind: 'stop', reason: 'agent-failing', detail: this.#state.failing.words(agent) };
+    if (failing === null) return { kind: 'go', budget: allotted.kind === 'go' ? allotted.budget : null };
+    this.#state.effects.timer('again', failing);
+    return { kind: 'wait', obstacle: 'is paused after repeated failures' };
+  }
+
+  /** Why the agent can start nothing now, whatever the task; null if it is idle. */
+  #occupied(agent: string, { running }: Load): string | null {
+    if (this.#state.rateLimits.isWaiting(agent, this.#state.now)) return 'is rate-limited';
+    const slotsMax = this.#state.active.spec.limits.agents?.find(({ name }) => name === agent)?.atOnce ?? Infinity;
+    return (running.get(agent) ?? 0) >= slotsMax ? 'is busy' : null;
   }
 
   /** Whether the agent that would take the task next is halted. */

@@ -4,7 +4,7 @@
  */
 import { work } from '../../../../contracts/index.ts';
 import { isBusy } from '../records.ts';
-import { whyNotAdded, whyNotCancelled } from '../task-edits.ts';
+import { roomForAdded, whyNotAdded, whyNotCancelled } from '../task-edits.ts';
 import type { Landing } from './landing.ts';
 import type { Retries } from './retries.ts';
 import type { RunState } from './run-state.ts';
@@ -25,10 +25,11 @@ export class TaskControl {
 
   add(request: work.AddTask): void {
     const { run, tasks } = this.#state;
-    if (run === null || whyNotAdded(run, [...tasks.values()], request) !== null) return;
-    const { task: id, title, text, needs, claims, by } = request;
+    const records = [...tasks.values()];
+    if (run === null || roomForAdded(records) <= 0 || whyNotAdded(run, records, [request]) !== null) return;
+    const { task: id, title, text, needs, claims, capabilities, by } = request;
     const spec = { id, title, text, needs, claims, checks: [], agent: null, estimate: 0, given: true, ...work.WITHOUT_GOAL };
-    const added = this.#state.addTasks([spec]);
+    const added = this.#state.addTasks([capabilities === undefined ? spec : { ...spec, capabilities }]);
     this.#state.putTask({ ...tasks.get(id)!, addedBy: by });
     this.#state.effects.audit({ kind: 'decision', body: { run: run.spec.run, added: title, by, ...added } });
   }

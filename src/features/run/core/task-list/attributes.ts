@@ -5,9 +5,9 @@
 import { type Attribute, ATTRIBUTES, clip, type Diagnostics, type Fields } from './draft.ts';
 import { resembles, suggestion } from './spelling.ts';
 
-const LISTS: ReadonlySet<string> = new Set(['needs', 'claims', 'checks', 'allow']);
-/** Losing one of these changes what may land. */
-const LIMITS: readonly string[] = ['needs', 'claims', 'checks', 'allow', 'repairs'];
+const LISTS: ReadonlySet<string> = new Set(['needs', 'claims', 'checks', 'allow', 'capabilities']);
+/** Losing one of these changes what may land, or who works on it. */
+const LIMITS: readonly string[] = ['needs', 'claims', 'checks', 'allow', 'repairs', 'capabilities'];
 const TYPE =
   /^(?:string|number|boolean|bigint|object|any|unknown|int|integer|str|bool|float|list|dict|&?[A-Z][a-z]{2,}[A-Za-z]*)(?:<.*>|\[.*\])?(?: ?\| ?\w+)*$/;
 const PRIMITIVE = /^(?:string|number|boolean|bigint|int|str|bool)$/;
@@ -49,7 +49,8 @@ export function mentionsAttribute(text: string): boolean {
     /[*_]{1,2}(?=[A-Za-z])|(?<=[A-Za-z])[*_]{1,2}/g,
     '',
   );
-  if (/\b(?:claims|checks|allow|repairs) ?[:=：]|[([{（] ?(?:claims|checks) /i.test(prose)) return true;
+  if (/\b(?:claims|checks|allow|repairs) ?[:=：]|[([{（] ?capabilities ?[:=：]|[([{（] ?(?:claims|checks) /i.test(prose))
+    return true;
   const keyed = prose.matchAll(/(?:^[\s>*+-]{0,40}|[([{（,;—] ?)([A-Za-z]{4,9}) ?[:=：]/g);
   return [...keyed].some(([, key]) => resembles(key!.toLowerCase(), LIMITS, /^c/i.test(key!) ? 2 : 1));
 }
@@ -167,7 +168,7 @@ function readParts(parts: readonly string[], fields: Fields, line: number, diagn
       if (!isAttribute(key)) diagnostics.problem(line, `unknown key \`${key}\``, suggestion(key, ATTRIBUTES));
       else if (found.has(key) || key in fields) diagnostics.problem(line, `\`${key}\` is given twice`, 'keep one of them');
       else found.set(key, values);
-    } else if (key === null || /^\s*(?:claims|checks|needs|allow|repairs)(?:\s+\S|=)/i.test(part)) {
+    } else if (key === null || /^\s*(?:claims|checks|needs|allow|repairs|capabilities)(?:\s+\S|=)/i.test(part)) {
       diagnostics.problem(line, `\`${clip(part.trim())}\` has no key`, 'write `key: value` pairs with commas between');
     } else if (key === 'checks' && continuesCommand(values.at(-1)!, part)) {
       values.push(`${values.pop()!},${part}`);

@@ -10,7 +10,7 @@ const RANGES_MAX = 12;
 export const EXAMPLE = 'write lines such as `- [ ] fix the parser (claims: src/parser/**, checks: npm test)`';
 
 /** What may stand in parentheses after a title. */
-export const ATTRIBUTES = ['id', 'needs', 'claims', 'checks', 'agent', 'estimate', 'allow', 'repairs'] as const;
+export const ATTRIBUTES = ['id', 'needs', 'claims', 'checks', 'agent', 'estimate', 'allow', 'repairs', 'capabilities'] as const;
 export type Attribute = (typeof ATTRIBUTES)[number];
 export type Key = Attribute | 'title' | 'text' | 'given';
 export type Fields = Partial<Record<Key, unknown>>;

@@ -33,7 +33,8 @@ export function readEntry(head: Line, body: readonly Line[], state: State, share
     while (last - i < WRAPPED_LINES_MAX && (lines[last + 1]?.text.trim() ?? '') !== '' && hasOpenAttributes(text))
       text += ` ${lines[++last]!.text.trim()}`;
     // Below the title, `(id: 5)` within a sentence or a signature is far more likely prose than an attribute.
-    const isRead = i === 0 || standsAlone || /\s\((?:[^()]*[\s,])?(?:claims|checks|needs|allow|repairs):/i.test(text);
+    const isRead =
+      i === 0 || standsAlone || /\s\((?:[^()]*[\s,])?(?:claims|checks|needs|allow|repairs|capabilities):/i.test(text);
     const rest = isRead ? takeAttributes(text, fields, line.number, diagnostics) : text;
     if (rest === text) kept.push(line);
     else {

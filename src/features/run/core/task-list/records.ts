@@ -24,7 +24,17 @@ export type Field = readonly [name: string, value: unknown];
 
 const KEYS: readonly string[] = [...ATTRIBUTES, 'title', 'text', 'given'];
 /** A misspelling of one of these is refused, where another unknown field only gets a note. */
-const GUARDED: readonly string[] = ['title', 'needs', 'claims', 'checks', 'agent', 'estimate', 'allow', 'repairs'];
+const GUARDED: readonly string[] = [
+  'title',
+  'needs',
+  'claims',
+  'checks',
+  'agent',
+  'estimate',
+  'allow',
+  'repairs',
+  'capabilities',
+];
 const UNUSED_SHOWN = 30;
 const PARENT_TEXT_MAX = 8_000;
 

@@ -6,10 +6,15 @@ import { assignIds } from './ids.ts';
 import { specOf } from './task-spec.ts';
 
 /** What a sub-task takes from its parent, unless it has its own. */
-const INHERITED = ['claims', 'agent', 'allow'] as const;
+const INHERITED = ['claims', 'agent', 'allow', 'capabilities'] as const;
 
-/** `outside`: ids of the run's other tasks, which these may need and must not reuse. */
-export function settle(drafts: readonly Draft[], outside: readonly string[], diagnostics: Diagnostics): work.TaskSpec[] {
+/** `outside`: ids of the run's other tasks, which these may need. `reserved`: ids that these must not reuse. */
+export function settle(
+  drafts: readonly Draft[],
+  outside: readonly string[],
+  diagnostics: Diagnostics,
+  reserved: readonly string[] = outside,
+): work.TaskSpec[] {
   const open = drafts.filter((draft) => draft.state === 'open');
   if (open.length > TASKS_MAX) {
     diagnostics.problem(open[TASKS_MAX]!.line, `more than ${TASKS_MAX} tasks`, 'split the file into several runs');
@@ -21,7 +26,7 @@ export function settle(drafts: readonly Draft[], outside: readonly string[], dia
   for (const { state, line } of drafts) if (state === 'cancelled') diagnostics.note(line, 'cancelled; left out');
   for (const draft of open)
     for (const above of lineage(draft).slice(1)) for (const key of INHERITED) draft.fields[key] ??= above.fields[key];
-  const ids = assignIds(drafts, outside, diagnostics);
+  const ids = assignIds(drafts, reserved, diagnostics);
   const resolved = resolveNeeds(drafts, ids, outside, diagnostics);
   return [...resolved].map(([draft, needs]) => specOf(draft, ids.get(draft)!, needs, diagnostics));
 }

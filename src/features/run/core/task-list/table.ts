@@ -52,7 +52,8 @@ export function readTable(all: readonly Row[], diagnostics: Diagnostics): Draft[
       // A bare number in an Estimate column is story points.
       if (key === 'estimate' && value !== '' && !/\d\s*(?:ms|s|min|m|h|d)$/i.test(value)) reader.skip(name);
       else if (key === 'checks') fields.push([name, value.split('\n').filter((one) => one.trim() !== '')]);
-      else if (key === 'claims' || key === 'allow') fields.push([name, value.replaceAll(/[\n;]/g, ',')]);
+      else if (key === 'claims' || key === 'allow' || key === 'capabilities')
+        fields.push([name, value.replaceAll(/[\n;]/g, ',')]);
       else if (key === 'given' && /^(?:true|false)$/i.test(value)) fields.push([name, value.toLowerCase() === 'true']);
       else fields.push([name === '' ? `column ${i + 1}` : name, value]);
     });

@@ -44,8 +44,11 @@ const EXTENSIONS: ReadonlyMap<string, Format> = new Map([
   ['tsv', 'csv'],
 ]);
 
-/** The format follows the extension of `fileName`; without a known one, what the text looks like. Never throws. */
-export function parseTasks(text: string, fileName: string, readCsv?: CsvReader): ParsedTasks {
+/**
+ * The format follows the extension of `fileName`; without a known one, what the text looks like. Never throws. The tasks may need those
+ * in `otherIds`, which do not change their own ids.
+ */
+export function parseTasks(text: string, fileName: string, readCsv?: CsvReader, otherIds: readonly string[] = []): ParsedTasks {
   const diagnostics = new Diagnostics();
   const clean = unfenced(text.replace(/^\uFEFF+/, '').replace(/\r{1,2}\n|\r/g, '\n'));
   const format = formatOf(clean, fileName);
@@ -55,7 +58,7 @@ export function parseTasks(text: string, fileName: string, readCsv?: CsvReader):
   else if (clean.trim() === '') diagnostics.problem(1, 'the file is empty', EXAMPLE);
   if (diagnostics.problems.length > 0) return { ok: false, problems: diagnostics.problems };
   try {
-    return resultOf(settle(read(clean, format, readCsv, diagnostics), [], diagnostics), diagnostics, 'line');
+    return resultOf(settle(read(clean, format, readCsv, diagnostics), otherIds, diagnostics, []), diagnostics, 'line');
   } catch (error) {
     if (!(error instanceof RangeError)) throw error;
     return {
@@ -125,7 +128,7 @@ function formatOf(text: string, fileName: string): Format {
   if (start.startsWith('[') && /^(?:[{"[]|\]\s*$)/.test(start.slice(1).trimStart())) return 'json';
   if (!start.startsWith('|') && (/^sep=.\n/.test(start) || delimiterOf(start, 1) !== null)) return 'csv';
   const isYaml =
-    /^(?:tasks:|-\s+(?:id|title|text|needs|claims|checks|agent|estimate|allow|repairs|summary|name|description)\s*:)/m;
+    /^(?:tasks:|-\s+(?:id|title|text|needs|claims|checks|agent|estimate|allow|repairs|capabilities|summary|name|description)\s*:)/m;
   return isYaml.test(text) && !/^\s{0,40}[-*+] \[[ xX]\] /m.test(text) ? 'yaml' : 'text';
 }
 

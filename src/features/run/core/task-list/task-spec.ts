@@ -8,9 +8,16 @@ import { suggestion } from './spelling.ts';
 
 const TITLE_MAX = 500;
 const NAME_MAX = 200;
+const CAPABILITY = /^[a-z0-9][a-z0-9+#._/-]*$/;
 const ESTIMATE_MAX = 30 * 86_400_000; // ms; a task of more than a month is no estimate
 /** Entries and characters of each, as a TaskSpec holds them. */
-const LIST_BOUNDS = { needs: [256, 200], claims: [256, 1024], checks: [32, 4096], allow: [32, 200] } as const;
+const LIST_BOUNDS = {
+  needs: [256, 200],
+  claims: [256, 1024],
+  checks: [32, 4096],
+  allow: [32, 200],
+  capabilities: [64, 64],
+} as const;
 
 export function specOf(draft: Draft, id: string, needs: string[], diagnostics: Diagnostics): work.TaskSpec {
   const { line, fields } = draft;
@@ -38,6 +45,7 @@ export function specOf(draft: Draft, id: string, needs: string[], diagnostics: D
   if (fields.given !== undefined && typeof fields.given !== 'boolean')
     diagnostics.problem(line, `\`given\` of ${name} is neither true nor false`, 'leave it out');
   const allow = allowOf(fields.allow, line, diagnostics);
+  const capabilities = capabilitiesOf(fields.capabilities, line, diagnostics);
   return {
     id,
     title: wholeTitle === '' ? title : `${title.slice(0, TITLE_MAX - 3)}...`,
@@ -51,6 +59,7 @@ export function specOf(draft: Draft, id: string, needs: string[], diagnostics: D
     ...work.WITHOUT_GOAL,
     mends: nameOf(fields.repairs, 'repairs', line, diagnostics),
     ...(allow.length === 0 ? {} : { allow }),
+    ...(capabilities.length === 0 ? {} : { capabilities }),
   };
 }
 
@@ -101,6 +110,17 @@ function allowOf(value: unknown, line: number, diagnostics: Diagnostics): Review
     else diagnostics.problem(line, `unknown \`allow\` kind \`${clip(word)}\``, suggestion(word, REVIEW_KINDS, 'kinds'));
   }
   return [...kinds];
+}
+
+function capabilitiesOf(value: unknown, line: number, diagnostics: Diagnostics): string[] {
+  const names = [...new Set(listOf(value, 'capabilities', line, diagnostics).map((word) => word.toLowerCase()))];
+  for (const name of names.filter((one) => !CAPABILITY.test(one)))
+    diagnostics.problem(
+      line,
+      `\`${clip(name)}\` is not a valid capability`,
+      'write labels such as typescript or c++, with commas between',
+    );
+  return names;
 }
 
 const unitMs: Readonly<Record<string, number>> = { ms: 1, s: 1_000, m: 60_000, min: 60_000, h: 3_600_000, d: 86_400_000 };

@@ -187,6 +187,7 @@ export function statusText({ reading, summary }: Read, now: number, style: Style
       },
       { text: leaseCost(task, attempt) },
       { text: formatDuration(attempt.durationMs ?? Math.max(0, (attempt.endedAt ?? at) - attempt.startedAt)), tone: 'dim' },
+      ...(attempt.route === undefined ? [] : [{ text: attempt.route.rule, tone: 'dim' as const }]),
     ]),
   );
   lines.push('', title(style, 'cost', costText(summary.cost)), ...table(style, leases, [0]));

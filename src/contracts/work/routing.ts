@@ -1,0 +1,34 @@
+/** How a run chooses the agent for each attempt, and the recorded reason for a choice. */
+import type { Static } from 'typebox';
+import { Type } from '../../protocol/schema.ts';
+import { ROUTING_STRATEGIES, type RoutingStrategy } from '../../protocol/routing-strategies.ts';
+import { closed, Name } from './fields.ts';
+
+export type { RoutingStrategy };
+
+export const Routing = Type.Object(
+  {
+    strategy: Type.Unsafe<RoutingStrategy>({ type: 'string', enum: [...ROUTING_STRATEGIES] }),
+    /** One of the run's agents, which gets one more attempt at a task that has used all of its own. `reserved`: it takes no other work. */
+    senior: Type.Optional(Type.Object({ agent: Name, reserved: Type.Boolean() }, closed)),
+  },
+  closed,
+);
+export type Routing = Static<typeof Routing>;
+
+export interface RouteReason {
+  readonly rule:
+    | 'pinned'
+    | 'only-agent'
+    | 'turn'
+    | 'cost'
+    | 'exploration'
+    | 'critical-path'
+    | 'repair'
+    | 'continued'
+    | 'escalation'
+    | 'senior'
+    | 'stolen';
+  /** For people, with the estimates that decided. */
+  readonly detail: string;
+}

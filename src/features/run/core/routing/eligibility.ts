@@ -1,0 +1,50 @@
+/** Which agents of a run may work on a task, by their cards and by the role of the senior agent. */
+import type { work } from '../../../../contracts/index.ts';
+
+interface Pool {
+  readonly agents: readonly work.AgentSpec[];
+  readonly routing?: work.Routing;
+}
+type Demand = Pick<work.TaskSpec, 'capabilities'>;
+
+/** The senior agent takes a task that was escalated, names it, or needs capabilities that no other agent has. */
+export function eligibleAgents(
+  pool: Pool,
+  { spec, escalated }: Pick<work.TaskRecord, 'spec' | 'escalated'>,
+): readonly work.AgentSpec[] {
+  if (spec.rivals.length > 0) return pool.agents;
+  if (escalated === true) return pool.agents.filter(({ name }) => name === pool.routing?.senior?.agent);
+  const capable = spec.capabilities === undefined ? pool.agents : pool.agents.filter((agent) => isCapable(agent, spec));
+  if (spec.agent !== null) return capable;
+  const regular = regularAgents({ ...pool, agents: capable });
+  return regular.some(({ only }) => only === null) ? regular : capable;
+}
+
+/** All agents but a senior agent that is reserved for escalations. */
+export function regularAgents({ agents, routing }: Pool): readonly work.AgentSpec[] {
+  const senior = routing?.senior;
+  return senior?.reserved === true ? agents.filter(({ name }) => name !== senior.agent) : agents;
+}
+
+/** The agent that gets one more attempt when the task has used all of its own. A task that names its agent is never given to another. */
+export function seniorFor({ agents, routing }: Pool, task: work.TaskSpec): work.AgentSpec | undefined {
+  if (task.agent !== null || task.rivals.length > 0) return undefined;
+  return agents.find((agent) => agent.name === routing?.senior?.agent && isCapable(agent, task));
+}
+
+/** Null if one of these agents has every capability that the task requires. */
+export function whyNobodyCan(
+  agents: readonly work.AgentSpec[],
+  task: Demand & Pick<work.TaskSpec, 'id' | 'agent'>,
+): string | null {
+  const { id, agent: named, capabilities = [] } = task;
+  const candidates = agents.filter(({ name, only }) => only === null && (named === null || name === named));
+  if (capabilities.length === 0 || candidates.some((agent) => isCapable(agent, task))) return null;
+  const required = `task ${id} requires ${capabilities.length === 1 ? 'the capability' : 'the capabilities'} ${capabilities.join(', ')}`;
+  const offered = candidates.map(({ name, card }) => `${name} has ${card?.capabilities.join(', ') || 'none'}`).join('; ');
+  return `${required}, but ${named === null ? 'no agent of this run matches' : 'its agent does not match'} (${offered})`;
+}
+
+function isCapable({ card }: work.AgentSpec, { capabilities = [] }: Demand): boolean {
+  return capabilities.every((name) => card?.capabilities.includes(name) === true);
+}

@@ -1,0 +1,137 @@
+/**
+ * Estimates how likely an agent is to land a task at its first attempt, and what an attempt costs, from its standing in earlier runs and
+ * the records of this one. The success rate is the mean of a Beta posterior. Its bounds widen slowly with the number of all verdicts, as
+ * in UCB1 (Auer, Cesa-Bianchi and Fischer, 2002), so an agent that began badly is tried again without any randomness.
+ */
+import { work } from '../../../../contracts/index.ts';
+import { verdictOf } from '../attempt-verdict.ts';
+
+/** The prior counts as this many verdicts, and so do all verdicts on other kinds of task together. */
+const PRIOR_WEIGHT = 2;
+/** Before any verdict the cheapest agent is assumed to succeed this often, and the most expensive one so much more often. */
+const PRIOR_RATE = 0.5;
+const PRIOR_PRICE_BONUS = 0.3;
+/** A task that another agent has failed is probably hard. Without this discount the agent that gets escalations would look the worst. */
+const HARD_FAILURE_WEIGHT = 0.25;
+/** The mean cost of earlier runs counts as at most this many attempts. */
+const HISTORY_COST_WEIGHT = 5;
+/** The kind of the tasks that require no capability. */
+const PLAIN = '';
+
+export interface Tally {
+  readonly successes: number;
+  readonly failures: number;
+}
+
+export interface Estimate extends Tally {
+  readonly agent: string;
+  /** Probability that a first attempt lands, with its pessimistic and optimistic bounds. */
+  readonly rate: number;
+  readonly lower: number;
+  readonly upper: number;
+  /** Of one attempt in micro-units; null = unknown. */
+  readonly cost: number | null;
+  /** Below `cost` while that rests on few measurements. */
+  readonly costLower: number | null;
+}
+
+interface Experience {
+  all: Tally;
+  /** By capability. */
+  readonly kinds: Map<string, Tally>;
+  costSum: number;
+  costCount: number;
+}
+
+const NONE: Tally = { successes: 0, failures: 0 };
+
+/** A snapshot: it reads the records once, when it is created. */
+export class Estimates {
+  readonly #experience = new Map<string, Experience>();
+  readonly #deviations: number;
+
+  constructor(agents: readonly work.AgentSpec[], tasks: Iterable<work.TaskRecord>) {
+    for (const agent of agents) this.#experience.set(agent.name, earlierExperience(agent));
+    for (const task of tasks) if (task.attempts.length > 0 && task.spec.rivals.length === 0) this.#learn(task);
+    const verdicts = [...this.#experience.values()].reduce((sum, { all }) => sum + sizeOf(all), 0);
+    const log2 = 32 - Math.clz32(Math.min(Math.floor(verdicts), 1e9) + 3);
+    this.#deviations = Math.sqrt(log2 / 2);
+  }
+
+  /** In the order of `agents`. */
+  of(agents: readonly work.AgentSpec[], task: work.TaskSpec): Estimate[] {
+    const costs = agents.map((agent) => this.#costOf(agent));
+    const prices = [...new Set(costs.flatMap(({ cost }) => cost ?? []))].toSorted((a, b) => a - b);
+    return agents.map(({ name }, i) => {
+      const { cost, costLower } = costs[i]!;
+      const priceRank = cost === null || prices.length < 2 ? 0 : prices.indexOf(cost) / (prices.length - 1);
+      const tally = tallyFor(this.#experience.get(name)!, kindsOf(task));
+      const weight = sizeOf(tally) + PRIOR_WEIGHT;
+      const rate = (tally.successes + PRIOR_WEIGHT * (PRIOR_RATE + PRIOR_PRICE_BONUS * priceRank)) / weight;
+      const margin = this.#deviations * Math.sqrt((rate * (1 - rate)) / (weight + 1));
+      return { agent: name, ...tally, rate, lower: rate - margin, upper: Math.min(1, rate + margin), cost, costLower };
+    });
+  }
+
+  /** Only an agent's first verdict on a task counts: a repair starts from a diff and an error, which is another job. */
+  #learn({ spec, attempts }: work.TaskRecord): void {
+    const judged = new Set<string>();
+    for (const attempt of attempts) {
+      const experience = this.#experience.get(attempt.agent)!;
+      if (attempt.cost !== null && attempt.durationMs !== null && attempt.outcome !== 'agent-failed') {
+        experience.costSum += attempt.cost;
+        experience.costCount += 1;
+      }
+      const verdict = verdictOf(attempt);
+      if (verdict === null || judged.has(attempt.agent)) continue;
+      const failures = judged.size > 0 ? HARD_FAILURE_WEIGHT : 1;
+      const gained = verdict === 'success' ? { successes: 1, failures: 0 } : { successes: 0, failures };
+      judged.add(attempt.agent);
+      experience.all = plus(experience.all, gained);
+      for (const kind of kindsOf(spec)) experience.kinds.set(kind, plus(experience.kinds.get(kind) ?? NONE, gained));
+    }
+  }
+
+  #costOf({ name, usage, attemptPrice }: work.AgentSpec): Pick<Estimate, 'cost' | 'costLower'> {
+    const { costSum, costCount } = this.#experience.get(name)!;
+    if (costCount === 0 || (usage === 'none' && attemptPrice !== null)) return { cost: attemptPrice, costLower: attemptPrice };
+    const count = costCount + (attemptPrice === null ? 0 : 1);
+    const sum = costSum + (attemptPrice ?? 0);
+    return { cost: Math.round(sum / count), costLower: sum / (count + 1) };
+  }
+}
+
+export function sizeOf({ successes, failures }: Tally): number {
+  return successes + failures;
+}
+
+function earlierExperience({ standing = work.NEW_STANDING }: work.AgentSpec): Experience {
+  const all = scaled(standing, 1 / 1000);
+  const kinds = new Map(standing.capabilities.map((tally) => [tally.name, scaled(tally, 1 / 1000)]));
+  kinds.set(PLAIN, [...kinds.values()].reduce(minus, all));
+  const costCount = standing.meanCost === null ? 0 : Math.max(1, Math.min(HISTORY_COST_WEIGHT, sizeOf(all)));
+  return { all, kinds, costSum: (standing.meanCost ?? 0) * costCount, costCount };
+}
+
+/** The verdicts on tasks of these kinds, and a little of the others. */
+function tallyFor({ all, kinds }: Experience, wanted: readonly string[]): Tally {
+  const own = scaled(wanted.map((kind) => kinds.get(kind) ?? NONE).reduce(plus), 1 / wanted.length);
+  const others = minus(all, own);
+  return plus(own, scaled(others, PRIOR_WEIGHT / Math.max(PRIOR_WEIGHT, sizeOf(others))));
+}
+
+function kindsOf({ capabilities = [] }: work.TaskSpec): readonly string[] {
+  return capabilities.length === 0 ? [PLAIN] : capabilities;
+}
+
+function plus(a: Tally, b: Tally): Tally {
+  return { successes: a.successes + b.successes, failures: a.failures + b.failures };
+}
+
+function minus(a: Tally, b: Tally): Tally {
+  return { successes: Math.max(0, a.successes - b.successes), failures: Math.max(0, a.failures - b.failures) };
+}
+
+function scaled({ successes, failures }: Tally, factor: number): Tally {
+  return { successes: successes * factor, failures: failures * factor };
+}

@@ -1,0 +1,68 @@
+/** Compares agents by their estimates. Agents between which the evidence shows no real difference take turns. */
+import { type Estimate, sizeOf } from './estimates.ts';
+
+/** No agent is written off on fewer verdicts. */
+const VERDICTS_MIN = 3;
+const USUALLY = 0.5;
+/** Costs within this factor of each other are the same price. */
+const SAME_PRICE = 1.25;
+/** Success rates that differ by less do not make one agent the best. */
+const SAME_RATE = 0.1;
+
+export interface Ranking {
+  /** The preferred agent first. */
+  readonly order: readonly Estimate[];
+  /** Whether it is first because it is its turn among equals. */
+  readonly inTurn: boolean;
+}
+
+/** The agents that may yet prove to succeed more often than not; all of them if none may. */
+export function viable(estimates: readonly Estimate[]): readonly Estimate[] {
+  const found = estimates.filter((one) => sizeOf(one) < VERDICTS_MIN || one.upper >= USUALLY);
+  return found.length > 0 ? found : estimates;
+}
+
+/** By the optimistic cost per landed task, cost / success rate. An unknown cost cannot be compared, so it counts as the leader's. */
+export function byCost(estimates: readonly Estimate[], turn: number): Ranking {
+  const perLanded = ({ costLower, upper }: Estimate): number => (costLower ?? Number.MAX_SAFE_INTEGER) / upper;
+  const sorted = estimates.toSorted((a, b) => perLanded(a) - perLanded(b) || b.upper - a.upper);
+  const samePrice = estimates.filter((one) => hasSamePrice(one, sorted[0]!));
+  const equals = samePrice.filter((one) => !samePrice.some((other) => isClearlyWorse(one, other)));
+  return ranked(equals, sorted, turn);
+}
+
+/** By the expected success rate, without exploration. */
+export function bySuccess(estimates: readonly Estimate[], turn: number): Ranking {
+  const sorted = estimates.toSorted((a, b) => b.rate - a.rate);
+  const best = sorted[0]!;
+  const isClose = (one: Estimate): boolean =>
+    best.rate - one.rate < SAME_RATE || (one.failures === 0 && sizeOf(best) < VERDICTS_MIN);
+  return ranked(
+    estimates.filter((one) => hasSamePrice(one, best) && isClose(one)),
+    sorted,
+    turn,
+  );
+}
+
+/** Whether giving a task to `one` instead of `other` is an escalation. */
+export function isStronger(one: Estimate, other: Estimate): boolean {
+  return isClearlyWorse(other, one) || (costsMore(one, other) && one.rate > other.rate);
+}
+
+export function costsMore({ cost }: Estimate, other: Estimate): boolean {
+  return cost !== null && other.cost !== null && cost > other.cost * SAME_PRICE;
+}
+
+function hasSamePrice(a: Estimate, b: Estimate): boolean {
+  return !costsMore(a, b) && !costsMore(b, a);
+}
+
+function isClearlyWorse(one: Estimate, other: Estimate): boolean {
+  return sizeOf(one) >= VERDICTS_MIN && one.upper < other.lower;
+}
+
+function ranked(equals: readonly Estimate[], sorted: readonly Estimate[], turn: number): Ranking {
+  const at = turn % equals.length;
+  const rest = sorted.filter((one) => !equals.includes(one));
+  return { order: [...equals.slice(at), ...equals.slice(0, at), ...rest], inTurn: equals.length > 1 };
+}

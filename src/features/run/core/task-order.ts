@@ -1,0 +1,15 @@
+/** Orders tasks for scheduling. */
+import type { work } from '../../../contracts/index.ts';
+
+/** In the given order, but no task before one that it needs. Needs outside the list are ignored, and the list has no cycle. */
+export function inOrderOfNeeds(tasks: readonly work.TaskSpec[]): work.TaskSpec[] {
+  const ordered: work.TaskSpec[] = [];
+  const unplaced = new Set(tasks.map(({ id }) => id));
+  for (let waiting = tasks; waiting.length > 0; waiting = waiting.filter(({ id }) => unplaced.has(id)))
+    for (const task of waiting) {
+      if (task.needs.some((need) => unplaced.has(need))) continue;
+      ordered.push(task);
+      unplaced.delete(task.id);
+    }
+  return ordered;
+}

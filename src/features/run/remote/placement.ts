@@ -1,0 +1,131 @@
+/**
+ * Decides on which machine an attempt's agent runs. An attempt is bound to a machine only when its agent starts: until then it takes the
+ * first slot that becomes free anywhere, and an idle machine steals it from one that is slow to prepare its clone.
+ */
+import { setTimeout as sleep } from 'node:timers/promises';
+import type { work } from '../../../contracts/index.ts';
+import type { StagedAgents } from '../../../platform/halt/halt-watch.ts';
+import { haltId } from '../../../protocol/index.ts';
+import { type ActivityFunction, type ActivityIo, type HaltRegister, takePack } from '../../../runtime/embedded/index.ts';
+import type { WorkTable } from '../activities.ts';
+import type { OnUsage } from '../activity-options.ts';
+import { agentScopes } from '../core/held.ts';
+import { keepTranscript } from '../transcripts.ts';
+import type { Machine, Machines } from './remote-workers.ts';
+
+const SLOT_POLL_MS = 100;
+/** A worker may take this long to prepare a clone, plus a multiple of what that took here, before an idle machine steals the attempt. */
+const PREPARE_MS = 10_000;
+const PREPARE_FACTOR = 2;
+
+export interface Elsewhere {
+  readonly halts: HaltRegister;
+  /** Of the run, besides `global`. */
+  readonly scopes: readonly string[];
+  readonly limits: work.Limits;
+  /** The slots of this machine. */
+  readonly staged: Pick<StagedAgents, 'hasSlot'>;
+  readonly onUsage: OnUsage;
+  readonly onWait: (wait: work.Wait) => Promise<void>;
+}
+
+/** A clone on this machine, with the request that a worker needs to make its own. */
+interface Clone {
+  readonly request: work.WorkspacePayload;
+  readonly ms: number;
+}
+
+/** Agents run where there is a slot, on other machines first, because this one also checks. `here` wraps the activities of this one. */
+export function elsewhere(
+  table: WorkTable,
+  machines: Machines | null,
+  { halts, scopes, limits, staged, onUsage, onWait }: Elsewhere,
+  here: (table: WorkTable) => WorkTable,
+): WorkTable {
+  const local = here(table);
+  if (machines === null) return local;
+  const clones = new Map<string, Clone>();
+  const scopesOf = ({ agent }: work.AgentPayload): string[] => ['global', ...scopes, ...agentScopes(agent)];
+
+  /** Null if the attempt was stolen. */
+  const runOn = async (
+    machine: Machine,
+    payload: work.AgentPayload,
+    { request, ms }: Clone,
+    io: ActivityIo,
+    hasThief: () => boolean,
+  ): Promise<work.AgentResult | null> => {
+    const halted = (): string => {
+      const [halt] = halts.read().inForce(scopesOf(payload));
+      return halt === undefined || halt.level === 'FROZEN' || halt.level === 'REDUCING'
+        ? ''
+        : `${haltId(halt.order.epoch)} (${halt.level} ${halt.order.scope})`;
+    };
+    const slowAt = performance.now() + PREPARE_MS + PREPARE_FACTOR * ms;
+    const isStolen = (): boolean => performance.now() >= slowAt && hasThief();
+    const recording: Promise<void>[] = [];
+    // The edits of an interrupted attempt stay on that machine, so its session cannot be continued.
+    const used = (usage: work.AgentUsage): void => void recording.push(onUsage(payload, { ...usage, session: null }));
+    const trying = machine.try({ workspace: request, agent: payload, limits }, io, { halted, isStolen, onUsage: used });
+    const tried = await trying.catch(async (error: unknown) => {
+      await Promise.all(recording);
+      throw error;
+    });
+    if (tried === null) return null;
+    const { body, done } = tried;
+    const { result, change, violations, printed, transcript = 0 } = done;
+    keepTranscript(payload, body.subarray(printed, printed + transcript));
+    await takePack(io, payload.repository, body.subarray(printed + transcript));
+    await table['work.workspace']({ ...request, from: change }, io);
+    const output = result.output === null ? null : await io.blobs.put(body.subarray(0, printed));
+    return { ...result, output, machine: machine.name, ...(violations.length === 0 ? {} : { violations }) };
+  };
+
+  const agent: ActivityFunction<work.AgentPayload, work.AgentResult> = async (payload, io) => {
+    const clone = clones.get(payload.workspace);
+    // Programs of goals need the files of this machine.
+    if (clone === undefined || payload.agent.only !== null || payload.agent.kind === 'recorded')
+      return local['work.agent'](payload, io);
+    const report = (why: string): Promise<void> => onWait({ run: payload.run, task: payload.task.id, fence: payload.fence, why });
+    const slow = new Set<Machine>();
+    const hasLocalSlot = (): boolean => staged.hasSlot(agentScopes(payload.agent));
+    const isHalted = (): boolean => halts.read().inForce(scopesOf(payload)).length > 0;
+    const hasThief = (): boolean => !isHalted() && (hasLocalSlot() || machines.free(slow) !== null);
+    for (let waits = false; ;) {
+      io.signal.throwIfAborted();
+      // After a halt the first agents run here, where their stage is watched.
+      const isStaged = halts.read().stage(scopesOf(payload)).share < 100;
+      const machine = isStaged ? null : machines.free(waits ? new Set() : slow);
+      // A halt frees the slots of the agents that it stops. An attempt that waits must not take one: it would be charged for nothing.
+      if ((machine === null && !isStaged && !hasLocalSlot()) || (waits && isHalted())) {
+        if (!waits) await report('waits for its turn: no machine has a free slot');
+        waits = true;
+        await sleep(SLOT_POLL_MS, undefined, { signal: io.signal });
+      } else if (waits) {
+        await report(''); // another attempt may take the slot meanwhile, so it is looked for again
+        waits = false;
+        slow.clear();
+      } else if (machine === null) return local['work.agent'](payload, io);
+      else {
+        slow.add(machine);
+        const result = await runOn(machine, payload, clone, io, hasThief);
+        if (result !== null) return result;
+      }
+    }
+  };
+
+  return {
+    ...local,
+    'work.workspace': async (request, io) => {
+      const result = await local['work.workspace'](request, io);
+      clones.set(result.path, { request, ms: result.ms });
+      return result;
+    },
+    'work.agent': agent,
+    'work.discard': (payload, io) => {
+      for (const [path, { request }] of clones)
+        if (request.task === payload.task && request.fence === payload.fence) clones.delete(path);
+      return local['work.discard'](payload, io);
+    },
+  };
+}
