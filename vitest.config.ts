@@ -14,7 +14,7 @@ const SLOW = [
   'examples/{ai-sdk,support-desk}/fleet.test.ts',
   'examples/quorum-vote/main.test.ts',
   'test/public-api/{full-disk,hostile-values}.test.ts',
-  'test/features/fleet/{calls,client,gather,memory,schedules,external/*,partition/partitions}.test.ts',
+  'test/features/fleet/{calls,client,flags,gather,memory,schedules,external/*,partition/partitions}.test.ts',
   'test/features/flow/{approvals,calls,data,recovery,retention,steps,storm-handlers}.test.ts',
   'test/runtime/store/prune.test.ts',
   'test/features/shards/{halts,requests}.test.ts',

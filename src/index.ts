@@ -27,6 +27,8 @@ export type { FleetDefinition, FleetEvent, FleetOptions, OpenFleetOptions, Runni
 export { connectFleet, type ConnectOptions, type FleetClient } from './features/fleet/client.ts';
 export type { ClusterEvent, ClusterOptions, Labels } from './features/fleet/cluster/options.ts';
 export type { SecurityOptions } from './features/fleet/cluster/security/options.ts';
+export { defineFlag, type FeatureFlag, type FlagOptions, type FlagValue, type ReadFlagOptions } from './features/flow/flag.ts';
+export type { FlagControl, FlagStatus, SetFlagOptions } from './features/fleet/flags/control.ts';
 export type { Schedule } from './features/fleet/schedules.ts';
 export type { SubscribeOptions, Subscriber } from './features/fleet/subscriptions.ts';
 export {

@@ -44,6 +44,9 @@ const keeper = (): skein.Room => ({
   query: () => 'answer',
 });
 
+const Fast = skein.defineFlag('fast', { default: false });
+const FLAG_METHODS = { setFlag: ['fast', true, { percent: 5, reason: 'a', by: 'b' }], resetFlag: ['fast', { reason: 'a' }] };
+
 const FLOW_METHODS = {
   send: [Note, note, 'key'],
   tell: [Note, note],
@@ -78,17 +81,18 @@ export const OPENERS: Readonly<Record<string, Opener>> = {
       {
         name: 'desk',
         agents: [echo],
+        flags: [Fast],
         budget: { tokens: 1000, perMs: 1000 },
         schedules: [{ cron: '0 0 1 1 *', timeZone: 'UTC', contract: Note, data: note }],
       },
     ],
     unwrap: (definition: skein.FleetDefinition, home) => definition.open({ home }),
-    methods: { ...FLOW_METHODS, subscribe: [{ name: 'reader', contracts: [Anything] }, noop] },
+    methods: { ...FLOW_METHODS, ...FLAG_METHODS, subscribe: [{ name: 'reader', contracts: [Anything] }, noop] },
   },
   connectFleet: {
-    before: () => skein.fleet({ name: 'desk', agents: [echo] }).open({ home: '.skein' }),
+    before: () => skein.fleet({ name: 'desk', agents: [echo], flags: [Fast] }).open({ home: '.skein' }),
     example: () => [guarded({ home: '.skein', name: 'desk', timeoutMs: 5000 })],
-    methods: { ...FLOW_METHODS, subscribe: [{ name: 'reader', contracts: [Anything] }, noop] },
+    methods: { ...FLOW_METHODS, ...FLAG_METHODS, subscribe: [{ name: 'reader', contracts: [Anything] }, noop] },
     storesNothing: true,
   },
   joinMesh: {
@@ -224,6 +228,7 @@ export const FUNCTIONS: Readonly<Record<string, () => Example>> = {
     noop,
     { canary: { version: '2', handler: noop, share: 5 } },
   ],
+  defineFlag: () => ['a', { default: 1, description: 'b', values: [1, 2], min: 0, max: 2 }],
   replayFlow: () => [{ home: 'absent', name: 'desk', agents: [echo] }],
   fuzzAgent: () => [echo, { seed: '1', messages: guarded(1) }],
   syncOverStream: () => [guarded(stream()), { home: 'synced' }, ['agent'], 'serves'],

@@ -8,6 +8,7 @@ import { warnOfConflict } from '../flow/key-conflict.ts';
 import { acceptSendOptions, type SendOptions } from '../flow/send-options.ts';
 import { CLUSTER_RULES, type ClusterOptions } from './cluster/options.ts';
 import { connectInHome, type FleetConnection } from './connection.ts';
+import { type FlagControl, flagControl } from './flags/control.ts';
 import { type MeshClient, meshOver } from './mesh/api.ts';
 import { gatherThrough } from './mesh/gather-client.ts';
 import type { FleetMesh } from './mesh/types.ts';
@@ -28,7 +29,7 @@ export interface ConnectOptions extends Pick<ClusterOptions, 'store' | 'nats' | 
 }
 
 /** Talks to a running fleet. It holds no connection while it is idle, so it needs no closing and outlives a restart of the fleet. */
-export interface FleetClient {
+export interface FleetClient extends FlagControl {
   /** The fleet's name. */
   readonly name: string;
   /** The fleet's members: coordinated actions and scatter-gather. */
@@ -84,6 +85,7 @@ export function clientOf(connection: FleetConnection): FleetClient {
   const client: FleetClient = {
     name: connection.fleet.name,
     mesh: meshOf(connection),
+    ...flagControl((request) => connection.request(request)),
     async send(contract, data, how) {
       checkArgument('send', 'contract', contract, aContract);
       const { key, trace } = acceptSendOptions(how);

@@ -4,6 +4,8 @@ import type { ControlAnswer, ControlRequest } from '../../runtime/embedded/index
 import { FLOW_ROOM } from '../flow/core/index.ts';
 import type { Flow, FlowOutput, OnBehalf } from '../flow/index.ts';
 import { listContracts } from './contract-list.ts';
+import { answerFlags } from './flags/control.ts';
+import type { FlagStore } from './flags/store.ts';
 import type { MeshService } from './mesh/service.ts';
 import { endedResults } from './results.ts';
 import { socketRequest } from './socket-request.ts';
@@ -25,6 +27,7 @@ export class CommandServer {
   readonly #flow: Promise<ServedFlow>;
   readonly #log: OutputLog;
   readonly #mesh: MeshService;
+  readonly #flags: FlagStore;
   readonly #node: Pick<FleetSummary, 'node'>;
   /** Sends that wait for a full queue, by token. A repeat joins the first instead of queueing behind it. */
   readonly #sending = new Map<string, Promise<unknown>>();
@@ -35,8 +38,10 @@ export class CommandServer {
     flow: Promise<ServedFlow>,
     log: OutputLog,
     mesh: MeshService,
+    flags: FlagStore,
     node?: string,
   ) {
+    this.#flags = flags;
     this.#mesh = mesh;
     this.#node = node === undefined ? {} : { node };
     this.#definition = definition;
@@ -88,6 +93,9 @@ export class CommandServer {
         return fitting(await log.read(request.after, request.wait));
       case 'acknowledge':
         return log.acknowledge(request.name, request.number);
+      case 'flags':
+      case 'flag':
+        return answerFlags(this.#definition.flags, this.#flags, request);
       case 'mesh':
       case 'gather':
         return this.#mesh.answer(request);

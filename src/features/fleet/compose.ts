@@ -1,4 +1,5 @@
 /** Expresses a fleet as a flow: the user's agents, the system agents, and the additions to their context. Does no I/O. */
+import { flagMethod } from './flags/read.ts';
 import { agentAddress, partitionHost } from './names.ts';
 import { Learn, memoryAgent, memoryMethods } from './recall.ts';
 import { callAgent, callMethods } from './remote-calls.ts';
@@ -9,7 +10,7 @@ interface FleetParts extends Omit<FleetDefinition, 'compose' | 'open' | 'replay'
   readonly shared: SharedFlowOptions;
 }
 
-export function composeFleet(parts: FleetParts, { memory, remote }: FleetServices): ComposedFleet {
+export function composeFleet(parts: FleetParts, { memory, remote, flags }: FleetServices): ComposedFleet {
   const { name, agents, inputs, outputs, timetables, policy, shared } = parts;
   const offered = new Set(parts.offers.map(({ type }) => type));
   // The memory's agent starts first, so that a message that becomes ready in the same commit recalls what was just learned.
@@ -23,7 +24,11 @@ export function composeFleet(parts: FleetParts, { memory, remote }: FleetService
       ...(policy === undefined ? {} : { restriction: policy }),
       extendContext(ctx, agent, beforeCommit) {
         const address = agentAddress(name, agent.name);
-        return { ...memoryMethods(memory, ctx, address, beforeCommit), ...callMethods(offered, ctx, address) };
+        return {
+          ...memoryMethods(memory, ctx, address, beforeCommit),
+          ...callMethods(offered, ctx, address),
+          ...flagMethod(parts.flags, flags, ctx, agent),
+        };
       },
     },
   };

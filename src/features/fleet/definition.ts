@@ -5,6 +5,7 @@ import { aRetention } from '../../runtime/embedded/store/retention.ts';
 import { anAgent } from '../flow/agent.ts';
 import { misfits } from '../flow/core/index.ts';
 import { DEFINITION_RULES } from '../flow/describe.ts';
+import { aFlag } from '../flow/flag.ts';
 import { anEmbeddings } from '../memory/embeddings.ts';
 import { FLEET_BRAND } from './brand.ts';
 import { composeFleet } from './compose.ts';
@@ -32,6 +33,7 @@ export function fleet<S extends readonly unknown[] = []>(options: FleetOptions<S
       (value) => typeof value === 'string' || value instanceof URL,
     ),
     schedules: is.listOf(aSchedule, 0, 256),
+    flags: is.listOf(aFlag, 0, 256),
     budget: DEFINITION_RULES.budget,
     slo: DEFINITION_RULES.slo,
     keepOutputs: DEFINITION_RULES.keepOutputs,
@@ -43,7 +45,17 @@ export function fleet<S extends readonly unknown[] = []>(options: FleetOptions<S
     onApproval: is.function,
     onAlert: is.function,
   });
-  const { name, agents, inputs = [], outputs = [], schedules = [], policy, embeddings, ...shared } = options as FleetOptions;
+  const {
+    name,
+    agents,
+    inputs = [],
+    outputs = [],
+    schedules = [],
+    flags = [],
+    policy,
+    embeddings,
+    ...shared
+  } = options as FleetOptions;
   const owner = `fleet ${name}`;
   const timetables = schedules.map((schedule) => new Timetable(owner, schedule));
   const plans = agents.map(({ plan }) => plan);
@@ -59,6 +71,7 @@ export function fleet<S extends readonly unknown[] = []>(options: FleetOptions<S
     offers,
     outputs: distinct([...leaving, ...outputs]),
     timetables,
+    flags: [...new Set(flags)],
     policy,
     retention: shared.retention,
   };
@@ -75,7 +88,7 @@ export function fleet<S extends readonly unknown[] = []>(options: FleetOptions<S
   return Object.freeze(definition);
 }
 
-function problemsOf({ agents, inputs, offers, outputs, timetables }: FleetDefinition): string[] {
+function problemsOf({ agents, inputs, offers, outputs, timetables, flags }: FleetDefinition): string[] {
   const plans = agents.map(({ plan }) => plan);
   const problems: string[] = [];
   if (offers.length > OFFERS_MAX) problems.push(`its agents offer ${offers.length} contracts, and the limit is ${OFFERS_MAX}`);
@@ -90,6 +103,8 @@ function problemsOf({ agents, inputs, offers, outputs, timetables }: FleetDefini
     if (!plans.some(({ takes }) => has(takes, contract)))
       problems.push(`${contract.type} is scheduled, but no agent receives it`);
   }
+  for (const [i, { name }] of flags.entries())
+    if (flags.findIndex((one) => one.name === name) < i) problems.push(`two flags are called ${name}`);
   return [...problems, ...misfits({ agents: plans, takes: inputs, says: outputs })];
 }
 

@@ -1,7 +1,7 @@
 /** Fleets: one definition that composes a flow, a memory and a shard, and the clients of a running one. */
 export { describeFleetApi } from './asyncapi.ts';
 export { isFleet } from './brand.ts';
-export { connectFleet, type ConnectOptions, type FleetClient, meshOf } from './client.ts';
+export { clientOf, connectFleet, type ConnectOptions, type FleetClient, meshOf } from './client.ts';
 export type { ComposedFleet, FleetServices } from './types.ts';
 export { checkCluster, type CheckClusterOptions, type ClusterCheck } from './cluster/checks.ts';
 export { type ClusterClient, connectCluster, type ConnectClusterOptions, openDatabase } from './cluster/client.ts';
@@ -48,3 +48,4 @@ export { clusterSource, embeddedSource, type FleetSource, readOutline, type Stor
 export { type MessageHistory, readHistory } from './inspect/timeline.ts';
 export { loadValue, previewValue } from './inspect/values.ts';
 export { MessageClient, type MessageState } from './message-client.ts';
+export type { FlagControl, FlagStatus, SetFlagOptions } from './flags/control.ts';

@@ -16,7 +16,9 @@ import { CLUSTER_RULES } from './cluster/options.ts';
 import { encryptedFields } from './cluster/security/fields.ts';
 import { CommandServer } from './command-server.ts';
 import { findFleet } from './connection.ts';
-import { CursorRoom } from './core/index.ts';
+import { CursorRoom, FlagRoom } from './core/index.ts';
+import { answerFlags, flagControl } from './flags/control.ts';
+import { hostFlags } from './flags/store.ts';
 import { FleetMemory } from './fleet-memory.ts';
 import { FleetShard } from './fleet-shard.ts';
 import { MeshService } from './mesh/service.ts';
@@ -59,8 +61,9 @@ export async function startFleet(definition: FleetDefinition, how: OpenFleetOpti
   );
   const telemetry = new Metrics();
   const mesh = new MeshService({ definition, home, telemetry, calls: client.promise, clock: how.clock, onEvent: report });
-  const server = new CommandServer(definition, partitionDirectory(home, name, 0), opened.promise, log, mesh);
-  const { options, internals } = definition.compose({ memory, remote: shard });
+  const flags = hostFlags(opened.promise);
+  const server = new CommandServer(definition, partitionDirectory(home, name, 0), opened.promise, log, mesh, flags);
+  const { options, internals } = definition.compose({ memory, remote: shard, flags });
 
   let flow: Flow | null = null;
   let closing: Promise<void> | null = null;
@@ -104,7 +107,7 @@ export async function startFleet(definition: FleetDefinition, how: OpenFleetOpti
         onEvent: how.onEvent,
         onOpened: client.resolve,
         telemetry,
-        rooms: [() => new CursorRoom()],
+        rooms: [() => new CursorRoom(), () => new FlagRoom()],
         commands: () => ({ fleet: (request) => server.answer(request) }),
       },
     );
@@ -122,6 +125,7 @@ export async function startFleet(definition: FleetDefinition, how: OpenFleetOpti
   const { tell: _tell, said: _said, ...methods } = running;
   return {
     ...methods,
+    ...flagControl((request) => answerFlags(definition.flags, flags, request)),
     name,
     home,
     mesh: mesh.mesh,

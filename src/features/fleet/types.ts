@@ -3,12 +3,14 @@ import type { Alert } from '../../governance/index.ts';
 import type { TraceContext } from '../../ports/index.ts';
 import type { Contract } from '../../protocol/index.ts';
 import type { Retention } from '../../runtime/embedded/store/retention.ts';
-import type { Agent, ApprovalRequest, Flow, FlowOptions, FlowReplayed } from '../flow/index.ts';
+import type { Agent, ApprovalRequest, FeatureFlag, Flow, FlowOptions, FlowReplayed } from '../flow/index.ts';
 import type { FlowInternals } from '../flow/describe.ts';
 import type { FlowEvent } from '../flow/core/index.ts';
 import type { ReplayFlowOptions } from '../flow/replay.ts';
 import type { Embeddings, Memory } from '../memory/index.ts';
 import type { ClusterEvent, ClusterOptions } from './cluster/options.ts';
+import type { FlagControl } from './flags/control.ts';
+import type { FlagStore } from './flags/store.ts';
 import type { Readiness } from './health.ts';
 import type { FleetMesh } from './mesh/types.ts';
 import type { RecallStore } from './recall.ts';
@@ -38,6 +40,8 @@ export interface FleetOptions<S extends readonly unknown[] = readonly unknown[]>
   readonly retention?: Retention;
   /** Turns on semantic recall for `ctx.recall`, as in `openMemory`. Default: the `SKEIN_EMBEDDINGS_*` variables, else off. */
   readonly embeddings?: Embeddings;
+  /** The feature flags that handlers read with `ctx.flag`, each from `defineFlag()`. At most 256. */
+  readonly flags?: readonly FeatureFlag[];
   /** Messages that the fleet sends to itself at fixed times. */
   readonly schedules?: { readonly [K in keyof S]: Schedule<S[K]> };
 }
@@ -54,6 +58,8 @@ export interface FleetDefinition {
   readonly offers: readonly Contract[];
   /** The contracts that it publishes to subscribers. */
   readonly outputs: readonly Contract[];
+  /** Its feature flags. */
+  readonly flags: readonly FeatureFlag[];
   /** @internal */
   readonly retention: Retention | undefined;
   /** @internal */
@@ -101,7 +107,7 @@ export type FleetEvent =
   | { readonly kind: 'crashed'; readonly detail: string };
 
 /** A fleet that runs in this process. */
-export interface RunningFleet extends Omit<Flow, 'tell' | 'said'> {
+export interface RunningFleet extends Omit<Flow, 'tell' | 'said'>, FlagControl {
   /** The fleet's name. */
   readonly name: string;
   /** The absolute path of the state directory. */
@@ -128,6 +134,8 @@ export interface RunningFleet extends Omit<Flow, 'tell' | 'said'> {
 export interface FleetServices {
   readonly memory: RecallStore;
   readonly remote: RemoteCalls;
+  /** Default: every flag has its default. */
+  readonly flags?: Pick<FlagStore, 'read'>;
 }
 
 export interface ComposedFleet {

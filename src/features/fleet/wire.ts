@@ -13,6 +13,7 @@ import {
   TimeoutError,
 } from '../../kernel/index.ts';
 import type { OnBehalf, SendOptions } from '../flow/send-options.ts';
+import type { FlagRequest } from './flags/control.ts';
 import type { MeshRequest } from './mesh/api.ts';
 import type { GatherWireRequest } from './mesh/gather-wire.ts';
 
@@ -25,6 +26,7 @@ export const REQUEST_FOLDER = 'requests';
 /** Every request may be repeated: `token` makes a repeat the same request where no key of the caller does. */
 export type FleetRequest =
   | MeshRequest
+  | FlagRequest
   | GatherWireRequest
   | { readonly op: 'describe' | 'contracts' | 'status' | 'approvals' }
   | { readonly op: 'results'; readonly ids: readonly string[]; readonly wait: boolean }

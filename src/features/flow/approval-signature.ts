@@ -57,7 +57,7 @@ export function findForgery({ signature, ...signed }: ApprovalDecision, approver
   return isOperator ? null : `its key ${publicKey.slice(0, 8)} does not belong to an operator`;
 }
 
-function loginName(): string {
+export function loginName(): string {
   try {
     return userInfo().username.slice(0, 100);
   } catch {

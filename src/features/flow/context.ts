@@ -2,6 +2,7 @@
 import type { memory } from '../../contracts/index.ts';
 import type { Contract } from '../../protocol/index.ts';
 import type { FlowMessage, Spend } from './core/index.ts';
+import type { FeatureFlag, FlagValue, ReadFlagOptions } from './flag.ts';
 
 /** What may be passed for a contract: its data, in which fields with a default may be missing. */
 export type Sendable<C> = C extends Contract<infer T, unknown, infer I> ? T | I : never;
@@ -112,6 +113,8 @@ export interface AgentContext<M = unknown, O extends Contract = Contract> {
   readonly recall: (query: string | memory.RecallRequest) => Promise<readonly memory.EngramRecord[]>;
   /** Adds to the fleet's memory when the handler returns. Needs `fleet()`. */
   readonly learn: (fact: string | memory.LearnRequest) => void;
+  /** Reads a feature flag of the fleet. The value is stored like a step's, so every run and replay gets the same. Needs `fleet()`. */
+  readonly flag: <T extends FlagValue = FlagValue>(flag: FeatureFlag<T> | string, options?: ReadFlagOptions) => Promise<T>;
   /** A number from 0 up to 1. The sequence is the same in every run for this message, so it is not for secrets. */
   readonly random: () => number;
   /** A version 4 UUID from the same sequence as `random`. */

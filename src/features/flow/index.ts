@@ -27,7 +27,18 @@ export {
   DEFINITION_RULES,
   guarded,
 } from './describe.ts';
-export { DeadlockError } from './failures.ts';
+export {
+  aFlag,
+  aFlagName,
+  aFlagValue,
+  aValueOf,
+  defineFlag,
+  type FeatureFlag,
+  type FlagOptions,
+  type FlagValue,
+  type ReadFlagOptions,
+} from './flag.ts';
+export { asFinal, DeadlockError } from './failures.ts';
 export type { Drained, DrainOptions, FlowDefinition, MessageId, Receipt, ResultOptions } from './flow.ts';
 export { DRAIN_MS, openFlowWith } from './open.ts';
 export type { FlowPort } from './port.ts';
@@ -36,7 +47,7 @@ export { agentsIn, type FlowDifference, type FlowReplayed, replayFlow, replayWit
 export { decideEdition, type EditionDecided, type FlowReading, readFlows, FLOW_REALM } from './inspect.ts';
 export { acceptPayload, loadPayload, readPayloadSync, storePayload } from './payloads.ts';
 export { type ApprovalSetup, fleetRestriction, setUpApprovals } from './approval-setup.ts';
-export { readApprovers, signDecision, approversOf } from './approval-signature.ts';
+export { loginName, readApprovers, signDecision, approversOf } from './approval-signature.ts';
 export {
   type ApprovalRequest,
   waitingIn,

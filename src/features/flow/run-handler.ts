@@ -210,6 +210,7 @@ class HandlerRun {
       spend: (spend) => this.#spend(spend),
       recall: () => needsFleet('recall'),
       learn: () => needsFleet('learn'),
+      flag: (flag) => (dry === true && typeof flag === 'object' ? Promise.resolve(flag.default) : needsFleet('flag', 'flags')),
       random: () => Number.parseInt(this.#draw().slice(0, 13), 16) / 2 ** 52,
       uuid: () => uuidOf(this.#draw()),
       busy: (promise) => this.#execution.hold(promise),
@@ -295,9 +296,9 @@ class HandlerRun {
   }
 }
 
-function needsFleet(method: string): never {
+function needsFleet(method: string, part = 'memory'): never {
   throw asFinal(
-    new SkeinError('needs-fleet', `${method} needs the memory of a fleet: run this agent with fleet() instead of openFlow()`),
+    new SkeinError('needs-fleet', `${method} needs the ${part} of a fleet: run this agent with fleet() instead of openFlow()`),
   );
 }
 

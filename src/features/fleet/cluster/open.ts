@@ -6,6 +6,7 @@ import { exposition, Metrics } from '../../../runtime/embedded/index.ts';
 import { guarded } from '../../flow/describe.ts';
 import type { DrainOptions } from '../../flow/flow.ts';
 import { CommandServer } from '../command-server.ts';
+import { answerFlags, flagControl } from '../flags/control.ts';
 import { systemClock } from '../mesh/alarm.ts';
 import { MeshService } from '../mesh/service.ts';
 import { metricsOf } from '../monitoring.ts';
@@ -91,14 +92,23 @@ export async function startClusterFleet(
     const connect = (fleet: string): Promise<ClusterLink> => connectCluster({ store, nats, security, fleet });
     const services = { memory, onEvent: how.onEvent, telemetry, stopping: stopping.signal, budgets: control.budgets, connect };
     const partitions = plug(await startPartitions(node, definition, { ...services, ofFirst: MESH_LEDGER }));
-    const { hosts, flow, local, log } = partitions;
+    const { hosts, flow, local, log, flags } = partitions;
     calls.resolve(partitions.calls);
-    const server = new CommandServer(definition, dirname(recordPath(home, name)), Promise.resolve(flow), log, mesh, node.name);
+    const server = new CommandServer(
+      definition,
+      dirname(recordPath(home, name)),
+      Promise.resolve(flow),
+      log,
+      mesh,
+      flags,
+      node.name,
+    );
     plug({ close: node.serve({ fleet: (request) => server.answer(request) }) });
     await node.hold(hosts.map(control.govern).map(regions.place));
     await mesh.open();
     return {
       ...flow,
+      ...flagControl((request) => answerFlags(definition.flags, flags, request)),
       name,
       home,
       mesh: mesh.mesh,

@@ -84,7 +84,7 @@ export class WorkerAttempt {
   }
 
   /** The context validates the arguments. */
-  #operationOf({ type, request, name, ms, timeoutMs, contract, data, query }: Line): () => Promise<unknown> {
+  #operationOf({ type, request, name, ms, timeoutMs, contract, data, query, key }: Line): () => Promise<unknown> {
     const ctx = this.#ctx;
     switch (type) {
       case 'step':
@@ -96,6 +96,8 @@ export class WorkerAttempt {
       case 'call':
         return () =>
           ctx.call(contractAmong(this.#calls, contract, `${this.#who} called`, 'the option "calls" of worker()'), data);
+      case 'flag':
+        return () => ctx.flag(name as string, key == null ? {} : { key: key as string });
       case 'recall':
         return () => ctx.recall(query as string);
       default:

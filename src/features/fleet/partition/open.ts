@@ -9,7 +9,7 @@ import type { FlowPlan, PartitionOptions } from '../../flow/core/index.ts';
 import { type FlowInternals, guarded } from '../../flow/describe.ts';
 import type { Drained, DrainOptions, Flow, FlowOptions } from '../../flow/index.ts';
 import { type HostInternals, openFlowWith } from '../../flow/open.ts';
-import { CursorRoom } from '../core/index.ts';
+import { CursorRoom, FlagRoom } from '../core/index.ts';
 import { partitionHost } from '../names.ts';
 import { LocalOutputLog } from '../output-log.ts';
 import type { ComposedFleet, FleetEvent } from '../types.ts';
@@ -104,7 +104,7 @@ export async function openPartition(place: PartitionPlace): Promise<OpenPartitio
       onEvent,
       partition: { number, layout, limits, budgets, previousHolder },
       onOpened: client.resolve,
-      rooms: [() => new CursorRoom(), ...(place.internals.rooms ?? [])],
+      rooms: [() => new CursorRoom(), () => new FlagRoom(), ...(place.internals.rooms ?? [])],
       commands: (say) => ({
         ...place.internals.commands?.(say),
         partition: async (request) => (await server.promise).answer(request),

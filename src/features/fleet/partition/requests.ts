@@ -3,6 +3,7 @@ import type { Json } from '../../../kernel/index.ts';
 import type { Input } from '../../flow/client.ts';
 import type { TransferBatch } from '../../flow/core/index.ts';
 import type { OnBehalf } from '../../flow/index.ts';
+import type { FlagChange } from '../core/index.ts';
 import type { WireError } from '../wire.ts';
 
 /** Of the variable part of a request or an answer. One value that is larger goes alone. */
@@ -26,7 +27,8 @@ export type PartitionRequest =
   | ({ readonly op: 'transfer'; readonly from: number } & TransferBatch)
   /** The content of a blob that a later transfer names. */
   | { readonly op: 'blob'; readonly value: Json }
-  // Of the partition that has the output log:
+  // Of the partition that has the output log and the flags:
+  | { readonly op: 'flag'; readonly change: FlagChange; readonly token: string }
   | { readonly op: 'outputs'; readonly after: number; readonly limit: number }
   | { readonly op: 'start'; readonly name: string; readonly from?: 'earliest' | 'latest' }
   | { readonly op: 'read'; readonly after: number; readonly wait: boolean }

@@ -6,6 +6,7 @@ import type { Blobs, ControlAnswer, ControlRequest } from '../../../runtime/embe
 import type { FlowClient } from '../../flow/client.ts';
 import { FLOW_ROOM, type FlowStatus, OUTPUT_PARTITION, type StreamTotals } from '../../flow/core/index.ts';
 import type { Flow, Receipt } from '../../flow/index.ts';
+import { hostFlags } from '../flags/store.ts';
 import type { OutputLog } from '../subscriptions.ts';
 import { decodeError, encodeError } from '../wire.ts';
 import { receiveBlob } from './blob-transfer.ts';
@@ -86,6 +87,8 @@ export class PartitionServer {
         return client.cancel(request.id, request.key, request.person);
       case 'retry':
         return client.retry(request.letter, request.key);
+      case 'flag':
+        return client.guard(() => hostFlags(Promise.resolve(flow)).change(request.change, request.token));
       case 'ask':
         return client.guard(() => flow.host.ask(request.room, request.question));
       case 'status':

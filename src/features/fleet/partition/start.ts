@@ -9,6 +9,8 @@ import type { PartitionOptions, RateLimit } from '../../flow/core/index.ts';
 import type { Flow } from '../../flow/index.ts';
 import type { HostInternals } from '../../flow/open.ts';
 import type { ClusterLink, ClusterNode, HeldHost, HostLease, LeasedHost } from '../cluster/types.ts';
+import { clusterFlags } from '../flags/cluster-store.ts';
+import type { FlagStore } from '../flags/store.ts';
 import { partitionHost } from '../names.ts';
 import type { RecallStore } from '../recall.ts';
 import { runTimetable } from '../schedule-timer.ts';
@@ -50,6 +52,7 @@ export interface Partitions {
   /** Only the partitions that this node holds. */
   readonly local: Pick<Flow, 'host' | 'status'>;
   readonly log: OutputLog;
+  readonly flags: FlagStore;
   /** Call it once the hosts are closed. */
   close(): Promise<void>;
 }
@@ -77,8 +80,9 @@ export async function startPartitions(
     onNotice: (detail) => node.report('warn', detail),
   });
   const calls = new FleetCalls((type) => tables.findOfferer(type), services.connect);
+  const flags = clusterFlags(node, link);
   const compose = (until: AbortSignal, own: RecallStore = memory): ComposedFleet =>
-    definition.compose({ memory: own, remote: calls.until(until) });
+    definition.compose({ memory: own, remote: calls.until(until), flags });
   const router = new FleetRouter({
     link,
     layout,
@@ -151,6 +155,7 @@ export async function startPartitions(
     calls: router.calls,
     local: { host, status },
     log: router.log,
+    flags,
     close() {
       link.close();
       closed.abort(link.closed.reason);

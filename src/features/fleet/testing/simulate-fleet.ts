@@ -1,6 +1,7 @@
 /** Runs a user's scenario against their own fleet, in virtual time and under seeded faults. */
 import { checkArgument, checkOptions, is, messageOf, SkeinError } from '../../../kernel/index.ts';
 import type { Contract } from '../../../protocol/index.ts';
+import { aValueOf } from '../../flow/flag.ts';
 import { acceptSendOptions, type SendOptions } from '../../flow/index.ts';
 import { isFleet } from '../brand.ts';
 import type { FleetDefinition } from '../types.ts';
@@ -36,6 +37,7 @@ export async function simulateFleet<T>(
     seeds: is.integer(1, 1_000_000),
     faults: options?.faults === false ? is.anything : someFaults,
     startAt: is.rule('a valid Date after 1970', (value) => value instanceof Date && value.getTime() >= 0),
+    flags: is.shape(Object.fromEntries(definition.flags.map((flag) => [flag.name, aValueOf(flag)]))),
     onCall: is.function,
   });
   const { seed: first = 1, seeds = 1 } = options;

@@ -1,5 +1,5 @@
 /** The options and the handle of a simulated fleet. */
-import type { Flow } from '../../flow/index.ts';
+import type { FlagValue, Flow } from '../../flow/index.ts';
 
 /** Which faults a simulation injects. */
 export interface FaultOptions {
@@ -21,6 +21,8 @@ export interface SimulateOptions {
   readonly faults?: FaultOptions | false;
   /** The virtual time at the start. Default: 2027-01-15T08:00:00Z. */
   readonly startAt?: Date;
+  /** Values of feature flags, by name. Default: each flag's default. */
+  readonly flags?: Readonly<Record<string, FlagValue>>;
   /** Answers `ctx.call` for contracts that no agent of the fleet offers. Default: such a call fails. */
   readonly onCall?: (type: string, data: unknown) => unknown;
 }

@@ -43,7 +43,7 @@ export class World {
   #process: SimulatedProcess | null = null;
   #opened: PromiseWithResolvers<SimulatedProcess> = Promise.withResolvers();
 
-  constructor(definition: FleetDefinition, seed: number, { faults = {}, startAt, onCall }: SimulateOptions) {
+  constructor(definition: FleetDefinition, seed: number, { faults = {}, startAt, onCall, flags = {} }: SimulateOptions) {
     const { timeline } = this.scheduler;
     const random = seededRandom(`fleet/${seed}`);
     const { crashes = CRASHES_MAX, duplicates = true, delays = true } = faults === false ? NO_FAULTS : faults;
@@ -52,7 +52,11 @@ export class World {
         throw new NonRetryableError(`no agent of the fleet offers ${type}: answer it with the option onCall`);
       return { result: (await onCall(type, data)) ?? null, by: 'onCall' };
     };
-    const { options, internals } = definition.compose({ memory: new SimulatedMemories(), remote: { call } });
+    const settings = new Map(
+      Object.entries(flags).map(([flag, value]) => [flag, { value, percent: 100, by: '', reason: '', at: 0 }]),
+    );
+    const services = { memory: new SimulatedMemories(), remote: { call }, flags: { read: () => Promise.resolve(settings) } };
+    const { options, internals } = definition.compose(services);
     const address = hostAddress(FLOW_REALM, options.name);
     const description = describeFlow({ ...options, ...internals }, address);
     const { agents, takes: inputs, says: outputs } = description.plan;

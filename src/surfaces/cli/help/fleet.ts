@@ -114,6 +114,35 @@ export const FLEET: Commands = {
     guide: 'guides/fleets.md',
     load: () => import('../fleet/commands/subscribe.ts'),
   },
+  flags: {
+    usage: '[list | set | reset] [name] [value]',
+    argumentsMax: 3,
+    summary: 'List or change the feature flags of a running fleet',
+    description: [
+      'A change is durable, applies to every later `ctx.flag` on every node, and is recorded in the ledger with your login name. Put `--` before a negative number.',
+    ],
+    subcommands: [
+      ['list', 'Show each flag and who set it (default)'],
+      ['set <name> <value>', 'Set a flag'],
+      ['reset <name>', 'Restore its default'],
+    ],
+    flags: {
+      percent: {
+        type: 'string',
+        value: 'N',
+        help: 'set: share of keys that get the value; the others get the default',
+        default: '100',
+      },
+      reason: { type: 'string', value: 'TEXT', help: 'Reason to record in the ledger' },
+      ...RUNNING_FLEET,
+    },
+    examples: [
+      ['skein flags set new-prompt true --percent 10', 'Turn a flag on for a tenth of the keys'],
+      [`skein flags reset new-prompt --reason 'worse answers'`, 'Go back to the default'],
+    ],
+    guide: 'guides/feature-flags.md',
+    load: () => import('../fleet/commands/flags.ts'),
+  },
   fleet: {
     usage: '[status | init | spawn | retire] [file] [shard...]',
     argumentsMax: 200,

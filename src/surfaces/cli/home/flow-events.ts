@@ -15,6 +15,7 @@ export interface FlowEvent {
     | 'cancelled'
     | 'approval'
     | 'budget'
+    | 'flag'
     | 'other';
   readonly agent: string | null;
   readonly message: string | null;
@@ -53,6 +54,10 @@ function describe(body: Body): readonly [FlowEvent['event'], string] {
   if (approval !== undefined)
     return ['approval', `${format(approval)}: ${fields(body, ['decision', 'verdict', 'by', 'comment'])}`];
   if (body['budget_exhausted'] !== undefined) return ['budget', `the budget of ${format(body['budget_exhausted'])} is exhausted`];
+  if (typeof body['flag'] === 'string') {
+    const to = body['value'] === null ? 'reset' : `set to ${JSON.stringify(body['value'])} for ${format(body['percent'])} %`;
+    return ['flag', `${body['flag']} ${to}, ${fields(body, ['by', 'reason'])}`];
+  }
   const rest = Object.keys(body).filter((key) => !['agent', 'message', 'took'].includes(key));
   return ['other', fields(body, rest)];
 }

@@ -1,0 +1,67 @@
+/** The actor that stores the feature flags that were set, and records each change in the ledger. */
+import type { Millis } from '../../../kernel/index.ts';
+import type { Context, Effects, Room, RoomInput, StoredRecord } from '../../../ports/index.ts';
+import { type Contract, defineContract, Type } from '../../../protocol/index.ts';
+
+export const FLAG_ROOM = 'flags';
+export const FLAG_TABLE = 'flag';
+
+/** A value that replaces the default of a flag. */
+export type FlagSetting = {
+  readonly value: boolean | number | string;
+  /** The share of keys that get the value, from 0 to 100. The others get the default. */
+  readonly percent: number;
+  /** Who set it. */
+  readonly by: string;
+  readonly reason: string;
+  /** When, in milliseconds since the epoch. */
+  readonly at: number;
+};
+
+/** A `value` of null restores the default. */
+export type FlagChange = Omit<FlagSetting, 'value' | 'at'> & {
+  readonly flag: string;
+  readonly value: FlagSetting['value'] | null;
+};
+
+export const ChangeFlag: Contract<FlagChange> = defineContract(
+  'skein.intent.change-flag.v1',
+  Type.Object({
+    flag: Type.String({ minLength: 1, maxLength: 64 }),
+    value: Type.Union([Type.Boolean(), Type.Number(), Type.String(), Type.Null()]),
+    percent: Type.Number({ minimum: 0, maximum: 100 }),
+    by: Type.String(),
+    reason: Type.String(),
+  }),
+);
+
+/** Answers any query with all settings, as pairs of a name and a setting. */
+export class FlagRoom implements Room<RoomInput, unknown, readonly (readonly [string, FlagSetting])[]> {
+  readonly name: string = FLAG_ROOM;
+  readonly recordVersion = 1;
+  readonly contracts: readonly Contract[] = [ChangeFlag];
+  readonly #settings = new Map<string, FlagSetting>();
+
+  load(records: Iterable<StoredRecord>, _now: Millis, _out: Effects): void {
+    for (const { key, value } of records) this.#settings.set(key, value as FlagSetting);
+  }
+
+  handle(input: RoomInput, { now }: Context, out: Effects): void {
+    if (input.kind !== 'message') return;
+    const { flag, value, percent, by, reason } = input.envelope.data as FlagChange;
+    const before = this.#settings.get(flag);
+    const previous = before === undefined ? null : { value: before.value, percent: before.percent };
+    out.audit({ kind: 'decision', body: { flag, value, percent, previous, by, reason } });
+    if (value === null) {
+      this.#settings.delete(flag);
+      return out.put(FLAG_TABLE, flag, null);
+    }
+    const setting = { value, percent, by, reason, at: now };
+    this.#settings.set(flag, setting);
+    out.put(FLAG_TABLE, flag, setting);
+  }
+
+  query(): readonly (readonly [string, FlagSetting])[] {
+    return [...this.#settings];
+  }
+}

@@ -1,0 +1,34 @@
+/** Feature flags on a node. Reads go to the database, so handlers do not depend on the node that holds the first partition. */
+import type { ClusterNode } from '../cluster/types.ts';
+import { readPartitions } from '../cluster/control/stored.ts';
+import { FLAG_ROOM, FLAG_TABLE, type FlagSetting } from '../core/index.ts';
+import type { PartitionLink } from '../partition/link.ts';
+import type { FlagSettings, FlagStore } from './store.ts';
+
+export function clusterFlags(node: ClusterNode, link: PartitionLink): FlagStore {
+  // The first partition has no placement, so it is in the main database.
+  const first = {
+    database: node.database,
+    fleet: { ...node.fleet, partitions: 1 },
+    cipher: () => node.cipher(),
+    stores: () => Promise.resolve({ databases: [node.database], unreached: [] }),
+  };
+  const query = async (): Promise<FlagSettings> => {
+    const [partition] = await readPartitions(first, FLAG_ROOM, [FLAG_TABLE]);
+    return new Map(partition?.records.map(({ key, value }) => [key, value as FlagSetting]));
+  };
+  return { read: shared(query), change: (change, token) => link.request(0, { op: 'flag', change, token }) };
+}
+
+/** Runs one query at a time. Callers share the next one, because the running one may have missed a change that they know of. */
+function shared<T>(query: () => Promise<T>): () => Promise<T> {
+  let running: Promise<unknown> = Promise.resolve();
+  let next: Promise<T> | null = null;
+  return () =>
+    (next ??= running.then(() => {
+      next = null;
+      const result = query();
+      running = result.catch(() => {});
+      return result;
+    }));
+}

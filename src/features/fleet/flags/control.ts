@@ -1,0 +1,83 @@
+/** Listing and changing feature flags: the methods of a fleet and of its clients, and the requests behind them. */
+import { randomUUID } from 'node:crypto';
+import { checkArgument, checkOptions, is, type OptionRule } from '../../../kernel/index.ts';
+import { loginName } from '../../flow/approval-signature.ts';
+import { aFlagValue, aValueOf, type FeatureFlag, type FlagValue } from '../../flow/flag.ts';
+import type { FlagChange, FlagSetting } from '../core/index.ts';
+import { declaredFlag, fits, nameOfFlag } from './read.ts';
+import type { FlagStore } from './store.ts';
+
+/** A feature flag and what it is set to. */
+export interface FlagStatus extends FeatureFlag {
+  /** Null while the flag has its default. */
+  readonly setting: FlagSetting | null;
+  /** The flag's definition has changed and no longer accepts the setting, so handlers get the default. */
+  readonly ignored: boolean;
+}
+
+/** The options of `setFlag`. `resetFlag` takes them too, except `percent`. */
+export interface SetFlagOptions {
+  /** The share of keys that get the value, from 0 to 100. The others get the default. Default: 100. */
+  readonly percent?: number;
+  /** Why, for the ledger. At most 1,000 characters. */
+  readonly reason?: string;
+  /** Who, for the ledger. It is not verified. Default: the login name. */
+  readonly by?: string;
+}
+
+/** The methods for feature flags that a running fleet and its clients have. */
+export interface FlagControl {
+  /** The fleet's flags, in the order of their definition. */
+  flags(): Promise<readonly FlagStatus[]>;
+  /** Sets a flag. Resolves once that is durable; every later `ctx.flag` on any node then sees it. */
+  setFlag<T extends FlagValue>(flag: FeatureFlag<T> | string, value: NoInfer<T>, options?: SetFlagOptions): Promise<void>;
+  /** Restores the default of a flag. */
+  resetFlag(flag: FeatureFlag | string, options?: Omit<SetFlagOptions, 'percent'>): Promise<void>;
+}
+
+export type FlagRequest = { readonly op: 'flags' } | { readonly op: 'flag'; readonly change: FlagChange; readonly token: string };
+
+export function flagControl(request: (asked: FlagRequest) => Promise<unknown>): FlagControl {
+  const change = async (flag: string, value: FlagValue | null, options: SetFlagOptions): Promise<void> => {
+    const { percent = 100, reason = '', by = loginName() } = options;
+    await request({ op: 'flag', change: { flag, value, percent, reason, by }, token: randomUUID() });
+  };
+  return {
+    flags: () => request({ op: 'flags' }) as Promise<readonly FlagStatus[]>,
+    async setFlag(flag, value, options = {}) {
+      checkArgument('setFlag', 'value', value, aFlagValue);
+      checkOptions<SetFlagOptions>('setFlag', options, { percent: is.number(0, 100), ...AUTHOR_RULES });
+      await change(nameOfFlag('setFlag', flag), value, options);
+    },
+    async resetFlag(flag, options = {}) {
+      checkOptions('resetFlag', options, AUTHOR_RULES);
+      await change(nameOfFlag('resetFlag', flag), null, options);
+    },
+  };
+}
+
+/** Runs in the fleet, whose own definition decides what a flag accepts. */
+export async function answerFlags(flags: readonly FeatureFlag[], store: FlagStore, request: FlagRequest): Promise<unknown> {
+  if (request.op === 'flag') {
+    const flag = declaredFlag('setFlag', flags, request.change.flag);
+    checkArgument(`flag ${flag.name}`, 'value', request.change.value, is.nullable(aValueOf(flag)));
+    return store.change(request.change, request.token);
+  }
+  const settings = await store.read();
+  return flags.map((flag): FlagStatus => {
+    const setting = settings.get(flag.name);
+    return {
+      ...flag,
+      setting: setting === undefined ? null : { ...setting },
+      ignored: setting !== undefined && !fits(flag, setting),
+    };
+  });
+}
+
+function textOf(min: number, max: number): OptionRule {
+  const test = (value: unknown): boolean =>
+    typeof value === 'string' && value.length >= min && value.length <= max && value.isWellFormed();
+  return is.rule(`a string of ${min} to ${max} characters`, test);
+}
+
+const AUTHOR_RULES = { reason: textOf(0, 1_000), by: textOf(1, 200) };

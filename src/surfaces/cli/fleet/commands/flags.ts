@@ -1,0 +1,67 @@
+/** `skein flags`: lists, sets and resets the feature flags of a running fleet. */
+import { clientOf } from '../../../../features/fleet/client.ts';
+import type { FlagStatus } from '../../../../features/fleet/index.ts';
+import { type Parsed, usage } from '../../../shared/flags.ts';
+import { emit, type ExitCode, fail, type Surface, wantsJson } from '../../../shared/surface.ts';
+import { clean } from '../../../shared/terminal.ts';
+import { withFleet } from '../running-fleet.ts';
+
+const NUMBER = /^[+-]?(?:\d+\.?\d*|\.\d+)(?:e[+-]?\d+)?$/i;
+const BOOLEANS = new Map(Object.entries({ true: true, on: true, yes: true, false: false, off: false, no: false }));
+const FORMS = new Map([
+  ['list', { words: [], options: [] }],
+  ['set', { words: ['NAME', 'VALUE'], options: ['percent', 'reason'] }],
+  ['reset', { words: ['NAME'], options: ['reason'] }],
+]);
+
+export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
+  const [action = 'list', name = '', word = ''] = flags.words;
+  const [percent, reason] = [flags.text('percent')?.replace(/%$/, '') ?? '100', flags.text('reason') ?? ''];
+  const mistake = findMistake(action, flags, percent);
+  if (mistake !== null) return fail(surface, wantsJson(surface, flags.on('json')), usage(mistake, 'skein help flags').problem);
+  return withFleet('flags', flags, surface, async (connection, json) => {
+    const client = clientOf(connection);
+    if (action === 'reset') await client.resetFlag(name, { reason });
+    if (action === 'set') {
+      const flag = (await client.flags()).find((one) => one.name === name);
+      await client.setFlag(name, valueOf(word, typeof flag?.default), { percent: Number(percent), reason });
+    }
+    const shown = (await client.flags()).filter((flag) => action === 'list' || flag.name === name);
+    emit(surface, json, { schema: 'skein.flags.v1', fleet: client.name, flags: shown }, () =>
+      shown.length === 0
+        ? [`the fleet ${client.name} has no flags: list them in fleet({ flags })`]
+        : shown.flatMap(describe).map(clean),
+    );
+    return 0;
+  });
+}
+
+function findMistake(action: string, flags: Parsed, percent: string): string | null {
+  const form = FORMS.get(action);
+  if (form === undefined) return `skein flags has no subcommand "${action}": use list, set or reset`;
+  if (flags.words.slice(1).length !== form.words.length) return `expected: ${['skein flags', action, ...form.words].join(' ')}`;
+  const misplaced = ['percent', 'reason'].find((one) => flags.text(one) !== null && !form.options.includes(one));
+  if (misplaced !== undefined) return `--${misplaced} does not apply to skein flags ${action}`;
+  const isPercent = NUMBER.test(percent) && Number(percent) >= 0 && Number(percent) <= 100;
+  return isPercent ? null : `--percent must be a number from 0 to 100, got "${percent}"`;
+}
+
+/** A word that is not of the flag's type stays text, which the fleet refuses with the flag's own rule. */
+function valueOf(word: string, type: string): FlagStatus['default'] {
+  if (type === 'boolean') return BOOLEANS.get(word.toLowerCase()) ?? word;
+  return type === 'number' && NUMBER.test(word) ? Number(word) : word;
+}
+
+function describe({ name, default: standard, description, setting, ignored }: FlagStatus): string[] {
+  const about = description === undefined ? [] : [`  ${description}`];
+  const fallback = JSON.stringify(standard);
+  if (setting === null) return [`${name} = ${fallback} (default)`, ...about];
+  const { percent, by, reason, at } = setting;
+  const value = JSON.stringify(setting.value);
+  const state = ignored
+    ? `${fallback} (default), because the flag no longer accepts ${value}`
+    : percent === 100
+      ? `${value} (default: ${fallback})`
+      : `${value} for ${percent} % of keys, else ${fallback} (default)`;
+  return [`${name} = ${state}`, ...about, `  set by ${by} at ${new Date(at).toISOString()}${reason === '' ? '' : `: ${reason}`}`];
+}
