@@ -1,18 +1,28 @@
-/** An agent's card, from the user's choice of that agent. */
+/** An agent's card and the hash of its definition, from the user's choice of that agent. */
 import { Capability, CAPABILITIES_MAX } from '../../../contracts/work/reputation.ts';
 import type { work } from '../../../contracts/index.ts';
+import { sha256Hex } from '../../../kernel/index.ts';
 import { refuse } from '../../../platform/problem.ts';
 import type { Outcome } from '../../../platform/types.ts';
 import type { AgentChoice } from '../types.ts';
 
 const DESCRIPTION_MAX = 500;
+const CAPABILITY = new RegExp((Capability as { pattern?: string }).pattern!);
+
+export function isCapability(label: unknown): boolean {
+  return typeof label === 'string' && CAPABILITY.test(label);
+}
+
+/** A hash, because a command line can hold a secret and a reputation outlives its runs. Price, limits and card are not part of it. */
+export function definitionOf({ spec, args }: Pick<AgentChoice, 'spec' | 'args'>): string {
+  return sha256Hex(JSON.stringify([spec.replace(/^sh:/, '').trim(), ...args])).slice(0, 16);
+}
 
 /** The `card` field of the agent's specification; empty if the agent declares nothing. */
 export function cardOf({ name, capabilities = [], description = '' }: AgentChoice): Outcome<Pick<work.AgentSpec, 'card'>> {
   const invalid = (what: string, next: string): Outcome<never> => refuse('usage', `agent ${name}: ${what}`, [], next);
   const labels = [...new Set(capabilities.map((label) => String(label).toLowerCase()))];
-  const pattern = new RegExp((Capability as { pattern?: string }).pattern!);
-  const wrong = labels.find((label) => !pattern.test(label));
+  const wrong = labels.find((label) => !isCapability(label));
   if (wrong !== undefined)
     return invalid(`${JSON.stringify(wrong)} is not a valid capability`, 'use up to 64 letters, digits and + # . _ / -');
   if (labels.length > CAPABILITIES_MAX)

@@ -1,0 +1,97 @@
+/**
+ * What is learned from runs. It is derived from their records on every read, so a crash or a concurrent run cannot count anything twice.
+ * Before a run is dropped, its extract is written to a file of its own.
+ */
+import { existsSync } from 'node:fs';
+import { mkdir, readdir, readFile, rename, rm, writeFile } from 'node:fs/promises';
+import { randomUUID } from 'node:crypto';
+import { dirname, join } from 'node:path';
+import { messageOf } from '../../../kernel/errors.ts';
+import { StoreError } from '../../../ports/store.ts';
+import { NewerFormatError } from '../../../runtime/embedded/format-version.ts';
+import type { Places } from '../../../runtime/embedded/places.ts';
+import { EmptyStoreError, readStore } from '../../../runtime/embedded/store/reading.ts';
+import { viewOf } from '../projection.ts';
+import type { RunView } from '../types.ts';
+
+const FORMAT = 1;
+/** Older evidence has decayed to 0.02 % of its weight. */
+export const KEPT_MS: number = 365 * 86_400_000;
+const EXTRACT_FILE = /^(\d{1,15})-[1-9]\d{0,8}\.json$/;
+
+export interface Found<T> {
+  readonly items: readonly T[];
+  /** One line for each file that was left out, with the cause. */
+  readonly unreadable: readonly string[];
+}
+
+/** The runs that still have a store, live ones included, oldest first. */
+export async function storedViews(places: Places): Promise<Found<RunView>> {
+  const names = await readdir(join(places.home, 'runs')).catch(() => [] as string[]);
+  const runs = names.filter((name) => /^[1-9]\d{0,8}$/.test(name)).toSorted((a, b) => Number(a) - Number(b));
+  const unreadable: string[] = [];
+  const items = runs.flatMap((run) => {
+    try {
+      return viewOf(readStore(places.store(run)).records) ?? [];
+    } catch (error) {
+      if (!(error instanceof StoreError)) throw error;
+      if (!(error instanceof EmptyStoreError) && existsSync(places.store(run))) unreadable.push(`run ${run}: ${error.message}`);
+      return [];
+    }
+  });
+  return { items, unreadable };
+}
+
+/** Stores the extract of a run whose last evidence is from `at`, and deletes extracts that have expired. */
+export async function writeExtract(directory: string, run: string, at: number, extract: object): Promise<void> {
+  await writeRecord(join(directory, `${at}-${run}.json`), extract);
+  const expired = (await readdir(directory)).filter((name) => isExpired(name, Date.now()));
+  await Promise.all(expired.map((name) => rm(join(directory, name), { force: true })));
+}
+
+/** Oldest first. Read them after the stores: a run that is dropped in between is then in one or the other. */
+export async function readExtracts<T>(directory: string, isValid: (value: unknown) => value is T): Promise<Found<T>> {
+  return readRecords(directory, (name) => EXTRACT_FILE.test(name) && !isExpired(name, Date.now()), isValid);
+}
+
+/** Atomic and durable, because the source of the record may be deleted next. */
+export async function writeRecord(path: string, record: object): Promise<void> {
+  await mkdir(dirname(path), { recursive: true, mode: 0o700 });
+  const beside = `${path}.${randomUUID()}`;
+  try {
+    await writeFile(beside, JSON.stringify({ format: FORMAT, ...record }), { flush: true, mode: 0o600 });
+    await rename(beside, path);
+  } finally {
+    await rm(beside, { force: true });
+  }
+}
+
+export async function readRecords<T>(
+  directory: string,
+  isWanted: (name: string) => boolean,
+  isValid: (value: unknown) => value is T,
+): Promise<Found<T>> {
+  const [items, unreadable]: [T[], string[]] = [[], []];
+  const names = await readdir(directory).catch((error: NodeJS.ErrnoException) => {
+    if (error.code !== 'ENOENT') unreadable.push(`${directory}: ${error.message}`);
+    return [];
+  });
+  for (const name of names.filter(isWanted).toSorted()) {
+    const path = join(directory, name);
+    try {
+      // oxlint-disable-next-line no-await-in-loop -- there can be more files than descriptors
+      const value: unknown = JSON.parse(await readFile(path, 'utf8'));
+      const { format = 0 } = (value ?? {}) as { readonly format?: number };
+      if (format > FORMAT) throw new NewerFormatError('it', format, FORMAT);
+      if (!isValid(value)) throw new Error('it is damaged');
+      items.push(value);
+    } catch (error) {
+      if ((error as NodeJS.ErrnoException).code !== 'ENOENT') unreadable.push(`${path}: ${messageOf(error)}`);
+    }
+  }
+  return { items, unreadable };
+}
+
+function isExpired(name: string, now: number): boolean {
+  return Number(EXTRACT_FILE.exec(name)?.[1] ?? now) < now - KEPT_MS;
+}

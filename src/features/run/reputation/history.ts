@@ -1,0 +1,133 @@
+/** Reduces the records of a run to what they show about its agents. Pure. */
+import type { work } from '../../../contracts/index.ts';
+import { sha256Hex } from '../../../kernel/index.ts';
+import { verdictOf } from '../core/attempt-verdict.ts';
+import { commitMessage } from '../core/landing/commit-message.ts';
+import type { RunView } from '../types.ts';
+import { isCapability } from './card.ts';
+import { creditOf } from './credit.ts';
+
+/** This is stored when a run is dropped. */
+export interface RunHistory {
+  readonly run: string;
+  readonly startedAt: number;
+  readonly baseBranch: string | null;
+  readonly agents: readonly RecordedAgent[];
+  readonly attempts: readonly AttemptHistory[];
+}
+
+export type RecordedAgent = Pick<work.AgentSpec, 'name' | 'definition' | 'card' | 'attemptPrice'>;
+
+/** An attempt that ended with a verdict, or whose sound change lost to a rival's. */
+export interface AttemptHistory {
+  /** The same in a run and in its forks. */
+  readonly id: string;
+  readonly task: string;
+  readonly agent: string;
+  readonly at: number;
+  readonly verdict: 'success' | 'failure' | null;
+  /** The agent's first such attempt at this task. */
+  readonly isFirst: boolean;
+  /** Other agents that had failed at this task before this attempt. */
+  readonly after: readonly string[];
+  readonly capabilities: readonly string[];
+  readonly cost: number | null;
+  readonly landing?: Landing;
+}
+
+export interface Landing {
+  readonly commit: string;
+  /** The values of the commit's `Skein-Run` and `Skein-Task` trailers. */
+  readonly key: string;
+  readonly subject: string;
+  /** The commit was authored between this time and the end of the attempt. */
+  readonly since: number;
+  /** Each agent's Shapley share of the task. The shares sum to 1. */
+  readonly shares: readonly { readonly agent: string; readonly share: number }[];
+  /** Ids of the landed attempts of the tasks that it depends on. */
+  readonly builtOn: readonly string[];
+}
+
+export function historyOf({ run, tasks }: RunView): RunHistory {
+  const landedIds = new Map(
+    tasks.flatMap((task) => {
+      const landed = task.attempts.find(({ outcome }) => outcome === 'landed');
+      return landed === undefined ? [] : [[task.spec.id, attemptId(run, task, landed)] as const];
+    }),
+  );
+  const attempts = tasks.flatMap((task) => {
+    const [tried, failed] = [new Set<string>(), new Set<string>()];
+    return task.attempts.flatMap((attempt): AttemptHistory[] => {
+      const { agent, outcome, cost } = attempt;
+      const verdict = verdictOf(attempt);
+      if (verdict === null && outcome !== 'outscored') return [];
+      const entry: AttemptHistory = {
+        id: attemptId(run, task, attempt),
+        task: task.spec.id,
+        agent,
+        at: attempt.endedAt ?? attempt.startedAt,
+        verdict,
+        isFirst: !tried.has(agent),
+        after: [...failed].filter((other) => other !== agent),
+        capabilities: task.spec.capabilities ?? [],
+        cost,
+        ...(verdict === 'success' ? { landing: landingOf(run, task, attempt, landedIds) } : {}),
+      };
+      tried.add(agent);
+      if (verdict === 'failure') failed.add(agent);
+      return [entry];
+    });
+  });
+  const { run: number, baseBranch = null, agents } = run.spec;
+  return { run: number, startedAt: run.startedAt, baseBranch, agents: agents.map(recordedAgent), attempts };
+}
+
+/** Checks the fields whose damage would stop the scoring or make a score invalid. */
+export function isRunHistory(value: unknown): value is RunHistory {
+  const isAmount = (amount: unknown): boolean => typeof amount === 'number' && amount >= 0 && amount <= Number.MAX_SAFE_INTEGER;
+  const areTexts = (texts: readonly unknown[]): boolean => texts.every((text) => typeof text === 'string');
+  const isLanding = ({ commit, key, subject, since, shares, builtOn }: Landing): boolean =>
+    areTexts([commit, key, subject, ...builtOn]) && isAmount(since) && shares.every(({ share }) => isAmount(share));
+  const isAttempt = ({ id, task, agent, at, after, capabilities, cost, landing }: AttemptHistory): boolean =>
+    areTexts([id, task, agent, ...after]) &&
+    capabilities.every(isCapability) &&
+    [at, cost === null ? 0 : cost].every(isAmount) &&
+    (landing === undefined || isLanding(landing));
+  try {
+    const { run, startedAt, agents, attempts } = value as RunHistory;
+    return areTexts([run, ...agents.map(({ name }) => name)]) && isAmount(startedAt) && attempts.every(isAttempt);
+  } catch {
+    return false; // a list or an object is missing
+  }
+}
+
+/** A fork copies these fields, and a later run that reuses the number has other times. */
+export function attemptId(run: work.RunRecord, task: work.TaskRecord, attempt: work.AttemptRecord): string {
+  return sha256Hex(JSON.stringify([run.startedAt, task.spec.id, attempt.fence, attempt.agent, attempt.startedAt])).slice(0, 20);
+}
+
+function recordedAgent({ name, definition, card, attemptPrice }: work.AgentSpec): RecordedAgent {
+  return { name, attemptPrice, ...(definition === undefined ? {} : { definition }), ...(card === undefined ? {} : { card }) };
+}
+
+function landingOf(
+  run: work.RunRecord,
+  task: work.TaskRecord,
+  attempt: work.AttemptRecord,
+  landedIds: ReadonlyMap<string, string>,
+): Landing {
+  const message = commitMessage({ run: run.spec, task: task.spec, attempt });
+  // Without a judge the task is a single item, which the landed change covers.
+  const { items, shares } = creditOf({ tasks: [task] });
+  return {
+    commit: task.commit ?? '',
+    key: `${run.spec.run} ${/^Skein-Task: (.*)$/m.exec(message)![1]}`,
+    subject: message.split('\n', 1)[0]!,
+    since: attempt.startedAt,
+    shares:
+      items === 0
+        ? [{ agent: attempt.agent, share: 1 }]
+        : shares.flatMap(({ agent, share }) => (share > 0 ? [{ agent, share: share / items }] : [])),
+    builtOn: task.spec.needs.flatMap((need) => landedIds.get(need) ?? []),
+  };
+}

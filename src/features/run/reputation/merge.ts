@@ -1,0 +1,58 @@
+/** Merges the histories of runs into one list that has each attempt once, and decides which attempts belong to the same agent. Pure. */
+import { KEPT_MS } from './archive.ts';
+import type { AttemptHistory, RecordedAgent, RunHistory } from './history.ts';
+import type { LandedChange } from './reverts.ts';
+
+/** Every agent in it is named by its identity. */
+export interface MergedAttempt extends AttemptHistory {
+  readonly run: string;
+  readonly name: string;
+}
+
+export interface MergeOptions {
+  /** Agents as they are defined now. */
+  readonly present: readonly RecordedAgent[];
+  /** By name: attempts that ended until this time do not count. */
+  readonly resets: ReadonlyMap<string, number>;
+  readonly now: number;
+}
+
+/** A name with another command or model is another agent. */
+export function identityOf({ name, definition = '' }: Pick<RecordedAgent, 'name' | 'definition'>): string {
+  return `${definition} ${name}`;
+}
+
+/** `runs` are oldest first, and a run comes before its forks. */
+export function mergeHistories(
+  runs: readonly RunHistory[],
+  { present, resets, now }: MergeOptions,
+): { readonly attempts: readonly MergedAttempt[]; readonly changes: readonly LandedChange[] } {
+  // Earlier versions recorded no definition. Their attempts go to the first one that is known for the name.
+  const firstDefined = new Map<string, RecordedAgent>();
+  for (const agent of [...runs.flatMap(({ agents }) => agents), ...present])
+    if (agent.definition !== undefined && !firstDefined.has(agent.name)) firstDefined.set(agent.name, agent);
+  const attempts = new Map<string, MergedAttempt>();
+  const changes: LandedChange[] = [];
+  for (const { run, agents, attempts: recorded } of runs) {
+    const defined = new Map(agents.flatMap((agent) => (agent.definition === undefined ? [] : [[agent.name, agent] as const])));
+    const identity = (name: string): string => identityOf(defined.get(name) ?? firstDefined.get(name) ?? { name });
+    for (const attempt of recorded) {
+      const { id, agent, at, after, landing } = attempt;
+      const counts = (name: string): boolean => at > Math.max(now - KEPT_MS, resets.get(name) ?? 0);
+      if (!counts(agent)) continue;
+      const shares = landing?.shares.flatMap((each) => (counts(each.agent) ? [{ ...each, agent: identity(each.agent) }] : []));
+      if (!attempts.has(id))
+        attempts.set(id, {
+          ...attempt,
+          run,
+          name: agent,
+          agent: identity(agent),
+          after: after.filter(counts).map(identity),
+          ...(landing === undefined ? {} : { landing: { ...landing, shares: shares! } }),
+        });
+      // A fork may have landed the same attempt as another commit.
+      if (landing !== undefined && attempts.get(id)!.landing !== undefined) changes.push({ ...landing, id, at });
+    }
+  }
+  return { attempts: [...attempts.values()], changes };
+}

@@ -1,0 +1,120 @@
+/**
+ * Finds the landed changes that were reverted later, from the commit messages that `git revert` writes. A change is recognised by its
+ * commit or by its trailers, which survive a rebase, a cherry-pick and a squash.
+ */
+import { type GitIo, git, gitOk, repositoryAt } from '../../../runtime/embedded/repository/git.ts';
+import { keysIn, type Logged, logOf } from '../../../runtime/embedded/repository/landing.ts';
+import type { Landing } from './history.ts';
+
+export interface LandedChange extends Landing {
+  /** The id of its attempt. */
+  readonly id: string;
+  readonly at: number;
+}
+
+export interface Revert {
+  readonly commit: string;
+  readonly at: number;
+}
+
+/** By id: whether a commit applies a change (true) or takes it back (false). */
+type Effects = Map<string, boolean>;
+
+const REVERTS = /^[ *]*This reverts commit ([0-9a-f]{7,64})\b(?:[^\n]*, reversing\s+changes made to ([0-9a-f]{7,64})\b)?/gm;
+const REVERT_SUBJECT = /^Revert "(.+?)(?: \(#\d+\))?"$/;
+/** Git's dates are in whole seconds. */
+const ROUNDING_MS = 1000;
+const CLOCK_SKEW_MS = 86_400_000;
+
+/** The changes that are reverted now on HEAD or on one of `branches`, locally or on a remote. Throws `ActivityError` if git fails. */
+export async function findReverts(
+  io: GitIo,
+  top: string,
+  changes: readonly LandedChange[],
+  branches: readonly string[],
+): Promise<ReadonlyMap<string, Revert>> {
+  const reverts = new Map<string, Revert>();
+  if (changes.length === 0) return reverts;
+  const patterns = branches.flatMap((branch) => [`refs/heads/${branch}`, `refs/remotes/*/${branch}`]);
+  const [repository, head, refs] = await Promise.all([
+    repositoryAt(io, top),
+    git(io, ['rev-parse', '--verify', '--quiet', 'HEAD'], { cwd: top, asUser: true }),
+    patterns.length === 0 ? '' : gitOk(io, ['for-each-ref', '--format=%(objectname)', ...patterns], { cwd: top, asUser: true }),
+  ]);
+  const tips = [...new Set(`${head.out}\n${refs}`.split('\n'))].filter((tip) => tip !== '');
+  if (tips.length === 0) return reverts;
+  const since = changes.reduce((oldest, change) => Math.min(oldest, change.since), Infinity) - CLOCK_SKEW_MS;
+  const greps = ['Skein-Task: ', 'This reverts commit ', '^Revert "'].map((pattern) => `--grep=${pattern}`);
+  const commits = await logOf(io, repository, ['--date-order', `--max-age=${Math.floor(since / 1000)}`, ...greps, ...tips]);
+  const history = new ChangeHistory(changes, async (range) => {
+    const listed = await git(io, ['rev-list', range, '--'], { cwd: top, asUser: true });
+    return listed.code === 0 ? listed.out.trim().split('\n').toReversed() : []; // the merge was rewritten and is gone
+  });
+  for (const commit of commits) {
+    // oxlint-disable-next-line no-await-in-loop -- a commit's effects depend on those of earlier commits
+    for (const [id, isApplied] of await history.add(commit)) {
+      if (isApplied) reverts.delete(id);
+      else if (!reverts.has(id)) reverts.set(id, { commit: commit.commit, at: Number(commit.authored) * 1000 });
+    }
+  }
+  return reverts;
+}
+
+class ChangeHistory {
+  readonly #byKey: ReadonlyMap<string, readonly LandedChange[]>;
+  readonly #byCommit = new Map<string, Effects>();
+  readonly #bySubject = new Map<string, Effects>();
+  readonly #commitsIn: (range: string) => Promise<readonly string[]>;
+
+  constructor(changes: readonly LandedChange[], commitsIn: (range: string) => Promise<readonly string[]>) {
+    this.#byKey = Map.groupBy(changes, ({ key }) => key);
+    this.#commitsIn = commitsIn;
+    for (const { id, commit } of changes) this.#byCommit.set(commit, new Map([[id, true]]));
+  }
+
+  /** Takes the commits oldest first, and returns the effects of each. */
+  async add(commit: Logged): Promise<Effects> {
+    const effects: Effects = new Map(this.#byCommit.get(commit.commit));
+    for (const key of keysIn(commit.message)) {
+      const change = this.#original(key, commit);
+      if (change !== undefined) effects.set(change.id, true);
+    }
+    for (const [id, wasApplied] of await this.#reverted(commit)) effects.set(id, !wasApplied);
+    if (effects.size === 0) return effects;
+    this.#byCommit.set(commit.commit, effects);
+    this.#bySubject.set(subjectOf(commit), effects);
+    return effects;
+  }
+
+  /** Run numbers and task ids repeat, so the author date or the subject has to match as well. */
+  #original(key: string, { authored, message }: Logged): LandedChange | undefined {
+    const at = Number(authored) * 1000;
+    const earlier = (this.#byKey.get(key) ?? []).filter(({ since }) => since < at + ROUNDING_MS);
+    const latest = earlier.toSorted((a, b) => a.since - b.since);
+    return latest.findLast((change) => at <= change.at || message.includes(change.subject));
+  }
+
+  /** The combined effects of the commits that this one reverts. */
+  async #reverted(commit: Logged): Promise<Effects> {
+    const named = [...commit.message.matchAll(REVERTS)];
+    const ranges = await Promise.all(
+      named.map(async ([, target, mainline]) => (mainline === undefined ? [target!] : this.#commitsIn(`${mainline}..${target}`))),
+    );
+    const known = ranges.flat().flatMap((target) => this.#effectsOf(target) ?? []);
+    if (known.length > 0) return new Map(known.flatMap((effects) => [...effects]));
+    // A rebase leaves the old id in the message, and a hosting service may name the pull request instead.
+    const [, subject = ''] = REVERT_SUBJECT.exec(subjectOf(commit)) ?? [];
+    return this.#bySubject.get(subject) ?? new Map();
+  }
+
+  #effectsOf(commit: string): Effects | undefined {
+    if (commit.length >= 40) return this.#byCommit.get(commit);
+    for (const [full, effects] of this.#byCommit) if (full.startsWith(commit)) return effects;
+    return undefined;
+  }
+}
+
+/** Without the number that a hosting service appends when it squashes. */
+function subjectOf({ message }: Logged): string {
+  return message.split('\n', 1)[0]!.replace(/ \(#\d+\)$/, '');
+}

@@ -1,0 +1,198 @@
+/**
+ * Reputation as a pure function of the history and the time. The score is mostly SHARP credit, which adds the accuracy of an agent's
+ * first attempts, its Shapley contribution and its cost efficiency. EigenTrust has a small weight, because peers can collude and checks
+ * cannot.
+ */
+import type { work } from '../../../contracts/index.ts';
+import { CAPABILITIES_MAX } from '../../../contracts/work/reputation.ts';
+import { eigenTrust } from '../../../trust/eigen-trust.ts';
+import type { AttemptHistory } from './history.ts';
+import type { Revert } from './reverts.ts';
+import type { AgentReputation } from './types.ts';
+
+export const WEIGHTS: AgentReputation['parts'] = { accuracy: 0.5, contribution: 0.25, efficiency: 0.15, trust: 0.1 };
+export const HALF_LIFE_DAYS = 30;
+/** A task that another agent has failed at is probably hard. */
+const HARD_FAILURE = 0.25;
+/** A high restart probability limits how much trust a group can pass around among its members. */
+const RESTART = 0.5;
+const DAY_MS = 86_400_000;
+
+interface Tally {
+  successes: number;
+  failures: number;
+}
+
+/** Decayed sums, except for the whole counts at the end. */
+interface Sums extends Tally {
+  readonly capabilities: Map<string, Tally>;
+  tasks: number;
+  shares: number;
+  /** Over the attempts whose cost is known. */
+  readonly priced: { cost: number; attempts: number; landed: number };
+  /** By rated agent: changes that this one built on, minus tasks that it finished after the other had failed. */
+  readonly ratings: Map<string, number>;
+  readonly counts: { attempts: number; landed: number; reverted: number; builtOn: number; takenOver: number };
+}
+
+/** `attempts` holds each attempt once. Agents are told apart by the strings in it. */
+export function reputations(
+  attempts: readonly AttemptHistory[],
+  reverts: ReadonlyMap<string, Revert>,
+  now: number,
+): ReadonlyMap<string, AgentReputation> {
+  const sums = summed(attempts, reverts, now);
+  const trust = trustOf(sums);
+  const all = [...sums.values()];
+  const landed = total(all, ({ priced }) => priced.landed);
+  const usualCost = landed === 0 ? 0 : total(all, ({ priced }) => priced.cost) / landed;
+  return new Map([...sums].map(([agent, own]) => [agent, reputationOf(own, trust.get(agent)!, usualCost)]));
+}
+
+export function newReputation(): AgentReputation {
+  return reputationOf(emptySums(), 0.5, 0);
+}
+
+/** In the integers of the contract. Of more capabilities than it holds, those with the least evidence are left out. */
+export function standingOf(reputation: AgentReputation): work.AgentStanding {
+  const { capabilities, meanCost, landed, reverted, parts, score } = reputation;
+  const tally = ({ successes, failures }: Tally): Tally => ({
+    successes: thousandths(successes),
+    failures: thousandths(failures),
+  });
+  return {
+    ...tally(reputation),
+    capabilities: capabilities.slice(0, CAPABILITIES_MAX).map((each) => ({ name: each.name, ...tally(each) })),
+    meanCost,
+    landed,
+    reverted,
+    trust: thousandths(parts.trust),
+    score: thousandths(score),
+  };
+}
+
+function summed(attempts: readonly AttemptHistory[], reverts: ReadonlyMap<string, Revert>, now: number): Map<string, Sums> {
+  const sums = new Map<string, Sums>();
+  const of = (agent: string): Sums => sums.get(agent) ?? sums.set(agent, emptySums()).get(agent)!;
+  // In whole days, so that a score does not change between two commands.
+  const weightAt = (at: number): number => 0.5 ** (Math.max(0, Math.floor((now - at) / DAY_MS)) / HALF_LIFE_DAYS);
+  const authors = new Map(attempts.map(({ id, agent }) => [id, agent]));
+  for (const attempt of attempts) {
+    const { agent, verdict, isFirst, after, cost, landing } = attempt;
+    const [own, weight, revert] = [of(agent), weightAt(attempt.at), reverts.get(attempt.id)];
+    const stands = landing !== undefined && revert === undefined;
+    own.counts.attempts += 1;
+    if (isFirst) own.tasks += weight;
+    if (revert !== undefined) {
+      own.counts.reverted += 1;
+      count(own, attempt, 'failures', weightAt(revert.at));
+    } else if (isFirst && verdict === 'success') count(own, attempt, 'successes', weight);
+    else if (isFirst && verdict === 'failure') count(own, attempt, 'failures', after.length > 0 ? weight * HARD_FAILURE : weight);
+    if (cost !== null) {
+      own.priced.cost += cost * weight;
+      own.priced.attempts += weight;
+      if (stands) own.priced.landed += weight;
+    }
+    if (!stands) continue;
+    own.counts.landed += 1;
+    for (const { agent: other, share } of landing.shares) of(other).shares += share * weight;
+    const rate = (other: string, by: number): void => void own.ratings.set(other, (own.ratings.get(other) ?? 0) + by * weight);
+    for (const id of landing.builtOn) {
+      const author = authors.get(id);
+      if (author === undefined || author === agent || reverts.has(id)) continue;
+      rate(author, 1);
+      of(author).counts.builtOn += 1;
+    }
+    for (const other of after) {
+      rate(other, -1);
+      of(other).counts.takenOver += 1;
+    }
+  }
+  return sums;
+}
+
+function count(own: Sums, { capabilities }: AttemptHistory, field: keyof Tally, weight: number): void {
+  own[field] += weight;
+  for (const name of capabilities) {
+    const tally = own.capabilities.get(name) ?? { successes: 0, failures: 0 };
+    tally[field] += weight;
+    own.capabilities.set(name, tally);
+  }
+}
+
+/**
+ * The checks are the only pre-trusted peer. They rate every agent by its accuracy, and every agent gives them one rating in return.
+ * The result compares an agent's trust with what it would have if no agent rated another, so that accuracy is not counted twice.
+ */
+function trustOf(sums: ReadonlyMap<string, Sums>): ReadonlyMap<string, number> {
+  const agents = [...sums.keys()];
+  const checks = agents.length;
+  const index = new Map(agents.map((agent, i) => [agent, i]));
+  type Edge = readonly [from: number, to: number, value: number];
+  const verdicts = [...sums.values()].flatMap((own, i): Edge[] => [
+    [checks, i, accuracyOf(own)],
+    [i, checks, 1],
+  ]);
+  const ratings = [...sums.values()].flatMap((own, i) =>
+    [...own.ratings].map(([other, value]): Edge => [i, index.get(other)!, Math.max(0, value)]),
+  );
+  const solve = (edges: readonly Edge[]): Float64Array => {
+    const [from, to, value] = [edges.map(([i]) => i), edges.map(([, j]) => j), edges.map(([, , v]) => v)];
+    return eigenTrust({ peers: checks + 1, from, to, value, pretrust: [...agents.map(() => 0), 1] }, RESTART);
+  };
+  const [rated, unrated] = [solve([...verdicts, ...ratings]), solve(verdicts)];
+  return new Map(agents.map((agent, i) => [agent, rated[i]! / (rated[i]! + unrated[i]!)]));
+}
+
+/** Every part has a prior of 0.5, so that a few attempts move it only a little. */
+function reputationOf(own: Sums, trust: number, usualCost: number): AgentReputation {
+  const { successes, failures, tasks, shares, priced, counts } = own;
+  const ownCost = (priced.cost + usualCost) / (priced.landed + 1);
+  const parts = {
+    accuracy: accuracyOf(own),
+    contribution: Math.min(1, (shares + 1) / (tasks + 2)),
+    efficiency: usualCost === 0 ? 0.5 : usualCost / (usualCost + ownCost),
+    trust,
+  };
+  const score = total(Object.keys(parts) as (keyof typeof parts)[], (part) => parts[part] * WEIGHTS[part]);
+  return {
+    score,
+    parts,
+    successes,
+    failures,
+    capabilities: [...own.capabilities]
+      .map(([name, tally]) => ({ name, ...tally }))
+      .toSorted((a, b) => b.successes + b.failures - a.successes - a.failures || (a.name < b.name ? -1 : 1)),
+    tasks,
+    shares,
+    meanCost: priced.attempts === 0 ? null : Math.round(priced.cost / priced.attempts),
+    costPerLanded: priced.landed === 0 ? null : Math.round(priced.cost / priced.landed),
+    ...counts,
+  };
+}
+
+/** The mean of the Beta posterior with a uniform prior. */
+function accuracyOf({ successes, failures }: Tally): number {
+  return (successes + 1) / (successes + failures + 2);
+}
+
+function emptySums(): Sums {
+  return {
+    successes: 0,
+    failures: 0,
+    capabilities: new Map(),
+    tasks: 0,
+    shares: 0,
+    priced: { cost: 0, attempts: 0, landed: 0 },
+    ratings: new Map(),
+    counts: { attempts: 0, landed: 0, reverted: 0, builtOn: 0, takenOver: 0 },
+  };
+}
+
+function total<T>(items: readonly T[], valueOf: (item: T) => number): number {
+  return items.reduce((sum, item) => sum + valueOf(item), 0);
+}
+
+function thousandths(value: number): number {
+  return Math.round(value * 1000);
+}

@@ -1,0 +1,23 @@
+/** Removes secrets from text that is about to be kept in a skill. It errs towards masking too much. */
+import { isSecretName } from '../../../runtime/embedded/environment/env.ts';
+import { secretsIn } from '../../../runtime/embedded/secrets/classify.ts';
+import { MASK, Masker } from '../../../runtime/embedded/secrets/masker.ts';
+
+const PRIVATE_KEY = /-----BEGIN [A-Z ]*PRIVATE KEY[^]*?(?:-----END [A-Z ]*-----|$(?![^]))/g;
+const SECRET_FILE =
+  /(?:^|\/)(?:\.env(?:\..*)?|\.(?:npm|net|pypi)rc|id_\w+|.*(?:secret|credential).*)$|\.(?:env|pem|key|p12|pfx|tfvars)$/i;
+
+/** Masks the values of secret variables in `env`, passwords in URLs and assignments, private keys, and words that look like tokens. */
+export function redacted(text: string, env: Readonly<Record<string, string | undefined>> = process.env): string {
+  const plain = text.replaceAll(PRIVATE_KEY, MASK);
+  const lines = plain.replaceAll(/['`]/g, '"').split('\n');
+  const words = plain.match(/[\w+=-]{16,}|[\w+/=-]{32,}/g) ?? [];
+  const found = [...lines, ...words].flatMap((value) => secretsIn(['TEXT'], { TEXT: value }));
+  const secrets = [...secretsIn(Object.keys(env).filter(isSecretName), env), ...found];
+  return secrets.length === 0 ? plain : new Masker(secrets).text(plain);
+}
+
+/** Nothing of such a file is quoted. */
+export function isSecretFile(path: string): boolean {
+  return SECRET_FILE.test(path);
+}

@@ -1,0 +1,119 @@
+/** `skein agents`: the card and reputation of each coding agent, the parts of one score, and resetting it. */
+import { HALF_LIFE_DAYS, WEIGHTS } from '../../../../features/run/reputation/score.ts';
+import type { AgentProfile } from '../../../../features/run/reputation/types.ts';
+import { type Parsed, usage } from '../../../shared/flags.ts';
+import { hint } from '../../../shared/nearest.ts';
+import { iso } from '../../../shared/summary.ts';
+import { emit, type ExitCode, fail, skeinFile, type Surface, wantsJson } from '../../../shared/surface.ts';
+import { type Cell, clean, money, plural, type Style, table, wrap } from '../../../shared/terminal.ts';
+import { definedAgents } from '../../config/config.ts';
+
+const ACTIONS = ['list', 'show', 'reset'];
+
+export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
+  const json = wantsJson(surface, flags.on('json'));
+  const wrong = (what: string, next: string): ExitCode => fail(surface, json, usage(what, next).problem);
+  const [action = 'list', name] = flags.words;
+  if (!ACTIONS.includes(action))
+    return wrong(
+      `skein agents has no subcommand "${action}"${hint(action, ACTIONS)}`,
+      'skein agents [list | show NAME | reset NAME]',
+    );
+  if (action === 'list' && name !== undefined) return wrong('skein agents list takes no name', 'skein agents show NAME');
+  if (action !== 'list' && name === undefined) return wrong(`skein agents ${action} needs the name of an agent`, 'skein agents');
+  const here = await surface.openFleet(surface.cwd);
+  if (!here.ok) return fail(surface, json, here.problem);
+  if (action === 'reset') {
+    const reset = await here.value.resetAgent(name!);
+    if (!reset.ok) return fail(surface, json, reset.problem);
+    const { attempts } = reset.value;
+    emit(surface, json, { schema: 'skein.agent-reset.v1', agent: name, attempts }, () => [
+      `agent ${clean(name!)} starts anew; no longer counted: ${plural(attempts, 'attempt')}`,
+    ]);
+    return 0;
+  }
+  const file = await skeinFile(here.value.repository);
+  if (!file.ok) return fail(surface, json, file.problem);
+  const listed = await here.value.agents(definedAgents(file.value));
+  if (!listed.ok) return fail(surface, json, listed.problem);
+  const { agents, unreadable } = listed.value;
+  const warnings = unreadable.map((line) => `not counted: ${clean(line)}`);
+  if (action === 'list') {
+    emit(surface, json, { schema: 'skein.agents.v1', agents: agents.map(documentOf), unreadable }, (style) => [
+      ...listText(agents, style),
+      ...warnings,
+    ]);
+    return 0;
+  }
+  const names = agents.map((each) => each.name);
+  const agent = agents.find((each) => each.name === name);
+  if (agent === undefined) return wrong(`there is no agent "${name}" in this repository${hint(name!, names)}`, 'skein agents');
+  emit(surface, json, { schema: 'skein.agent.v1', ...documentOf(agent), weights: WEIGHTS, unreadable }, (style) => [
+    ...detailText(agent, style),
+    ...warnings,
+  ]);
+  return 0;
+}
+
+function documentOf(agent: AgentProfile): object {
+  return { ...agent, resetAt: agent.resetAt === null ? null : iso(agent.resetAt) };
+}
+
+function listText(agents: readonly AgentProfile[], style: Style): string[] {
+  if (agents.length === 0) return ['no agents yet; define them in skein.yaml, or start one with skein run --agent'];
+  const head = ['agent', 'score', 'accuracy', 'landed', 'reverted', 'price', 'per landed', 'capabilities'];
+  const rows = agents.map(({ name, attemptPrice, capabilities, reputation }): Cell[] => [
+    { text: clean(name), tone: 'strong' },
+    { text: reputation.attempts === 0 ? 'new' : reputation.score.toFixed(2) },
+    { text: reputation.attempts === 0 ? '-' : reputation.parts.accuracy.toFixed(2) },
+    { text: String(reputation.landed) },
+    { text: String(reputation.reverted), tone: reputation.reverted > 0 ? 'alarm' : 'plain' },
+    { text: amount(attemptPrice) },
+    { text: amount(reputation.costPerLanded) },
+    { text: capabilities.join(', '), tone: 'dim' },
+  ]);
+  return table(style, [head.map((text): Cell => ({ text, tone: 'dim' })), ...rows], [7, 0], 0);
+}
+
+function detailText(agent: AgentProfile, style: Style): string[] {
+  const { name, description, capabilities, attemptPrice, reputation, reverts, otherAttempts, resetAt } = agent;
+  const { parts, successes, failures, shares, tasks, costPerLanded, meanCost, builtOn, takenOver } = reputation;
+  const reasons: Record<keyof typeof parts, string> = {
+    accuracy: `first attempts: ${decayed(successes)} passed, ${decayed(failures)} failed or reverted`,
+    contribution: `credited with ${decayed(shares)} of ${decayed(tasks)} tasks`,
+    efficiency: `${amount(costPerLanded)} per landed change, ${amount(meanCost)} per attempt`,
+    trust: `others built on ${plural(builtOn, 'change')}, took over ${plural(takenOver, 'task')}`,
+  };
+  const rows = (Object.keys(parts) as (keyof typeof parts)[]).map((part): Cell[] => [
+    { text: part },
+    { text: `${parts[part].toFixed(2)} x ${WEIGHTS[part].toFixed(2)}` },
+    { text: reasons[part], tone: 'dim' },
+  ]);
+  const counts = `${plural(reputation.attempts, 'attempt')}, ${reputation.landed} landed, ${reputation.reverted} reverted`;
+  const notes = [
+    ...reputation.capabilities.map((each) => `${each.name}: ${decayed(each.successes)} passed, ${decayed(each.failures)} failed`),
+    ...reverts.map(({ run, task, commit }) => `reverted by ${commit.slice(0, 8)}: task ${clean(task)} of run ${run}`),
+    ...(otherAttempts === 0 ? [] : [`not counted: ${plural(otherAttempts, 'attempt')} with another command or model`]),
+    ...(resetAt === null ? [] : [`reset on ${iso(resetAt).slice(0, 10)}`]),
+  ];
+  return [
+    style.paint('strong', clean(name)),
+    ...(description === '' ? [] : wrap(style, clean(description), 0)),
+    `capabilities: ${capabilities.join(', ') || 'none declared'}`,
+    `price: ${attemptPrice === null ? 'none declared' : `${money(attemptPrice)} per attempt`}`,
+    '',
+    `score ${reputation.score.toFixed(2)} (${counts})`,
+    ...table(style, rows, [2]),
+    ...(notes.length === 0 ? [] : ['', ...notes]),
+    '',
+    style.paint('dim', `Each part starts at 0.50. Evidence loses half its weight in ${HALF_LIFE_DAYS} days.`),
+  ];
+}
+
+function amount(micros: number | null): string {
+  return micros === null ? '-' : money(micros);
+}
+
+function decayed(count: number): string {
+  return String(Number(count.toFixed(2)));
+}
