@@ -18,7 +18,7 @@ export const AgentCard = Type.Object(
 export type AgentCard = Static<typeof AgentCard>;
 
 const Thousandths = Type.Integer({ minimum: 0, maximum: 1000 });
-/** Decayed counts of verdicts in thousandths: a verdict of today adds 1000. */
+/** Decayed counts of first attempts and reverts in thousandths: a verdict of today adds 1000. */
 const tally = { successes: Count, failures: Count };
 
 /** An agent's reputation when a session starts. It leaves out the run's own attempts, which the run has in its records. */
@@ -33,7 +33,7 @@ export const AgentStanding = Type.Object(
     landed: Count,
     /** Changes that landed and were reverted. Not decayed. */
     reverted: Count,
-    /** EigenTrust. 500 is the average, and the value of an agent that nobody has rated. */
+    /** EigenTrust. 500 if the ratings of other agents neither raise nor lower it. */
     trust: Thousandths,
     /** 500 for an agent without verdicts. */
     score: Thousandths,

@@ -2,7 +2,7 @@
  * Finds the landed changes that were reverted later, from the commit messages that `git revert` writes. A change is recognised by its
  * commit or by its trailers, which survive a rebase, a cherry-pick and a squash.
  */
-import { type GitIo, git, gitOk, repositoryAt } from '../../../runtime/embedded/repository/git.ts';
+import { type GitIo, git, type GitResult, gitOk, repositoryAt } from '../../../runtime/embedded/repository/git.ts';
 import { keysIn, type Logged, logOf } from '../../../runtime/embedded/repository/landing.ts';
 import type { Landing } from './history.ts';
 
@@ -19,6 +19,7 @@ export interface Revert {
 
 /** By id: whether a commit applies a change (true) or takes it back (false). */
 type Effects = Map<string, boolean>;
+type RunGit = (args: readonly string[]) => Promise<GitResult>;
 
 const REVERTS = /^[ *]*This reverts commit ([0-9a-f]{7,64})\b(?:[^\n]*, reversing\s+changes made to ([0-9a-f]{7,64})\b)?/gm;
 const REVERT_SUBJECT = /^Revert "(.+?)(?: \(#\d+\))?"$/;
@@ -46,10 +47,7 @@ export async function findReverts(
   const since = changes.reduce((oldest, change) => Math.min(oldest, change.since), Infinity) - CLOCK_SKEW_MS;
   const greps = ['Skein-Task: ', 'This reverts commit ', '^Revert "'].map((pattern) => `--grep=${pattern}`);
   const commits = await logOf(io, repository, ['--date-order', `--max-age=${Math.floor(since / 1000)}`, ...greps, ...tips]);
-  const history = new ChangeHistory(changes, async (range) => {
-    const listed = await git(io, ['rev-list', range, '--'], { cwd: top, asUser: true });
-    return listed.code === 0 ? listed.out.trim().split('\n').toReversed() : []; // the merge was rewritten and is gone
-  });
+  const history = new ChangeHistory(changes, (args) => git(io, args, { cwd: top, asUser: true }));
   for (const commit of commits) {
     // oxlint-disable-next-line no-await-in-loop -- a commit's effects depend on those of earlier commits
     for (const [id, isApplied] of await history.add(commit)) {
@@ -64,11 +62,11 @@ class ChangeHistory {
   readonly #byKey: ReadonlyMap<string, readonly LandedChange[]>;
   readonly #byCommit = new Map<string, Effects>();
   readonly #bySubject = new Map<string, Effects>();
-  readonly #commitsIn: (range: string) => Promise<readonly string[]>;
+  readonly #git: RunGit;
 
-  constructor(changes: readonly LandedChange[], commitsIn: (range: string) => Promise<readonly string[]>) {
+  constructor(changes: readonly LandedChange[], runGit: RunGit) {
     this.#byKey = Map.groupBy(changes, ({ key }) => key);
-    this.#commitsIn = commitsIn;
+    this.#git = runGit;
     for (const { id, commit } of changes) this.#byCommit.set(commit, new Map([[id, true]]));
   }
 
@@ -104,7 +102,18 @@ class ChangeHistory {
     if (known.length > 0) return new Map(known.flatMap((effects) => [...effects]));
     // A rebase leaves the old id in the message, and a hosting service may name the pull request instead.
     const [, subject = ''] = REVERT_SUBJECT.exec(subjectOf(commit)) ?? [];
-    return this.#bySubject.get(subject) ?? new Map();
+    const effects = this.#bySubject.get(subject);
+    if (effects === undefined) return new Map();
+    // If the named commit is in the history, it is somebody else's commit with the same subject.
+    const target = named[0]?.[1];
+    const isOther = target !== undefined && (await this.#git(['merge-base', '--is-ancestor', target, commit.commit])).code === 0;
+    return isOther ? new Map() : effects;
+  }
+
+  /** Oldest first. Empty if the range no longer exists. */
+  async #commitsIn(range: string): Promise<readonly string[]> {
+    const { code, out } = await this.#git(['rev-list', '--date-order', '--reverse', range, '--']);
+    return code === 0 ? out.split('\n').filter((commit) => commit !== '') : [];
   }
 
   #effectsOf(commit: string): Effects | undefined {

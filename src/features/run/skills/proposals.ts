@@ -7,6 +7,8 @@ import { mkdir, readdir, readFile, rename, writeFile } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
 import { refuse } from '../../../platform/problem.ts';
 import type { Outcome } from '../../../platform/types.ts';
+import { direct } from '../../../runtime/embedded/exec.ts';
+import { placesOf } from '../../../runtime/embedded/places.ts';
 import { writeWhole } from '../evidence/evidence.ts';
 import { examplesOf, type LessonSite, readLessons } from './lessons.ts';
 import { parseSkill, SKILL_NAME, skillName, skillText } from './skill-file.ts';
@@ -31,6 +33,10 @@ export interface SkillList {
   /** Proposals first, and the most frequent first. */
   readonly skills: readonly Skill[];
   readonly unreadable: readonly string[];
+}
+
+export function skillSite(repository: string): LessonSite {
+  return { io: { exec: direct }, repository, places: placesOf(repository) };
 }
 
 /** Writes the proposals that are new, and lists all. */
