@@ -8,6 +8,7 @@ import type { Outcome } from '../../../platform/types.ts';
 import { ActivityError } from '../../../runtime/embedded/activity.ts';
 import type { Places } from '../../../runtime/embedded/places.ts';
 import type { GitIo } from '../../../runtime/embedded/repository/git.ts';
+import { withStandings } from '../core/standings.ts';
 import type { AgentChoice, RunView } from '../types.ts';
 import { readExtracts, readRecords, storedViews, writeExtract, writeRecord } from './archive.ts';
 import { cardOf, definitionOf } from './card.ts';
@@ -69,6 +70,11 @@ export async function listAgents(site: ReputationSite, configured: readonly Agen
   );
   agents.sort((a, b) => b.reputation.score - a.reputation.score || (a.name < b.name ? -1 : 1));
   return { ok: true, value: { agents, unreadable } };
+}
+
+/** The agents of a new run, each with its standing. */
+export async function withReputations(site: ReputationSite, agents: readonly work.AgentSpec[]): Promise<work.AgentSpec[]> {
+  return withStandings(agents, await standingsOf(site, agents));
 }
 
 /** For a session that is about to start. `own` is the run that it resumes, whose attempts the core counts itself. */

@@ -3,8 +3,7 @@
  * first attempts, its Shapley contribution and its cost efficiency. EigenTrust has a small weight, because peers can collude and checks
  * cannot.
  */
-import type { work } from '../../../contracts/index.ts';
-import { CAPABILITIES_MAX } from '../../../contracts/work/reputation.ts';
+import { work } from '../../../contracts/index.ts';
 import { eigenTrust } from '../../../trust/eigen-trust.ts';
 import type { AttemptHistory } from './history.ts';
 import type { Revert } from './reverts.ts';
@@ -62,7 +61,7 @@ export function standingOf(reputation: AgentReputation): work.AgentStanding {
   });
   return {
     ...tally(reputation),
-    capabilities: capabilities.slice(0, CAPABILITIES_MAX).map((each) => ({ name: each.name, ...tally(each) })),
+    capabilities: capabilities.slice(0, work.CAPABILITIES_MAX).map((each) => ({ name: each.name, ...tally(each) })),
     meanCost,
     landed,
     reverted,
