@@ -208,7 +208,12 @@ export const OPENERS: Readonly<Record<string, Opener>> = {
       return [home, { home: `${home}/.skein` }];
     },
     unwrap: (opened: skein.Outcome<skein.Fleet>) => (opened.ok ? opened.value : Promise.reject(new Error(opened.problem.what))),
-    methods: { list: [], halt: [{ scope: 'run/1', reason: 'test' }], prune: [{ keep: 1, days: 1, dryRun: true }] },
+    methods: {
+      list: [],
+      agents: [[{ name: 'fix', spec: './fix.sh', args: [] }]],
+      halt: [{ scope: 'run/1', reason: 'test' }],
+      prune: [{ keep: 1, days: 1, dryRun: true }],
+    },
     omitted: { prepare: 'looks for agent programs', start: 'starts agent programs', publish: 'pushes', drill: 'starts programs' },
   },
 };

@@ -31,6 +31,12 @@ const newTask = is.shape({
   id: text,
 });
 const adding = is.optional(is.shape({ by: text, wait: is.boolean }));
+const choice: OptionRule = (value, name) => {
+  const { name: agent, spec, args, capabilities = [], description = '' } = (value ?? {}) as Record<string, unknown>;
+  const texts = is.listOf(text);
+  const wrong = text(agent, `${name}.name`) ?? text(spec, `${name}.spec`) ?? text(description, `${name}.description`);
+  return is.object(value, name) ?? wrong ?? texts(args, `${name}.args`) ?? texts(capabilities, `${name}.capabilities`);
+};
 
 /** In the order of the parameters. */
 const RULES: Readonly<Record<Method, Readonly<Record<string, OptionRule>>>> = {
@@ -70,6 +76,8 @@ const RULES: Readonly<Record<Method, Readonly<Record<string, OptionRule>>>> = {
   publish: { run, text: is.object, options },
   drop: { run, options: is.object },
   prune: { options: pruning },
+  agents: { configured: is.optional(is.listOf(choice)) },
+  resetAgent: { name: text },
 };
 
 export function withCheckedArguments(fleet: Fleet): Fleet {

@@ -74,6 +74,7 @@ function fleetAt(site: Site): Fleet {
   const starting = () => import('./run-start.ts');
   const editing = () => import('../run/delivery/edit-tasks.ts');
   const retention = () => import('./retention.ts');
+  const reputation = () => import('../run/reputation/reputation.ts');
   return withCheckedArguments({
     repository,
     home: places.home,
@@ -99,6 +100,9 @@ function fleetAt(site: Site): Fleet {
 
     drop: async (run, options) => (await retention()).dropRun(site, run, options),
     prune: async (options) => (await retention()).pruneRuns(site, options),
+
+    agents: async (configured = []) => (await reputation()).listAgents(site, configured),
+    resetAgent: async (name) => (await reputation()).resetAgent(site, name),
 
     halt: (request) => orderHalt(site, request),
     resumeHalt: (id, reason, key) => halts.resume(id, reason, key),

@@ -6,6 +6,8 @@ import { emptyClaim } from '../../runtime/embedded/repository/claims.ts';
 import { unlandedCommits } from '../../runtime/embedded/repository/landed.ts';
 import { removeRun } from '../../runtime/embedded/repository/remove.ts';
 import { rememberSpent } from '../run/daily-budget.ts';
+import { keepHistory } from '../run/reputation/reputation.ts';
+import { keepLessons } from '../run/skills/lessons.ts';
 import { refuse } from '../../platform/problem.ts';
 import type { Outcome } from '../../platform/types.ts';
 import type { RunRow } from '../run/types.ts';
@@ -32,6 +34,12 @@ export async function dropRun(
   if (!droppable.ok) return droppable;
   const stored = await storedRun(site, run);
   const used = await diskUsage(site, run);
+  try {
+    if (stored.ok) await Promise.all([keepHistory(site.places, stored.value.view), keepLessons(site, stored.value.view)]);
+  } catch (error) {
+    const what = `what run ${run} showed about its agents could not be saved: ${(error as Error).message}`;
+    if (!options.force) return refuse('refused', what, [], `fix the cause, or give it up: skein runs drop ${run} --force`);
+  }
   try {
     await removeRun(site.io, site.repository, run);
   } catch (error) {

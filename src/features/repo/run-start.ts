@@ -9,6 +9,7 @@ import type { Machines } from '../run/remote/remote-workers.ts';
 import { isFree, type MoneyOfDay, shareOfDay, spentBy } from '../run/daily-budget.ts';
 import { refuse } from '../../platform/problem.ts';
 import type { ReviewSite } from '../run/delivery/review-run.ts';
+import { standingsOf, withReputations } from '../run/reputation/reputation.ts';
 import { roomOnDisk } from '../run/disk-space.ts';
 import type { Outcome, RaisedLimit } from '../../platform/types.ts';
 import type {
@@ -45,6 +46,7 @@ export async function startRun(
   const others = await openMachines(prepared.machines ?? [], prepared.spec.sandbox);
   if (!others.ok) return others;
   await pruneRuns(site, { keep: RUNS_KEPT, days: DAYS_KEPT, dryRun: false });
+  const agents = await withReputations(site, prepared.spec.agents);
   const run = await allocateRun(site.io, site.repository, prepared.spec.base);
   await ensureBranch(site.io, site.repository, run, prepared.spec.base);
   const { policyOnRecord } = await import('../../platform/policy/policy.ts');
@@ -58,6 +60,7 @@ export async function startRun(
   }
   const spec: work.RunSpec = {
     ...prepared.spec,
+    agents,
     limits: withRemoteSlots(limits.value, others.value),
     run,
     branch,
@@ -102,6 +105,7 @@ export async function resumeRun(
   if (refused !== null) return { ok: false, problem: refused };
   const within = await withinDailyBudget(site, run, { ...view.run.spec, limits }, spentBy(view), changed.costDayMax);
   if (!within.ok) return within;
+  const standings = await standingsOf(site, view.run.spec.agents, view);
   const others = await openMachines(machines, view.run.spec.sandbox);
   if (!others.ok) return others;
   const { policyOnRecord } = await import('../../platform/policy/policy.ts');
@@ -110,7 +114,13 @@ export async function resumeRun(
   return openRun(site, {
     repository: site.repository,
     run,
-    beginning: { kind: 'resume', limits: now, ...(policy === null ? {} : { policy }), ...(await missingTipTree(site, view.run)) },
+    beginning: {
+      kind: 'resume',
+      limits: now,
+      standings,
+      ...(policy === null ? {} : { policy }),
+      ...(await missingTipTree(site, view.run)),
+    },
     passEnv,
     access: view.run.spec.access,
     agents: agentsOf(view.run.spec),

@@ -1,7 +1,9 @@
 /** The interface that `openFleet` returns: every operation on the runs, halts and ledgers of one repository. */
 import type { host } from '../../contracts/index.ts';
 import type { HaltAuthority } from '../../protocol/index.ts';
+import type { AgentList } from '../run/reputation/types.ts';
 import type {
+  AgentChoice,
   RunView,
   LiveRun,
   RunReading,
@@ -113,6 +115,10 @@ export interface Fleet {
   drop(run: string, options: { readonly force: boolean }): Promise<Outcome<{ readonly freedBytes: number | null }>>;
   /** Removes ended runs that are not among the newest `keep` and are older than `days`, and returns their numbers. `dryRun` only lists them. */
   prune(options: { readonly keep: number; readonly days: number; readonly dryRun: boolean }): Promise<readonly string[]>;
+  /** The card and reputation of every agent that has worked here, and of the `configured` ones. `skein.yaml` is not read. */
+  agents(configured?: readonly AgentChoice[]): Promise<Outcome<AgentList>>;
+  /** Stops counting an agent's earlier attempts, and returns how many those were. Fails if it never had any. */
+  resetAgent(name: string): Promise<Outcome<{ readonly attempts: number }>>;
 }
 
 /** Finds the repository around a directory, or opens the state directory `home`. */

@@ -29,7 +29,7 @@ import { planGoalPrograms, wantedGoals } from './plan-goals.ts';
 import { firstRoutes, markCritical, planRouting, withSenior } from './plan-routing.ts';
 import { refuse } from '../../platform/problem.ts';
 import { readTasks } from './read-tasks.ts';
-import { cardOf } from './reputation/card.ts';
+import { cardOf, definitionOf } from './reputation/card.ts';
 import { fromRuns } from './run-memory.ts';
 import type { AgentChoice, CheckChoice, PlannedCommand, PlanView, Prepared, RunRequest } from './types.ts';
 import type { Outcome, Problem } from '../../platform/types.ts';
@@ -227,6 +227,7 @@ function resolveAgents(choices: readonly AgentChoice[], request: RunRequest, pat
       ...answer.agent,
       ...scopes,
       ...card.value,
+      definition: definitionOf(choice),
       passEnv: [...new Set([...answer.agent.passEnv, ...request.passEnv])],
     });
   }

@@ -1,7 +1,7 @@
 /** The parts of the page that are lists and tables: findings, what is left, credit, checks, cost, ledger, and what is not shown. Pure. */
 import type { RunEvidence } from '../../features/run/index.ts';
 import type { work } from '../../contracts/index.ts';
-import { type Credit, creditOf } from '../shared/credit.ts';
+import { type Credit, creditOf } from '../../features/run/reputation/credit.ts';
 import { checkStatusText, costText, whenLeft } from '../shared/summary-text.ts';
 import { clock, money, plural } from '../shared/terminal.ts';
 import { formatDuration } from '../../kernel/duration.ts';

@@ -94,7 +94,6 @@ export {
   checkStatusText,
 } from './summary-text.ts';
 export { titleBeside } from './titles.ts';
-export { type Credit, creditOf } from './credit.ts';
 export {
   type Attention,
   attentionOfHost,

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { creditOf } from '../../../src/surfaces/shared/credit.ts';
+import { creditOf } from '../../../src/features/run/reputation/credit.ts';
 import type { ReportData } from '../../../src/surfaces/report/data.ts';
 import { reportPage } from '../../../src/surfaces/report/page.ts';
 import { attempt, mixed, task, view } from '../cli/fake.ts';

@@ -4,7 +4,10 @@ export { agentScopes } from './held.ts';
 export { hashOfRecords, hashOfRequest } from './record-hash.ts';
 export { judge } from './landing/landing-rule.ts';
 export { screen, type Change, needsContent, type Screening } from './screening/screen.ts';
-export { templateProblem, verdictText } from './landing/commit-message.ts';
+export { commitMessage, templateProblem, verdictText } from './landing/commit-message.ts';
+export { verdictOf } from './attempt-verdict.ts';
+export { clip } from './record-size.ts';
+export { withStandings } from './standings.ts';
 export {
   type ParsedTasks,
   parseTasks,

@@ -69,7 +69,7 @@ export function historyOf({ run, tasks }: RunView): RunHistory {
         verdict,
         isFirst: !tried.has(agent),
         after: [...failed].filter((other) => other !== agent),
-        capabilities: (task.spec as { readonly capabilities?: readonly string[] }).capabilities ?? [],
+        capabilities: task.spec.capabilities ?? [],
         cost,
         ...(verdict === 'success' ? { landing: landingOf(run, task, attempt, landedIds) } : {}),
       };

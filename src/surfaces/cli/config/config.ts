@@ -129,21 +129,8 @@ export function requestOf(
   const agents: AgentChoice[] = [];
   const price = tokenPrice(flags.text('model-price'));
   if (!price.ok) return price;
-  const choiceOf = (spec: string): AgentChoice => {
-    const entry = defined.get(spec);
-    return {
-      name: unused(nameOf(spec), agents),
-      spec: entry === undefined ? spec : programOf(entry),
-      args: entry !== undefined && 'args' in entry ? (entry.args ?? []) : [],
-      passEnv: entry?.['pass-env'] ?? [],
-      timeoutMs: entry?.minutes === undefined ? null : Math.round(entry.minutes * 60_000),
-      attemptPrice: typeof entry?.price === 'number' ? micros(entry.price) : null,
-      model: modelOf(entry, env, price.value),
-      scopes: entry?.scopes ?? [],
-      ...(entry?.capabilities === undefined ? {} : { capabilities: entry.capabilities }),
-      ...(entry?.description === undefined ? {} : { description: entry.description }),
-    };
-  };
+  const choiceOf = (spec: string): AgentChoice =>
+    agentChoice(unused(nameOf(spec), agents), spec, defined.get(spec), env, price.value);
   for (const spec of asked.filter((text) => text !== '')) agents.push(choiceOf(spec));
   const reviewer = flags.text('reviewer');
   const senior = flags.text('senior');
@@ -233,6 +220,32 @@ function checksOf(flags: readonly string[], file: SkeinFile): CheckChoice[] | nu
 }
 
 const micros = (usd: number): number => Math.round(usd * 1_000_000);
+
+/** Every agent that `skein.yaml` defines, whether or not a run selects it. */
+export function definedAgents({ agents = {} }: SkeinFile): AgentChoice[] {
+  return Object.entries(agents).map(([name, entry]) => agentChoice(name, name, entry, {}, null));
+}
+
+function agentChoice(
+  name: string,
+  spec: string,
+  entry: AgentEntry | undefined,
+  env: Env,
+  flagPrice: Parameters<typeof modelOf>[2],
+): AgentChoice {
+  return {
+    name,
+    spec: entry === undefined ? spec : programOf(entry),
+    args: entry !== undefined && 'args' in entry ? (entry.args ?? []) : [],
+    passEnv: entry?.['pass-env'] ?? [],
+    timeoutMs: entry?.minutes === undefined ? null : Math.round(entry.minutes * 60_000),
+    attemptPrice: typeof entry?.price === 'number' ? micros(entry.price) : null,
+    model: modelOf(entry, env, flagPrice),
+    scopes: entry?.scopes ?? [],
+    ...(entry?.capabilities === undefined ? {} : { capabilities: entry.capabilities }),
+    ...(entry?.description === undefined ? {} : { description: entry.description }),
+  };
+}
 
 function programOf(entry: AgentEntry): string {
   if ('preset' in entry) return entry.preset;
