@@ -1,6 +1,6 @@
 /** What hosts say to each other and write down: envelopes, contracts, refusal reasons, ledger bytes. */
 export { completionText } from './completion.ts';
-export { REVIEW_KINDS, type ReviewKind } from './review-kinds.ts';
+export { FLAG_KINDS, type FlagKind, REVIEW_KINDS, type ReviewKind } from './review-kinds.ts';
 export { ROUTING_STRATEGIES, type RoutingStrategy } from './routing-strategies.ts';
 export { isRetryable, type Refusal, type RefusalReason, REFUSALS } from './refusal.ts';
 export {

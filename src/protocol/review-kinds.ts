@@ -14,5 +14,13 @@ export const REVIEW_KINDS = [
   'unreadable',
   'unusable-check',
   'reviewer',
+  'quarantine',
+  'new-dependency',
+  'network-call',
+  'regeneration',
 ] as const;
 export type ReviewKind = (typeof REVIEW_KINDS)[number];
+
+/** The kinds that are only shown with a change, unless `hold:` names them. */
+export const FLAG_KINDS = ['new-dependency', 'network-call'] as const;
+export type FlagKind = (typeof FLAG_KINDS)[number];

@@ -145,6 +145,8 @@ export interface TakePayload {
   readonly checks?: readonly CheckSpec[];
   /** Command lines of the checks of landed tasks, which judge later changes too. */
   readonly guards?: readonly string[];
+  /** Globs of the files that are regenerated. Edits of those outside the task's claims are left out. */
+  readonly derived?: readonly string[];
 }
 export interface TakeResult {
   /** A commit on `base` that holds the change, kept by refs/skein/<run>/<task>/<fence>. */
@@ -160,6 +162,8 @@ export interface TakeResult {
   readonly violations: readonly Violation[];
   /** Reasons for review that follow from the diff alone. Claims by name are already applied; `allow:` is not. */
   readonly review?: readonly ReviewReason[];
+  /** New dependencies and network calls. */
+  readonly flagged?: readonly ReviewReason[];
   /** True when it changes a test, a check's script or configuration, or dependencies, claimed or not: it is checked on its own. */
   readonly altersChecks?: boolean;
 }
@@ -188,6 +192,8 @@ export interface VetPayload {
   readonly unstable: readonly string[];
   readonly serial: boolean;
   readonly sandbox: RunSpec['sandbox'];
+  /** True when derived files are regenerated before the full checks, so no test runs here. */
+  readonly regenerates?: boolean;
 }
 export interface VetResult {
   /** Items that the candidate closes, sorted: diagnostics, findings, tests. At most 500. */

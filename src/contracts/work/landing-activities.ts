@@ -1,7 +1,7 @@
 /** Payloads and results of the activities of the landing queue: baseline, compose, check and land. */
 import type { BlobRef } from '../../ports/index.ts';
 import type { LandedChanges } from './results.ts';
-import type { CheckSpec, RunSpec } from './specs.ts';
+import type { CheckSpec, Regenerate, RunSpec } from './specs.ts';
 import type { ReviewReason, VerdictSummary, Violation } from './verdicts.ts';
 
 /** idempotent: both baselines of the base tree in fresh clones; `unstable` names what disagreed between the two. */
@@ -15,6 +15,8 @@ export interface BaselinePayload {
   /** ms that are left of the time limit. */
   readonly budget: number;
   readonly sandbox: RunSpec['sandbox'];
+  /** It is tried on this tree, and is unusable if it fails. */
+  readonly regenerate?: Regenerate;
 }
 export interface BaselineResult {
   readonly verdicts: readonly VerdictSummary[];
@@ -36,7 +38,7 @@ export interface UnusableCheck {
   readonly remedy: string;
 }
 
-/** idempotent: the change as one commit on `onto`. The same payload gives the same commit id. */
+/** idempotent: the change as one commit on `onto`. The same payload gives the same commit id, if `regenerate` is deterministic. */
 export interface ComposePayload {
   readonly run: string;
   readonly repository: string;
@@ -49,11 +51,22 @@ export interface ComposePayload {
   readonly message: string;
   /** Seconds since the epoch, for author and committer. */
   readonly time: number;
+  /** The commit also gets what this command writes. */
+  readonly regenerate?: Regenerate & Pick<CheckPayload, 'setup' | 'sandbox' | 'installOnline'>;
+}
+
+/** What the `regenerate` command did to a composed tree. */
+export interface Regeneration {
+  /** The files that it changed, at most 20. */
+  readonly files: readonly string[];
+  readonly filesTotal: number;
+  /** It failed, and the tree has none of its output. `byChange`: it works without the change. */
+  readonly failed?: { readonly cause: string; readonly output: string; readonly byChange: boolean };
 }
 export type ComposeResult =
-  | { readonly ok: true; readonly commit: string; readonly tree: string }
-  /** Paths in conflict; none = nothing is left of the change, because `onto` holds it already. */
-  | { readonly ok: false; readonly conflicts: readonly string[] };
+  | { readonly ok: true; readonly commit: string; readonly tree: string; readonly regeneration?: Regeneration }
+  /** Paths in conflict; none = nothing is left of the change, because `onto` holds it already or `regenerate` has `undone` it. */
+  | { readonly ok: false; readonly conflicts: readonly string[]; readonly undone?: boolean };
 
 /** idempotent: the run's checks, and those of the tasks in the batch, on exactly this tree; compared with the baseline. */
 export interface CheckPayload {

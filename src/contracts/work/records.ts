@@ -2,7 +2,7 @@
 import type { BlobRef } from '../../ports/index.ts';
 import type { AgentUsage, FileChange, Over, VetResult } from './attempt-activities.ts';
 import type { ProbeResult } from './goal-protocol.ts';
-import type { BaselineResult, CheckResult, UnusableCheck } from './landing-activities.ts';
+import type { BaselineResult, CheckResult, Regeneration, UnusableCheck } from './landing-activities.ts';
 import type { LandedChange } from './results.ts';
 import type { RouteReason } from './routing.ts';
 import type { ProbeSpec, RunSpec, TaskSpec } from './specs.ts';
@@ -152,6 +152,8 @@ export interface AttemptRecord {
   readonly baseline?: BlobRef;
   /** Reasons for review that the diff or the reviewer gave, whether or not they are allowed. */
   readonly review?: readonly ReviewReason[];
+  /** New dependencies and network calls in its diff. Those that `hold:` names are in `review` too. */
+  readonly flagged?: readonly ReviewReason[];
   readonly altersChecks?: boolean;
   /** Micro-units that its most expensive review cost; not part of `cost`. */
   readonly reviewCost?: number;
@@ -210,6 +212,7 @@ export interface LandingEntry {
   readonly against?: string;
   /** Its check could not use the network for the changes before it. If that left it untested, it is checked again once they land. */
   readonly early?: boolean;
+  readonly regeneration?: Regeneration;
   /** What its check found besides violations. */
   readonly found?: Pick<CheckResult, 'review' | 'untested' | 'verifiedBy' | 'flaky' | 'next'>;
 }
@@ -249,6 +252,8 @@ export interface TaskRecord {
   readonly accepted?: readonly ReviewReason[];
   /** Of a landed task: tests or checks that failed before its change and pass with it. */
   readonly verifiedBy?: readonly string[];
+  /** Of a landed task: the derived files that were regenerated in its commit. */
+  readonly regenerated?: Pick<Regeneration, 'files' | 'filesTotal'>;
   /** Tests that failed and then passed while its changes were checked. */
   readonly flaky?: readonly string[];
   /** It landed with permission to install its dependencies from the network. */

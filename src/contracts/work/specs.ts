@@ -1,7 +1,7 @@
 /** What a run is made of: tasks, agents, checks, probes, services and limits. */
 import type { Static } from 'typebox';
 import { Type } from '../../protocol/schema.ts';
-import { REVIEW_KINDS, type ReviewKind } from '../../protocol/review-kinds.ts';
+import { FLAG_KINDS, type FlagKind, REVIEW_KINDS, type ReviewKind } from '../../protocol/review-kinds.ts';
 import { closed, Count, Name, Policy, Sha } from './fields.ts';
 import { AgentCard, AgentStanding, CAPABILITIES_MAX, Capability } from './reputation.ts';
 import { Routing } from './routing.ts';
@@ -134,6 +134,10 @@ export const CheckSpec = Type.Object(
     source: Type.String({ maxLength: 1024 }),
     /** Glob of the JUnit XML reports that the check writes, relative to `directory`. */
     junit: Type.Optional(Type.String({ minLength: 1, maxLength: 1024 })),
+    /** Glob of the SARIF reports that the check writes, relative to `directory`; `stdout` = it prints one. */
+    sarif: Type.Optional(Type.String({ minLength: 1, maxLength: 1024 })),
+    /** The lowest SARIF level that counts; missing = `warning`. */
+    sarifLevel: Type.Optional(Type.Union([Type.Literal('note'), Type.Literal('warning'), Type.Literal('error')])),
   },
   closed,
 );
@@ -227,6 +231,20 @@ export const Access = Type.Object(
 );
 export type Access = Static<typeof Access>;
 
+/** A command that rewrites derived files. It runs on each change before the checks do. */
+export const Regenerate = Type.Object(
+  {
+    /** One shell line, run by `sh -c` at the top of the repository. */
+    command: Type.String({ minLength: 1, maxLength: 4096 }),
+    /** Globs of the files that it may write. */
+    paths: Type.Array(Type.String({ minLength: 1, maxLength: 1024 }), { minItems: 1, maxItems: 256 }),
+    /** Time limit in milliseconds. */
+    timeout: Count,
+  },
+  closed,
+);
+export type Regenerate = Static<typeof Regenerate>;
+
 export const RunSpec = Type.Object(
   {
     /** Number of the run in its repository, as text: `12`; its branch is `skein/12`. */
@@ -256,6 +274,11 @@ export const RunSpec = Type.Object(
     scopes: Type.Optional(Scopes),
     /** Kinds of change that land without review, for every task. */
     allow: Type.Optional(Allow),
+    /** Kinds of flag that hold a change for review. */
+    hold: Type.Optional(Type.Array(Type.Unsafe<FlagKind>({ type: 'string', enum: [...FLAG_KINDS] }), { maxItems: 32 })),
+    /** An agent's changes are held for review until this many of them have landed, in any run. */
+    quarantine: Type.Optional(Count),
+    regenerate: Type.Optional(Regenerate),
     /** Compares each diff with its task. It can hold a change for review and nothing else. */
     reviewer: Type.Optional(AgentSpec),
     /** Missing = the agents take turns, and no reasons are recorded. */

@@ -17,11 +17,25 @@ export interface CheckVerdict {
   readonly counts: { readonly passed: number; readonly failed: number; readonly skipped: number } | null;
   /** Diagnostics normalised to `path: message`, without line numbers, sorted, repeated as often as they occur. */
   readonly findings: readonly string[];
+  /** Set when the findings were read from SARIF: where each of them is, and the results that the scanner reports as suppressed. */
+  readonly sarif?: { readonly results: readonly ScannerResult[]; readonly suppressed: readonly ScannerResult[] };
   readonly durationMs: number;
   readonly cached: boolean;
   /** Last 4 KiB of output, for people. */
   readonly tail: string;
   readonly output: BlobRef | null;
+}
+
+/** One SARIF result. */
+export interface ScannerResult {
+  /** Relative to the repository; '' = it has no location. */
+  readonly path: string;
+  /** From 1; 0 = unknown. */
+  readonly line: number;
+  /** Level, rule and message, without line numbers. */
+  readonly text: string;
+  /** Hash of the source line, by which the result is recognised when the line moves; '' = unknown. */
+  readonly code: string;
 }
 
 export interface VerdictSummary {
@@ -61,6 +75,7 @@ export interface Violation {
     | 'repository-touched'
     | 'secret'
     | 'rejected-in-review'
+    | 'regeneration-failed'
     | 'forbidden';
   readonly detail: string;
 }

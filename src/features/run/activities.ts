@@ -1,13 +1,6 @@
 /** What the activity names of the room `work` mean on this machine: the room's own rules put together with git, checks and processes. */
 import { extname } from 'node:path';
-import {
-  type ActivityIo,
-  agentActivity,
-  composeActivity,
-  discardActivity,
-  landActivity,
-  PureThread,
-} from '../../runtime/embedded/index.ts';
+import { type ActivityIo, agentActivity, discardActivity, landActivity, PureThread } from '../../runtime/embedded/index.ts';
 import { probeActivity, type ProbeNeeds, sharedOf, vetActivity } from './io/index.ts';
 import { transcribed } from '../../runtime/embedded/agents/transcript/recorder.ts';
 import { briefings } from './context/briefing.ts';
@@ -18,6 +11,7 @@ import { OWN_CODE, VERSION } from '../../platform/sandbox-paths.ts';
 import { groupingLandedChecks } from './verification/landed-checks.ts';
 import { PassedSecrets } from './workspace/passed-secrets.ts';
 import { preparedWorkspace } from './workspace/prepared-workspace.ts';
+import { regenerating } from './verification/regenerated-compose.ts';
 import { runChecks } from './verification/run-checks.ts';
 import { screenedTake } from './verification/screened-take.ts';
 import type { WorkTable, WorkTableOptions } from './activity-options.ts';
@@ -42,6 +36,7 @@ export function workTable(options: WorkTableOptions): WorkTable {
   const mask = (text: string): string => secrets.mask(text);
   const agent = transcribed(agentActivity({ ...agentNeeds(options), briefing: briefings(mask) }), places, mask);
   const take = screenedTake(options);
+  const derived = regenerating({ places, checks, mask: (text) => secrets.mask(text) }, baseline);
   const lookers = (repository: string): ProbeNeeds => ({
     checks: checks(repository),
     places,
@@ -74,7 +69,7 @@ export function workTable(options: WorkTableOptions): WorkTable {
     return { ...confined, exec: relocating(confined.exec) };
   };
   const table: WorkTable = {
-    'work.baseline': (payload, io) => baseline(payload, named('baseline', payload.repository, io)),
+    'work.baseline': (payload, io) => derived.baseline(payload, named('baseline', payload.repository, io)),
     'work.workspace': (payload, io) => workspace(payload, named(payload.task, payload.repository, io)),
     'work.agent': (payload, io) => {
       pure.start(); // what the agent leaves will be screened
@@ -89,7 +84,7 @@ export function workTable(options: WorkTableOptions): WorkTable {
         payload,
         withGoals(`probe ${payload.probe.name}`, payload, io, payload.probe.argv),
       ),
-    'work.compose': composeActivity({ places }),
+    'work.compose': (payload, io) => derived.compose(payload, named(payload.task, payload.repository, io)),
     'work.check': (payload, io) => groupingLandedChecks(check)(payload, named(payload.task, payload.repository, io)),
     'work.land': describingChanges(landActivity()),
     'work.discard': discardActivity({ places }),

@@ -23,6 +23,7 @@ import { type ChecksConfig, detectChecks } from './io/index.ts';
 import { templateProblem } from './core/landing/commit-message.ts';
 import { makePlan } from './core/plan.ts';
 import { inOrderOfNeeds } from './core/task-order.ts';
+import { screeningSettings } from './verification/screening-settings.ts';
 import { checkedAccess, hiddenLoginNotes } from './workspace/access.ts';
 import { changedAllowances, NOTHING_SAID, usualAllowances } from '../../platform/default-limits.ts';
 import { planGoalPrograms, wantedGoals } from './plan-goals.ts';
@@ -54,6 +55,8 @@ export async function prepare(io: GitIo, opened: OpenRepository, given: RunReque
   const template = request.commitMessage === undefined ? null : templateProblem(request.commitMessage);
   if (template !== null)
     return refuse('missing', `commit-message in skein.yaml: ${template}`, [], 'correct skein.yaml; nothing was started');
+  const screening = screeningSettings(request);
+  if (!screening.ok) return screening;
   const access = request.access === undefined ? null : await checkedAccess(request.access, opened.top);
   if (access?.ok === false) return access;
   const priceless = pricelessAgent([...agents.value, ...reviewers.value], request);
@@ -150,6 +153,7 @@ export async function prepare(io: GitIo, opened: OpenRepository, given: RunReque
     ...routing.value,
     ...(request.scopes === undefined || request.scopes.length === 0 ? {} : { scopes: [...request.scopes] }),
     ...(request.allow === undefined ? {} : { allow: [...request.allow] }),
+    ...screening.value,
     ...(reviewers.value[0] === undefined ? {} : { reviewer: reviewers.value[0] }),
     ...(access === null ? {} : { access: access.value }),
     ...(opened.branch === null ? {} : { baseBranch: opened.branch.replace('refs/heads/', '') }),
@@ -305,7 +309,9 @@ async function absentProgram(
 function checksConfig(choices: readonly CheckChoice[] | null): ChecksConfig {
   if (choices === null) return {};
   return {
-    checks: choices.map(({ name, command, directory, kind, timeoutMs, junit, source }) => ({
+    checks: choices.map(({ name, command, directory, kind, timeoutMs, junit, sarif, sarifLevel, source }) => ({
+      ...(sarif === undefined ? {} : { sarif }),
+      ...(sarifLevel === undefined ? {} : { sarifLevel }),
       ...(junit === undefined ? {} : { junit }),
       run: command,
       source,
@@ -331,6 +337,10 @@ function commandsOf(spec: Prepared['spec'], machines: readonly string[]): Planne
     return { what: 'machine', name, command: machineCommand(name), source: '--on' };
   });
   if (spec.setup !== null) commands.push({ what: 'setup', name: 'setup', command: spec.setup, source: 'setup' });
+  if (spec.regenerate !== undefined) {
+    const { command, paths } = spec.regenerate;
+    commands.push({ what: 'regenerate', name: command, command, source: `writes ${paths.join(', ')}` });
+  }
   for (const check of spec.checks)
     commands.push({ what: 'check', name: check.name, command: check.command, source: check.source });
   for (const probe of spec.probes)

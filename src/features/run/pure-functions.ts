@@ -11,3 +11,5 @@ export interface ScreenQuestion extends Omit<Change, 'patch'> {
 
 export const screen = ({ patch, claims, use, ...change }: ScreenQuestion): Screening =>
   screenChange({ ...change, patch: new TextDecoder().decode(patch) }, claims, use);
+
+export { flagChange } from './core/screening/screen.ts';

@@ -148,6 +148,10 @@ export interface CheckChoice {
   readonly timeoutMs: number | null;
   /** Glob of the JUnit XML reports that it writes. */
   readonly junit?: string;
+  /** Glob of the SARIF reports that it writes, or `stdout`. */
+  readonly sarif?: string;
+  /** The lowest SARIF level that counts. Default: `warning`. */
+  readonly sarifLevel?: 'note' | 'warning' | 'error';
   /** Where it was configured, as shown in the plan: `--check`, `skein.yaml checks`. */
   readonly source: string;
 }
@@ -190,6 +194,12 @@ export interface RunRequest {
   readonly passEnv: readonly string[];
   /** Kinds of change that land without review. */
   readonly allow?: readonly work.ReviewKind[];
+  /** Flags that hold a change for review. Default: none; they are only shown. */
+  readonly hold?: readonly ('new-dependency' | 'network-call')[];
+  /** Holds an agent's changes for review until this many of them have landed, in any run. Default: 0. */
+  readonly quarantine?: number;
+  /** A shell command that regenerates derived files in each landed commit, and the globs that it may write. Default time limit: 10 minutes. */
+  readonly regenerate?: { readonly command: string; readonly paths: readonly string[]; readonly timeoutMs?: number };
   /** An agent that compares each diff with its task and can hold it for review. */
   readonly reviewer?: AgentChoice;
   /** How tasks are assigned to agents, like `--routing`. Default: `adaptive`. */
@@ -242,7 +252,7 @@ export interface PlanView {
 
 /** A command that the run will start, as a person could type it. */
 export interface PlannedCommand {
-  readonly what: 'machine' | 'setup' | 'check' | 'probe' | 'service' | 'agent' | 'task check';
+  readonly what: 'machine' | 'setup' | 'regenerate' | 'check' | 'probe' | 'service' | 'agent' | 'task check';
   readonly name: string;
   readonly command: string;
   readonly source: string;

@@ -212,7 +212,18 @@ export { provideDependencies, type DependencyProblem } from './environment/tree-
 export { clearPendingHalt, isHaltPending, markHaltPending, PENDING_HALT } from './halt/pending.ts';
 export { entryAt, realPath, removeAll, within } from './paths.ts';
 export { applyCommitRules } from './repository/commit-rules.ts';
-export { readCommit } from './repository/commits.ts';
+export { commitOf, readCommit, writeCommit } from './repository/commits.ts';
+export {
+  baseIndexOf,
+  collect,
+  commitTree,
+  filesOf,
+  matchesAny,
+  mergeTrees,
+  resolveConflicts,
+  runtimeGit,
+} from './repository/index.ts';
+export type { Rebase } from './repository/onto.ts';
 export { git, type GitOptions, repositoryAt, gitOk, runtimeDirectory, type GitResult } from './repository/git.ts';
 export { unlandedCommits } from './repository/landed.ts';
 export { taskSlug, runtimeGitOf } from './repository/names.ts';

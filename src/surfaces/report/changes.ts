@@ -1,6 +1,7 @@
 /** The changes that landed, side by side with what they replaced, and the attempts that were refused with what gave them away. Pure. */
 import type { RunView } from '../../features/run/index.ts';
 import { shellWord } from '../../kernel/shell-quote.ts';
+import { changeNotes } from '../shared/change-notes.ts';
 import { checkStatusText, standingOf } from '../shared/summary-text.ts';
 import { formatDuration } from '../../kernel/duration.ts';
 import { plural } from '../shared/terminal.ts';
@@ -57,7 +58,7 @@ function change(task: Task, data: ReportData, room: Room): Markup {
       −${removed}${winner?.durationMs != null && `, ${formatDuration(winner.durationMs)}`}${rivals.length > 0 && `, scored higher than ${short([...new Set(rivals)].join(', '), 120)}`}
     </p>
     ${verdicts(task.verdicts)}${batched && markup`<p class="meta">Not checked on its own: these results are for commit ${task.checkedAs!.slice(0, 9)}, which landed in the same batch.</p>`}
-    <p class="meta">${short(standingOf(task), 600)}</p>${reasonsOf(task.accepted)}${flakyOf(task)}${activityOf(task, winner, data)}${
+    <p class="meta">${short(standingOf(task), 600)}</p>${reasonsOf(task.accepted)}${notesOf(task)}${flakyOf(task)}${activityOf(task, winner, data)}${
       closed.length > 0 &&
       markup`<details>
         <summary>Fixes ${plural(closed.length, 'item')}</summary>
@@ -79,7 +80,7 @@ export function heldChanges(data: ReportData, room: Room): Markup | null {
     const which = `${run} ${shellWord(task.id)} --change ${attempt.change!.slice(0, 12)}`;
     return markup`<article data-kind="change" tabindex="-1">
 <div class="ahead">${title(task)}<span class="open">needs review</span></div>
-${reasonsOf(task.needsReview)}${verdicts(task.verdicts)}${flakyOf(task)}${activityOf(task, attempt, data)}${diffOf(attempt.change, attempt, data, room)}
+${reasonsOf(task.needsReview)}${notesOf(task)}${verdicts(task.verdicts)}${flakyOf(task)}${activityOf(task, attempt, data)}${diffOf(attempt.change, attempt, data, room)}
 ${command(`skein approve ${which}`)}${command(`skein reject ${which} -m REASON`)}</article>`;
   });
   return markup`<section id="review"><h2>Needs review <small>${plural(held.length, 'change')}</small></h2>${articles}</section>`;
@@ -87,6 +88,10 @@ ${command(`skein approve ${which}`)}${command(`skein reject ${which} -m REASON`)
 
 function reasonsOf(reasons: Task['needsReview'] = []): Markup {
   return markup`${reasons.map(({ kind, detail }) => markup`<p class="meta"><span class="rule">${kind}</span> <b>${short(detail, 500)}</b></p>`)}`;
+}
+
+function notesOf(task: Task): Markup {
+  return markup`${changeNotes(task, task.needsReview ?? task.accepted).map((note) => markup`<p class="meta">${short(note, 1000)}</p>`)}`;
 }
 
 function flakyOf({ flaky }: Task): Markup | null {

@@ -1,7 +1,7 @@
 /** The flags that several commands share, and the flag parser. Pure. */
 import { parseArgs } from 'node:util';
 import { shellWord } from '../../kernel/shell-quote.ts';
-import { REVIEW_KINDS } from '../../protocol/review-kinds.ts';
+import { FLAG_KINDS, REVIEW_KINDS } from '../../protocol/review-kinds.ts';
 import type { Outcome, Problem } from '../../platform/index.ts';
 import { hint } from './nearest.ts';
 
@@ -128,6 +128,19 @@ export const RUN: Flags = {
     value: 'KIND',
     choices: REVIEW_KINDS,
     help: 'Land this kind of change without review, such as `dependency` or `ci`; `skein help review` lists the kinds',
+  },
+  hold: {
+    type: 'string',
+    multiple: true,
+    value: 'KIND',
+    choices: FLAG_KINDS,
+    help: 'Hold a change for review if it is flagged as `new-dependency` or `network-call`',
+  },
+  quarantine: {
+    type: 'string',
+    value: 'N',
+    help: "Hold an agent's changes for review until N of them have landed, in any run",
+    default: '0',
   },
   reviewer: {
     type: 'string',

@@ -104,3 +104,4 @@ export {
   type NodeHealth,
   stateOfHost,
 } from './attention.ts';
+export { changeNotes } from './change-notes.ts';

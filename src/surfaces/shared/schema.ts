@@ -134,6 +134,11 @@ const Task = Type.Object(
     ),
     approvedBy: Type.Optional(Text),
     capabilities: described('What the task requires of its agent.', Type.Optional(Type.Array(Text))),
+    flagged: described('For a landed or held task: new dependencies and network calls in its change.', Type.Optional(Reasons)),
+    regenerated: described(
+      'For a landed task: the derived files that were regenerated in its commit. `files` has the first 20.',
+      Type.Optional(Type.Object({ files: Type.Array(Text), filesTotal: Count }, closed)),
+    ),
     addedBy: described('Who added the task while the run was live.', Type.Optional(Text)),
     cancelledBy: described('Who cancelled the task. It ends in the state `failed`.', Type.Optional(Text)),
     flaky: described('Tests that failed and then passed on the same tree.', Type.Optional(Type.Array(Text))),

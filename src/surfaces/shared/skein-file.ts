@@ -6,7 +6,7 @@ import type { Static, TSchema } from 'typebox';
 import { isMap as isMapNode, LineCounter, parseDocument } from 'yaml';
 import type { Outcome, Problem } from '../../platform/index.ts';
 import { HALT_SCOPES } from '../../protocol/halt-order.ts';
-import { REVIEW_KINDS, type ReviewKind } from '../../protocol/review-kinds.ts';
+import { FLAG_KINDS, type FlagKind, REVIEW_KINDS, type ReviewKind } from '../../protocol/review-kinds.ts';
 import { ROUTING_STRATEGIES, type RoutingStrategy } from '../../protocol/routing-strategies.ts';
 import { checking, Type } from '../../protocol/schema.ts';
 import { described } from './described.ts';
@@ -35,6 +35,14 @@ const CheckEntry = Type.Object(
     junit: option(
       "Glob of the JUnit XML reports that the command writes, relative to the check's directory. Default: the locations that Maven and Gradle use.",
       Type.String({ minLength: 1, maxLength: 1024 }),
+    ),
+    sarif: option(
+      "Glob of the SARIF 2.1.0 reports that the command writes, relative to the check's directory, or `stdout`. Default: SARIF on standard output is detected.",
+      Type.String({ minLength: 1, maxLength: 1024 }),
+    ),
+    'sarif-level': option(
+      'Lowest level of a SARIF result that counts. Default: `warning`.',
+      Type.Unsafe<'note' | 'warning' | 'error'>({ type: 'string', enum: ['note', 'warning', 'error'] }),
     ),
   },
   closed,
@@ -146,6 +154,28 @@ export const SkeinFile = Type.Object(
     allow: option(
       'Kinds of change that land without review. `--allow` adds to the list.',
       Type.Array(Type.Unsafe<ReviewKind>({ type: 'string', enum: [...REVIEW_KINDS] }), { maxItems: 32 }),
+    ),
+    hold: option(
+      'Flags that hold a change for review. `--hold` adds to the list. Default: they are only shown.',
+      Type.Array(Type.Unsafe<FlagKind>({ type: 'string', enum: [...FLAG_KINDS] }), { maxItems: 32 }),
+    ),
+    quarantine: option(
+      "Holds an agent's changes for review until this many of them have landed, in any run. `--quarantine` takes precedence. Default: 0.",
+      Type.Integer({ minimum: 0, maximum: 1_000_000 }),
+    ),
+    regenerate: option(
+      'Regenerates derived files in every commit that lands, before the checks run.',
+      Type.Object(
+        {
+          command: described('Shell command to run at the top of the repository, in the sandbox.', Line),
+          paths: described(
+            'Globs of the files that it may write.',
+            Type.Array(Type.String({ minLength: 1, maxLength: 1024 }), { minItems: 1, maxItems: 256 }),
+          ),
+          minutes: option('Time limit in minutes. Default: 10.', Minutes),
+        },
+        closed,
+      ),
     ),
     sandbox: option(
       'Additional access for agents and checks. The `--sandbox-*` flags add to these lists.',
@@ -271,7 +301,7 @@ function problemsOf(value: unknown): Finding[] {
   if (!isMap(value))
     return [{ path: [], message: `the file must be a mapping with the keys ${Object.keys(SkeinFile.properties).join(', ')}` }];
   keys(value, [], Object.keys(SkeinFile.properties));
-  for (const key of ['limits', 'policies', 'sandbox'] as const)
+  for (const key of ['limits', 'policies', 'regenerate', 'sandbox'] as const)
     keys(value[key], [key], Object.keys(SkeinFile.properties[key].properties));
   if (Array.isArray(value.allow))
     for (const [i, kind] of value.allow.entries())
@@ -280,6 +310,12 @@ function problemsOf(value: unknown): Finding[] {
           ['allow', String(i)],
           `${JSON.stringify(kind)} is not a kind of change${hint(String(kind), REVIEW_KINDS)} (known: ${REVIEW_KINDS.join(', ')})`,
         );
+  if (Array.isArray(value.hold))
+    for (const [i, kind] of value.hold.entries())
+      if (!FLAG_KINDS.some((known) => known === kind))
+        add(['hold', String(i)], `${JSON.stringify(kind)} is not a flag (known: ${FLAG_KINDS.join(', ')})`);
+  if (value.regenerate !== undefined && !isMap(value.regenerate))
+    add(['regenerate'], 'regenerate must be a mapping with the keys command and paths');
   if (isMap(value.limits)) {
     keys(value.limits.run, ['limits', 'run'], Object.keys(RunAmounts.properties));
     keys(value.limits.each, ['limits', 'each'], Object.keys(EachAmounts.properties));

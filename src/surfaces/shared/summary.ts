@@ -379,6 +379,8 @@ export function taskOf(run: string, task: work.TaskRecord): RunSummary['tasks'][
     verdicts: task.verdicts.map(verdictOf),
     ...(task.state === 'landed' ? landingOf(task) : {}),
     ...listed('needsReview', task.needsReview),
+    ...listed('flagged', task.attempts.findLast(({ outcome }) => outcome === task.state)?.flagged),
+    ...(task.regenerated === undefined ? {} : { regenerated: { ...task.regenerated, files: [...task.regenerated.files] } }),
     ...listed('flaky', task.flaky),
     ...listed('capabilities', spec.capabilities),
     ...(task.addedBy === undefined ? {} : { addedBy: task.addedBy }),

@@ -10,7 +10,13 @@ import { rivalsOf } from './rivals.ts';
 
 export function baselinePayload(run: work.RunRecord, now: number): work.BaselinePayload {
   const { spec, tip, tipTree = spec.baseTree, deadline } = run;
-  return { ...checksOf(run), commit: tip, tree: tipTree, budget: Math.max(0, deadline - now) };
+  return {
+    ...checksOf(run),
+    commit: tip,
+    tree: tipTree,
+    budget: Math.max(0, deadline - now),
+    ...(spec.regenerate === undefined ? {} : { regenerate: spec.regenerate }),
+  };
 }
 
 export function probePayload(run: work.RunRecord, probe: work.ProbeSpec, fence: number, budget: number): work.ProbePayload {
@@ -77,6 +83,7 @@ export function takePayload(run: work.RunRecord, tasks: readonly work.TaskRecord
     ...(task.addedBy === undefined ? {} : { waivesNothing: true }),
     checks: run.spec.checks,
     guards: guardsOf(earlier).map(({ command }) => command),
+    ...(run.spec.regenerate === undefined ? {} : { derived: run.spec.regenerate.paths }),
   };
 }
 
@@ -96,6 +103,7 @@ export function vetPayload(run: work.RunRecord, task: work.TaskRecord, taken: wo
     baseline,
     unstable,
     serial,
+    ...(run.spec.regenerate === undefined ? {} : { regenerates: true }),
   };
 }
 

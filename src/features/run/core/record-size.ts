@@ -27,6 +27,7 @@ function withBriefHistory(task: work.TaskRecord): work.TaskRecord {
     if (fence === task.fence || fence === task.landing?.fence || outcome === 'candidate') return attempt;
     const {
       review: _review,
+      flagged: _flagged,
       said: _said,
       baseline: _baseline,
       budget: _budget,

@@ -2,14 +2,15 @@
 import { join } from 'node:path';
 import { sha256Hex } from '../../../kernel/index.ts';
 import type { work } from '../../../contracts/index.ts';
-import type { GitIo, Places } from '../../../runtime/embedded/index.ts';
+import type { ActivityIo, GitIo, Places } from '../../../runtime/embedded/index.ts';
+import type { WorkTable } from '../activity-options.ts';
 import type { Services } from '../io/index.ts';
 import { blameless } from '../../../runtime/embedded/activity.ts';
 import { fileBlobs } from '../../../runtime/embedded/blobs.ts';
 import { ownIdentity } from '../../../runtime/embedded/process-identity.ts';
 import { applyCommitRules } from '../../../runtime/embedded/repository/commit-rules.ts';
 import { readCommit } from '../../../runtime/embedded/repository/commits.ts';
-import { applyLand, planLand } from '../../../runtime/embedded/repository/onto.ts';
+import { applyLand, planLand, type Rebase } from '../../../runtime/embedded/repository/onto.ts';
 import { completionText } from '../../../protocol/completion.ts';
 import { verdictText } from '../core/landing/commit-message.ts';
 import type { Halts } from '../../../platform/halt/halts.ts';
@@ -39,7 +40,8 @@ export async function landRun(
   if (halted !== null) return { ok: false, problem: halted };
   if (view.run.landed === 0)
     return refuse('refused', `run ${run} has no landed changes to put on your branch`, [], `skein runs open ${run}`);
-  const plan = await planLand(io, repository, run, tasks.length === 0 ? undefined : tasks);
+  const rebase = view.run.spec.regenerate === undefined ? undefined : regeneratingRebase(site, view, scopes);
+  const plan = await planLand(io, repository, run, tasks.length === 0 ? undefined : tasks, rebase);
   if (!plan.ok) return refuse('refused', plan.message, plan.paths, plan.todo);
   const report = {
     branch: plan.branch.replace('refs/heads/', ''),
@@ -49,7 +51,9 @@ export async function landRun(
   };
   const foreign = plan.foreign === 0 ? [] : [`commits on skein/${run} that belong to no task were skipped: ${plan.foreign}`];
   if (plan.kind === 'nothing') return { ok: true, value: { ...report, how: 'already there', verdicts: [], notes: foreign } };
-  const id = sha256Hex(`${plan.branch} ${plan.from} ${plan.to}`).slice(0, 16);
+  // A generator may write a timestamp, which would give the same plan another commit each time.
+  const to = rebase === undefined ? plan.to : plan.commits.map(({ was }) => was).join(' ');
+  const id = sha256Hex(`${plan.branch} ${plan.from} ${to}`).slice(0, 16);
   if (options.dryRun === true)
     return { ok: true, value: { ...report, how: HOW[plan.kind], verdicts: [], notes: foreign, plan: id } };
   if (options.plan !== undefined && options.plan !== id) {
@@ -125,42 +129,7 @@ async function recheck(
   scopes: readonly string[],
 ): Promise<work.CheckResult> {
   const { spec } = view.run;
-  const record = join(places.workspaces(spec.run), 'land.jsonl');
-  const [{ connectWarden }, { pureThread, workTable }] = await Promise.all([
-    import('../../../runtime/embedded/warden/client.ts'),
-    import('../activities.ts'),
-  ]);
-  const warden = await connectWarden({
-    run: spec.run,
-    record,
-    halt: {
-      path: places.haltRecord,
-      scopes,
-      who: `warden land/${spec.run}`,
-      answers: 'stop',
-      process: ownIdentity(),
-      record,
-    },
-  });
-  const pure = pureThread();
-  try {
-    // Of the table only baseline and checks are used, and those know no services.
-    const none: Services = { directory: null, variables: async () => ({}), close: async () => {} };
-    const table = workTable({
-      places,
-      access: spec.access,
-      agents: spec.agents,
-      passEnv: spec.passEnv,
-      pure,
-      services: () => none,
-      say: () => {},
-    });
-    const io = {
-      exec: blameless(warden.exec),
-      blobs: fileBlobs(places.blobs(spec.run)),
-      signal: new AbortController().signal,
-      idempotencyKey: `land/${plan.to}`,
-    };
+  return withActivities(places, spec, { scopes, key: plan.to }, async (table, io) => {
     const { run, checks, setup, sandbox } = spec;
     const { tree: fromTree } = await readCommit(gitIo, plan.from, { cwd: repository, asUser: true });
     const baseline = await table['work.baseline'](
@@ -192,6 +161,77 @@ async function recheck(
       },
       io,
     );
+  });
+}
+
+/** A commit that gets another parent gets its derived files anew, as in the landing queue. */
+function regeneratingRebase(
+  { io: gitIo, repository, places }: LandSite,
+  { run: { spec }, tasks }: RunView,
+  scopes: readonly string[],
+): Rebase {
+  const { run, setup, sandbox } = spec;
+  const regenerate = {
+    ...spec.regenerate!,
+    setup,
+    sandbox,
+    installOnline: setup !== null || tasks.some((task) => task.installOnline === true),
+  };
+  return (commits) =>
+    withActivities(places, spec, { scopes, key: `${commits.onto}/${commits.change}` }, async (table, io) => {
+      const payload = { ...commits, run, repository, task: 'land', fence: 0, message: 'land\n', time: 0, regenerate };
+      const composed = await table['work.compose'](payload, io);
+      if (!composed.ok && composed.conflicts.length === 0)
+        return { ok: true, tree: (await readCommit(gitIo, commits.onto, { cwd: repository, asUser: true })).tree };
+      const failure = composed.ok ? composed.regeneration?.failed?.cause : undefined;
+      return failure === undefined ? composed : { ok: false, conflicts: [], failure };
+    });
+}
+
+/** Runs activities of the run outside its host, under a process supervisor of their own. */
+async function withActivities<T>(
+  places: Places,
+  spec: RunView['run']['spec'],
+  { scopes, key }: { readonly scopes: readonly string[]; readonly key: string },
+  job: (table: WorkTable, io: ActivityIo) => Promise<T>,
+): Promise<T> {
+  const record = join(places.workspaces(spec.run), 'land.jsonl');
+  const [{ connectWarden }, { pureThread, workTable }] = await Promise.all([
+    import('../../../runtime/embedded/warden/client.ts'),
+    import('../activities.ts'),
+  ]);
+  const warden = await connectWarden({
+    run: spec.run,
+    record,
+    halt: {
+      path: places.haltRecord,
+      scopes,
+      who: `warden land/${spec.run}`,
+      answers: 'stop',
+      process: ownIdentity(),
+      record,
+    },
+  });
+  const pure = pureThread();
+  try {
+    // Of the table only compose, baseline and checks are used, and those know no services.
+    const none: Services = { directory: null, variables: async () => ({}), close: async () => {} };
+    const table = workTable({
+      places,
+      access: spec.access,
+      agents: spec.agents,
+      passEnv: spec.passEnv,
+      pure,
+      services: () => none,
+      say: () => {},
+    });
+    const io = {
+      exec: blameless(warden.exec),
+      blobs: fileBlobs(places.blobs(spec.run)),
+      signal: new AbortController().signal,
+      idempotencyKey: `land/${key}`,
+    };
+    return await job(table, io);
   } finally {
     await pure.close();
     await warden.close();

@@ -11,6 +11,8 @@ export {
   type Accepted,
   type ChangedFile,
   checksStyle,
+  runCheck,
+  type TreeOfRun,
   type Examined,
   inspectsFiles,
   type Verdict,

@@ -70,6 +70,36 @@ export async function readChange(
   return { contents, baseFiles: paths.some((path) => path.endsWith('.gitignore')) ? treeFiles : [], use, mayAlterChecks };
 }
 
+/** Both versions of these files, read by one process. */
+export async function readVersions(
+  { repository, base }: Pick<work.TakePayload, 'repository' | 'base'>,
+  commit: string,
+  paths: readonly string[],
+  io: GitIo,
+): Promise<ReadonlyMap<string, Versions>> {
+  if (paths.length === 0) return new Map();
+  const { commonDir } = await repositoryAt(io, repository);
+  const inside = { cwd: commonDir, gitDir: commonDir };
+  const [before, after] = await Promise.all([blobsOf(io, inside, base), blobsOf(io, inside, commit)]);
+  const ids = [...new Set(paths.flatMap((path) => [before.get(path) ?? [], after.get(path) ?? []].flat()))];
+  const { bytes } = await git(io, ['cat-file', '--batch'], {
+    ...inside,
+    stdin: `${ids.join('\n')}\n`,
+    outputBytesMax: 2 * TEXT_BYTES_MAX,
+  });
+  const read = new Map<string, string>();
+  let at = 0;
+  for (const id of ids) {
+    const start = bytes.indexOf(10, at) + 1;
+    const [name, , size] = bytes.toString('latin1', at, start).split(' ');
+    if (name !== id) break; // the output was cut
+    at = size === undefined ? start : start + Number(size) + 1; // the commit of a submodule is missing
+    if (size !== undefined && at <= bytes.length) read.set(id, bytes.toString('utf8', start, at - 1));
+  }
+  const textOf = (id: string | undefined): string | null => (id === undefined ? '' : (read.get(id) ?? null));
+  return new Map(paths.map((path) => [path, { before: textOf(before.get(path)), after: textOf(after.get(path)) }]));
+}
+
 async function text(io: GitIo, inside: GitOptions, object: string): Promise<string | null> {
   const shown = await git(io, ['cat-file', 'blob', object], { ...inside, outputBytesMax: TEXT_BYTES_MAX });
   return shown.code === 0 && !shown.outputLimit ? shown.out : null;

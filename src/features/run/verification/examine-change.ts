@@ -18,6 +18,7 @@ import { compileClaims } from '../core/screening/claims.ts';
 import { mayBeCode } from '../core/screening/doubtful-files.ts';
 import { baseName, isLockFile, isManifest } from '../core/screening/file-roles.ts';
 import { type CheckHistory, lostTests, missesCoverageOnly, previousFailures, proofOf } from '../core/landing/test-review.ts';
+import { newSuppressions } from '../core/landing/scanner-results.ts';
 import { runEarlierTests, withReplacedTests } from './earlier-tests.ts';
 import { judgingFiles } from './judging-files.ts';
 import { reachedExits } from './reached-exits.ts';
@@ -32,12 +33,16 @@ const FILES_NAMED = 3;
 export async function examineChange(checks: Checks, accepted: Accepted, io: ActivityIo): Promise<Examined> {
   const { single } = accepted.payload;
   const runs = new TrialRuns(checks, accepted, io);
-  if (single !== undefined) return new Examination(runs, single).run();
+  const suppressed = accepted.compared.flatMap(({ before, after }) => newSuppressions(before, after));
+  if (single !== undefined) {
+    const examined = await new Examination(runs, single).run();
+    return { ...examined, review: [...suppressed, ...examined.review] };
+  }
   const lost = accepted.compared.flatMap(({ before, after }) =>
     before === null ? [] : lostTests({ before, after, previous: null }, () => false),
   );
   const { review, earlier } = await runEarlierTests(runs);
-  return { review: [...lost, ...review], verifiedBy: [], flaky: runs.flaky, earlier };
+  return { review: [...suppressed, ...lost, ...review], verifiedBy: [], flaky: runs.flaky, earlier };
 }
 
 function editedTests(failures: readonly string[], files: readonly ChangedFile[]): work.ReviewReason[] {

@@ -5,7 +5,7 @@ import type { work } from '../../../contracts/index.ts';
 import { grantedFiles } from '../../../runtime/embedded/environment/granted-files.ts';
 import { type ActivityFunction, takeActivity } from '../../../runtime/embedded/index.ts';
 import type { Screening } from '../core/screening/screen.ts';
-import { readChange } from './change-context.ts';
+import { readChange, readVersions } from './change-context.ts';
 import type { ScreenQuestion } from '../pure-functions.ts';
 import type { WorkTableOptions } from '../activity-options.ts';
 
@@ -31,6 +31,8 @@ export function screenedTake({
     const { waivesNothing = false } = payload;
     const question: ScreenQuestion = { files, patch, claims: payload.spec.claims, waivesNothing, ...context };
     const found = (await pure.run('screen', question)) as Screening;
+    const versions = await readVersions(payload, taken.commit, found.mayBeFlagged, io);
+    const flagged = versions.size === 0 ? [] : ((await pure.run('flagChange', versions)) as work.ReviewReason[]);
     const isEmpty = taken.violations.some(({ rule }) => rule === 'empty-change');
     const written = files.flatMap(({ path, status }) => (status === 'deleted' ? [] : [path]));
     const leaked = (await leakedFiles(payload, written, access)).slice(0, LEAKS_MAX).map((what): work.Violation => ({
@@ -43,6 +45,7 @@ export function screenedTake({
       filesTotal: files.length,
       violations: [...taken.violations, ...leaked, ...(isEmpty ? [] : found.violations)],
       review: found.review,
+      ...(flagged.length === 0 ? {} : { flagged }),
       altersChecks: found.altersChecks || mayAlterChecks,
     };
   };

@@ -11,7 +11,9 @@ import { composedRef, runtimeGitOf } from './names.ts';
 import { keepRef } from './refs.ts';
 import { mergeDisjoint } from './trees.ts';
 
-export type Merged = { readonly ok: true; readonly tree: string } | { readonly ok: false; readonly conflicts: readonly string[] };
+export type Merged =
+  | { readonly ok: true; readonly tree: string } /** Its `tree` has conflict markers. */
+  | { readonly ok: false; readonly conflicts: readonly string[]; readonly tree: string };
 
 /** Three-way merge of trees: what leads from `base` to `change`, put on `onto`. Conflicts are named by path. */
 export async function mergeTrees(
@@ -38,30 +40,49 @@ export async function mergeTrees(
   const [tree = '', ...paths] = merged.out.split('\0').filter((part) => part !== '');
   if (merged.code === 0) return { ok: true, tree };
   if (merged.code !== 1) throw failure(args, options, merged);
-  return { ok: false, conflicts: [...new Set(paths)] };
+  return { ok: false, conflicts: [...new Set(paths)], tree };
 }
 
 export function composeActivity(options: { readonly places: Places }): ActivityFunction<work.ComposePayload, work.ComposeResult> {
   return async (payload, io) => {
-    const repository = await repositoryAt(io, payload.repository);
-    const runtime = runtimeDirectory(runtimeGitOf(options.places, payload.run), repository);
-    const through = { cwd: runtime, gitDir: runtime, objects: repository.objects };
-    const [merged, onto] = await Promise.all([mergeTrees(io, through, payload), readCommit(io, payload.onto, through)]);
-    if (!merged.ok) return merged;
-    // Somebody else made the same change first: a commit without a change would only be noise.
-    if (merged.tree === onto.tree) return { ok: false, conflicts: [] };
-    const commit = await writeCommit(
-      repository.objects,
-      commitOf({
-        tree: merged.tree,
-        parent: payload.onto,
-        message: payload.message,
-        author: trailers(payload.message, 'Skein-Agent').at(-1) ?? 'agent',
-        time: payload.time,
-      }),
-    );
-    // Until it lands only this keeps it from a `git gc --prune=now` of the user's.
-    await keepRef(io, repository, composedRef(payload.run, payload.task, payload.fence), commit);
-    return { ok: true, commit, tree: merged.tree };
+    const merged = await mergeTrees(io, await runtimeGit(io, options.places, payload), payload);
+    return merged.ok ? commitTree(io, options.places, payload, merged.tree) : { ok: false, conflicts: merged.conflicts };
   };
+}
+
+/** Options for git commands that read and write the user's objects without their configuration. */
+export async function runtimeGit(
+  io: GitIo,
+  places: Places,
+  of: { readonly run: string; readonly repository: string },
+): Promise<GitOptions & { readonly objects: string }> {
+  const repository = await repositoryAt(io, of.repository);
+  const runtime = runtimeDirectory(runtimeGitOf(places, of.run), repository);
+  return { cwd: runtime, gitDir: runtime, objects: repository.objects };
+}
+
+/** Commits `tree` on `payload.onto`. */
+export async function commitTree(
+  io: GitIo,
+  places: Places,
+  payload: work.ComposePayload,
+  tree: string,
+): Promise<work.ComposeResult> {
+  const repository = await repositoryAt(io, payload.repository);
+  const onto = await readCommit(io, payload.onto, await runtimeGit(io, places, payload));
+  // Somebody else made the same change first: a commit without a change would only be noise.
+  if (tree === onto.tree) return { ok: false, conflicts: [] };
+  const commit = await writeCommit(
+    repository.objects,
+    commitOf({
+      tree,
+      parent: payload.onto,
+      message: payload.message,
+      author: trailers(payload.message, 'Skein-Agent').at(-1) ?? 'agent',
+      time: payload.time,
+    }),
+  );
+  // Until it lands only this keeps it from a `git gc --prune=now` of the user's.
+  await keepRef(io, repository, composedRef(payload.run, payload.task, payload.fence), commit);
+  return { ok: true, commit, tree };
 }

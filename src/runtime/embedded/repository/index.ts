@@ -12,7 +12,10 @@ export {
   unbundle,
 } from './bundle.ts';
 export { claimedRuns, emptyClaim, workingTrees } from './claims.ts';
-export { composeActivity } from './compose.ts';
+export { commitOf, writeCommit } from './commits.ts';
+export { commitTree, composeActivity, mergeTrees, runtimeGit } from './compose.ts';
+export { resolveConflicts } from './resolve.ts';
+export { filesOf } from './trees.ts';
 export { compareFingerprints, type Fingerprint, fingerprint, ordinaryChanges } from './fingerprint.ts';
 export type { GitIo } from './git.ts';
 export { LAND_STEPS, landActivity, type Landing, type LandOptions, type LandStep, recoverLandings } from './landing.ts';
@@ -29,8 +32,8 @@ export {
   openRepository,
   type OpenRepository,
 } from './open.ts';
-export { takeActivity } from './take.ts';
-export { discardActivity, workspaceActivity, type WorkspaceOptions } from './workspace.ts';
+export { collect, matchesAny, takeActivity } from './take.ts';
+export { baseIndexOf, discardActivity, workspaceActivity, type WorkspaceOptions } from './workspace.ts';
 export { type CheckOut, checkOutTree } from './checkout.ts';
 export { removeRun } from './remove.ts';
 export { packOf, takePack, tipsOf } from './packs.ts';

@@ -25,7 +25,7 @@ export interface LandPlan {
 }
 export interface LandRefusal {
   readonly ok: false;
-  readonly reason: 'no-run' | 'detached' | 'dirty' | 'unknown-task' | 'conflict' | 'moved' | 'hook' | 'signing';
+  readonly reason: 'no-run' | 'detached' | 'dirty' | 'unknown-task' | 'conflict' | 'moved' | 'hook' | 'signing' | 'regeneration';
   readonly message: string;
   readonly todo: string;
   /** Paths that are dirty or in conflict; lines that a hook or the signing program printed. */
@@ -58,8 +58,24 @@ async function placeOf(io: GitIo, top: string): Promise<Place> {
   return { branch: symbolic.code === 0 ? symbolic.out.trim() : null, head: head.out.trim(), changed };
 }
 
+/** Puts the change from `base` to `change` on `onto`. `failure` says why derived files could not be regenerated. */
+export type Rebase = (commits: {
+  readonly base: string;
+  readonly onto: string;
+  readonly change: string;
+}) => Promise<
+  | { readonly ok: true; readonly tree: string }
+  | { readonly ok: false; readonly conflicts: readonly string[]; readonly failure?: string }
+>;
+
 /** What landing the run, or only some of its tasks, on the checked-out branch would do. */
-export async function planLand(io: GitIo, top: string, run: string, tasks?: readonly string[]): Promise<LandPlan | LandRefusal> {
+export async function planLand(
+  io: GitIo,
+  top: string,
+  run: string,
+  tasks?: readonly string[],
+  rebase?: Rebase,
+): Promise<LandPlan | LandRefusal> {
   const repository = await repositoryAt(io, top);
   const tip = await readRef(io, repository, branchOf(run));
   if (tip === null)
@@ -101,8 +117,13 @@ export async function planLand(io: GitIo, top: string, run: string, tasks?: read
     const was = await readCommit(io, one.commit, inside);
     let { commit } = one;
     if (was.parents[0] !== onto) {
-      const merged = await mergeTrees(io, inside, { base: was.parents[0]!, onto, change: one.commit });
+      const sides = { base: was.parents[0]!, onto, change: one.commit };
+      const merged: Awaited<ReturnType<Rebase>> = await (rebase?.(sides) ?? mergeTrees(io, inside, sides));
       if (!merged.ok) {
+        if (merged.failure !== undefined) {
+          const message = `the derived files of ${one.task} cannot be regenerated on ${branch}: ${merged.failure}`;
+          return no('regeneration', message, `repair the command, or merge ${short} manually: git merge ${short}`);
+        }
         const paths = merged.conflicts;
         return no(
           'conflict',

@@ -7,10 +7,12 @@
 import { existsSync, readFileSync, rmSync, statSync, utimesSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import type { work } from '../../../contracts/index.ts';
+import { compileGlob } from '../../../structures/glob.ts';
 import type { ActivityFunction } from '../activity.ts';
 import type { Places } from '../places.ts';
 import { baseOf, excludes, nul } from './base.ts';
 import { commitOf, readCommit, writeCommit } from './commits.ts';
+import { runtimeGit } from './compose.ts';
 import { conversionsOf, filtersOf } from './filters.ts';
 import {
   DURABLE,
@@ -22,10 +24,9 @@ import {
   makeGitDirectory,
   type Repository,
   repositoryAt,
-  runtimeDirectory,
 } from './git.ts';
 import { type Entry, isNamed, parseIndex } from './index-file.ts';
-import { changeRef, runtimeGitOf } from './names.ts';
+import { changeRef } from './names.ts';
 import { keepRef } from './refs.ts';
 import { sift, statOf } from './sift.ts';
 import { stage } from './stage.ts';
@@ -75,23 +76,9 @@ export function takeActivity(options: { readonly places: Places }): ActivityFunc
     const attempt = dirname(payload.workspace);
     if (!existsSync(attempt) || ownerOf(attempt) > payload.fence) return null;
     const repository = await repositoryAt(io, payload.repository);
-    const runtime = runtimeDirectory(runtimeGitOf(options.places, payload.run), repository);
-    const through = { cwd: runtime, gitDir: runtime, objects: repository.objects };
-    const reading = {
-      ...through,
-      index: join(attempt, 'take.index'),
-      config: [...DURABLE, 'core.protectHFS=true', 'core.protectNTFS=true'],
-    };
+    const through = await runtimeGit(io, options.places, payload);
     const base = await readCommit(io, payload.base, through);
-    await startIndex(io, reading, baseIndexOf(attempt, payload.base), payload.base);
-    const gone = {
-      rule: 'unsafe-path',
-      detail: `${payload.workspace} is no longer a directory, so its changes could not be collected`,
-    } as const;
-    const staged =
-      statOf(payload.workspace)?.isDirectory() === true
-        ? await stageWorkspace(io, repository, reading, payload, base.tree)
-        : { tree: base.tree, violations: [gone] };
+    const staged = await collect(io, options.places, { ...payload, baseTree: base.tree, takes: takenPaths(payload) });
     const taken = staged.tree;
     const violations = [...staged.violations];
     if (taken === base.tree) violations.push({ rule: 'empty-change', detail: 'no file differs from the base' });
@@ -117,6 +104,53 @@ export function takeActivity(options: { readonly places: Places }): ActivityFunc
   };
 }
 
+export interface Collection {
+  readonly run: string;
+  readonly repository: string;
+  /** A checkout of `base`. Its parent directory is the runtime's own. */
+  readonly workspace: string;
+  readonly base: string;
+  readonly baseTree: string;
+  /** False for a changed path that keeps its version of the base. */
+  readonly takes: (path: string) => boolean;
+}
+
+export interface Collected {
+  readonly tree: string;
+  readonly violations: readonly work.Violation[];
+  /** Changed paths that were not to be taken. */
+  readonly left: readonly string[];
+}
+
+/** The files of a checkout as a tree in the user's object store. */
+export async function collect(io: GitIo, places: Places, of: Collection): Promise<Collected> {
+  if (statOf(of.workspace)?.isDirectory() !== true) {
+    const detail = `${of.workspace} is no longer a directory, so its changes could not be collected`;
+    return { tree: of.baseTree, violations: [{ rule: 'unsafe-path', detail }], left: [] };
+  }
+  const attempt = dirname(of.workspace);
+  const reading = {
+    ...(await runtimeGit(io, places, of)),
+    index: join(attempt, 'take.index'),
+    config: [...DURABLE, 'core.protectHFS=true', 'core.protectNTFS=true'],
+  };
+  await startIndex(io, reading, baseIndexOf(attempt, of.base), of.base);
+  return stageWorkspace(io, await repositoryAt(io, of.repository), reading, of);
+}
+
+/** An agent may run the generator to test its work. What that writes outside the task's claims is regenerated before it lands. */
+function takenPaths({ derived = [], spec }: work.TakePayload): (path: string) => boolean {
+  if (derived.length === 0 || spec.claims.length === 0) return () => true;
+  const [isDerived, isClaimed] = [matchesAny(derived), matchesAny(spec.claims)];
+  return (path) => isClaimed(path) || !isDerived(path);
+}
+
+/** An invalid glob matches nothing. */
+export function matchesAny(patterns: readonly string[]): (path: string) => boolean {
+  const globs = patterns.map((pattern) => compileGlob(pattern)).filter((glob) => glob.ok);
+  return (path) => globs.some((glob) => glob.matches(path));
+}
+
 /** Fills `options.index` with the base. */
 async function startIndex(io: GitIo, options: GitOptions, kept: string, base: string): Promise<void> {
   const index = options.index!;
@@ -133,9 +167,8 @@ async function stageWorkspace(
   io: GitIo,
   repository: Repository,
   reading: GitOptions,
-  { workspace: tree, base: commit }: work.TakePayload,
-  baseTree: string,
-): ReturnType<typeof stage> {
+  { workspace: tree, base: commit, baseTree, takes }: Collection,
+): Promise<Collected> {
   const attempt = dirname(tree);
   const entries = entriesIn(reading.index!, repository);
   const [base, conversions] = await Promise.all([baseOf(io, reading, entries), conversionsOf(io, repository)]);
@@ -169,8 +202,18 @@ async function stageWorkspace(
     },
     async (path) => conversions.drivers.has('lfs') && (await filtersOf(io, converting(), [path])).get(path) === 'lfs',
   );
-  const staged = await stage(io, { repository, conversions, base, baseTree, onDisk, converting }, found);
-  return { tree: staged.tree, violations: [...found.violations, ...staged.violations] };
+  const staged = await stage(
+    io,
+    { repository, conversions, base, baseTree, onDisk, converting },
+    {
+      ...found,
+      removed: found.removed.filter(takes),
+      written: found.written.filter(takes),
+      gitlinks: found.gitlinks.filter(({ path }) => takes(path)),
+    },
+  );
+  const left = [...found.written, ...found.removed].filter((path) => !takes(path));
+  return { tree: staged.tree, violations: [...found.violations, ...staged.violations], left };
 }
 
 function ignoresEverything(tree: string): boolean {

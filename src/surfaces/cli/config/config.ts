@@ -10,6 +10,7 @@ import { ROUTING_STRATEGIES } from '../../../protocol/routing-strategies.ts';
 import { allowancesOf } from '../../shared/limits.ts';
 import { type Parsed, usage } from '../../shared/flags.ts';
 import type { AgentEntry, AGENTS, SkeinFile } from '../../shared/skein-file.ts';
+import { screeningOf } from './screening.ts';
 
 export interface Sourced<T> {
   readonly value: T;
@@ -145,6 +146,8 @@ export function requestOf(
     );
   const allow = allowOf(flags, file);
   if (!allow.ok) return allow;
+  const screening = screeningOf(flags, file);
+  if (!screening.ok) return screening;
   const passEnv = [...flags.all('pass-env'), ...(env.SKEIN_PASS_ENV ?? '').split(',').filter((name) => name !== '')];
   const wrong = passEnv.find((name) => !/^[A-Za-z_][A-Za-z0-9_]*$/.test(name));
   if (wrong !== undefined)
@@ -177,6 +180,7 @@ export function requestOf(
       ...(routing === undefined ? {} : { routing }),
       ...(senior === null ? {} : { senior: agents[asked.filter((text) => text !== '').indexOf(senior)] ?? choiceOf(senior) }),
       ...accessOf(flags, file),
+      ...screening.value,
       ...(file['commit-message'] === undefined ? {} : { commitMessage: file['commit-message'] }),
       sandbox: !flags.on('no-sandbox'),
       sandboxRequired: file.policies?.sandbox === 'full',
@@ -214,6 +218,8 @@ function checksOf(flags: readonly string[], file: SkeinFile): CheckChoice[] | nu
       kind: check.kind ?? null,
       timeoutMs: check.minutes === undefined ? null : Math.round(check.minutes * 60_000),
       ...(check.junit === undefined ? {} : { junit: check.junit }),
+      ...(check.sarif === undefined ? {} : { sarif: check.sarif }),
+      ...(check['sarif-level'] === undefined ? {} : { sarifLevel: check['sarif-level'] }),
       source: 'skein.yaml checks',
     };
   });

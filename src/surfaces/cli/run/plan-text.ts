@@ -123,7 +123,7 @@ function foundLines(prepared: Prepared, style: Style, head: (text: string, rest:
 
 /** Said before the first call that costs money. */
 export function preamble(prepared: Prepared, style: Style): string[] {
-  const { limits, tasks, agents, reviewer, routing, allow = [] } = prepared.spec;
+  const { limits, tasks, agents, reviewer, routing, allow = [], hold = [], quarantine } = prepared.spec;
   if (tasks.length === 0) return [];
   const known = moneyCap(limits);
   const cap = known === null ? 'no cost limit' : `at most ${known}`;
@@ -137,6 +137,8 @@ export function preamble(prepared: Prepared, style: Style): string[] {
     `sandbox ${prepared.spec.sandbox}`,
     ...(routing?.senior === undefined ? [] : [`escalates to ${routing.senior.agent}`]),
     ...(reviewer === undefined ? [] : [`reviewed by ${reviewer.name}`]),
+    ...(hold.length === 0 ? [] : [`held for review: ${hold.join(', ')}`]),
+    ...(quarantine === undefined ? [] : [`quarantine until an agent has ${plural(quarantine, 'accepted change')}`]),
     ...(allow.length === 0 ? [] : [`without review: ${allow.join(', ')}`]),
   ].join(dot);
   return [...wrap(style, text, 0), ...prepared.notes.flatMap((note) => wrap(style, `note: ${clean(note)}`, 0))];

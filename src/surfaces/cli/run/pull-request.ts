@@ -1,5 +1,6 @@
 /** The text of a pull request, from the summary of a run. Pure. */
 import { checkStatusText, costText, standingOf, tipVerdicts } from '../../shared/summary-text.ts';
+import { changeNotes } from '../../shared/change-notes.ts';
 import type { RunSummary } from '../../shared/schema.ts';
 import { clean, plural } from '../../shared/terminal.ts';
 import { titleBeside } from '../../shared/titles.ts';
@@ -35,6 +36,9 @@ export function pullRequestText(summary: RunSummary): { title: string; body: str
   if (accepted.length > 0) body.push('', '## Changes that needed review', '');
   for (const { id, kind, detail } of accepted.slice(0, LISTED_MAX)) body.push(`- ${cell(id)}: ${kind}: ${cell(detail)}`);
   if (accepted.length > LISTED_MAX) body.push(`- and ${accepted.length - LISTED_MAX} more`);
+  const notes = landed.flatMap((task) => changeNotes(task, task.accepted).map((note) => `- ${cell(task.id)}: ${cell(note)}`));
+  if (notes.length > 0) body.push('', '## Flags and derived files', '', ...notes.slice(0, LISTED_MAX));
+  if (notes.length > LISTED_MAX) body.push(`- and ${notes.length - LISTED_MAX} more`);
   const flaky = [...new Set(summary.tasks.flatMap((task) => task.flaky ?? []))];
   if (flaky.length > 0) body.push('', `Flaky (failed, then passed on a retry): ${flaky.map(cell).join(', ')}`);
   const refused = summary.tasks.flatMap((task) =>

@@ -1,5 +1,6 @@
 /** The summary of a run as lines for people: what landed, what was refused and what gave it away, what is open. Pure. */
 import { singleQuoted } from '../../../kernel/shell-quote.ts';
+import { changeNotes } from '../../shared/change-notes.ts';
 import type { RunSummary } from '../../shared/schema.ts';
 import { beside, type Cell, clean, clip, plural, type Style, symbol, table, wrap } from '../../shared/terminal.ts';
 import { formatDuration } from '../../../kernel/duration.ts';
@@ -100,7 +101,10 @@ function landedPart(tasks: readonly Task[], style: Style): string[] {
       { text: (task.commit ?? '').slice(0, 9), tone: 'dim' },
     ];
   });
-  const lines = table(style, rows, [2, 1]).flatMap((line, i) => [line, ...quiet(style, standingOf(landed[i]!))]);
+  const lines = table(style, rows, [2, 1]).flatMap((line, i) => [
+    line,
+    ...[standingOf(landed[i]!), ...changeNotes(landed[i]!)].flatMap((text) => quiet(style, text)),
+  ]);
   return ['', title(style, 'landed', `${landed.length} of ${plural(tasks.length, 'task')}`), ...lines];
 }
 
@@ -116,7 +120,8 @@ function heldPart({ tasks }: RunSummary, style: Style): string[] {
 }
 
 /** A held task with at most `max` of its reasons. */
-export function heldLines({ id, title: name, needsReview = [] }: Task, style: Style, max = Infinity): string[] {
+export function heldLines(task: Task, style: Style, max = Infinity): string[] {
+  const { id, title: name, needsReview = [] } = task;
   const more = needsReview.length - max;
   return [
     `  ${style.paint('conflict', symbol(style, 'conflict'))} ${clip(style, `${clean(id)}  ${titleBeside(id, name)}`.trimEnd(), style.width - 4)}`,
@@ -126,6 +131,7 @@ export function heldLines({ id, title: name, needsReview = [] }: Task, style: St
         beside(style, `      ${style.paint('conflict', kind)}  `, 8 + kind.length, clean(detail), Math.min(max, 20)),
       ),
     ...(more > 0 ? quiet(style, `and ${more} more`) : []),
+    ...changeNotes(task).flatMap((text) => quiet(style, text)),
   ];
 }
 

@@ -63,6 +63,7 @@ export const Task = Type.Object({
   text: Text,
   files: Texts,
   needsReview: Reasons,
+  notes: Type.Array(Type.String()),
   standing: Type.String({ description: 'Of a landed task: whether it is verified, and who approved it' }),
   addedBy: orNull(Text),
   cancelledBy: orNull(Text),

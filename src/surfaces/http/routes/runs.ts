@@ -5,6 +5,7 @@ import type { RunSnapshot } from '../../../features/repo/index.ts';
 import { Type } from '../../../protocol/index.ts';
 import type { RunSummary } from '../../shared/schema.ts';
 import { haltWords, summarise, taskOf, verdictOf } from '../../shared/summary.ts';
+import { changeNotes } from '../../shared/change-notes.ts';
 import { goesOn, standingOf } from '../../shared/summary-text.ts';
 import { Page, PAGE, paginate } from '../pagination.ts';
 import { type Route, route } from '../route.ts';
@@ -139,6 +140,7 @@ export const RUN_ROUTES: readonly Route[] = [
         files: task.spec.claims,
         needsReview: task.needsReview ?? [],
         standing: standingOf(summary),
+        notes: changeNotes(summary),
         addedBy: task.addedBy ?? null,
         cancelledBy: task.cancelledBy ?? null,
         next: summary.next ?? '',

@@ -50,6 +50,7 @@ const advice: Readonly<Record<work.Violation['rule'], string>> = {
   'repository-touched': 'Work in the given directory only; leave branches, settings, hooks and stash of the repository alone.',
   secret: 'Remove the secret from the files, and read it from the environment instead.',
   'rejected-in-review': 'Change your work as the review asks.',
+  'regeneration-failed': 'Fix what makes the command that regenerates derived files fail.',
   forbidden: 'Undo the edits of files that the named policy does not let agents change.',
 };
 

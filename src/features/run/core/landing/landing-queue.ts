@@ -16,6 +16,7 @@ type Queue = readonly work.TaskRecord[];
 export function isAlone(run: work.RunRecord, task: work.TaskRecord): boolean {
   const { altersChecks = false, review = [], approval } = attemptOf(task, task.landing!);
   if (altersChecks || review.length > 0 || approval !== undefined) return true;
+  if (task.landing!.regeneration?.failed !== undefined) return true;
   return task.spec.checks.length > 0 || task.spec.mends !== null || tipBaselineOf(run).failing.length > 0;
 }
 
@@ -76,8 +77,6 @@ export function checkPayload(
   const { blob, unusable } = tipBaselineOf(run);
   const altersChecks = attempt.altersChecks === true;
   const earlier = [...tasks.filter(({ state }) => state === 'landed'), ...queue.slice(0, queue.indexOf(task))];
-  // Permission that an earlier task had covers the dependencies of that task, not new ones.
-  const permitted = mayInstallOnline(run, task.spec, attempt) || (!altersChecks && tipInstallsOnline(tasks));
   const claims = task.addedBy === undefined ? task.spec.claims : []; // a check uses claims only to waive a review
   const guards = guardsOf(earlier).filter(({ command }) => !task.spec.checks.includes(command));
   return {
@@ -98,9 +97,22 @@ export function checkPayload(
     guards,
     // A run that only looks for work has no agent to pay and nobody to ask.
     ...(tasks.some((each) => each.spec.given) ? { unusable: unusable.map(({ check }) => check) } : {}),
-    installOnline: mayInstallOnline(run, null) || (permitted && !waitsForInstall(queue, task)),
+    installOnline: installsOnline(run, tasks, queue, task),
     ...(isAlone(run, task) ? { single: { parent: entry.onto, claims, altersChecks } } : {}),
   };
+}
+
+/** Whether the dependencies of the composed tree of `task` may be fetched from the network. */
+export function installsOnline(
+  run: work.RunRecord,
+  tasks: readonly work.TaskRecord[],
+  queue: Queue,
+  task: work.TaskRecord,
+): boolean {
+  const attempt = attemptOf(task, task.landing!);
+  // Permission that an earlier task had covers the dependencies of that task, not new ones.
+  const permitted = mayInstallOnline(run, task.spec, attempt) || (attempt.altersChecks !== true && tipInstallsOnline(tasks));
+  return mayInstallOnline(run, null) || (permitted && !waitsForInstall(queue, task));
 }
 
 /** The own checks of these tasks, each command once. */

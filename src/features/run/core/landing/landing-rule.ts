@@ -3,6 +3,7 @@
  * missing or skipped reject nothing: see test-review.ts. It runs no check and never throws.
  */
 import type { work } from '../../../../contracts/index.ts';
+import { describeResult, newResults } from './scanner-results.ts';
 import { pairTests } from './test-names.ts';
 import { Violations } from '../screening/violations.ts';
 
@@ -50,6 +51,11 @@ export function countsOf({ tests, counts }: work.CheckVerdict): work.CheckVerdic
 function compare(before: work.CheckVerdict, after: work.CheckVerdict, shaky: ReadonlySet<string>, found: Violations): void {
   const { check } = before;
   if (after.status === 'unavailable') return found.add('check-could-not-run', `${check}: ${after.cause || 'no cause was given'}`);
+  if (before.sarif !== undefined && after.sarif === undefined && after.status !== 'timed-out')
+    return found.add(
+      'check-could-not-run',
+      `${check}: it no longer gives a SARIF report${after.cause === '' ? '' : `: ${after.cause}`}`,
+    );
   const how = after.status === 'timed-out' ? 'timed out' : `exit code ${after.exitCode ?? 'none'}`;
   const ending = `${check}: ${how}${after.cause === '' || after.cause === how ? '' : `, ${after.cause}`}`;
   // The cause of a crash comes first and alone: the tests that did not run because of it say nothing more.
@@ -62,7 +68,8 @@ function compare(before: work.CheckVerdict, after: work.CheckVerdict, shaky: Rea
   for (const finding of addedFindings(before, after)) found.add('finding-added', `${check}: ${finding}`);
   // Red may come from unstable tests alone; a check as a whole is excused only where it names no tests.
   const excused = before.tests === null ? shaky.has(check) : onlyUnstableFailed(after, shaky);
-  if (before.status === 'green' && !excused) found.add('green-turned-red', ending);
+  // A scanner's findings have said it all.
+  if (before.status === 'green' && !excused && (after.sarif?.results.length ?? 0) === 0) found.add('green-turned-red', ending);
 }
 
 /** Tests passed before, and now the check is red and none runs, or more of them fail to compile or load (its findings). */
@@ -89,6 +96,8 @@ function compareCounts(before: work.CheckVerdict, after: work.CheckVerdict, shak
 }
 
 function addedFindings(before: work.CheckVerdict, after: work.CheckVerdict): string[] {
+  if (before.sarif !== undefined && after.sarif !== undefined)
+    return newResults(before.sarif.results, after.sarif.results).map(describeResult);
   const left = new Map<string, number>();
   for (const finding of before.findings) left.set(finding, (left.get(finding) ?? 0) + 1);
   return after.findings.filter((finding) => {

@@ -22,7 +22,13 @@ const RULE_OF_KIND: Readonly<Record<work.ReviewKind, work.Violation['rule']>> = 
   unreadable: 'too-large',
   'unusable-check': 'check-could-not-run',
   reviewer: 'refused-by-judge',
+  quarantine: 'forbidden',
+  'new-dependency': 'forbidden',
+  'network-call': 'forbidden',
+  regeneration: 'regeneration-failed',
 };
+/** A change has at most one reason of these kinds, and its wording may differ from one check to the next. */
+const SINGLE_KINDS: ReadonlySet<work.ReviewKind> = new Set(['regeneration']);
 
 /** `task` null: for every task of the run. */
 export function isAllowed(run: work.RunRecord, task: work.TaskSpec | null, kind: work.ReviewKind): boolean {
@@ -85,7 +91,7 @@ export function asViolations(reasons: readonly work.ReviewReason[]): work.Violat
 }
 
 function isSame(a: work.ReviewReason, b: work.ReviewReason): boolean {
-  return a.kind === b.kind && a.detail === b.detail;
+  return a.kind === b.kind && (a.detail === b.detail || SINGLE_KINDS.has(a.kind));
 }
 
 /** The reasons as they are written to the ledger. */

@@ -12,6 +12,7 @@ import { hasSecret, isWaitingForTurn, lastAttempt, mayHaveNothing, newAttempt, o
 import { asViolations, boundedReasons, isAllowed } from '../landing/review.ts';
 import { closes, roundOf, share, slim, vetOf } from '../rivals.ts';
 import type { Route } from '../routing/routes.ts';
+import { screeningReasons } from '../landing/holds.ts';
 import { ERRORS_MAX, INTERRUPTIONS_MAX, VIOLATIONS_MAX, DETAIL_MAX } from './bounds.ts';
 import type { RunState } from './run-state.ts';
 import type { Stopping } from './stopping.ts';
@@ -144,8 +145,9 @@ export class Attempts {
       });
     const attempt = lastAttempt(task);
     if (attempt.failure === '') this.#state.failing.worked(attempt.agent);
-    const { commit, files, filesTotal, patch, altersChecks = false } = outcome.value;
-    const review = boundedReasons(outcome.value.review ?? []);
+    const { commit, files, filesTotal, patch, flagged, altersChecks = false } = outcome.value;
+    const holds = screeningReasons(this.#state.active, this.#state.tasks, attempt.agent, outcome.value);
+    const review = boundedReasons([...holds, ...(outcome.value.review ?? [])]);
     const unattended = this.#state.competes(task)
       ? review.filter(({ kind }) => !isAllowed(this.#state.active, task.spec, kind))
       : [];
@@ -157,6 +159,7 @@ export class Attempts {
       ...attempt,
       change: hasSecret(violations) ? null : commit, // no report shows it and no retry starts from it
       review,
+      ...(flagged === undefined ? {} : { flagged }),
       altersChecks,
       patch,
       files: files.slice(0, share(task.spec, FILES_IN_RECORD)),

@@ -24,6 +24,7 @@ import { clip } from '../record-size.ts';
 import { attemptOf, newEntry, withAttempt } from '../records.ts';
 import { asViolations, reasonsAsJson, boundedReasons, mayInstallOnline } from '../landing/review.ts';
 import { withChanges } from '../results.ts';
+import { mustWaitToRegenerate, regeneratePayload, UNDONE, withRegeneration } from '../landing/regeneration.ts';
 import { followUp } from '../rivals.ts';
 import { advanced, tipBaselineOf } from '../landing/tip-baseline.ts';
 import { ERRORS_MAX, CONFLICTS_MAX, VIOLATIONS_MAX, FAILURE_MAX } from './bounds.ts';
@@ -35,6 +36,7 @@ import type { Reviews } from './reviews.ts';
 
 const MOVED_MAX = 5; // times the run's branch may be moved from outside
 const FLAKY_MAX = 20;
+const ALREADY_THERE: work.Violation = { rule: 'empty-change', detail: 'the change is already on the branch' };
 
 export class Landing {
   readonly #state: RunState;
@@ -68,13 +70,16 @@ export class Landing {
     const entry = task.landing!;
     if (outcome.status !== 'done') return this.#stepFailed(task, outcome);
     const { value } = outcome;
-    if (value.ok)
-      this.#state.putTask({
-        ...task,
-        errors: 0,
-        landing: { ...entry, stage: 'composed', commit: value.commit, tree: value.tree },
-      });
-    else this.#state.putTask({ ...task, errors: 0, landing: { ...entry, stage: 'conflicted', conflicts: value.conflicts } });
+    if (value.ok) {
+      const { ok: _ok, ...composed } = value;
+      return this.#state.putTask({ ...task, errors: 0, landing: { ...entry, stage: 'composed', ...composed } });
+    }
+    const violations = value.undone === true ? [UNDONE] : [];
+    this.#state.putTask({
+      ...task,
+      errors: 0,
+      landing: { ...entry, stage: 'conflicted', conflicts: value.conflicts, violations },
+    });
   }
 
   onCheck(task: work.TaskRecord, outcome: Outcome<work.CheckResult>): void {
@@ -82,7 +87,7 @@ export class Landing {
     if (outcome.status !== 'done') return this.#stepFailed(task, outcome);
     if (isStale(this.#state.active, entry))
       return this.#state.putTask({ ...task, errors: 0, landing: { ...entry, stage: 'composed' } });
-    const { violations, failure, verdicts, blob: _blob, review = [], ...rest } = outcome.value;
+    const { violations, failure, verdicts, blob: _blob, review = [], ...rest } = withRegeneration(outcome.value, entry);
     const found = { ...rest, review: boundedReasons(review) };
     this.#state.putTask({
       ...task,
@@ -160,7 +165,7 @@ export class Landing {
       this.#state.dequeue(id);
       this.#recompose(0);
       if (entry.conflicts.length === 0) {
-        const violations: work.Violation[] = [{ rule: 'empty-change', detail: 'the change is already on the branch' }];
+        const violations = entry.violations.length > 0 ? entry.violations : [ALREADY_THERE];
         const tried = attemptOf(task, entry);
         if (this.#state.hasRivals(task)) this.#retries.noChangeFound(task, tried);
         else this.#retries.attemptFailed(task, tried, 'refused', violations, failureText({ violations }));
@@ -209,7 +214,8 @@ export class Landing {
     for (const id of this.#state.queue) {
       const task = this.#state.tasks.get(id)!;
       const entry = task.landing!;
-      if (entry.stage === 'waiting') this.#compose(task, onto);
+      if (entry.stage === 'waiting' && !mustWaitToRegenerate(this.#state.active, this.#state.queued(), task))
+        this.#compose(task, onto);
       if (entry.commit === '') break; // what comes after it needs its commit first
       onto = entry.commit;
     }
@@ -217,7 +223,11 @@ export class Landing {
   }
 
   #compose(task: work.TaskRecord, onto: string): void {
-    const payload = composePayload(this.#state.active, task, onto, this.#state.now);
+    const run = this.#state.active;
+    const payload = {
+      ...composePayload(run, task, onto, this.#state.now),
+      ...regeneratePayload(run, this.#state.tasks, this.#state.queued(), task),
+    };
     const composing = { ...task, landing: { ...task.landing!, stage: 'composing' as const, onto } };
     this.#state.perform(composing, 'compose', 'work.compose', 'idempotent', payload);
   }
@@ -324,6 +334,7 @@ export class Landing {
     const accepted = own ? acceptedOf(task) : [];
     const verifiedBy = own ? (entry.found?.verifiedBy ?? []) : [];
     const installOnline = attempt.altersChecks === true && mayInstallOnline(run, task.spec, attempt);
+    const regenerated = entry.regeneration;
     const follow = followUp(task, attempt, (id) => this.#state.tasks.has(id));
     const attempts = withAttempt(task, attempt).attempts.map((each) =>
       each.outcome === 'candidate' ? { ...each, outcome: 'outscored' as const } : each,
@@ -337,6 +348,7 @@ export class Landing {
       accepted,
       verifiedBy,
       installOnline,
+      ...(regenerated === undefined || regenerated.filesTotal === 0 ? {} : { regenerated }),
     };
     this.#state.putTask({ ...task, attempts, verdicts, checkedAs: checkedAs ?? null, ...over });
     const joined = follow === null ? {} : this.#state.addTasks([follow]);

@@ -5,6 +5,7 @@
 import type { work } from '../../../../contracts/index.ts';
 import { type CheckUse, definesCheck } from './check-scripts.ts';
 import { type Claims, compileClaims } from './claims.ts';
+import { declaresDependencies, newDependencies } from './declared-dependencies.ts';
 import { endsProcess } from './early-exits.ts';
 import {
   baseName,
@@ -20,7 +21,8 @@ import {
 } from './file-roles.ts';
 import { ignoreConcern } from './ignore-changes.ts';
 import { changesLockedPackages, manifestChanges, type Versions } from './manifest-changes.ts';
-import { readPatch } from './patch.ts';
+import { mayCallNetwork, newNetworkCalls } from './network-calls.ts';
+import { type Patch, readPatch } from './patch.ts';
 import { screenLines } from './screen-lines.ts';
 import { isToolConfig } from './tool-config.ts';
 import { ReviewReasons, Violations } from './violations.ts';
@@ -43,6 +45,8 @@ export interface Screening {
   readonly review: readonly work.ReviewReason[];
   /** True when it changes a test, a check's script or configuration, or dependencies, claimed or not, or adds an exit. */
   readonly altersChecks: boolean;
+  /** The files whose two versions `flagChange` has to compare. */
+  readonly mayBeFlagged: readonly string[];
 }
 
 /** More files than anybody reviews as part of ordinary work. */
@@ -99,7 +103,25 @@ export function screen(change: Change, claimed: readonly string[], use: CheckUse
   if (paths.length > FILES_MAX) review.add('unreadable', `${paths.length} files are changed`);
   if (change.patch.startsWith('# The patch is over')) review.add('unreadable', 'the diff is too large to be screened');
   screenLines(patch, claims, use?.words ?? null, { violations, review });
-  return { violations: violations.done(), review: review.done(), altersChecks };
+  return { violations: violations.done(), review: review.done(), altersChecks, mayBeFlagged: filesToFlag(paths, patch) };
+}
+
+/** New dependencies and network calls. Both are heuristics over text: they inform a reviewer and prove nothing. */
+export function flagChange(files: ReadonlyMap<string, Versions>): work.ReviewReason[] {
+  const flags = new ReviewReasons();
+  for (const detail of newDependencies(files)) flags.add('new-dependency', detail);
+  for (const detail of newNetworkCalls(files)) flags.add('network-call', detail);
+  return flags.done();
+}
+
+/** The changed files that `flagChange` needs. For most changes there are none. */
+function filesToFlag(paths: readonly string[], patch: Patch): string[] {
+  const calling = (lines: Patch['removed']): string[] =>
+    lines.flatMap(({ path, text }) => (mayCallNetwork(path, text) ? path : []));
+  const added = calling(patch.added);
+  // A call may have moved from another file, or its file may have been renamed.
+  const sources = added.length === 0 ? [] : [...calling(patch.removed), ...patch.renamedFrom];
+  return [...new Set([...paths.filter(declaresDependencies), ...added, ...sources])];
 }
 
 /** A lock file is inside the claims when its manifest is, and changes with it. */

@@ -175,9 +175,22 @@ function withEarlier(verdicts: readonly Described[], earlier: readonly EarlierTe
   );
 }
 
+/** A baseline stays valid when lines only move. */
+const placeless = ({ path, text, code }: work.ScannerResult): string => `${path} ${text} ${code}`;
+
 function isSameBaseline(baseline: readonly Described[], next: readonly Described[]): boolean {
   const specsOf = (verdicts: readonly Described[]): string =>
-    JSON.stringify(verdicts.map(({ spec, earlier, failing }) => [spec.name, spec.command, spec.directory, earlier, failing]));
+    JSON.stringify(
+      verdicts.map(({ spec, earlier, failing, sarif }) => [
+        spec.name,
+        spec.command,
+        spec.directory,
+        earlier,
+        failing,
+        sarif?.results.map(placeless),
+        sarif?.suppressed.map(placeless),
+      ]),
+    );
   return specsOf(baseline) === specsOf(next) && differences(baseline, next).length === 0;
 }
 

@@ -272,7 +272,8 @@ function measured({ checks, rows }: Plan, fresh: ReadonlyMap<work.CheckSpec, Ver
 }
 
 function keyOf(conditions: string, check: work.CheckSpec): string {
-  return verdictKey([conditions, check.command, check.directory, check.kind, check.junit ?? null]);
+  const { command, directory, kind, junit = null, sarif = null, sarifLevel = null } = check;
+  return verdictKey([conditions, command, directory, kind, junit, sarif, sarifLevel]);
 }
 
 /** In order, because a later check may use what an earlier one built. */

@@ -22,6 +22,8 @@ export interface ChecksConfig {
         readonly timeout?: number;
         /** Glob of the JUnit XML reports that it writes. */
         readonly junit?: string;
+        readonly sarif?: string;
+        readonly sarifLevel?: NonNullable<work.CheckSpec['sarifLevel']>;
         /** Where the user named it. Default: `skein.yaml checks`. */
         readonly source?: string;
       }
@@ -166,13 +168,16 @@ export async function detectChecks(
     for (const given of config.checks) {
       const check = typeof given === 'string' ? { run: given } : given;
       const directory = (check.directory ?? '').replaceAll(/^\.?\/+|\/+$/g, '').replace(/^\.$/, '');
+      const reported = check.junit !== undefined ? 'tests' : (check.sarif ?? check.sarifLevel) === undefined ? null : 'findings';
       add({
         name: check.name ?? check.run,
         command: check.run,
         directory,
-        kind: check.kind ?? (check.junit === undefined ? kindOf(check.run, check.name ?? purposeOf(check.run)) : 'tests'),
+        kind: check.kind ?? reported ?? kindOf(check.run, check.name ?? purposeOf(check.run)),
         source: check.source ?? 'skein.yaml checks',
         ...(check.junit === undefined ? {} : { junit: check.junit }),
+        ...(check.sarif === undefined ? {} : { sarif: check.sarif }),
+        ...(check.sarifLevel === undefined ? {} : { sarifLevel: check.sarifLevel }),
         ...(check.timeout === undefined ? {} : { timeout: check.timeout }),
       });
     }

@@ -1,8 +1,9 @@
 /** Finds the JUnit XML reports that one run of a check writes. A report that was there before it started does not count. */
-import { glob, readdir, readFile, realpath, stat } from 'node:fs/promises';
-import { basename, join, relative, resolve, sep } from 'node:path';
+import { readdir, readFile, stat } from 'node:fs/promises';
+import { join, relative } from 'node:path';
 import type { work } from '../../../../contracts/index.ts';
 import { type Named, reportOf, type TestReport } from './parse/tests.ts';
+import { watchFiles } from './written-files.ts';
 
 /** Reports hold the output of every test; a larger one would not fit into memory beside its parsed form. */
 const REPORT_BYTES_MAX = 128 * 1024 * 1024;
@@ -20,13 +21,13 @@ export async function watchReports(spec: work.CheckSpec, clone: string): Promise
   const directory = join(clone, spec.directory);
   const patterns = spec.junit === undefined ? await conventionalPatterns(spec, directory) : [spec.junit];
   if (patterns.length === 0) return () => Promise.resolve(null);
-  const before = await stampsOf(patterns, directory, clone);
+  const writtenFiles = await watchFiles(patterns, directory, clone);
   return async () => {
-    const written = [...(await stampsOf(patterns, directory, clone))].filter(([path, stamp]) => before.get(path) !== stamp);
+    const written = await writtenFiles();
     if (written.length === 0) return spec.junit === undefined ? null : { problem: `it wrote no JUnit report at ${spec.junit}` };
     const { readJunit } = await import('./parse/junit.ts');
     const reports: Named[][] = [];
-    for (const [path] of written) {
+    for (const path of written) {
       try {
         if ((await stat(path)).size > REPORT_BYTES_MAX) throw new Error(`it is larger than ${REPORT_BYTES_MAX / 2 ** 20} MiB`);
         reports.push(readJunit(await readFile(path, 'utf8')));
@@ -43,17 +44,4 @@ async function conventionalPatterns(spec: work.CheckSpec, directory: string): Pr
   const names = await readdir(directory).catch((): string[] => []);
   const below = /\bmvnw?\b/.test(spec.command) ? ['pom.xml'] : /\bgradlew?\b/.test(spec.command) ? ['build.gradle'] : [];
   return CONVENTIONS.flatMap(([file, reports]) => ([...names, ...below].some((name) => file.test(name)) ? [reports] : []));
-}
-
-/** Regular files inside the clone: this process is not sandboxed, so it follows no link that leads out. */
-async function stampsOf(patterns: readonly string[], cwd: string, clone: string): Promise<Map<string, string>> {
-  const stamps = new Map<string, string>();
-  const inside = (await realpath(clone)) + sep;
-  const exclude = (path: string): boolean => /^(?:node_modules|\.git)$/.test(basename(path));
-  for await (const found of glob([...patterns], { cwd, exclude })) {
-    const path = await realpath(resolve(cwd, found)).catch(() => '');
-    const file = path.startsWith(inside) ? await stat(path, { bigint: true }).catch(() => null) : null;
-    if (file?.isFile() === true) stamps.set(path, `${file.ino} ${file.size} ${file.ctimeNs}`);
-  }
-  return stamps;
 }

@@ -14,6 +14,7 @@ import { compileError } from './parse/crashes.ts';
 import { readFailures } from './parse/failures.ts';
 import { read, type Reading } from './parse/index.ts';
 import { cluesIn } from './sandbox-causes.ts';
+import { watchSarif, withScan } from './sarif-reports.ts';
 import type { Verdict } from './verdicts.ts';
 
 export interface Checkout {
@@ -58,15 +59,20 @@ export function missingProgram({ status, cause }: work.CheckVerdict): string | n
 
 export async function runCheck(spec: work.CheckSpec, checkout: Checkout, options: RunCheck): Promise<Verdict> {
   const newReports = await watchReports(spec, checkout.directory);
+  const newScan = await watchSarif(spec, checkout);
   const result = await start(spec.command, spec.directory, checkout, options, spec.timeout);
   const { stdout, stderr } = result;
   const reading = await read({ stdout, stderr, directories: [checkout.directory, checkout.temp], kind: spec.kind });
   const output = reading.text.trim() === '' ? null : await options.blobs.put(reading.text);
   const reports = await newReports();
-  const verdict =
+  const plain =
     reports === null || 'problem' in reports
       ? await verdictOf(spec, result, reading, checkout)
       : await verdictOf(spec, { ...result, truncated: false }, { ...reading, ...reports }, checkout);
+  // Tests print all kinds of things, so only a declared report counts beside them.
+  const hasTests = plain.tests !== null || plain.counts !== null;
+  const scan = hasTests && spec.sarif === undefined ? null : await newScan(result);
+  const verdict = scan === null ? plain : withScan(plain, scan);
   if (verdict.status !== 'green') {
     const failing = verdict.tests === null && verdict.counts !== null ? { failing: readFailures(reading.text) } : {};
     return { ...verdict, ...failing, output, clues: cluesIn(reading.text) };

@@ -106,6 +106,7 @@ export function withoutResult(verdict: Verdict, spec: work.CheckSpec): Cause | n
 function remedyForUnavailable(cause: string): string {
   if (cause.startsWith('setup failed')) return 'Correct setup: in skein.yaml';
   if (cause.endsWith('go mod download')) return 'Run go mod download in the directory of that module';
+  if (cause.includes('SARIF')) return 'Correct the command of the scanner, or sarif: under checks: in skein.yaml';
   if (cause.includes('JUnit report')) return 'Correct junit: under checks: in skein.yaml, or the command that writes the report';
   return 'Install what is missing, prepare the checkout with setup: in skein.yaml, or name another command with --check';
 }

@@ -194,7 +194,8 @@ export function vetActivity(needs: ProbeNeeds): ActivityFunction<work.VetPayload
   return async (payload, io) => {
     const began = performance.now();
     const judges = payload.task.judge.length > 0;
-    const slow = slowChecks(payload, await readVerdicts(io.blobs, payload.baseline));
+    // Tests may depend on derived files, which this tree does not have yet.
+    const slow = payload.regenerates === true ? [] : slowChecks(payload, await readVerdicts(io.blobs, payload.baseline));
     if (!judges && slow.length === 0)
       return {
         closed: [],

@@ -31,7 +31,7 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
     run,
     tasks.map(({ attempts }) => attempts.at(-1)!.change!),
   );
-  const held = tasks.map(({ id, title, attempts, needsReview = [], verdicts }) => {
+  const held = tasks.map(({ id, title, attempts, needsReview = [], flagged, verdicts }) => {
     const { agent, change, files, filesTotal, said = '' } = attempts.at(-1)!;
     const which = `${run} ${shellWord(id)} --change ${change!.slice(0, 12)}`;
     const commands = { approve: `skein approve ${which}`, reject: `skein reject ${which} -m REASON` };
@@ -41,6 +41,7 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
       agent,
       change: change!,
       reasons: needsReview,
+      ...(flagged === undefined ? {} : { flagged }),
       verdicts,
       files,
       filesTotal,

@@ -52,6 +52,7 @@ interface Task {
   readonly text: string;
   readonly needs: readonly string[];
   readonly files: readonly string[];
+  readonly notes: readonly string[];
   readonly needsReview: readonly { readonly kind: string; readonly detail: string }[];
   readonly standing: string;
   readonly addedBy: string | null;
@@ -105,11 +106,12 @@ export function TaskView({ params: { run, task: id }, query }: ViewProps<'run' |
     <${Load} of=${found}>${body}<//>`;
 }
 
-function Standing({ task: { state, detail, needsReview, standing, next } }: { readonly task: Task }): View | null {
+function Standing({ task: { state, detail, needsReview, standing, next, notes } }: { readonly task: Task }): View | null {
   const lines =
     state === 'held'
       ? [html`<b>A person must review this change</b>`, ...needsReview.map((one) => visible(`${one.kind}: ${one.detail}`))]
       : [visible(standing), visible(detail), next && `Next: ${next}`].filter(Boolean);
+  lines.push(...notes.map((note) => visible(note)));
   if (lines.length === 0) return null;
   return html`<${Notice} tone=${toneOf(state)}><div class="said">${lines.map((line) => html`<span>${line}</span>`)}</div><//>`;
 }

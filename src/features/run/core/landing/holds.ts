@@ -1,0 +1,27 @@
+/** The reasons for review that a run asks for in addition to the usual ones: quarantine, and the flags that `hold:` names. */
+import type { work } from '../../../../contracts/index.ts';
+
+/** For a change that `agent` has just handed in. */
+export function screeningReasons(
+  run: work.RunRecord,
+  tasks: ReadonlyMap<string, work.TaskRecord>,
+  agent: string,
+  { flagged = [], filesTotal }: work.TakeResult,
+): work.ReviewReason[] {
+  if (filesTotal === 0) return [];
+  const held = flagged.filter(({ kind }) => run.spec.hold?.some((wanted) => wanted === kind));
+  return [...quarantineReason(run, tasks, agent), ...held];
+}
+
+function quarantineReason(run: work.RunRecord, tasks: ReadonlyMap<string, work.TaskRecord>, name: string): work.ReviewReason[] {
+  const { quarantine, agents } = run.spec;
+  const agent = agents.find((each) => each.name === name);
+  // The programs of a goal are part of Skein or of the user's goal pack.
+  if (quarantine === undefined || agent?.only !== null) return [];
+  // The standing covers other runs only.
+  let accepted = agent.standing?.landed ?? 0;
+  for (const { attempts } of tasks.values())
+    accepted += attempts.filter((attempt) => attempt.outcome === 'landed' && attempt.agent === name).length;
+  if (accepted >= quarantine) return [];
+  return [{ kind: 'quarantine', detail: `${name} had ${accepted} of ${quarantine} accepted changes when it made this one` }];
+}

@@ -1,0 +1,42 @@
+/** Compares the SARIF results of a change with those of the baseline. Line numbers never take part. */
+import type { work } from '../../../../contracts/index.ts';
+
+type Result = work.ScannerResult;
+
+/** From the surest match to the weakest: the same line, a line that moved to another file, an edited line. Null matches nothing. */
+const IDENTITIES: readonly ((result: Result) => string | null)[] = [
+  ({ path, text, code }) => `${path}\0${text}\0${code}`,
+  ({ text, code }) => (code === '' ? null : `${text}\0${code}`),
+  ({ path, text }) => `${path}\0${text}`,
+];
+
+/** Each result of `before` accounts for at most one of `after`. */
+export function newResults(before: readonly Result[], after: readonly Result[]): readonly Result[] {
+  let [old, added] = [before, after];
+  for (const identity of IDENTITIES) [old, added] = [without(old, added, identity), without(added, old, identity)];
+  return added;
+}
+
+export function describeResult({ path, line, text }: Result): string {
+  return path === '' ? text : `${path}${line > 0 ? `:${line}` : ''}: ${text}`;
+}
+
+/** A suppressed result passes the scanner, so a new one needs review, however it was suppressed. */
+export function newSuppressions(before: work.CheckVerdict | null, after: work.CheckVerdict | null): work.ReviewReason[] {
+  if (after?.sarif === undefined || before?.sarif === undefined) return [];
+  return newResults(before.sarif.suppressed, after.sarif.suppressed).map((result) => ({
+    kind: 'suppression',
+    detail: `${after.check} reports as suppressed: ${describeResult({ ...result, line: 0 })}`,
+  }));
+}
+
+function without(results: readonly Result[], others: readonly Result[], identity: (result: Result) => string | null): Result[] {
+  const left = new Map<string | null, number>();
+  for (const key of others.map(identity)) if (key !== null) left.set(key, (left.get(key) ?? 0) + 1);
+  return results.filter((result) => {
+    const key = identity(result);
+    const count = left.get(key) ?? 0;
+    left.set(key, count - 1);
+    return count <= 0;
+  });
+}

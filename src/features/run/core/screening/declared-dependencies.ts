@@ -1,0 +1,250 @@
+/** The names of the packages that a manifest declares, to tell a new dependency from a new version of a known one. */
+import { parse as parseToml } from 'smol-toml';
+import type { Versions } from './manifest-changes.ts';
+
+type Table = Readonly<Record<string, unknown>>;
+
+interface Format {
+  readonly file: RegExp;
+  readonly ecosystem: string;
+  /** May throw. A package from outside its registry is named with its source, so that a changed source is new. */
+  readonly read: (text: string) => readonly string[];
+}
+
+const FORMATS: readonly Format[] = [
+  { file: /(^|\/)package\.json$/, ecosystem: 'npm', read: packageJson },
+  { file: /(^|\/)deno\.json$/, ecosystem: 'Deno', read: denoJson },
+  { file: /(^|\/)pyproject\.toml$/, ecosystem: 'Python', read: pyproject },
+  { file: /(^|\/)pipfile$/, ecosystem: 'Python', read: pipfile },
+  { file: /(^|\/)setup\.py$/, ecosystem: 'Python', read: setupPy },
+  { file: /(^|\/)setup\.cfg$/, ecosystem: 'Python', read: setupCfg },
+  {
+    file: /(^|\/)([^/]*[-_])?requirements([-_.][^/]*)?\.(txt|in)$|(^|\/)requirements\/[^/]+\.(txt|in)$/,
+    ecosystem: 'Python',
+    read: requirements,
+  },
+  {
+    file: /(^|\/)environment\.ya?ml$/,
+    ecosystem: 'conda',
+    read: (text) => matches(yamlSection(text, 'dependencies'), /^[ \t]*-[ \t]+["']?(?!pip:)(\w[\w.:-]*)/gm),
+  },
+  { file: /(^|\/)go\.mod$/, ecosystem: 'Go', read: goMod },
+  { file: /(^|\/)cargo\.toml$/, ecosystem: 'Cargo', read: cargoToml },
+  {
+    file: /(^|\/)gemfile$|\.gemspec$/,
+    ecosystem: 'Ruby',
+    read: (text) => matches(text, /^[ \t]*(?:gem|\w+\.add_\w*dependency)[ \t(]+["']([\w.-]+)/gm),
+  },
+  { file: /(^|\/)composer\.json$/, ecosystem: 'Composer', read: composerJson },
+  { file: /(^|\/)pom\.xml$/, ecosystem: 'Maven', read: pomXml },
+  { file: /\.gradle(\.kts)?$/, ecosystem: 'Maven', read: gradle },
+  { file: /\.versions\.toml$/, ecosystem: 'Maven', read: versionCatalog },
+  {
+    file: /\.(cs|fs|vb)proj$|(^|\/)directory\.(packages|build)\.props$/,
+    ecosystem: 'NuGet',
+    read: (text) => matches(withoutXmlComments(text), /<Package(?:Reference|Version)\b[^<>]{0,500}?\bInclude=["']([^"'<>]+)/g),
+  },
+  {
+    file: /(^|\/)mix\.exs$/,
+    ecosystem: 'Hex',
+    read: (text) => matches(text.replaceAll(/^[ \t]*#.*/gm, ''), /\{:(\w+),\s{0,40}(?:"[~>=<\d]|git(?:hub)?:)/g),
+  },
+  {
+    file: /(^|\/)pubspec\.yaml$/,
+    ecosystem: 'pub',
+    read: (text) => matches(yamlSection(text, '(?:dev_)?dependencies'), /^ {2}(\w+):/gm),
+  },
+  {
+    file: /(^|\/)package\.swift$/,
+    ecosystem: 'Swift',
+    read: (text) => matches(text.replaceAll(/^[ \t]*\/\/.*/gm, ''), /\.package\([^()]{0,200}?url:\s{0,40}"([^"]+)"/g),
+  },
+];
+
+/** Sample projects and installed packages add nothing to the project. */
+const NOT_OWN = /(^|\/)(_{0,2}fixtures?_{0,2}|testdata|node_modules)\//;
+
+export function declaresDependencies(path: string): boolean {
+  return formatOf(path) !== undefined;
+}
+
+/** One line for each manifest that gains packages. A package that another of these files had before was only moved. Never throws. */
+export function newDependencies(files: ReadonlyMap<string, Versions>): string[] {
+  const manifests = [...files].flatMap(([path, { before, after }]) => {
+    const format = formatOf(path);
+    return format === undefined ? [] : [{ path, format, before: declared(format, before), after: declared(format, after) }];
+  });
+  const known = new Set(manifests.flatMap(({ format, before }) => (before ?? []).map((name) => `${format.ecosystem} ${name}`)));
+  return manifests.flatMap(({ path, format: { ecosystem }, after }) => {
+    if (after === null) return [`${path} cannot be read, so its dependencies are unknown`];
+    const added = [...new Set(after)].filter((name) => !known.has(`${ecosystem} ${name}`));
+    return added.length === 0
+      ? []
+      : [`${path} adds ${added.length > 1 ? `${added.length} ${ecosystem} packages: ` : ''}${added.join(', ')}`];
+  });
+}
+
+function formatOf(path: string): Format | undefined {
+  const lower = path.toLowerCase();
+  return NOT_OWN.test(lower) ? undefined : FORMATS.find(({ file }) => file.test(lower));
+}
+
+function declared({ read }: Format, text: string | null): readonly string[] | null {
+  try {
+    return text === null ? null : text.trim() === '' ? [] : read(text.replace(/^\uFEFF/, '').replaceAll(/\r\n?/g, '\n'));
+  } catch {
+    return null;
+  }
+}
+
+function packageJson(text: string): string[] {
+  const manifest = table(JSON.parse(text));
+  const sections = ['dependencies', 'devDependencies', 'optionalDependencies', 'peerDependencies'];
+  return entries(...sections.map((name) => manifest[name])).flatMap(([name, value]) => {
+    const spec = typeof value === 'string' ? value : '';
+    if (/^(workspace:|file:|link:|portal:|\.\.?\/)/.test(spec)) return [];
+    if (spec.startsWith('npm:')) return spec.slice('npm:'.length).replace(/(?<=.)@.*/, '');
+    return spec.includes('/') ? from(name, spec) : name;
+  });
+}
+
+function denoJson(text: string): string[] {
+  const specifiers = strings(table(JSON.parse(text)).imports).filter((specifier) => /^(npm|jsr|https?):/.test(specifier));
+  return specifiers.map((specifier) => specifier.replace(/(?<=\w)@.*/, ''));
+}
+
+function composerJson(text: string): string[] {
+  const manifest = table(JSON.parse(text));
+  return entries(manifest.require, manifest['require-dev']).flatMap(([name]) => (name.includes('/') ? name.toLowerCase() : []));
+}
+
+function pyproject(text: string): string[] {
+  const manifest = parseToml(text);
+  const [project, tool] = [table(manifest.project), table(manifest.tool)];
+  const poetry = table(tool.poetry);
+  const listed = strings([
+    project.dependencies,
+    project['optional-dependencies'],
+    entries(manifest['dependency-groups']).map(([, group]) => [group].flat().filter((item) => typeof item === 'string')),
+    table(manifest['build-system']).requires,
+    table(tool.pdm)['dev-dependencies'],
+    table(tool.uv)['dev-dependencies'],
+  ]);
+  const groups = entries(poetry.group).map(([, group]) => table(group).dependencies);
+  const own = typeof project.name === 'string' ? pythonName(project.name) : '';
+  const tabled = pythonTables(poetry.dependencies, poetry['dev-dependencies'], ...groups, table(tool.uv).sources);
+  return [...listed.flatMap(requirement), ...tabled].filter((name) => name !== own);
+}
+
+function pipfile(text: string): string[] {
+  const manifest = parseToml(text);
+  return pythonTables(manifest.packages, manifest['dev-packages']);
+}
+
+function pythonTables(...sections: readonly unknown[]): string[] {
+  return entries(...sections).flatMap(([name, spec]) => {
+    const { path, workspace, git, url } = table(spec);
+    return name === 'python' || path !== undefined || workspace === true ? [] : from(pythonName(name), git ?? url);
+  });
+}
+
+function setupPy(text: string): string[] {
+  const code = text.replaceAll(/^[ \t]*#.*/gm, '');
+  const lists = matches(
+    code,
+    /(?:require|REQUIRE)\w{0,20}["']?\s{0,20}[=:]\s{0,20}(\{[^{}]{0,20000}\}|\[(?:[^[\]]|\[[^[\]]{0,100}\]){0,20000}\])/g,
+  );
+  const items = lists.flatMap((list) => [...list.matchAll(/(["'])(.*?)\1(\s{0,20}:)?/g)]);
+  return items.flatMap(([, , item, isKey]) => (isKey === undefined ? requirement(item!) : []));
+}
+
+function setupCfg(text: string): string[] {
+  const lists = matches(text, /^(?:install|setup|tests)_requires?[ \t]*=(.*(?:\n[ \t].*)*)/gm);
+  const extras = matches(text, /^\[options\.extras_require\]((?:\n(?!\[).*)*)/gm).map((part) =>
+    part.replaceAll(/^[\w.-]+[ \t]*=/gm, ''),
+  );
+  return requirements([...lists, ...extras].join('\n'));
+}
+
+function requirements(text: string): string[] {
+  return text.split('\n').flatMap((line) => requirement(line.replace(/(^|\s)#.*/, '')));
+}
+
+/** A PEP 508 requirement, or a line of a requirements file that names a URL or another index. */
+function requirement(text: string): string[] {
+  const line = text.trim();
+  const url = /\b(?:[a-z]{2,3}\+)?(?:https?|ssh|git):\/\/[^\s;]+/.exec(line)?.[0];
+  const name = /^([a-z\d][\w.-]*)\s{0,20}(?:$|[[(<>=!~;@\\])/i.exec(line)?.[1];
+  if (name !== undefined) return [from(pythonName(name), url)];
+  return url === undefined ? [] : [withoutRevision(url)];
+}
+
+/** PEP 503 */
+const pythonName = (name: string): string => name.toLowerCase().replaceAll(/[-_.]+/g, '-');
+
+function goMod(text: string): string[] {
+  const code = text.replaceAll(/\/\/.*/g, '').replaceAll(/^(?:exclude|retract)[ \t]*(?:\([^()]*\)|.*)/gm, '');
+  // A major version is part of the module's path.
+  const modules = matches(code, /(?:^(?:require[ \t(]+|[ \t]*)|=>[ \t]*)"?([\w-]+\.[\w./~-]+)"?[ \t]+v\d/gm);
+  return modules.map((path) => path.replace(/[/.]v\d+$/, ''));
+}
+
+function cargoToml(text: string): string[] {
+  const manifest = parseToml(text);
+  const scopes = [manifest, table(manifest.workspace), ...entries(manifest.target).map(([, target]) => table(target))];
+  const sections = scopes.flatMap((scope) => [scope.dependencies, scope['dev-dependencies'], scope['build-dependencies']]);
+  return entries(...sections, ...Object.values(table(manifest.patch))).flatMap(([name, spec]) => {
+    const { path, workspace, git, package: renamed } = table(spec);
+    return path !== undefined || workspace === true ? [] : from(typeof renamed === 'string' ? renamed : name, git);
+  });
+}
+
+function pomXml(text: string): string[] {
+  const code = withoutXmlComments(text).replaceAll(/<exclusions>[^]{0,20000}?<\/exclusions>/g, '');
+  return matches(
+    code,
+    /<(?:dependency|plugin)>([^]{0,2000}?)(?=<\/dependency>|<\/plugin>|<configuration>|<dependencies>|<executions>)/g,
+  ).map((entry) =>
+    [/<groupId>([^<]*)/, /<artifactId>([^<]*)/].flatMap((field) => field.exec(entry)?.[1]!.trim() ?? []).join(':'),
+  );
+}
+
+function gradle(text: string): string[] {
+  const declarations = matches(
+    text,
+    /^[ \t]*(?:\w*(?:[iI]mplementation|[aA]pi|[cC]ompile(?:Only)?|[rR]untimeOnly|Processor)|classpath|kapt|ksp)\b(.*)/gm,
+  );
+  return declarations.flatMap((line) => {
+    const found = /["']([\w.-]+):([\w.-]+)/.exec(line) ?? /group ?[:=] ?["']([\w.-]+)["'], ?name ?[:=] ?["']([\w.-]+)/.exec(line);
+    return found === null ? [] : `${found[1]}:${found[2]}`;
+  });
+}
+
+function versionCatalog(text: string): string[] {
+  return entries(parseToml(text).libraries).map(([, spec]) => {
+    const { module, group, name } = table(spec);
+    return strings([typeof spec === 'string' ? spec : module, group, name])
+      .join(':')
+      .split(':', 2)
+      .join(':');
+  });
+}
+
+const from = (name: string, source: unknown): string =>
+  typeof source === 'string' ? `${name} from ${withoutRevision(source)}` : name;
+/** Also without credentials. */
+const withoutRevision = (url: string): string => url.replace(/\/\/[^/@]*@/, '//').replace(/#.*|(?<=\/[^@]{1,500})@[^@]*$/, '');
+const withoutXmlComments = (text: string): string => text.replaceAll(/<!--[^]*?(?:-->|$)/g, '');
+const matches = (text: string, pattern: RegExp): string[] => [...text.matchAll(pattern)].map((match) => match[1]!);
+const yamlSection = (text: string, key: string): string =>
+  matches(text, new RegExp(`^${key}:.*((?:\\n(?![a-z]).*)*)`, 'gm')).join('');
+const table = (value: unknown): Table =>
+  typeof value === 'object' && value !== null && !Array.isArray(value) ? (value as Table) : {};
+const entries = (...sections: readonly unknown[]): [string, unknown][] =>
+  sections.flatMap((section) => Object.entries(table(section)));
+
+/** Every string in a value, at any depth. */
+function strings(value: unknown): string[] {
+  if (typeof value === 'string') return [value];
+  return typeof value === 'object' && value !== null ? Object.values(value).flatMap(strings) : [];
+}

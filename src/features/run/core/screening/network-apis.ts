@@ -1,0 +1,165 @@
+/** The APIs and programs that open a network connection, by language. Servers and package managers are left out. */
+import type { Syntax } from './source-views.ts';
+
+export interface Language {
+  readonly syntax: Syntax;
+  /** Patterns for code without strings. `text` has the strings, and shows under which names the file imports a client. */
+  readonly calls: (text: string) => readonly RegExp[];
+  /** Patterns for code with its strings. A first group, in either kind, is the name to report. */
+  readonly inStrings: readonly RegExp[];
+}
+
+const VERBS = 'get|post|put|patch|delete|head|options|request|stream';
+const pattern = (source: string, flags = ''): RegExp => new RegExp(source, `g${flags}`);
+/** Not a method of something else, and not a definition. */
+const free = (names: string): RegExp =>
+  pattern(String.raw`(?<![\w.$])(?<!(?:function|def|func|fn|async) )(?:${names})\s{0,4}\((?![^()\n]{0,200}\)\s{0,4}\{\s{0,4}\n)`);
+
+/** A program that code starts: `exec('curl -s ...')`, `run(['wget', url])`. */
+const STARTS_PROGRAM = /(?:["'`]|[;&|] ?)(curl|wget)(?: +["']?(?:-{1,2}\w|https?:|\$|\{)|["']\s{0,40}[,)])/g;
+const fixed = (syntax: Syntax, source: string, ...inStrings: RegExp[]): Language => {
+  const calls = [pattern(source)];
+  return { syntax, calls: () => calls, inStrings: [STARTS_PROGRAM, ...inStrings] };
+};
+
+const NODE_MODULES = 'https?|http2|net|tls|dgram';
+const NPM_CLIENTS = 'axios|got|ky|superagent|undici|needle|request|node-fetch|cross-fetch';
+const JS_METHODS = `${VERBS}|fetch|connect|createConnection|createSocket`;
+const JS_MODULE = String.raw`["'](?:node:)?(${NODE_MODULES}|${NPM_CLIENTS})["']`;
+const JS_IMPORT = pattern(
+  String.raw`\b(?:import|const|let|var) (?!type )([\w$\s,{}*:]{1,300}?)\s?(?:from |= ?(?:require|await import)\()${JS_MODULE}`,
+);
+const JAVASCRIPT: Language = {
+  syntax: 'javascript',
+  calls: (text) => {
+    const objects = ['https?', 'http2', 'net', 'tls', 'dgram', 'axios', 'got', 'ky', 'superagent', 'undici'];
+    const functions = ['fetch', 'axios'];
+    for (const [, clause = '', module = ''] of text.matchAll(JS_IMPORT)) {
+      const whole = /^(?:\* as )?(\w+)/.exec(clause)?.[1];
+      if (whole !== undefined) objects.push(whole);
+      if (whole !== undefined && !pattern(`^(?:${NODE_MODULES})$`).test(module)) functions.push(whole);
+      functions.push(...boundNames(/\{([^]*)\}/.exec(clause)?.[1] ?? '', JS_METHODS));
+    }
+    return [
+      free(functions.join('|')),
+      pattern(String.raw`(?<![\w.$])(?:${objects.join('|')})\.(?:${JS_METHODS})(?=(?:<[^()\n]{1,100}>)?\s{0,4}\()`),
+      /\b(?:window|globalThis|self)\.fetch\(|\bnew (?:XMLHttpRequest|WebSocket|EventSource|net\.Socket)\b|\bnavigator\.sendBeacon\(|(?:\$|\bjQuery)\.(?:ajax|getJSON)\(|\b(?:Deno|Bun)\.connect\(/g,
+    ];
+  },
+  inStrings: [
+    STARTS_PROGRAM,
+    pattern(String.raw`\b(require\(["'](?:node:)?(?:${NODE_MODULES}|${NPM_CLIENTS})["']\)\.(?:${JS_METHODS}))\(`),
+    /\b(import)\(["']https?:/g,
+  ],
+};
+
+const PYTHON_MODULES = String.raw`requests|httpx|aiohttp|urllib3|urllib2|urllib\.request|http\.client|socket|smtplib|ftplib|telnetlib|websockets|paramiko|grpc|pycurl|xmlrpc\.client`;
+const PYTHON_CALLS = `${VERBS}|urlopen|urlretrieve|[sS]ession|(?:Async)?Client|ClientSession|PoolManager|HTTPS?Connection|socket|create_connection|connect|SMTP(?:_SSL)?|FTP(?:_TLS)?|Telnet|SSHClient|(?:in)?secure_channel|Curl|ServerProxy`;
+const PYTHON: Language = {
+  syntax: 'python',
+  calls: (text) => {
+    const aliases = [...text.matchAll(pattern(String.raw`\bimport (?:${PYTHON_MODULES}) as (\w+)`))].map(([, name]) => name!);
+    const imported = [...text.matchAll(pattern(String.raw`\bfrom (?:${PYTHON_MODULES}) import (\([^()]{0,2000}|.*)`))];
+    const functions = imported.flatMap(([, names]) => boundNames(names!.replace('(', ''), PYTHON_CALLS));
+    return [
+      pattern(String.raw`(?<![\w.])(?:${[PYTHON_MODULES, ...aliases].join('|')})\.(?:${PYTHON_CALLS})\(`),
+      /(?<!def )\b(?:urlopen|urlretrieve|asyncio\.open_connection)\(/g,
+      ...(functions.length === 0 ? [] : [free(functions.join('|'))]),
+    ];
+  },
+  inStrings: [STARTS_PROGRAM],
+};
+
+/** Where a command begins: a line, a recipe, a YAML or Dockerfile step, an operator or a wrapper. */
+const COMMAND_START = String.raw`(?<=(?:^|[;&|(\x60!{]|\b(?:run|script|command):|\b(?:RUN|if|then|else|do|while|until|sudo|exec|time|xargs|env|timeout \d{1,6}s?)[ \t])[ \t]{0,80}(?:[@-][ \t]?)?(?:\w{1,40}=\S{0,200} ){0,3}(?:/usr/bin/)?)`;
+const PROGRAMS = String.raw`curl|wget|nc|ncat|netcat|socat|telnet|ssh|scp|s?ftp|git (?:clone|ls-remote)|Invoke-(?:WebRequest|RestMethod)|iwr|irm`;
+const SHELL_CALLS = [
+  pattern(String.raw`(?=[a-zI])${COMMAND_START}(?:(?:${PROGRAMS})(?=[ \t]+[^\s=:)|])|rsync(?=[ \t].{0,300}\w:))`, 'm'),
+];
+const SHELL: Language = {
+  syntax: 'shell',
+  calls: () => SHELL_CALLS,
+  inStrings: [
+    /(\/dev\/(?:tcp|udp))\//g,
+    /(?:-c|\beval|:|^[ \t]*-) ["'](?:[^"'\n]{0,200}[;&|] ?)?(curl|wget) /gm,
+    /^(ADD) (?:--\S+ )*https?:/gm,
+  ],
+};
+
+const LANGUAGES: readonly (readonly [RegExp, Language])[] = [
+  [/\.([cm]?[jt]sx?|vue|svelte|astro|html?)$/, JAVASCRIPT],
+  [/\.py$/, PYTHON],
+  [
+    /\.go$/,
+    fixed(
+      'c',
+      String.raw`\bhttp\.(?:(?:DefaultClient\.)?(?:Get|Head|Post|PostForm)|NewRequest(?:WithContext)?)\(|\b(?:net|tls|grpc|rpc|smtp|ssh|websocket|DefaultDialer)\.Dial\w{0,10}\(|\bgrpc\.NewClient\(|\bsmtp\.SendMail\(`,
+    ),
+  ],
+  [
+    /\.rs$/,
+    fixed(
+      'c',
+      String.raw`\b(?:reqwest|ureq|isahc|surf)::(?:blocking::)?(?:${VERBS}|agent|Client::(?:new|builder))\(|\bTcpStream::connect\w{0,10}\(|\bUdpSocket::bind\(|\bhyper::Client::\w{1,10}\(`,
+    ),
+  ],
+  [
+    /\.(java|kts?|scala|groovy)$/,
+    fixed(
+      'c',
+      String.raw`\bHttp(?:Client|Request)\.new\w{1,20}\(|\bHttpClients\.\w{1,20}\(|\.open(?:Connection|Stream)\(\)|\bnew (?:Socket|DatagramSocket)\(|\b(?:OkHttpClient|RestTemplate|Retrofit)(?:\.Builder)?\(|\b(?:WebClient|RestClient)\.(?:create|builder)\(|\bSocketChannel\.open\(`,
+    ),
+  ],
+  [
+    /\.cs$/,
+    fixed(
+      'c',
+      String.raw`\bnew (?:HttpClient|WebClient|TcpClient|UdpClient|Socket|ClientWebSocket|SmtpClient)\b|\bWebRequest\.Create\w{0,4}\(|\.(?:Get(?:String|Stream|ByteArray|FromJson)|Post(?:AsJson)?)Async\b`,
+    ),
+  ],
+  [
+    /\.(c|cc|cpp|cxx|h|hpp|m|mm)$/,
+    fixed(
+      'c',
+      String.raw`\b(?:curl_easy_perform|getaddrinfo|gethostbyname|WinHttpConnect|InternetOpenUrl[AW]?)\(|\bsocket\((?= ?[AP]F_INET)`,
+    ),
+  ],
+  [/\.swift$/, fixed('c', String.raw`\bURLSession(?:\.shared\.\w{1,20})?\(|\bNWConnection\(|\bAF\.request\(`)],
+  [/\.dart$/, fixed('javascript', String.raw`\b(?:http|dio)\.(?:${VERBS})\(|\bHttpClient\(|\b(?:Web)?Socket\.connect\(`)],
+  [
+    /\.(rb|rake)$|(^|\/)rakefile$/,
+    fixed(
+      'ruby',
+      String.raw`\b(?:Net::(?:HTTP|FTP|SMTP|SSH)|HTTParty|Faraday|RestClient|Excon|HTTP)\.(?:(?:${VERBS})\w{0,10}|new|start|open)\b|\b(?:TCP|UDP)Socket\.(?:new|open)\b|\bURI\.open\b`,
+    ),
+  ],
+  [/\.exs?$/, fixed('ruby', String.raw`\b(?:HTTPoison|Req|Tesla|Finch)\.(?:${VERBS})\b|:httpc\.request\b|:gen_tcp\.connect\b`)],
+  [
+    /\.php$/,
+    fixed(
+      'php',
+      String.raw`\b(?:curl_init|p?fsockopen|stream_socket_client|socket_connect|wp_remote_\w{1,10})\(|\bHttp::(?:${VERBS})\(|\bGuzzleHttp\\Client\(`,
+      /\b(file_get_contents|fopen)\( ?["']https?:/g,
+    ),
+  ],
+  [/\.((ba|z|k)?sh|fish|bats|ps1|mk|ya?ml)$|(^|\/)((gnu)?makefile|justfile|[^/]*(docker|container)file[^/]*)$/, SHELL],
+  [/(^|\/)(package|composer)\.json$/, { syntax: 'c', calls: () => [], inStrings: [STARTS_PROGRAM] }],
+];
+
+/** By the file's name, or by the interpreter that its first line names. */
+export function languageOf(path: string, content: string): Language | null {
+  const lower = path.toLowerCase();
+  const interpreter = /^#!.{0,100}?\b(?:(node|deno|bun)|(python)[\d.]*|(?:ba|da|z|k)?sh)\b/.exec(content);
+  const byLine =
+    interpreter === null ? null : interpreter[1] === undefined ? (interpreter[2] === undefined ? SHELL : PYTHON) : JAVASCRIPT;
+  return LANGUAGES.find(([file]) => file.test(lower))?.[1] ?? byLine;
+}
+
+/** The local names in an import list such as `get, request as send`, of the members that `wanted` matches. */
+function boundNames(list: string, wanted: string): string[] {
+  const member = new RegExp(String.raw`^(${wanted})(?:(?: as |: ?)(\w+))?$`);
+  return list.split(',').flatMap((item) => {
+    const [, name, alias] = member.exec(item.trim()) ?? [];
+    return alias ?? name ?? [];
+  });
+}

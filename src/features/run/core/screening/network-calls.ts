@@ -1,0 +1,94 @@
+/** Finds the outgoing network calls that a change adds, by the names of well-known APIs and programs. */
+import { isTestData, isTestFile } from './file-roles.ts';
+import type { Versions } from './manifest-changes.ts';
+import { type Language, languageOf } from './network-apis.ts';
+import { sourceViews } from './source-views.ts';
+import { clip } from './violations.ts';
+
+interface Call {
+  readonly path: string;
+  readonly line: number;
+  readonly api: string;
+  /** The host in its arguments; '' when they have no literal URL. */
+  readonly host: string;
+  readonly source: string;
+}
+
+/** Nearly every line with a call or its address has one of these. Other files are not read. */
+const HINT =
+  /fetch|http|socket|request|url|curl|wget|axios|\bgot\b|\bky\b|superagent|undici|beacon|eventsource|reqwest|ureq|faraday|client|guzzle|smtp|ftp|telnet|grpc|tcp|udp|dial|connect|download|retrofit|resttemplate|getaddrinfo|fsockopen|paramiko|invoke-|\bgit\b|\b(?:nc|ncat|netcat|socat|ssh|scp|rsync|iwr|irm|dio)\b|\b(?:get|post|put|patch|delete|head)\s*\(/i;
+const HOST =
+  /\b[a-z][a-z\d+]{1,10}:\/\/(?:[^\s/@"'`]{1,200}@)?(\[[\da-f:]+\]|[a-z\d][\w.-]*)|["'](localhost|\d{1,3}(?:\.\d{1,3}){3})["':]/i;
+const LOOPBACK = /^(?:localhost|127(?:\.\d+){3}|0\.0\.0\.0|\[::1\])$/;
+/** RFC 2606 */
+const RESERVED = /(?:^|\.)(?:example\.(?:com|net|org)|example|test|invalid|localhost)$/;
+/** Characters of a call's arguments that are searched for a URL. */
+const ARGUMENTS_MAX = 400;
+
+export function mayCallNetwork(path: string, line: string): boolean {
+  return HINT.test(line) && !/\.(?:mdx?|rst|txt|lock|svg)$/i.test(path);
+}
+
+/** One line for each call that is in the new versions and not in the old ones. */
+export function newNetworkCalls(files: ReadonlyMap<string, Versions>): string[] {
+  const calls = (side: keyof Versions): Call[] => [...files].flatMap(([path, versions]) => callsIn(path, versions[side] ?? ''));
+  let [old, added] = [calls('before'), calls('after')];
+  // The same line in any file was moved. The same API and host in the same file were edited.
+  for (const key of [
+    ({ source, host }: Call): string => `${host} ${source.replaceAll(/\s+/g, '')}`,
+    ({ path, api, host }: Call): string => `${path} ${api} ${host}`,
+  ])
+    [old, added] = [without(old, added, key), without(added, old, key)];
+  const unread = [...files].filter(([path, { after }]) => after === null && languageOf(path, '') !== null);
+  return [
+    ...unread.map(([path]) => `${path} is too large to be searched`),
+    ...added.map(({ path, line, api, host }) => `${path}:${line} calls ${api}${host === '' ? '' : ` (${host})`}`),
+  ];
+}
+
+function callsIn(path: string, content: string): Call[] {
+  const language = languageOf(path, content);
+  if (language === null || /(^|\/)(fixtures?|testdata)\//.test(path)) return [];
+  const { text, code } = sourceViews(content, language.syntax);
+  const found = [
+    ...language.calls(text).flatMap((pattern) => [...code.matchAll(pattern)]),
+    ...language.inStrings.flatMap((pattern) => [...text.matchAll(pattern)]),
+  ].toSorted((a, b) => a.index - b.index);
+  const inTests = isTestFile(path) || isTestData(path);
+  const calls: Call[] = [];
+  let [line, start] = [1, 0];
+  for (const match of found) {
+    const index = match.index + match[0].length - match[0].trimStart().length;
+    for (let end = text.indexOf('\n', start); end >= 0 && end < index; end = text.indexOf('\n', start))
+      [line, start] = [line + 1, end + 1];
+    if (calls.at(-1)?.line === line) continue;
+    const [, inUrl, bare] = HOST.exec(text.slice(index, endOfCall(code, index, language))) ?? [];
+    const host = (inUrl ?? bare ?? '').toLowerCase();
+    // Tests call servers of their own all the time.
+    if (LOOPBACK.test(host) || (inTests && (!host.includes('.') || RESERVED.test(host)))) continue;
+    const api = clip((match[1] ?? match[0]).replaceAll(/\s+/g, ' ').replace(/ ?\($/, '').trim(), 80);
+    calls.push({ path, line, api, host, source: text.slice(start, start + ARGUMENTS_MAX).split('\n', 1)[0]! });
+  }
+  return calls;
+}
+
+/** The end of the line on which the call's parentheses are closed. */
+function endOfCall(code: string, start: number, { syntax }: Language): number {
+  const limit = Math.min(code.length, start + ARGUMENTS_MAX);
+  for (let at = start, depth = 0; at < limit; at++) {
+    if (code[at] === '(') depth++;
+    else if (code[at] === ')') depth--;
+    else if (code[at] === '\n' && depth <= 0 && !(syntax === 'shell' && /\\\r?$/.test(code.slice(at - 2, at)))) return at;
+  }
+  return limit;
+}
+
+function without(calls: readonly Call[], others: readonly Call[], key: (call: Call) => string): Call[] {
+  const left = new Map<string, number>();
+  for (const each of others.map(key)) left.set(each, (left.get(each) ?? 0) + 1);
+  return calls.filter((call) => {
+    const count = left.get(key(call)) ?? 0;
+    left.set(key(call), count - 1);
+    return count <= 0;
+  });
+}

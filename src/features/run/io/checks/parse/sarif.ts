@@ -1,0 +1,169 @@
+/** Reads the results of a SARIF 2.1.0 log (OASIS Standard, 2020). Section numbers refer to that standard. */
+import { posix } from 'node:path';
+
+export type SarifLevel = 'none' | 'note' | 'warning' | 'error';
+
+export interface SarifResult {
+  /** Absolute, or a URI that names no file; '' = it has no location. */
+  readonly path: string;
+  /** From 1; 0 = unknown. */
+  readonly line: number;
+  readonly level: SarifLevel;
+  readonly rule: string;
+  readonly message: string;
+  readonly suppressed: boolean;
+}
+
+export const SARIF_LEVELS: readonly SarifLevel[] = ['none', 'note', 'warning', 'error'];
+
+type Table = Readonly<Record<string, unknown>>;
+
+/** Bases refer to each other; a longer chain is a cycle. */
+const BASES_MAX = 32;
+
+/**
+ * The results of all runs. Relative locations start at `directory`, unless the log gives their base.
+ * Throws for a log that is malformed, or that says that its analysis is incomplete.
+ */
+export function readSarif(text: string, directory: string): SarifResult[] {
+  const log: unknown = JSON.parse(text);
+  if (!isTable(log)) throw new Error('it is not a JSON object');
+  if (log.version !== '2.1.0') throw new Error(`its version is ${JSON.stringify(log.version) ?? 'missing'}, not "2.1.0"`);
+  if (!Array.isArray(log.runs) || log.runs.length === 0) throw new Error('it has no runs');
+  return log.runs.flatMap((run: unknown) => readRun(table(run), directory));
+}
+
+function readRun(run: Table, directory: string): SarifResult[] {
+  const tool = string(table(table(run.tool).driver).name) ?? 'the scanner';
+  for (const invocation of tables(run.invocations)) {
+    // 3.20.21, 3.20.22: a notification of the level `error` means that the run failed.
+    const notifications = [
+      ...tables(invocation.toolExecutionNotifications),
+      ...tables(invocation.toolConfigurationNotifications),
+    ];
+    const error = notifications.find(({ level }) => level === 'error');
+    if (error === undefined && invocation.executionSuccessful !== false) continue;
+    const why = string(table((error ?? notifications[0])?.message).text) ?? string(invocation.exitCodeDescription);
+    throw new Error(`${tool} reports that it failed${why === undefined ? '' : `: ${why}`}`);
+  }
+  // 3.14.23: no results at all, as opposed to an empty list, means that the analysis did not start.
+  if (!Array.isArray(run.results)) throw new Error(`the run of ${tool} has no list of results`);
+  if (tables(table(run.externalPropertyFileReferences).results).length > 0)
+    throw new Error(`the run of ${tool} keeps results in external files, which are not supported`);
+  const rules = new Rules(run);
+  return run.results.flatMap((result: unknown, at): SarifResult[] => {
+    if (!isTable(result)) throw new Error(`result ${at} of ${tool} is not an object`);
+    if (result.baselineState === 'absent') return [];
+    const { id, rule, component } = rules.of(result);
+    const level = result.level ?? ((result.kind ?? 'fail') === 'fail' ? defaultLevel(run, result, id, rule) : 'none');
+    const known = SARIF_LEVELS.find((each) => each === level);
+    if (known === undefined) throw new Error(`result ${at} of ${tool} has the unknown level ${JSON.stringify(level)}`);
+    if (result.kind === 'pass' || result.kind === 'notApplicable') return [];
+    const place = table(tables(result.locations)[0]?.physicalLocation);
+    const { startLine } = table(place.region);
+    return [
+      {
+        path: pathOf(table(place.artifactLocation ?? result.analysisTarget), run, directory),
+        line: typeof startLine === 'number' && Number.isSafeInteger(startLine) && startLine > 0 ? startLine : 0,
+        level: known,
+        rule: id,
+        message: messageOf(table(result.message), rule, component),
+        suppressed: isSuppressed(result),
+      },
+    ];
+  });
+}
+
+/** 3.52: a result names its rule by index or id, in the driver or in an extension. */
+class Rules {
+  readonly #driver: Table;
+  readonly #extensions: readonly Table[];
+  readonly #byId = new Map<unknown, readonly [rule: Table, component: Table]>();
+
+  constructor(run: Table) {
+    this.#driver = table(table(run.tool).driver);
+    this.#extensions = tables(table(run.tool).extensions);
+    for (const component of [...this.#extensions, this.#driver])
+      for (const rule of tables(component.rules)) this.#byId.set(rule.id, [rule, component]);
+  }
+
+  of(result: Table): { readonly id: string; readonly rule: Table; readonly component: Table } {
+    const reference = table(result.rule);
+    const id = string(result.ruleId) ?? string(reference.id);
+    const { index, guid } = table(reference.toolComponent);
+    const named = element(this.#extensions, index) ?? this.#extensions.find((each) => guid !== undefined && each.guid === guid);
+    const indexed = element((named ?? this.#driver).rules, result.ruleIndex ?? reference.index);
+    // 3.27.5: a result's id may add one component to that of its rule.
+    const [rule = {}, component = this.#driver] =
+      indexed === undefined
+        ? (this.#byId.get(id ?? '') ?? this.#byId.get(id?.replace(/\/[^/]*$/, '') ?? '') ?? [])
+        : [indexed, named];
+    return { id: id ?? string(rule.id) ?? '', rule, component };
+  }
+}
+
+/** 3.27.10 */
+function defaultLevel(run: Table, result: Table, id: string, rule: Table): unknown {
+  const invocations = tables(run.invocations);
+  const invocation = element(invocations, table(result.provenance).invocationIndex ?? (invocations.length === 1 ? 0 : -1));
+  const override = tables(invocation?.ruleConfigurationOverrides).find(({ descriptor }) => {
+    const { id: named, index } = table(descriptor);
+    return named === undefined ? element(table(table(run.tool).driver).rules, index) === rule : named === (rule.id ?? id);
+  });
+  return table(override?.configuration).level ?? table(rule.defaultConfiguration).level ?? 'warning';
+}
+
+/** 3.35: a suppression that is under review or was rejected hides nothing. */
+function isSuppressed({ suppressions }: Table): boolean {
+  const all = tables(suppressions);
+  return all.length > 0 && all.every(({ status, state }) => (status ?? state ?? 'accepted') === 'accepted');
+}
+
+/** 3.11.7 */
+function messageOf(message: Table, rule: Table, component: Table): string {
+  const id = string(message.id) ?? '';
+  const stored = table(table(rule.messageStrings)[id] ?? table(component.globalMessageStrings)[id]);
+  const text =
+    string(message.text) ?? string(stored.text) ?? string(message.markdown) ?? string(table(rule.shortDescription).text);
+  const values = message.arguments;
+  if (text === undefined || !Array.isArray(values)) return text ?? id;
+  return text.replaceAll(/\{\{|\}\}|\{(\d+)\}/g, (whole, at?: string) =>
+    at === undefined ? whole[0]! : (string(values[Number(at)]) ?? whole),
+  );
+}
+
+/** 3.4. A base that the log does not define, such as `%SRCROOT%`, is `directory`. */
+function pathOf(given: Table, run: Table, directory: string): string {
+  let location = given.uri === undefined ? table(element(run.artifacts, given.index)?.location) : given;
+  let uri = string(location.uri);
+  if (uri === undefined) return '';
+  for (let depth = 0; !/^(?:\/|[a-z][a-z\d+.-]*:\/)/i.test(uri) && location.uriBaseId !== undefined; depth++) {
+    if (depth === BASES_MAX) throw new Error(`its URI base ${String(string(given.uriBaseId))} refers to itself`);
+    location = table(table(run.originalUriBaseIds)[string(location.uriBaseId) ?? '']);
+    const base = string(location.uri) ?? '';
+    uri = base === '' || base.endsWith('/') ? base + uri : `${base}/${uri}`;
+  }
+  const path = decoded(uri.replace(/^file:(?:\/\/(?:localhost)?(?=\/))?/i, ''));
+  return /^[a-z][a-z\d+.-]*:\//i.test(path) ? path : posix.resolve(directory, path);
+}
+
+/** Some scanners write paths as they are, so a `%` that begins no valid escape stays. */
+function decoded(uri: string): string {
+  return uri.replaceAll(/(?:%[\da-f]{2})+/gi, (escapes) => {
+    try {
+      return decodeURIComponent(escapes);
+    } catch {
+      return escapes;
+    }
+  });
+}
+
+const isTable = (value: unknown): value is Table => typeof value === 'object' && value !== null && !Array.isArray(value);
+const table = (value: unknown): Table => (isTable(value) ? value : {});
+const tables = (value: unknown): Table[] => (Array.isArray(value) ? value.map(table) : []);
+const string = (value: unknown): string | undefined => (typeof value === 'string' ? value : undefined);
+
+function element(list: unknown, index: unknown): Table | undefined {
+  const found: unknown = Array.isArray(list) && typeof index === 'number' ? list[index] : undefined;
+  return isTable(found) ? found : undefined;
+}

@@ -1,0 +1,154 @@
+/** Turns the SARIF that one run of a check prints or writes into its verdict. Without a complete, fresh report it does not pass. */
+import { createHash } from 'node:crypto';
+import { readFile, realpath, stat } from 'node:fs/promises';
+import { join, relative } from 'node:path';
+import type { work } from '../../../../contracts/index.ts';
+import type { ExecResult } from '../../../../runtime/embedded/exec.ts';
+import { readSarif, SARIF_LEVELS, type SarifResult } from './parse/sarif.ts';
+import { plain, relative as withoutDirectories } from './parse/text.ts';
+import { watchFiles } from './written-files.ts';
+
+export type Scan =
+  | { readonly problem: string }
+  | (NonNullable<work.CheckVerdict['sarif']> & {
+      /** True when it has any result, also one that does not count. Many scanners then exit with an error. */
+      readonly hasResults: boolean;
+    });
+
+type Place = { readonly directory: string; readonly temp: string };
+type Printed = Pick<ExecResult, 'stdout' | 'truncated'>;
+
+/** As for JUnit reports: a larger one would not fit into memory beside its parsed form. */
+const REPORT_BYTES_MAX = 128 * 1024 * 1024;
+/** A larger source file is generated; its results are matched by path and message alone. */
+const SOURCE_BYTES_MAX = 4 * 1024 * 1024;
+const MESSAGE_MAX = 400;
+const CAUSE_MAX = 500;
+const TAIL_MAX = 4000;
+const LOOKS_LIKE_SARIF = /"\$schema"\s*:\s*"[^"\n]{0,300}sarif|"version"\s*:\s*"2\.1\.0"/i;
+
+/** Call it before the check starts, and the function that it returns once the check has ended. Null: the check has no report. */
+export async function watchSarif(spec: work.CheckSpec, place: Place): Promise<(printed: Printed) => Promise<Scan | null>> {
+  const cwd = join(place.directory, spec.directory);
+  const { sarif } = spec;
+  const writtenFiles = sarif === undefined || sarif === 'stdout' ? null : await watchFiles([sarif], cwd, place.directory);
+  return async (printed) => {
+    const reports: SarifResult[][] = [];
+    let name = 'output';
+    try {
+      if (writtenFiles === null) {
+        const text = printedReport(printed.stdout);
+        const isSarif = LOOKS_LIKE_SARIF.test(text) && /"runs"\s*:/.test(text);
+        if (!isSarif && sarif === undefined && spec.sarifLevel === undefined) return null;
+        if (text === '') return { problem: 'it printed no SARIF report' };
+        if (printed.truncated) throw new Error('it is too long: write it to a file, and name that with sarif:');
+        reports.push(readSarif(text, cwd));
+      }
+      for (const path of (await writtenFiles?.()) ?? []) {
+        name = `report ${relative(place.directory, path)}`;
+        if ((await stat(path)).size > REPORT_BYTES_MAX) throw new Error(`it is larger than ${REPORT_BYTES_MAX / 2 ** 20} MiB`);
+        reports.push(readSarif(decode(await readFile(path)), cwd));
+      }
+    } catch (error) {
+      return { problem: `its SARIF ${name} cannot be used: ${cleaned((error as Error).message, place)}` };
+    }
+    return reports.length === 0 ? { problem: `it wrote no SARIF report at ${sarif}` } : scanOf(reports.flat(), spec, place);
+  };
+}
+
+/** `verdict` is what the exit code and the output say. */
+export function withScan(verdict: work.CheckVerdict, scan: Scan): work.CheckVerdict {
+  if (verdict.exitCode === null || verdict.status === 'timed-out') return verdict;
+  const unavailable = (cause: string): work.CheckVerdict => ({
+    ...verdict,
+    status: 'unavailable',
+    findings: [],
+    cause: `${cause}${verdict.cause === '' ? '' : ` (${verdict.cause})`}`.slice(0, CAUSE_MAX),
+  });
+  if ('problem' in scan) return verdict.status === 'unavailable' ? verdict : unavailable(scan.problem);
+  // A missing program is never explained by a result.
+  if (verdict.exitCode === 126 || verdict.exitCode === 127) return verdict;
+  const { results, suppressed, hasResults } = scan;
+  const hasFailedTests = verdict.status === 'red' && (verdict.tests !== null || verdict.counts !== null);
+  if (verdict.exitCode !== 0 && !hasResults && !hasFailedTests)
+    return unavailable('it failed, and its SARIF report has no results');
+  const scanned = { ...verdict, sarif: { results, suppressed }, findings: results.map((one) => lineOf(one, '')).toSorted() };
+  if (hasFailedTests) return scanned;
+  if (results.length === 0) return { ...scanned, status: 'green', cause: '', tail: '' };
+  const lines = results.map((one) => lineOf(one, one.line > 0 ? `:${one.line}` : ''));
+  const all = lines.join('\n');
+  const tail =
+    all.length <= TAIL_MAX ? all : `${all.slice(0, all.lastIndexOf('\n', TAIL_MAX))}\n... ${lines.length} findings in all`;
+  const cause = `${lines[0]}${lines.length > 1 ? `; and ${lines.length - 1} more` : ''}`.slice(0, CAUSE_MAX);
+  return { ...scanned, status: 'red', cause, tail };
+}
+
+function lineOf({ path, text }: work.ScannerResult, line: string): string {
+  return path === '' ? text : `${path}${line}: ${text}`;
+}
+
+async function scanOf(found: readonly SarifResult[], spec: work.CheckSpec, place: Place): Promise<Scan> {
+  const lowest = SARIF_LEVELS.indexOf(spec.sarifLevel ?? 'warning');
+  const counted = found.filter(({ level }) => SARIF_LEVELS.indexOf(level) >= lowest);
+  const results: work.ScannerResult[] = [];
+  const suppressed: work.ScannerResult[] = [];
+  const byPath = new Map(counted.map(({ path }): [string, SarifResult[]] => [path, []]));
+  for (const one of counted) byPath.get(one.path)!.push(one);
+  // Scanners that work in parallel report in a different order each time.
+  for (const path of [...byPath.keys()].toSorted()) {
+    const source = await sourceLines(path, place.directory);
+    for (const one of byPath
+      .get(path)!
+      .toSorted((a, b) => a.line - b.line || (a.rule + a.message < b.rule + b.message ? -1 : 1))) {
+      const code = source[one.line - 1]?.replaceAll(/\s+/g, '') ?? '';
+      (one.suppressed ? suppressed : results).push({
+        path: cleaned(path, place),
+        line: one.line,
+        text: `${one.level}${one.rule === '' ? '' : ` ${cleaned(one.rule, place)}`}: ${withoutLineNumbers(cleaned(one.message, place))}`,
+        code: code === '' ? '' : createHash('sha256').update(code).digest('hex').slice(0, 16),
+      });
+    }
+  }
+  return { results, suppressed, hasResults: found.length > 0 };
+}
+
+/** Only of a regular file inside the clone, because this process is not sandboxed. */
+async function sourceLines(path: string, clone: string): Promise<string[]> {
+  try {
+    if (!path.startsWith(`${clone}/`) || !(await realpath(path)).startsWith(`${await realpath(clone)}/`)) return [];
+    const file = await stat(path);
+    return file.isFile() && file.size <= SOURCE_BYTES_MAX ? (await readFile(path, 'utf8')).split('\n') : [];
+  } catch {
+    return [];
+  }
+}
+
+/** Messages such as "Redefinition of `x` from line 12" change when code moves. */
+function withoutLineNumbers(message: string): string {
+  return message
+    .replaceAll(/\b(lines?|col(?:umn)?) \d+(?:-\d+)?/gi, '$1 N')
+    .replaceAll(/(\.[a-z]{1,8}):\d+(?::\d+)?/gi, '$1')
+    .slice(0, MESSAGE_MAX)
+    .replace(/\p{Cs}$/u, '');
+}
+
+function cleaned(text: string, { directory, temp }: Place): string {
+  return withoutDirectories(plain(text), [directory, temp])
+    .replaceAll(/[\s\p{Cc}\p{Cs}]+/gu, ' ')
+    .trim();
+}
+
+/** Without what a package manager or the scanner prints before and after it. */
+function printedReport(stdout: Uint8Array): string {
+  const text = plain(decode(stdout));
+  const start = text.search(/^[ \t]*\{\s*(?:"|$)/m);
+  if (start < 0) return '';
+  const end = text.lastIndexOf('}') + 1;
+  return end > start ? text.slice(start, end) : text.slice(start);
+}
+
+/** SARIF is UTF-8, but a redirection in PowerShell writes UTF-16. The byte-order mark is dropped. */
+function decode(bytes: Uint8Array): string {
+  const mark = ((bytes[0] ?? 0) << 8) | (bytes[1] ?? 0);
+  return new TextDecoder(mark === 0xfffe ? 'utf-16le' : mark === 0xfeff ? 'utf-16be' : 'utf-8').decode(bytes);
+}

@@ -1,0 +1,79 @@
+/** Runs the `regenerate` command on one tree, in a fresh checkout and the sandbox of a check, and collects what it wrote. */
+import { copyFileSync, statSync, utimesSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import type { work } from '../../../contracts/index.ts';
+import { ActivityError, type ActivityIo } from '../../../runtime/embedded/activity.ts';
+import type { Places } from '../../../runtime/embedded/index.ts';
+import { commitOf, writeCommit } from '../../../runtime/embedded/repository/commits.ts';
+import { runtimeGit } from '../../../runtime/embedded/repository/compose.ts';
+import { git } from '../../../runtime/embedded/repository/git.ts';
+import { collect, matchesAny } from '../../../runtime/embedded/repository/take.ts';
+import { baseIndexOf } from '../../../runtime/embedded/repository/workspace.ts';
+import { type Checks, runCheck, type TreeOfRun } from '../io/index.ts';
+
+export interface GeneratorNeeds {
+  readonly places: Places;
+  readonly checks: (repository: string) => Checks;
+  /** Replaces the secrets that the run passes to its programs. */
+  readonly mask: (text: string) => string;
+}
+
+export type Generated =
+  | { readonly ok: true; readonly tree: string }
+  /** `started` is false when the dependencies could not be installed without the network. */
+  | { readonly ok: false; readonly cause: string; readonly output: string; readonly started: boolean };
+
+const PATHS_NAMED = 3;
+const DIFF_BYTES_MAX = 256 * 1024 * 1024;
+
+export async function generate(needs: GeneratorNeeds, of: TreeOfRun & work.Regenerate, io: ActivityIo): Promise<Generated> {
+  const through = await runtimeGit(io, needs.places, of);
+  const standIn = commitOf({ tree: of.tree, parent: null, message: 'stand-in\n', author: 'agent', time: 0 });
+  const base = await writeCommit(through.objects, standIn, false);
+  const failed = (cause: string, output = '', started = true): Generated => ({ ok: false, cause, output, started });
+  const job: Parameters<typeof Checks.prototype.within<Generated>>[3] = async (checkout, options, ready) => {
+    if (ready.problem !== null) return failed(ready.problem.detail, '', ready.problem.kind === 'broken');
+    if (ready.failed !== null) return failed(ready.failed.cause, ready.failed.tail);
+    const collection = { ...of, workspace: checkout.directory, base, baseTree: of.tree };
+    // What the setup line, the dependencies and granted files put there is not the command's doing.
+    const prepared = new Set((await collect(io, needs.places, { ...collection, takes: () => false })).left);
+    const { command, timeout } = of;
+    const spec = { name: command, command, timeout, directory: '', kind: 'build', source: 'skein.yaml regenerate' } as const;
+    const { status, cause, tail } = await runCheck(spec, checkout, options);
+    if (status === 'timed-out') return failed(`\`${command}\` did not finish within ${Math.ceil(timeout / 1000)} s`, tail);
+    if (status !== 'green') return failed(`\`${command}\` failed: ${withLastLine(cause, tail)}`, tail);
+    const { tree, violations, left } = await collect(io, needs.places, { ...collection, takes: matchesAny(of.paths) });
+    const outside = left.filter((path) => !prepared.has(path));
+    if (outside.length > 0) return failed(`\`${command}\` wrote ${named(outside)}, which regenerate.paths does not cover`);
+    if (violations[0] !== undefined) return failed(`\`${command}\` wrote what cannot be committed: ${violations[0].detail}`);
+    if (tree === of.tree) return { ok: true, tree };
+    const diff = await git(io, ['diff-tree', '-r', '-U0', '--text', of.tree, tree], {
+      ...through,
+      outputBytesMax: DIFF_BYTES_MAX,
+    });
+    if (diff.outputLimit) return failed(`\`${command}\` changed more than ${DIFF_BYTES_MAX / 2 ** 20} MiB`);
+    const added = diff.out.replaceAll(/^[-@].*\n/gm, '').replaceAll(/^\+/gm, '');
+    return needs.mask(added) === added ? { ok: true, tree } : failed(`\`${command}\` wrote a secret into a derived file`);
+  };
+  const generated = await needs.checks(of.repository).within(of, 'regenerate', io, job, async (tree) => keepIndex(tree, base));
+  if (io.signal.aborted) throw new ActivityError('regenerating was cancelled', { retryable: true });
+  return generated;
+}
+
+/** A copy outside the sandbox, with its time, saves reading every file again. */
+function keepIndex(checkout: string, base: string): void {
+  const [index, kept] = [join(checkout, '.git', 'index'), baseIndexOf(dirname(checkout), base)];
+  const { atime, mtime } = statSync(index);
+  copyFileSync(index, kept);
+  utimesSync(kept, atime, mtime);
+}
+
+function withLastLine(cause: string, tail: string): string {
+  const last = tail.trimEnd().split('\n').at(-1)!.trim().slice(0, 200);
+  return cause.startsWith('exit code') && last !== '' ? `${cause}: ${last}` : cause;
+}
+
+function named(paths: readonly string[]): string {
+  const more = paths.length > PATHS_NAMED ? ` and ${paths.length - PATHS_NAMED} more` : '';
+  return `${paths.slice(0, PATHS_NAMED).join(', ')}${more}`;
+}

@@ -1,0 +1,97 @@
+/**
+ * The activities `work.compose` and `work.baseline` of a run that regenerates derived files. The command's output is part of the
+ * composed commit, so the checks judge it and no second commit follows the landing.
+ */
+import type { work } from '../../../contracts/index.ts';
+import { type ActivityFunction, type ActivityIo, composeActivity } from '../../../runtime/embedded/index.ts';
+import { readCommit } from '../../../runtime/embedded/repository/commits.ts';
+import { commitTree, mergeTrees, runtimeGit } from '../../../runtime/embedded/repository/compose.ts';
+import { resolveConflicts } from '../../../runtime/embedded/repository/resolve.ts';
+import { matchesAny } from '../../../runtime/embedded/repository/take.ts';
+import { filesOf } from '../../../runtime/embedded/repository/trees.ts';
+import { generate, type Generated, type GeneratorNeeds } from './generator.ts';
+
+type Baseline = ActivityFunction<work.BaselinePayload, work.BaselineResult>;
+type Compose = ActivityFunction<work.ComposePayload, work.ComposeResult>;
+type Settings = NonNullable<work.ComposePayload['regenerate']>;
+
+const FILES_LISTED = 20;
+const CAUSE_MAX = 450;
+
+export function regenerating(
+  needs: GeneratorNeeds,
+  baseline: Baseline,
+): { readonly baseline: Baseline; readonly compose: Compose } {
+  const plain = composeActivity(needs);
+  return {
+    compose: (payload, io) =>
+      payload.regenerate === undefined ? plain(payload, io) : compose(needs, payload, payload.regenerate, io),
+    // A command that does not work is found before an agent is paid.
+    baseline: async (payload, io) => {
+      const measured = await baseline(payload, io);
+      if (payload.regenerate === undefined) return measured;
+      const generated = await generate(needs, { ...payload, ...payload.regenerate }, io);
+      if (generated.ok) return measured;
+      const unusable = {
+        check: 'regenerate',
+        cause: generated.cause,
+        remedy: 'Correct regenerate: in skein.yaml, or its command',
+      };
+      return { ...measured, unusable: [...(measured.unusable ?? []), unusable] };
+    },
+  };
+}
+
+async function compose(
+  needs: GeneratorNeeds,
+  payload: work.ComposePayload,
+  settings: Settings,
+  io: ActivityIo,
+): Promise<work.ComposeResult> {
+  const through = await runtimeGit(io, needs.places, payload);
+  const run = (tree: string): Promise<Generated> => generate(needs, { ...payload, ...settings, tree }, io);
+  const onto = (await readCommit(io, payload.onto, through)).tree;
+  const merged = await mergeTrees(io, through, payload);
+  const conflicts = merged.ok ? [] : merged.conflicts;
+  const resolved = (side: 'ours' | 'theirs'): Promise<string | null> =>
+    resolveConflicts(io, through, { ...payload, tree: merged.tree, conflicts }, side);
+  if (!conflicts.every(matchesAny(settings.paths))) return { ok: false, conflicts };
+  const tree = merged.ok ? merged.tree : await resolved('ours');
+  if (tree === null || (merged.ok && tree === onto)) return { ok: false, conflicts };
+
+  const generated = await run(tree);
+  if (!merged.ok && !(await losesNothing(generated, tree, await resolved('theirs'), run))) return { ok: false, conflicts };
+  if (!generated.ok) {
+    const failed = {
+      cause: generated.cause.slice(0, CAUSE_MAX).replace(/\p{Cs}$/u, ''),
+      output: generated.output,
+      byChange: generated.started && (await run(onto)).ok,
+    };
+    const composed = await commitTree(io, needs.places, payload, tree);
+    return composed.ok ? { ...composed, regeneration: { files: [], filesTotal: 0, failed } } : composed;
+  }
+  const composed = await commitTree(io, needs.places, payload, generated.tree);
+  if (!composed.ok) return { ...composed, undone: tree !== onto };
+  if (generated.tree === tree) return composed;
+  const [before, after] = await Promise.all([filesOf(io, through, tree), filesOf(io, through, generated.tree)]);
+  const files = [...new Set([...before.keys(), ...after.keys()])].filter((path) => before.get(path) !== after.get(path));
+  return { ...composed, regeneration: { files: files.slice(0, FILES_LISTED), filesTotal: files.length } };
+}
+
+/**
+ * Whether the command overwrites the lines in conflict, so that it does not matter which side is kept. A file may be only partly
+ * generated, like a README with a table of contents, and a conflict in its hand-written part is a real one.
+ */
+async function losesNothing(
+  generated: Generated,
+  ours: string,
+  theirs: string | null,
+  run: (tree: string) => Promise<Generated>,
+): Promise<boolean> {
+  if (!generated.ok || theirs === null) return false;
+  const other = await run(theirs);
+  if (!other.ok || other.tree === generated.tree) return other.ok;
+  // Output with a timestamp never agrees, so the comparison says nothing about it.
+  const again = await run(ours);
+  return again.ok && again.tree !== generated.tree;
+}

@@ -1,0 +1,30 @@
+/** The settings for quarantine, held flags and derived files, from the command line and `skein.yaml`. */
+import type { RunRequest } from '../../../features/run/index.ts';
+import type { Outcome } from '../../../platform/index.ts';
+import { FLAG_KINDS } from '../../../protocol/review-kinds.ts';
+import { type Parsed, usage } from '../../shared/flags.ts';
+import type { SkeinFile } from '../../shared/skein-file.ts';
+
+export function screeningOf(flags: Parsed, file: SkeinFile): Outcome<Pick<RunRequest, 'hold' | 'quarantine' | 'regenerate'>> {
+  const named = [...flags.all('hold').flatMap((list) => list.split(',').map((kind) => kind.trim())), ...(file.hold ?? [])];
+  const wrong = named.find((name) => !FLAG_KINDS.some((kind) => kind === name));
+  if (wrong !== undefined) return usage(`--hold: "${wrong}" is not a flag`, `use one of ${FLAG_KINDS.join(', ')}`);
+  const typed = flags.text('quarantine');
+  if (typed !== null && !/^\d{1,6}$/.test(typed))
+    return usage(`--quarantine is "${typed}", which is not a whole number from 0 to 999999`, 'for example --quarantine 3');
+  const quarantine = typed === null ? file.quarantine : Number(typed);
+  return {
+    ok: true,
+    value: {
+      ...(named.length === 0 ? {} : { hold: FLAG_KINDS.filter((kind) => named.includes(kind)) }),
+      ...(quarantine === undefined ? {} : { quarantine }),
+      ...regenerateOf(file),
+    },
+  };
+}
+
+function regenerateOf({ regenerate }: SkeinFile): Pick<RunRequest, 'regenerate'> {
+  if (regenerate === undefined) return {};
+  const { command, paths, minutes } = regenerate;
+  return { regenerate: { command, paths, ...(minutes === undefined ? {} : { timeoutMs: Math.ceil(minutes * 60_000) }) } };
+}

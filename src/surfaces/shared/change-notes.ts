@@ -1,0 +1,17 @@
+/** What is shown beside a landed or held change: its flags, and the files that were regenerated with it. */
+import type { RunSummary } from './schema.ts';
+
+type Task = RunSummary['tasks'][number];
+
+const FILES_SHOWN = 5;
+
+/** One line each. Flags among `shown` are left out, because the caller lists those as reasons for review. */
+export function changeNotes(task: Task, shown: Task['flagged'] = task.needsReview): string[] {
+  const { flagged = [], regenerated } = task;
+  const notes = flagged
+    .filter(({ kind, detail }) => !(shown ?? []).some((other) => other.kind === kind && other.detail === detail))
+    .map(({ kind, detail }) => `${kind}: ${detail}`);
+  if (regenerated === undefined) return notes;
+  const more = regenerated.filesTotal - FILES_SHOWN;
+  return [...notes, `regenerated: ${regenerated.files.slice(0, FILES_SHOWN).join(', ')}${more > 0 ? ` and ${more} more` : ''}`];
+}
