@@ -10,7 +10,6 @@ export { clip } from './record-size.ts';
 export { withStandings } from './standings.ts';
 export { flagChange } from './screening/screen.ts';
 export { newSuppressions } from './landing/scanner-results.ts';
-export { templateProblem, verdictText } from './landing/commit-message.ts';
 export {
   type ParsedTasks,
   parseTasks,
