@@ -1,252 +1,72 @@
-/**
- * A trading day in fast motion: ten agents from market data to the report, a venue on loopback, limits that are policy, and a halt in the
- * middle. At the end the books of the desk are compared with what the venue says, to the last digit. No model, no key, no network.
- * One JSON document where it is piped. The first argument is the seed of the day.
- */
-import { spawn } from 'node:child_process';
-import { randomBytes } from 'node:crypto';
-import { mkdirSync, readFileSync, renameSync, rmSync, statSync } from 'node:fs';
-import { join } from 'node:path';
-import { marketdata, openFlow, replayFlow, type FlowOutput, trading } from 'skein';
-import { guardKey } from './approval.ts';
-import { amount, type Amount, text } from './decimal.ts';
-import { INSTRUMENTS, prices } from './market.ts';
-import { must, openOffice } from './office.ts';
-import { ask, execution, order, policyGuard, type VenueAccess } from './orders.ts';
-import { compliance, hedger, reporter } from './oversight.ts';
-import { Screen } from './screen.ts';
-import { allocation, type Book, booked, EMPTY, marketData, portfolio, portfolioBy, risk, signal, worth } from './strategy.ts';
+/** Backtests the trading desk on real prices and writes a report. It needs no model, API key or network. See `--help`. */
+import { createHash } from 'node:crypto';
+import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join, resolve } from 'node:path';
+import { connectFleet, SkeinError } from 'skein';
+import { runBacktest } from './backtest.ts';
+import { Session } from './contracts.ts';
+import { InputError } from './input-error.ts';
+import { HELP, type Options, parseOptions } from './options.ts';
+import { loadPrices, type Prices } from './prices.ts';
+import { analyze } from './report/analysis.ts';
+import { renderReport } from './report/page.ts';
+import { checksOf, formatSummary, summarize } from './summary.ts';
 
-const { AlertEvent, AllocateIntent, FillEvent, SnapshotEvent } = trading;
-const seed = process.argv[2] ?? 'a quiet day';
-const MINUTES = 240; // a tick for each and instrument
-const OPENS = Date.UTC(2026, 0, 5, 8);
-const [NOON, ASKED_AT, AFTER] = [120, 80, 132]; // the halt, the wishes, the resume
-
-const screen = new Screen();
-screen.chapter(
-  'The desk opens',
-  `two reviewers sign its limits, two operators are registered, and ten agents and a venue start; seed "${seed}"`,
-);
-const office = await openOffice();
-const archive = join(office.top, 'archive'); // compliance writes there
-mkdirSync(archive);
-const venueLog = join(office.top, 'venue.log');
-const venue = await openVenue(venueLog);
-const key = guardKey();
-let books: Book = EMPTY;
-const heard: { fills: number; alerts: trading.Alert[]; last: trading.Snapshot | null } = { fills: 0, alerts: [], last: null };
-
-const flow = await openFlow({
-  name: 'desk',
-  home: join(office.top, '.skein'),
-  inputs: [marketdata.TickEvent, AllocateIntent],
-  outputs: [FillEvent, AlertEvent, SnapshotEvent],
-  slo: { p95: 655, until: FillEvent },
-  agents: [
-    marketData,
-    signal,
-    portfolio,
-    risk,
-    policyGuard(office.gate, key),
-    order,
-    execution(venue, key),
-    hedger,
-    compliance(join(archive, 'desk.log')),
-    reporter,
-  ],
-  onOutput: record,
-});
-
-function record({ message: { type, data } }: FlowOutput): void {
-  if (type === FillEvent.type && FillEvent.check(data)) {
-    books = booked(books, data);
-    heard.fills += 1;
-  } else if (type === AlertEvent.type && AlertEvent.check(data)) {
-    heard.alerts.push(data);
-    screen.alert(data);
-  } else if (SnapshotEvent.check(data)) heard.last = data;
-}
-
-// ---- the day --------------------------------------------------------------------------------------------------------
-
-const market = INSTRUMENTS.map((instrument) => ({ instrument, next: prices(seed, instrument) }));
-const now = new Map<string, Amount>();
-
-/** One minute: the market moves, and the desk hears of it. A tick that is said twice is one tick. */
-async function minute(at: number): Promise<void> {
-  for (const { instrument, next } of market) now.set(instrument.symbol, next.next().value);
-  const moved = new URLSearchParams([...now].map(([symbol, price]): [string, string] => [symbol, text(price)]));
-  await fetch(`${venue.url}/paper/prices?${moved.toString()}`, { method: 'POST' });
-  const ticks = [...now].map(([symbol, price]) => {
-    const last = text(price);
-    const sizes = { bid: last, ask: last, bid_size: '1', ask_size: '1', last };
-    return { tick_id: `${symbol}/${at}`, symbol, venue: 'paper', ...sizes, venue_time: OPENS + at * 60_000, sequence: at };
-  });
-  await Promise.all([...ticks, ...(at % 10 === 0 ? ticks : [])].map((tick) => flow.send(marketdata.TickEvent, tick)));
-}
-
-async function day(from: number, to: number, keepsUp: boolean): Promise<void> {
-  for (let at = from; at < to; at++) {
-    // oxlint-disable-next-line no-await-in-loop -- one minute after another
-    await minute(at);
-    // oxlint-disable-next-line no-await-in-loop -- a bar is four minutes long, and the desk is done with it before the next
-    if (keepsUp && at % 4 === 3) await flow.settled();
-    if (at % 40 === 39) screen.hour(OPENS + at * 60_000, now, books);
+try {
+  const options = parseOptions(process.argv.slice(2));
+  if (options.action === 'help') console.log(HELP);
+  else {
+    const prices = loadPrices(options.prices);
+    for (const note of prices.notes) console.error(`note: ${note}`);
+    if (options.action === 'backtest') await backtest(prices, options);
+    else if (options.action === 'send') await sendToRunningDesk(prices);
+    else for (const data of prices.sessions) console.log(JSON.stringify({ contract: 'session', data }));
   }
+} catch (error) {
+  if (!(error instanceof InputError || error instanceof SkeinError || (error instanceof Error && 'syscall' in error)))
+    throw error;
+  console.error(`error: ${error.message}`);
+  process.exitCode = error instanceof InputError ? error.exitCode : 1;
 }
 
-/** What a person at the desk wants, beside the strategy. */
-async function wish(name: string, size: string): Promise<void> {
-  const price = text(now.get('BTCUSDT')!);
-  await flow.send(
-    AllocateIntent,
-    allocation(`for/${name}`, books, 'BTCUSDT', price, amount(books.held['BTCUSDT']?.size ?? '0') + amount(size), 'by-hand'),
+async function backtest(prices: Prices, { out, seed, json }: Options): Promise<void> {
+  const { sessions, symbols } = prices;
+  const directory = claimDirectory(out, createHash('sha256').update(JSON.stringify({ seed, sessions })).digest('hex'));
+  const say = (line: string): void => void (json || console.log(line));
+  say(
+    `Trading ${symbols.join(', ')} over ${sessions.length} sessions, from ${sessions[0]?.date} to ${sessions.at(-1)?.date}, in ${directory}`,
   );
+  const result = await runBacktest(sessions, { directory, seed, say });
+  if (result.valuations.length !== sessions.length)
+    throw new InputError(
+      `the desk valued ${result.valuations.length} of ${sessions.length} sessions. See skein dlq --home ${directory}/.skein`,
+    );
+  const analysis = analyze(prices, result, seed);
+  const report = join(directory, 'report.html');
+  writeFileSync(report, renderReport(prices, analysis, seed));
+  const summary = summarize(prices, result, analysis, { seed, report });
+  say(
+    `\n${formatSummary(summary, analysis)}\n\nReport:       ${report}\nPost-mortem:  skein postmortem --home ${join(directory, '.skein')}`,
+  );
+  if (json) console.log(JSON.stringify(summary, null, 2));
+  process.exitCode = checksOf(summary).every(([, holds]) => holds) ? 0 : 1;
 }
 
-await day(0, ASKED_AT, true);
-
-screen.chapter('Orders over the limit', 'policy trims an order of 4 BTC, and denies one of 40 that would exceed the risk limit');
-await wish('ann', '4');
-await wish('ben', '40');
-await flow.settled();
-
-screen.chapter(
-  'The compliance archive is briefly unavailable',
-  'the message becomes a dead letter after three attempts; the other agents continue',
-);
-renameSync(archive, `${archive}-moved`);
-await wish('carl', '0.1');
-let letters = await flow.deadLetters();
-while (letters.length === 0) {
-  // oxlint-disable-next-line no-await-in-loop -- it tries three times first
-  await new Promise((resolve) => setTimeout(resolve, 20));
-  // oxlint-disable-next-line no-await-in-loop -- the same
-  letters = await flow.deadLetters();
+async function sendToRunningDesk({ sessions }: Prices): Promise<void> {
+  const desk = await connectFleet({ name: 'desk' });
+  for (const session of sessions) await desk.send(Session, session, session.date);
+  console.log(`Sent ${sessions.length} sessions. The desk ignores those that are not newer than its last.`);
 }
-renameSync(`${archive}-moved`, archive);
-for (const letter of letters) await flow.retry(letter.key);
-await flow.settled();
-const { length: left } = await flow.deadLetters();
-screen.note(`skein dlq retry   ${letters.length} dead letter retried after the archive returned; ${left} left`);
 
-await day(ASKED_AT, NOON, true);
-
-screen.chapter('Halt', 'in the middle of the day, with orders in flight');
-const seen = statSync(venueLog).size;
-const wishes = Promise.all(['cleo', 'dora', 'emil', 'finn', 'gwen'].map((name) => wish(name, '0.3')));
-const patience = Date.now() + 3_000;
-// oxlint-disable-next-line no-await-in-loop -- until the first of them is at the venue
-while (statSync(venueLog).size === seen && Date.now() < patience) await new Promise(setImmediate);
-const halted = must(await office.fleet.halt({ scope: 'global', level: 'HALTED', reason: 'emergency stop', key: null }));
-const stoppedAt = Date.now();
-await wishes;
-screen.note(`skein halt   ${halted.id} acknowledged in ${halted.acknowledgedMs} ms; the market stays open`);
-await day(NOON, AFTER, false);
-const waiting = (await flow.status()).open;
-const once = must(await office.fleet.resumeHalt(halted.id, 'all clear', office.keys.risk));
-const goesOnAt = Date.now();
-const twice = must(await office.fleet.resumeHalt(halted.id, 'all clear', office.keys.compliance));
-const log = readFileSync(venueLog, 'utf8')
-  .trim()
-  .split('\n')
-  .map((line) => JSON.parse(line) as { at: number });
-const duringHalt = log.filter(({ at }) => at > stoppedAt && at < goesOnAt).length;
-screen.note(`${waiting} messages waited; the venue's log has ${duringHalt} orders during the halt`);
-screen.note(
-  `skein resume ${halted.id}   risk: ${once.over ? 'resumed' : 'still halted'}; risk and compliance: ${twice.over ? 'resumed' : 'still halted'}`,
-);
-await flow.settled();
-const cut = await flow.deadLetters();
-for (const letter of cut) await flow.retry(letter.key);
-await flow.settled();
-screen.note(`${cut.length} gated messages became dead letters instead of resuming; an operator retried them`);
-
-await day(AFTER, MINUTES, true);
-
-// ---- the evening ----------------------------------------------------------------------------------------------------
-
-const patiently = AbortSignal.timeout(5_000);
-const account = await ask<{ balances: readonly { asset: string; free: string }[] }>(
-  venue,
-  'GET',
-  '/api/v3/account',
-  {},
-  patiently,
-);
-const quotes = await ask<readonly { symbol: string; price: string }[]>(venue, 'GET', '/api/v3/ticker/price', {}, patiently);
-const free = (asset: string): Amount => amount(account.balances.find((one) => one.asset === asset)?.free ?? '0');
-const quote = (symbol: string): string => text(amount(quotes.find((one) => one.symbol === symbol)!.price));
-const theirs: Book = {
-  cash: text(free('USDT')),
-  held: Object.fromEntries(INSTRUMENTS.map(({ symbol, base }) => [symbol, { size: text(free(base)), price: quote(symbol) }])),
-};
-const ours: Book = {
-  cash: books.cash,
-  held: Object.fromEntries(
-    INSTRUMENTS.map(({ symbol }) => [symbol, { size: books.held[symbol]?.size ?? '0', price: quote(symbol) }]),
-  ),
-};
-const profit = (book: Book): string => text(worth(book) - amount(EMPTY.cash));
-const isEqual = JSON.stringify(ours) === JSON.stringify(theirs);
-const status = await flow.status();
-const outcomes = (rule: string): number => heard.alerts.filter(({ rule_id: id }) => id === rule).length;
-// Execution would ask the venue again, and compliance write to its archive: they stay out of it.
-const thinking = [marketData, signal, portfolio, risk, policyGuard(office.gate, key), order, hedger, reporter];
-const place = { home: join(office.top, '.skein'), name: 'desk' };
-const again = await replayFlow({ ...place, agents: thinking });
-const careful = await replayFlow({ ...place, agents: [portfolioBy(['160', '60', '10'])] });
-const report = {
-  schema: 'skein.trading-day.v1',
-  seed,
-  books: { ...ours, profit: profit(ours) },
-  venue: { ...theirs, profit: profit(theirs) },
-  equal: isEqual,
-  fills: heard.fills,
-  orders: {
-    trimmed: outcomes('policy-trimmed'),
-    denied: outcomes('policy-denied'),
-    rejected: outcomes('venue-rejected'),
-    expired: outcomes('venue-expired'),
-    unapproved: outcomes('fill-without-approval'),
-  },
-  dead_letters: { retried: letters.length + cut.length, left: (await flow.deadLetters()).length },
-  halt: {
-    acknowledged_ms: halted.acknowledgedMs,
-    orders_at_the_venue: duringHalt,
-    one_role_was_enough: once.over,
-    over: twice.over,
-  },
-  flow: status.whole,
-  agents: status.agents,
-  replay: { messages: again.messages, before: again.before, after: again.after, missing: again.missing },
-  changed_portfolio: { messages: careful.messages, differing: careful.differing, first: careful.first },
-  last_snapshot: heard.last?.metrics ?? null,
-};
-await flow.close();
-venue.close();
-rmSync(office.top, { recursive: true, force: true });
-screen.end(report);
-const isSame = again.before === again.after && again.missing === 0;
-const isSound =
-  isSame &&
-  isEqual &&
-  duringHalt === 0 &&
-  twice.over &&
-  !once.over &&
-  report.dead_letters.left === 0 &&
-  report.orders.unapproved === 0;
-process.exitCode = isSound ? 0 : 1;
-
-/** A process of its own, which ends with this one. */
-async function openVenue(path: string): Promise<VenueAccess & { close(): void }> {
-  const secret = randomBytes(16).toString('hex');
-  const program = new URL('./venue.ts', import.meta.url).pathname;
-  const child = spawn(process.execPath, ['--conditions=skein-source', program, seed, secret, path], {
-    stdio: ['pipe', 'pipe', 'inherit'],
-  });
-  const [url] = (await child.stdout[Symbol.asyncIterator]().next()).value.toString().split('\n') as [string];
-  return { url, secret, close: () => void child.kill() };
+/** A directory holds one backtest, so that a second start continues it and cannot mix it with another. */
+function claimDirectory(out: string | undefined, id: string): string {
+  const directory = out === undefined ? mkdtempSync(join(tmpdir(), 'skein-trading-')) : resolve(out);
+  const marker = join(directory, 'backtest.id');
+  mkdirSync(directory, { recursive: true });
+  if (readdirSync(directory).length === 0) writeFileSync(marker, id);
+  if (!existsSync(marker)) throw new InputError(`${directory} is not empty. Pass a new directory to --out`);
+  if (readFileSync(marker, 'utf8') !== id)
+    throw new InputError(`${directory} holds a backtest with other prices or another seed. Pass a new directory to --out`);
+  return directory;
 }
-export type Report = typeof report;

@@ -1,0 +1,43 @@
+/** The trading desk as a fleet. `skein up` runs the default export; `main.ts` builds its own for a backtest. */
+import { appendFile } from 'node:fs/promises';
+import { fleet, type FleetDefinition } from 'skein';
+import type { UtilityWeights } from 'skein/decide';
+import { type Archive, compliance } from './agents/compliance.ts';
+import { execution } from './agents/execution.ts';
+import { portfolio } from './agents/portfolio.ts';
+import { risk } from './agents/risk.ts';
+import { signal } from './agents/signal.ts';
+import { Execution, Valuation } from './contracts.ts';
+import { PaperVenue } from './paper-venue.ts';
+import type { Venue } from './venue.ts';
+
+export interface DeskOptions {
+  readonly venue: Venue;
+  readonly archive: Archive;
+  readonly seed: string;
+  /** How the portfolio weighs expected return, variance and trading cost. */
+  readonly weights?: UtilityWeights;
+}
+
+export const DEFAULT_SEED = 'a quiet day';
+
+export function tradingDesk({ venue, archive, seed, weights = { alpha: 1, beta: 1, gamma: 1 } }: DeskOptions): FleetDefinition {
+  return fleet({
+    name: 'desk',
+    agents: [signal, risk, portfolio(weights), execution(venue, seed), compliance(archive)],
+    outputs: [Execution],
+    policy: new URL('policy.cedar', import.meta.url),
+    slo: { p95: 60_000, until: Valuation },
+    keepOutputs: 1_000_000,
+  });
+}
+
+export function fileArchive(path: string): Archive {
+  return (executed) => appendFile(path, `${JSON.stringify(executed)}\n`);
+}
+
+export default tradingDesk({
+  venue: new PaperVenue('venue.jsonl', DEFAULT_SEED),
+  archive: fileArchive('archive.jsonl'),
+  seed: DEFAULT_SEED,
+});

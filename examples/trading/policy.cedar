@@ -1,0 +1,14 @@
+// Skein checks these rules before the execution agent sees an order.
+
+@id("only-the-portfolio-orders")
+forbid (principal, action == Action::"desk.intent.order.v1", resource)
+unless { principal == Agent::"agent:desk/portfolio" };
+
+@id("purchase-limit")
+forbid (principal, action == Action::"desk.intent.order.v1", resource)
+when { context.input.side == "BUY" && context.input.notional.greaterThan(decimal("2000000.00")) };
+
+@id("new-symbol")
+@approval("the first order in a symbol needs a person")
+forbid (principal, action == Action::"desk.intent.order.v1", resource)
+when { context.input.newSymbol };
