@@ -1,22 +1,101 @@
-import { execFile } from 'node:child_process';
+import { existsSync, readFileSync, symlinkSync } from 'node:fs';
+import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { promisify } from 'node:util';
-import { expect, it } from 'vitest';
-import type { Report } from './main.ts';
+import { beforeAll, expect, it, vi } from 'vitest';
+import { documentOf, jsonLines, projectOfExample, up } from '../../test/features/fleet/running-fleets.ts';
+import { blockOf, blocksOf } from '../../test/manual/examples.ts';
+import { loadPrices } from './prices.ts';
 
-it('after a day with a halt the books of the desk are those of the venue, and no order went there meanwhile', async ({
-  annotate,
-}) => {
-  await annotate('a whole trading day, with a venue of its own');
-  const main = fileURLToPath(new URL('main.ts', import.meta.url));
-  const { stdout } = await promisify(execFile)(process.execPath, ['--conditions=skein-source', main, 'a windy day'], {
-    encoding: 'utf8',
+const page = blocksOf('examples/trading/README.md');
+const commands = (containing) => blockOf(page, { containing }).text.split('\n');
+const { sessions } = loadPrices({ from: '2009-03-09', to: '2009-12-31' });
+const CHANGED_FROM = '2009-10-01';
+const SYMBOL = '<b>S&P</b>';
+const csv = (scale) =>
+  [
+    'Date,Symbol,Open,Close',
+    ...sessions.map(({ date, bars: [{ open, close }] }) => [date, SYMBOL, open * scale(date), close * scale(date)]),
+  ].join('\n');
+
+/** A copy of the example, as a user makes it, without the sample prices. */
+function copy() {
+  const project = projectOfExample('trading');
+  symlinkSync(
+    fileURLToPath(new URL('../../node_modules/csv-parse', import.meta.url)),
+    join(project.directory, '../node_modules/csv-parse'),
+  );
+  project.write({ 'prices.csv': csv(() => 1), 'changed.csv': csv((date) => (date < CHANGED_FROM ? 1 : 0.8)) });
+  return project;
+}
+
+let project, whole;
+const placed = (out) => jsonLines(project.read(`${out}/venue.jsonl`)).filter(({ report }) => report !== null);
+beforeAll(async () => {
+  project = copy();
+  whole = await documentOf(project, "node main.ts 'a windy day' --prices prices.csv --out whole");
+}, 180_000);
+
+it('reconciles with the venue after a denial, an approval, a dead letter and a halt', async () => {
+  expect(whole.books).toEqual(whole.venue);
+  expect(whole).toMatchObject({
+    schema: 'skein.trading-day.v1',
+    seed: 'a windy day',
+    orders: { denied: 1, unapproved: 0, doubled: 0 },
+    dead_letters: { retried: 1, left: 0 },
+    halt: { orders_at_the_venue: 0, one_role_was_enough: false, over: true },
+    replay: { after: whole.replay.before, missing: 0 },
+    changed_portfolio: { first: { agent: 'portfolio' } },
   });
-  const day = JSON.parse(stdout) as Report;
-  expect(day.books).toEqual(day.venue);
-  expect(day).toMatchObject({ equal: true, orders: { denied: 1, unapproved: 0 }, dead_letters: { left: 0 } });
-  expect(day.halt).toMatchObject({ orders_at_the_venue: 0, one_role_was_enough: false, over: true });
-  expect(day.replay.after).toBe(day.replay.before);
-  expect(day.changed_portfolio).toMatchObject({ first: { agent: 'portfolio' } });
-  expect(day.fills).toBeGreaterThan(20);
+  expect(whole.fills).toBeGreaterThan(5);
+  const { impact } = await documentOf(project, 'skein postmortem --home whole/.skein');
+  expect(impact).toMatchObject({ denial: { count: 1 }, approval: { count: 1 }, halt: { count: 1 } });
 });
+
+it('writes a report that needs nothing else and shows a symbol as text', () => {
+  const report = project.read('whole/report.html');
+  expect(report.match(/<svg/g)).toHaveLength(3);
+  expect(report).toContain(`<td>${whole.strategy.sharpe.toFixed(3)}</td><td>${whole.buy_and_hold.sharpe.toFixed(3)}</td>`);
+  expect(report).not.toMatch(/<script|<link|https?:|NaN|<b>S&P/);
+});
+
+it('does not look ahead: other prices from one day on change no order that was decided before it', async () => {
+  await documentOf(project, "node main.ts 'a windy day' --prices changed.csv --out changed");
+  const decided = (out) =>
+    placed(out).flatMap(({ order: { bar: _, ...order } }) => (order.clientOrderId < CHANGED_FROM ? [order] : []));
+  expect(decided('changed')).toEqual(decided('whole'));
+  expect(decided('whole').length).toBeGreaterThan(3);
+  expect(placed('changed')).not.toEqual(placed('whole'));
+  for (const { date, decidedOn } of jsonLines(project.read('whole/archive.jsonl'))) expect(date > decidedOn).toBe(true);
+}, 180_000);
+
+it('continues after kill -9, and places exactly the same orders', async () => {
+  const command = "exec node main.ts 'a windy day' --prices prices.csv --out killed";
+  const running = project.start(command);
+  const log = join(project.directory, 'killed/venue.jsonl');
+  await vi.waitUntil(() => existsSync(log) && readFileSync(log, 'utf8') !== '', { timeout: 120_000, interval: 1 });
+  await running.stop('SIGKILL');
+  expect((await documentOf(project, command)).books).toEqual(whole.books);
+  expect(placed('killed')).toEqual(placed('whole'));
+}, 180_000);
+
+it.each([
+  ['', 4, 'run `npm install vega-datasets`'],
+  ['--prices prices.csv --out whole', 2, 'holds a backtest with other prices or another seed'],
+  ['prices.csv', 2, 'Pass it as --prices prices.csv'],
+])('says in one line what is wrong with `node main.ts %s`', async (args, code, message) => {
+  const result = await project.run(`node main.ts ${args}`);
+  expect([result.code, result.stderr.trim().split('\n')]).toEqual([code, [expect.stringContaining(message)]]);
+});
+
+it('runs under skein up, where the first order waits for a person', async () => {
+  const own = copy();
+  const [send, approve] = commands('skein approve');
+  const desk = await up(own);
+  expect(await own.run(send)).toMatchObject({ code: 0 });
+  await desk.waitFor(/"event":"approval"/);
+  expect(existsSync(join(own.directory, 'venue.jsonl'))).toBe(false);
+  await documentOf(own, approve);
+  await desk.waitFor(/"event":"output".*desk\.event\.execution/);
+  await desk.stop();
+  expect(jsonLines(own.read('venue.jsonl'))[0].order).toMatchObject({ symbol: SYMBOL, side: 'BUY' });
+}, 180_000);

@@ -21,7 +21,7 @@ try {
     for (const note of prices.notes) console.error(`note: ${note}`);
     if (options.action === 'backtest') await backtest(prices, options);
     else if (options.action === 'send') await sendToRunningDesk(prices);
-    else for (const data of prices.sessions) console.log(JSON.stringify({ contract: 'session', data }));
+    else for (const data of prices.sessions) console.log(JSON.stringify({ type: 'session', data }));
   }
 } catch (error) {
   if (!(error instanceof InputError || error instanceof SkeinError || (error instanceof Error && 'syscall' in error)))

@@ -35,6 +35,7 @@ export function loadPrices(options: PriceOptions = {}): Prices {
   const symbols = [...new Set(rows.map(({ symbol }) => symbol))].toSorted(compare);
   if (symbols.length > SYMBOLS_MAX)
     throw new InputError(`the prices have ${symbols.length} symbols. Keep at most ${SYMBOLS_MAX}`);
+  refuseLookalikes(rows, symbols);
   const sessions = Array.from(
     Map.groupBy(rows, ({ date }) => date),
     ([date, own]) => ({ date, bars: own.map(toBar) }),
@@ -82,6 +83,16 @@ function withoutRepeats(rows: readonly Located[]): readonly Located[] {
         'Export one row per day, with a Symbol column if there are several symbols',
     );
   });
+}
+
+/** One mistyped cell would otherwise become a symbol of its own, and take its share of the cash. */
+function refuseLookalikes(rows: readonly Located[], symbols: readonly string[]): void {
+  const spellings = Map.groupBy(symbols, (symbol) => symbol.toUpperCase().replace(/[.,;]$/, ''));
+  const alike = [...spellings.values()].find(({ length }) => length > 1);
+  if (alike === undefined) return;
+  const places = alike.map((symbol) => rows.find((row) => row.symbol === symbol)!);
+  const list = places.map(({ symbol, file, line }) => `"${symbol}" (${file}, line ${line})`).join(' and ');
+  throw new InputError(`the symbols ${list} are almost the same. Spell them alike, or give them different names`);
 }
 
 /** Without an open, the close is the first price of the day that is known. */

@@ -59,8 +59,9 @@ export function cellError({ line, text }: Cell, problem: string): InputError {
 /** Also removes invisible marks, and the `="..."` or `'` that keeps a spreadsheet from converting a value. */
 function cleanCell(cell: string): string {
   return cell
-    .normalize('NFKC')
-    .replaceAll(/\p{Cf}/gu, '')
+    .replaceAll(/[\u00AD\u200B\u200E\u200F\u202A-\u202E\u2060\uFEFF]/g, '')
+    .replaceAll(/\p{Zs}/gu, ' ')
+    .replaceAll(/[\uFF01-\uFF5E]/g, (fullWidth) => fullWidth.normalize('NFKC'))
     .trim()
     .replace(/^=?"(.*)"$|^'(.*)$/s, '$1$2')
     .trim();

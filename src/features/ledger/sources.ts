@@ -3,7 +3,7 @@ import { existsSync, readdirSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { StoreError } from '../../ports/store.ts';
 import type { LedgerEntry } from '../../ports/index.ts';
-import { placesOf } from '../../runtime/embedded/places.ts';
+import { type Places, placesOf } from '../../runtime/embedded/places.ts';
 import { readEntryRange } from '../../runtime/embedded/store/entries.ts';
 import { proveEntry } from '../../runtime/embedded/store/proof.ts';
 import { locatedHeads, unreachedLedgers } from '../../runtime/postgres/fleet-stores.ts';
@@ -26,9 +26,7 @@ export interface LedgerSource {
 }
 
 export function localLedgers(home: string): LedgerSource[] {
-  const places = placesOf(dirname(home), process.env, home);
-  const directory = join(home, 'runs');
-  const runs = (existsSync(directory) ? readdirSync(directory) : []).filter((run) => existsSync(places.store(run)));
+  const { places, runs } = storedRuns(home);
   const { stores, gone } = storesOf(places, runs);
   return [
     ...Array.from(stores, ([name, path]): LedgerSource => ({
@@ -40,6 +38,13 @@ export function localLedgers(home: string): LedgerSource[] {
     })),
     ...gone.map((name) => unreadable(name, false, `the ledger of ${name} ${GONE}`)),
   ];
+}
+
+/** The runs of a state directory that have a store. */
+export function storedRuns(home: string): { readonly places: Places; readonly runs: readonly string[] } {
+  const places = placesOf(dirname(home), process.env, home);
+  const directory = join(home, 'runs');
+  return { places, runs: (existsSync(directory) ? readdirSync(directory) : []).filter((run) => existsSync(places.store(run))) };
 }
 
 /** One for each partition. Only `read` needs the key of an encrypted fleet. */

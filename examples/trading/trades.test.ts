@@ -1,0 +1,48 @@
+import { join } from 'node:path';
+import { expect, it } from 'vitest';
+import { newHome } from '../../test/features/fleet/running-fleets.ts';
+import { PaperVenue } from './paper-venue.ts';
+import { planTrades, proposeTrade, PURCHASE_MAX, sizer } from './rebalance.ts';
+
+const bar = { symbol: 'X', open: 100, close: 110 };
+
+it('the paper venue places an order once, also when it is opened again', async () => {
+  const file = join(newHome(), 'venue.jsonl');
+  const order = { clientOrderId: 'a', symbol: 'X', side: 'BUY', size: '10', timing: 'open', bar };
+  const { signal } = new AbortController();
+  const first = await new PaperVenue(file, 'test').submit(order, signal);
+  expect(first).toMatchObject({ status: 'filled', size: '10', value: '1000.2', fee: '0.1' });
+  const reopened = new PaperVenue(file, 'test');
+  expect(await reopened.submit(order, signal)).toEqual(first);
+  expect(await reopened.account()).toEqual({ cash: '998999.7', positions: [{ symbol: 'X', size: '10' }] });
+  expect(await reopened.submit({ ...order, clientOrderId: 'b', side: 'SELL', size: '11' }, signal)).toMatchObject({
+    status: 'rejected',
+  });
+  await reopened.submit({ ...order, clientOrderId: 'c', size: '99999' }, signal);
+  expect(Number((await reopened.account()).cash)).toBeGreaterThanOrEqual(0);
+});
+
+it('a purchase stays within the bounds, however good the returns were', () => {
+  const learned = Array.from({ length: 50 }).reduce((state) => sizer.learn(state, 0.5), sizer.initial);
+  const buy = (equity) =>
+    proposeTrade(
+      { bar, long: true, volatility: 0.01 },
+      learned,
+      { account: { cash: String(equity), positions: [] }, equity, symbols: 2 },
+      { alpha: 1, beta: 1, gamma: 1 },
+    );
+  expect(buy(1e6)).toMatchObject({ side: 'BUY', notional: 490_000, trimmed: true });
+  expect(buy(1e9)).toMatchObject({ notional: PURCHASE_MAX });
+});
+
+it('the planner sells first, and adds only the smallest sales that pay for the purchases', () => {
+  const trade = (symbol, side, notional, wanted) => ({ symbol, side, notional, wanted });
+  const trades = [
+    trade('buy', 'BUY', 100, true),
+    trade('exit', 'SELL', 10, true),
+    ...[90, 45, 30, 20].map((notional) => trade(`spare ${notional}`, 'SELL', notional, false)),
+  ];
+  const planned = (cash) => planTrades(trades, cash).map(({ symbol }) => symbol);
+  expect(planned(90)).toEqual(['exit', 'buy']);
+  expect(planned(42)).toEqual(['exit', 'spare 30', 'spare 20', 'buy']);
+});

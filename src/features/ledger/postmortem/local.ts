@@ -1,0 +1,37 @@
+/** The post-mortem of a state directory, or of one run, fleet or host in it. */
+import { refuse } from '../../../platform/problem.ts';
+import type { Outcome } from '../../../platform/types.ts';
+import { localLedgers, storedRuns } from '../sources.ts';
+import { judged, storesOf, verifyFleet } from '../verify-all.ts';
+import { buildPostmortem } from './build.ts';
+import type { Period, Postmortem } from './types.ts';
+
+/** `subject` is the number of a run, the name of a fleet or flow, or the name of a ledger. Null means every ledger. */
+export async function localPostmortem(home: string, subject: string | null, period: Period): Promise<Outcome<Postmortem>> {
+  const all = localLedgers(home);
+  const sources = all.filter(({ name }) => subject === null || isLedgerOf(name, subject));
+  if (all.length === 0) return refuse('missing', `${home} has no ledgers yet`, [], 'pass --home DIR for another state directory');
+  if (sources.length === 0) {
+    const names = all.map(({ name }) => name).join(', ');
+    return refuse(
+      'missing',
+      `there is no run, fleet or ledger named ${subject}`,
+      [`the ledgers are ${names}`],
+      'skein postmortem',
+    );
+  }
+  const { places, runs } = storedRuns(home);
+  if (subject === null) {
+    const verified = verifyFleet(places, runs, null);
+    return verified.ok ? { ok: true, value: await buildPostmortem(sources, verified.value, period) } : verified;
+  }
+  const { stores } = storesOf(places, runs);
+  const ledgers = sources.flatMap(({ name }) => (stores.has(name) ? [judged(places, name, stores.get(name)!)] : []));
+  return { ok: true, value: await buildPostmortem(sources, { ledgers, findings: [] }, period) };
+}
+
+/** A fleet has a flow of its name, and may have a shard and a memory named `fleet-NAME`. */
+function isLedgerOf(name: string, subject: string): boolean {
+  const [host, own] = [/^host\/[^/]+\/(.+)$/.exec(name)?.[1], subject.replace(/^(?:fleet|flow)\//, '')];
+  return name === subject || name === `run/${subject}` || host === own || host === `fleet-${own}`;
+}

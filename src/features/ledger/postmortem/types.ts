@@ -1,0 +1,96 @@
+/** A post-mortem as data. Times are milliseconds since the epoch. */
+
+/** A ledger entry, as `skein verify LEDGER --proof ENTRY` takes it. */
+export interface Citation {
+  readonly ledger: string;
+  readonly entry: number;
+  readonly at: number;
+}
+
+export type EventKind =
+  | 'start'
+  | 'restart'
+  | 'stop'
+  | 'halt'
+  | 'resume'
+  | 'denial'
+  | 'approval-request'
+  | 'approval'
+  | 'rejection'
+  | 'failure'
+  | 'dead-letter'
+  | 'dead-letter-retried'
+  | 'dead-letter-dropped'
+  | 'flag'
+  | 'canary'
+  | 'alert'
+  | 'completed';
+
+/** A number of entries, with the first and the last of them. */
+export interface Counted {
+  readonly count: number;
+  readonly first: Citation;
+  readonly last: Citation;
+}
+
+/** One event, or several of the same kind and source in close succession. `text` describes the first. */
+export interface TimelineRow extends Counted {
+  readonly kind: EventKind;
+  readonly text: string;
+}
+
+export interface HaltAccount {
+  /** Such as `halt/3`. */
+  readonly id: string;
+  readonly scope: string;
+  readonly level: string;
+  readonly by: string;
+  readonly reason: string;
+  readonly orderedAt: number;
+  /** The entry of the last host that applied it, and the time from the order to that. */
+  readonly applied: Citation;
+  readonly timeToHaltMs: number;
+  /** The failures, denials and dead letters between the previous halt, or the start of the period, and this one. */
+  readonly before: Counted | null;
+  /** The messages and tasks that were completed while it was in force. */
+  readonly during: Counted | null;
+  /** Null if no ledger records that it was lifted. */
+  readonly lifted: (Citation & { readonly by: string; readonly afterMs: number }) | null;
+  /** The first work that was completed after that, or after a restart, and the time from the order to it. */
+  readonly recovered: Citation | null;
+  readonly timeToRecoverMs: number | null;
+}
+
+export interface LedgerAccount {
+  readonly name: string;
+  readonly verified: boolean;
+  readonly finding: string | null;
+  readonly entries: number;
+  /** Entries up to here are countersigned. */
+  readonly witnessed: number;
+  /** Entries that were pruned or damaged, and entries of the period whose body is erased or encrypted. */
+  readonly unreadable: number;
+}
+
+export interface Postmortem {
+  /** Whether every ledger passed verification and none is missing. */
+  readonly verified: boolean;
+  readonly ledgers: readonly LedgerAccount[];
+  /** Failures of verification that concern no single ledger. */
+  readonly findings: readonly string[];
+  /** The first and last entry of the period; null if it has none. */
+  readonly period: { readonly first: Citation; readonly last: Citation } | null;
+  /** Every event of the period by kind, including those that the timeline omits. */
+  readonly impact: Readonly<Partial<Record<EventKind, Counted>>>;
+  /** What the period left unresolved. */
+  readonly open: { readonly deadLetters: Counted | null; readonly approvals: Counted | null };
+  readonly halts: readonly HaltAccount[];
+  readonly timeline: readonly TimelineRow[];
+  /** Events that did not fit into the timeline. */
+  readonly omitted: number;
+}
+
+export interface Period {
+  readonly since: number;
+  readonly until: number;
+}
