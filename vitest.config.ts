@@ -26,7 +26,7 @@ const SLOW = [
   'src/features/run/goals/mutants/mutants.test.ts',
   'src/features/run/goals/types/truth.test.ts',
   'test/features/backup/backup.test.ts',
-  'test/features/ledger/logs.test.ts',
+  'test/features/ledger/{logs,postmortem}.test.ts',
   'test/features/memory/{aged,configurations,forget,instances,model,places,processes,recall-store,runs,scale,secrecy,semantic,sync,uncommitted-learns,vectors}.test.ts',
   'test/features/fleet/mesh/{act,join}.test.ts',
   'test/features/mesh/{awaited-calls,isolation,live,module,sentences-live,two-phase}.test.ts',

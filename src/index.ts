@@ -8,9 +8,9 @@ export {
   type Contract,
 } from './protocol/index.ts';
 export {
-  /** The contracts of the trading example: orders, fills and positions. */
+  /** Contracts for a trading system: signals, allocations, orders and fills. */
   trading,
-  /** The contracts for market data in the trading example. */
+  /** Contracts for market data: ticks and bars. */
   marketdata,
   /** The contracts, requests and results of shared memory. */
   memory,

@@ -1,8 +1,9 @@
 /** Runs the desk over recorded prices, with the drills, and collects what it published. An interrupted backtest continues. */
 import { join } from 'node:path';
-import type { FleetEvent, FlowReplayed, FlowStatus, RunningFleet } from 'skein';
+import { type FleetEvent, type FlowReplayed, type FlowStatus, replayFlow, type RunningFleet } from 'skein';
 import type { Account } from './account.ts';
 import type { Archive } from './agents/compliance.ts';
+import { portfolio } from './agents/portfolio.ts';
 import { Execution, Session, Valuation } from './contracts.ts';
 import { finishInterruptedDrill, type HaltDrill, pullKillSwitch, retryArchive, sendRogueOrder } from './drills.ts';
 import { fileArchive, tradingDesk } from './fleet.ts';
@@ -51,7 +52,9 @@ export async function runBacktest(
         say(`The risk officer approved an order: ${reason}.`);
       }
     };
-    waiting.addEventListener('approval', () => (approving = approving.then(approve)));
+    waiting.addEventListener('approval', () => {
+      approving = approving.then(approve);
+    });
     waiting.dispatchEvent(new Event('approval')); // for a request from before a crash
 
     const done = (await readOutputs(desk)).valuations.length;
@@ -71,9 +74,14 @@ export async function runBacktest(
     return { ...(await readOutputs(desk)), ...atVenue, denied, deadLetters, halt, status: await desk.status() };
   }
 
-  const traded = await trade().finally(() => desk.close());
-  const cautious = tradingDesk({ venue, archive, seed, weights: { alpha: 1, beta: 5, gamma: 1 } });
-  return { ...traded, replay: await definition.replay({ home }), cautious: await cautious.replay({ home }) };
+  let traded;
+  try {
+    traded = await trade();
+  } finally {
+    await desk.close();
+  }
+  const cautious = await replayFlow({ home, name: definition.name, agents: [portfolio({ alpha: 1, beta: 25, gamma: 1 })] });
+  return { ...traded, replay: await definition.replay({ home }), cautious };
 }
 
 async function send(desk: RunningFleet, sessions: readonly Session[]): Promise<void> {

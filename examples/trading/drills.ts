@@ -1,6 +1,6 @@
 /** What goes wrong during a backtest, on purpose. None of it changes a trading decision. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { MessageFailedError, type RunningFleet } from 'skein';
+import { type FlowStatus, MessageFailedError, type RunningFleet } from 'skein';
 import { Order, type Session } from './contracts.ts';
 import { must, type Operators } from './operators.ts';
 import type { PaperVenue } from './paper-venue.ts';
@@ -15,6 +15,8 @@ export interface Stage {
 export interface HaltDrill {
   readonly acknowledged_ms: number | null;
   readonly orders_at_the_venue: number;
+  /** Between the first officer's signature and the second's. */
+  readonly messages_handled: number;
   readonly one_role_was_enough: boolean;
   readonly over: boolean;
 }
@@ -52,16 +54,18 @@ export async function pullKillSwitch({ desk, operators, venue, say }: Stage): Pr
   const halt = must(await control.halt({ scope: 'global', level: 'HALTED', reason: HALT_REASON, key: keys.risk }));
   const before = venue.log().length;
   await sleep(HALTED_MS);
+  const handledBefore = handled(await desk.status());
   const first = must(await control.resumeHalt(halt.id, 'all clear', keys.risk));
   await sleep(HALTED_MS);
-  const [during, { open }] = [venue.log().length - before, await desk.status()];
+  const [during, status] = [venue.log().length - before, await desk.status()];
   const second = first.over ? first : must(await control.resumeHalt(halt.id, 'all clear', keys.compliance));
   say(
-    `${halt.id} stopped the desk: ${open} messages waited, and ${during} orders reached the venue until both officers lifted it.`,
+    `${halt.id} stopped the desk: ${status.open} messages waited, and ${during} orders reached the venue until both officers lifted it.`,
   );
   return {
     acknowledged_ms: halt.acknowledgedMs,
     orders_at_the_venue: during,
+    messages_handled: handled(status) - handledBefore,
     one_role_was_enough: first.over,
     over: second.over,
   };
@@ -76,4 +80,8 @@ export async function finishInterruptedDrill({ operators: { control, keys }, say
       for (const [role, key] of Object.entries(keys))
         if (!confirmed.includes(role)) must(await control.resumeHalt(id, 'all clear', key));
   }
+}
+
+function handled({ agents }: FlowStatus): number {
+  return agents.reduce((sum, { done }) => sum + done, 0);
 }

@@ -1,11 +1,11 @@
 /** The trading desk as a fleet. `skein up` runs the default export; `main.ts` builds its own for a backtest. */
+import { readFileSync } from 'node:fs';
 import { appendFile } from 'node:fs/promises';
 import { fleet, type FleetDefinition } from 'skein';
-import type { UtilityWeights } from 'skein/decide';
 import { type Archive, compliance } from './agents/compliance.ts';
 import { execution } from './agents/execution.ts';
 import { portfolio } from './agents/portfolio.ts';
-import { risk } from './agents/risk.ts';
+import { risk, SelloffExit } from './agents/risk.ts';
 import { signal } from './agents/signal.ts';
 import { Execution, Valuation } from './contracts.ts';
 import { PaperVenue } from './paper-venue.ts';
@@ -15,18 +15,20 @@ export interface DeskOptions {
   readonly venue: Venue;
   readonly archive: Archive;
   readonly seed: string;
-  /** How the portfolio weighs expected return, variance and trading cost. */
-  readonly weights?: UtilityWeights;
+  /** Leaves out the rule that waits for a person. */
+  readonly unattended?: boolean;
 }
 
 export const DEFAULT_SEED = 'a quiet day';
 
-export function tradingDesk({ venue, archive, seed, weights = { alpha: 1, beta: 1, gamma: 1 } }: DeskOptions): FleetDefinition {
+export function tradingDesk({ venue, archive, seed, unattended = false }: DeskOptions): FleetDefinition {
+  const rules = unattended ? ['limits'] : ['limits', 'approval'];
   return fleet({
     name: 'desk',
-    agents: [signal, risk, portfolio(weights), execution(venue, seed), compliance(archive)],
+    agents: [signal, risk, portfolio({ alpha: 1, beta: 1, gamma: 1 }), execution(venue, seed), compliance(archive)],
     outputs: [Execution],
-    policy: new URL('policy.cedar', import.meta.url),
+    policy: rules.map((name) => readFileSync(new URL(`policy/${name}.cedar`, import.meta.url), 'utf8')).join('\n'),
+    flags: [SelloffExit],
     slo: { p95: 60_000, until: Valuation },
     keepOutputs: 1_000_000,
   });

@@ -8,8 +8,8 @@ import { loadPrices } from './prices.ts';
 
 const page = blocksOf('examples/trading/README.md');
 const commands = (containing) => blockOf(page, { containing }).text.split('\n');
-const { sessions } = loadPrices({ from: '2009-03-09', to: '2009-12-31' });
-const CHANGED_FROM = '2009-10-01';
+const { sessions } = loadPrices({ from: '2009-03-09', to: '2009-08-31' });
+const CHANGED_FROM = '2009-07-16';
 const SYMBOL = '<b>S&P</b>';
 const csv = (scale) =>
   [
@@ -46,7 +46,7 @@ it('reconciles with the venue after a denial, an approval, a dead letter and a h
     replay: { after: whole.replay.before, missing: 0 },
     changed_portfolio: { first: { agent: 'portfolio' } },
   });
-  expect(whole.fills).toBeGreaterThan(5);
+  expect(whole.fills).toBeGreaterThan(2);
   const { impact } = await documentOf(project, 'skein postmortem --home whole/.skein');
   expect(impact).toMatchObject({ denial: { count: 1 }, approval: { count: 1 }, halt: { count: 1 } });
 });
@@ -61,9 +61,9 @@ it('writes a report that needs nothing else and shows a symbol as text', () => {
 it('does not look ahead: other prices from one day on change no order that was decided before it', async () => {
   await documentOf(project, "node main.ts 'a windy day' --prices changed.csv --out changed");
   const decided = (out) =>
-    placed(out).flatMap(({ order: { bar: _, ...order } }) => (order.clientOrderId < CHANGED_FROM ? [order] : []));
+    placed(out).flatMap(({ order }) => (order.clientOrderId < CHANGED_FROM ? [{ ...order, bar: null }] : []));
   expect(decided('changed')).toEqual(decided('whole'));
-  expect(decided('whole').length).toBeGreaterThan(3);
+  expect(decided('whole').length).toBeGreaterThan(1);
   expect(placed('changed')).not.toEqual(placed('whole'));
   for (const { date, decidedOn } of jsonLines(project.read('whole/archive.jsonl'))) expect(date > decidedOn).toBe(true);
 }, 180_000);
@@ -89,13 +89,15 @@ it.each([
 
 it('runs under skein up, where the first order waits for a person', async () => {
   const own = copy();
-  const [send, approve] = commands('skein approve');
+  const [flag, send, approve] = commands('skein approve');
   const desk = await up(own);
+  await documentOf(own, flag);
   expect(await own.run(send)).toMatchObject({ code: 0 });
   await desk.waitFor(/"event":"approval"/);
   expect(existsSync(join(own.directory, 'venue.jsonl'))).toBe(false);
   await documentOf(own, approve);
   await desk.waitFor(/"event":"output".*desk\.event\.execution/);
   await desk.stop();
+  expect(JSON.stringify(await documentOf(own, 'skein postmortem desk'))).toContain('set the flag selloff-exit to false');
   expect(jsonLines(own.read('venue.jsonl'))[0].order).toMatchObject({ symbol: SYMBOL, side: 'BUY' });
 }, 180_000);

@@ -89,8 +89,8 @@ describe('a price file is read as it is saved by', () => {
         'sep=;',
         'Datum;Open;Close',
         "11. März 2024;CHF 1'200.50;CHF 1'210.25",
-        '12. Mrz 24;CHF 1’211.00;CHF 1’190.75',
-        '13-Mar-24;1\u202F188.50;1.2345E+03',
+        '12. Mrz 2024;CHF 1’211.00;CHF 1’190.75',
+        '13-Mar-2024;1\u202F188.50;1.2345E+03',
       ),
     }),
   )('%s', (_, content) => expect(flat(load(content))).toEqual(EXPECTED));
@@ -122,10 +122,10 @@ it('notes the rows that it skipped, and a price that may have split', () => {
   ]);
 });
 
-describe('what has two readings needs an option', () => {
+describe('nothing is guessed', () => {
   const first = (content, options) => flat(load(content, options))[0];
 
-  it('for dates', () => {
+  it('a date with two readings needs --dates', () => {
     const content = lines('Date,Close', '01/02/2024,1', '01/03/2024,1', '01/04/2024,1');
     expect(() => load(content)).toThrow(
       'line 2: "01/02/2024" is ambiguous. Pass --dates dmy for 2024-02-01, or --dates mdy for 2024-01-02',
@@ -140,7 +140,14 @@ describe('what has two readings needs an option', () => {
     expect(first(serial, { dates: 'excel' })).toBe('2024-03-11 X 1 1');
   });
 
-  it('for numbers', () => {
+  it('two months of dates with short years have one reading', () => {
+    const rows = loadPrices({ from: '2019-01-01', to: '2019-02-28' }).sessions.map(
+      ({ date }) => `${date.slice(2).split('-').toReversed().join('/')},1`,
+    );
+    expect(first(lines('Date,Close', ...rows))).toBe('2019-01-02 X 1 1');
+  });
+
+  it('a number with two readings needs --decimal', () => {
     const content = lines('Date;Close', '2024-01-01;1.234', '2024-01-02;1.235', '2024-01-03;999');
     expect(() => load(content)).toThrow(
       'line 2: "1.234" is ambiguous. Pass --decimal point to read it as 1.234, or --decimal comma for 1234',

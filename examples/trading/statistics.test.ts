@@ -10,14 +10,15 @@ describe('the statistics', () => {
   // The series `mixed_returns` of empyrical's tests. It starts with a NaN, which empyrical counts as a period only for the annual return.
   const mixed = [1, 10, -4, 2, 3, 2, 1, -10];
 
-  it("equal empyrical's", () => {
+  it('equal the reference values of empyrical', () => {
     const { sharpe, annualVolatility, maxDrawdown } = performanceOf(curve(mixed), 252);
     expect(sharpe).toBeCloseTo(1.7238613961706866, 12);
     expect(annualVolatility).toBeCloseTo(0.9136465399704637, 12);
     expect(maxDrawdown).toBeCloseTo(-0.1, 12);
     expect(performanceOf(curve([0, ...mixed]), 252).calmar).toBeCloseTo(19.135925373194233, 10);
-    expect(performanceOf(curve(mixed), 52).sortino).toBeCloseTo(1.1158901056866439, 12);
-    expect(performanceOf(curve(mixed), 12).sortino).toBeCloseTo(0.53605626741889756, 12);
+    // Its weekly and monthly series have a 0 in place of the NaN.
+    expect(performanceOf(curve([0, ...mixed]), 52).sortino).toBeCloseTo(1.1158901056866439, 12);
+    expect(performanceOf(curve([0, ...mixed]), 12).sortino).toBeCloseTo(0.53605626741889756, 12);
   });
 
   it('give the known drawdown, return and Sharpe ratio of the S&P 500', () => {

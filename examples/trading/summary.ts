@@ -64,7 +64,10 @@ export function checksOf({
     ["the desk's books equal the venue's account", equal],
     [`no order was doubled, although ${orders.repeated} were sent again`, orders.doubled === 0],
     ['no order got past the policy', orders.unapproved === 0 && orders.denied === 1],
-    ['the halt held until both officers lifted it', halt.orders_at_the_venue === 0 && !halt.one_role_was_enough && halt.over],
+    [
+      'the halt held until both officers lifted it',
+      halt.orders_at_the_venue + halt.messages_handled === 0 && !halt.one_role_was_enough && halt.over,
+    ],
     ['no dead letter is left', letters.left === 0],
     [
       `a replay of ${formatNumber(replay.messages, 0)} messages made the same decisions`,

@@ -1,6 +1,9 @@
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { newHome } from '../../test/features/fleet/running-fleets.ts';
+import { fleet } from 'skein';
+import { newHome, opened } from '../../test/features/fleet/running-fleets.ts';
+import { risk, SelloffExit } from './agents/risk.ts';
+import { Signals } from './contracts.ts';
 import { PaperVenue } from './paper-venue.ts';
 import { planTrades, proposeTrade, PURCHASE_MAX, sizer } from './rebalance.ts';
 
@@ -45,4 +48,14 @@ it('the planner sells first, and adds only the smallest sales that pay for the p
   const planned = (cash) => planTrades(trades, cash).map(({ symbol }) => symbol);
   expect(planned(90)).toEqual(['exit', 'buy']);
   expect(planned(42)).toEqual(['exit', 'spare 30', 'spare 20', 'buy']);
+});
+
+it('the third sharp fall ends a position, unless the flag is off', async () => {
+  const desk = await opened(fleet({ name: 'desk', agents: [risk], flags: [SelloffExit] }));
+  const fall = (day) =>
+    desk.call(Signals, { date: `2024-03-0${day}`, views: [{ bar, change: -0.03, volatility: 0, long: true, reason: 'hold' }] });
+  for (const day of [1, 2, 3]) await fall(day);
+  await desk.setFlag(SelloffExit, false);
+  await fall(4);
+  expect((await desk.outputs()).map(({ message }) => message.data.views[0].long)).toEqual([true, true, false, true]);
 });

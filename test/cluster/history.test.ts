@@ -82,6 +82,13 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, the history of a cluster
       expect((await proveInCluster(link, 'host/flow/shop', 0)).value.checkpoint).toContain('skein/flow/');
     });
 
+    it('has a post-mortem over all partitions', async () => {
+      const { code, stdout } = await cluster.skein(['postmortem', '--json'], { SKEIN_STORE: cluster.store });
+      const { verified, ledgers, impact, open } = JSON.parse(stdout);
+      expect([code, verified, ledgers.length]).toEqual([0, true, 3]);
+      expect([impact.completed.count, impact.failure.count, open.deadLetters.count]).toEqual([8, 1, 1]);
+    });
+
     it('is pruned while it runs, except for open work, and still verifies', async () => {
       const [before, { checkpoint }] = [await count(link, 'skein.journal'), await verify(link)];
       const { value } = await pruneCluster(link, { host: null, before: Date.now(), dryRun: false });

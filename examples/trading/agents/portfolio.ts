@@ -22,6 +22,7 @@ interface Books {
 
 const initial: Books = { account: OPENING_ACCOUNT, tracks: [], decidedOn: '', pending: [] };
 
+/** `weights` are those of expected return, variance and trading cost. */
 export function portfolio(weights: UtilityWeights): Agent {
   return agent(
     'portfolio',

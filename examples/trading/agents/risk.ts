@@ -1,7 +1,9 @@
 /** Takes the desk out of a symbol during a sell-off, which an event-window rule detects. */
-import { agent } from 'skein';
+import { agent, defineFlag } from 'skein';
 import { windowRules } from 'skein/decide';
 import { Signals, Targets, type View } from '../contracts.ts';
+
+export const SelloffExit = defineFlag('selloff-exit', { default: true, description: 'Sell a symbol while it falls fast' });
 
 const rules = windowRules({
   selloff: { aggregate: 'count', where: ({ change }: View) => change < -0.02, withinMs: 21 * 86_400_000, above: 2 },
@@ -20,7 +22,7 @@ export const risk = agent(
       windows.set(view.bar.symbol, state);
       if (view.long && fired.includes('selloff')) falling.add(view);
     }
-    const exits = falling.size > 0;
+    const exits = falling.size > 0 && (await ctx.flag(SelloffExit));
     ctx.setState([...windows]);
     ctx.emit(Targets, {
       date,

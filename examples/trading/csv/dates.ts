@@ -37,13 +37,14 @@ function detectFormat(cells: readonly Cell[]): DateFormat {
   if (formats.length > 1 && jumpsBetweenYears(cells)) formats = formats.filter((format) => format !== 'ymd');
   const open = cells.find(({ text }) => new Set(formats.map((format) => readDate(text, format))).size > 1);
   if (open === undefined) return formats[0]!;
-  const choices = formats.map((format) => `--dates ${format} for ${readDate(open.text, format)}`);
+  const distinct = new Map(formats.toReversed().map((format) => [readDate(open.text, format), format]));
+  const choices = [...distinct.values()].toSorted().map((format) => `--dates ${format} for ${readDate(open.text, format)}`);
   throw cellError(open, `is ambiguous. Pass ${choices.join(', or ')}`);
 }
 
 function jumpsBetweenYears(cells: readonly Cell[]): boolean {
-  const years = cells.map(({ text }) => Number(readDate(text, 'ymd')?.slice(0, 4)));
-  return years.filter((year, at) => at > 0 && year !== years[at - 1]).length > Math.max(12, cells.length / 2);
+  const years = [...new Set(cells.map(({ text }) => text))].map((text) => Number(readDate(text, 'ymd')?.slice(0, 4)));
+  return years.filter((year, at) => at > 0 && year !== years[at - 1]).length > Math.max(12, years.length / 2);
 }
 
 function unreadable(cell: Cell, decisive: Cell | undefined): Error {

@@ -11,3 +11,6 @@ export { clusterLedgers, type LedgerSource, localLedgers } from './sources.ts';
 export { bodyOf, type ReadEntry, readEntry, searchLedgers } from './search.ts';
 export { decisionIn, type LedgerDecision } from './policy-decisions.ts';
 export { formatEntry } from './entry-text.ts';
+export type { Citation, Counted, EventKind, HaltAccount, Period, Postmortem } from './postmortem/types.ts';
+export { localPostmortem } from './postmortem/local.ts';
+export { clusterPostmortem } from './postmortem/in-cluster.ts';

@@ -87,13 +87,12 @@ describe('the post-mortem of a fleet', { timeout: 120_000 }, () => {
   });
 });
 
-it('the post-mortem of a run has its failed attempt and its landing', { timeout: 120_000 }, async () => {
-  const project = scratchProject({ git: true, files: { 'tasks.md': '- [ ] Greet (id: greet)\n' } });
-  const flaky = 'sh:test -e "$HOME/tried" || { touch "$HOME/tried"; exit 1; }; echo hello > hello.txt';
-  await documentOf(project, `skein run tasks.md --agent '${flaky}' --check true`);
+it('the post-mortem of a run has its failed attempts and its landing', { timeout: 120_000 }, async () => {
+  const project = scratchProject({ git: true, files: { 'tasks.md': '- [ ] Greet (id: greet)\n- [ ] Fail (id: fail)\n' } });
+  await documentOf(project, `skein run tasks.md --agent 'sh:echo "$SKEIN_TASK" | grep Greet > hello.txt' --check true`, 1);
   const { impact, timeline } = await documentOf(project, 'skein postmortem 1');
-  expect([impact.failure.count, impact.completed.count]).toEqual([1, 1]);
-  expect(timeline.find(({ kind }) => kind === 'failure').text).toMatch(/^Attempt 1 of .* at task greet did not land/);
+  expect([impact.failure.count, impact.completed.count]).toEqual([3, 1]);
+  expect(timeline.find(({ kind }) => kind === 'failure').text).toMatch(/^Attempt 1 of .* at task fail did not land/);
 });
 
 describe('from the entries of several hosts', () => {

@@ -7,22 +7,22 @@ import { iso } from '../../shared/summary.ts';
 import { emit, type ExitCode, fail, type Surface, wantsJson } from '../../shared/surface.ts';
 import { bytes, clean, plural, type Style } from '../../shared/terminal.ts';
 import { withCluster } from '../cluster/link.ts';
+import { parseAge } from './age.ts';
 
 const EXAMPLE = 'skein prune --older-than 30d --dry-run';
-const UNIT_MS: Readonly<Record<string, number>> = { s: 1000, m: 60_000, h: 3_600_000, d: 86_400_000, w: 604_800_000 };
 
 export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const json = wantsJson(surface, flags.on('json'));
   const age = flags.text('older-than');
   if (age === null) return fail(surface, json, usage('skein prune requires --older-than', EXAMPLE).problem);
-  const [, amount, unit = ''] = /^(\d{1,9}(?:\.\d{1,9})?)([smhdw])$/.exec(age === '0' ? '0s' : age) ?? [];
-  if (amount === undefined)
+  const ageMs = parseAge(age);
+  if (ageMs === null)
     return fail(surface, json, usage(`--older-than takes a number with the unit s, m, h, d or w, not "${age}"`, EXAMPLE).problem);
   const host = flags.words[0] ?? null;
   if (host !== null && flags.on('all'))
     return fail(surface, json, usage('name one host or pass --all, not both', EXAMPLE).problem);
   const dryRun = flags.on('dry-run');
-  const before = Math.max(0, Math.floor(Date.now() - Number(amount) * UNIT_MS[unit]!));
+  const before = Math.max(0, Math.floor(Date.now() - ageMs));
   const options = { host, before, dryRun };
   if (!flags.on('local')) {
     const code = await withCluster(flags, surface, async (link) => {

@@ -38,6 +38,27 @@ export const AUDIT: Commands = {
     guide: 'guides/audit.md',
     load: () => import('../commands/verify.ts'),
   },
+  postmortem: {
+    usage: '[run | fleet]',
+    argumentsMax: 1,
+    summary: 'Write a post-mortem from the ledgers',
+    description: [
+      'Verifies the ledgers of a run, a fleet or the whole state directory (default), and prints their impact and timeline as Markdown: halts, policy denials, approvals, failures, dead letters, restarts and flag changes. Each statement cites its ledger entry. Exits with 1 if a ledger does not verify.',
+    ],
+    flags: {
+      since: { type: 'string', value: 'TIME', help: 'Start of the period: an age such as 2h, or an ISO 8601 time with a zone' },
+      until: { type: 'string', value: 'TIME', help: 'End of the period, in the same forms' },
+      markdown: { type: 'boolean', help: 'Print Markdown, also when the output is piped' },
+      ...CLUSTER_HISTORY,
+      ...HOME,
+    },
+    examples: [
+      ['skein postmortem support --since 2h', 'Review the last two hours of the fleet `support`'],
+      ['skein postmortem 12 --markdown > postmortem.md', 'Save the post-mortem of run 12'],
+    ],
+    guide: 'guides/postmortem.md',
+    load: () => import('../commands/postmortem.ts'),
+  },
   replay: {
     usage: '[run]',
     argumentsMax: 1,

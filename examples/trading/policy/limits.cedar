@@ -7,8 +7,3 @@ unless { principal == Agent::"agent:desk/portfolio" };
 @id("purchase-limit")
 forbid (principal, action == Action::"desk.intent.order.v1", resource)
 when { context.input.side == "BUY" && context.input.notional.greaterThan(decimal("2000000.00")) };
-
-@id("new-symbol")
-@approval("the first order in a symbol needs a person")
-forbid (principal, action == Action::"desk.intent.order.v1", resource)
-when { context.input.newSymbol };
