@@ -18,7 +18,7 @@ const SLOW = [
   'test/features/flow/{approvals,calls,data,recovery,retention,steps,storm-handlers}.test.ts',
   'test/runtime/store/prune.test.ts',
   'test/features/shards/{halts,requests}.test.ts',
-  'test/surfaces/cli/{home,mesh-module,up}.test.ts',
+  'test/surfaces/cli/{home,mesh-module,soak,up}.test.ts',
   'test/manual/*.test.ts',
   'examples/memory/main.test.ts',
   'src/features/run/goals/health/health.test.ts',

@@ -1,13 +1,6 @@
 /** `skein simulate fleet.ts`: runs the user's fleet in virtual time, and compares runs under faults with one that has none. */
-import { readFile } from 'node:fs/promises';
 import { resolve } from 'node:path';
-import {
-  compareUnderFaults,
-  type Comparison,
-  generateInputs,
-  type SimulatedInput,
-} from '../../../features/fleet/testing/compare.ts';
-import type { FleetDefinition } from '../../../features/fleet/index.ts';
+import { compareUnderFaults, type Comparison } from '../../../features/fleet/testing/compare.ts';
 import { messageOf, shellWord } from '../../../kernel/index.ts';
 import type { Outcome } from '../../../platform/index.ts';
 import { refuse } from '../../../platform/problem.ts';
@@ -15,6 +8,7 @@ import type { Parsed } from '../../shared/flags.ts';
 import { emit, type ExitCode, fail, type Surface, wantsJson } from '../../shared/surface.ts';
 import { clean, plural } from '../../shared/terminal.ts';
 import { loadFleet } from '../fleet/load.ts';
+import { sampleInputs } from '../fleet/sample-inputs.ts';
 
 const DEFAULTS = { seed: 1, seeds: 20, messages: 10 } as const;
 const BUILT_IN_ONLY = ['hosts', 'agents', 'storm', 'without', 'only', 'codec', 'trace'];
@@ -30,10 +24,8 @@ export async function simulateUserFleet(flags: Parsed, surface: Surface): Promis
   const loaded = await loadFleet(file, surface.cwd);
   if (!loaded.ok) return fail(surface, json, loaded.problem);
   const inputFile = flags.text('input');
-  const inputs =
-    inputFile === null
-      ? generated(loaded.value, numbers.value.messages)
-      : await readInputs(loaded.value, resolve(surface.cwd, inputFile));
+  const path = inputFile === null ? null : resolve(surface.cwd, inputFile);
+  const inputs = await sampleInputs(loaded.value, { command: 'simulate', path, count: numbers.value.messages });
   if (!inputs.ok) return fail(surface, json, inputs.problem);
   let result: Comparison;
   try {
@@ -86,43 +78,4 @@ function readNumbers(flags: Parsed): Outcome<Record<keyof typeof DEFAULTS, numbe
     numbers[name] = Number(text);
   }
   return { ok: true, value: numbers };
-}
-
-function generated(definition: FleetDefinition, count: number): Outcome<readonly SimulatedInput[]> {
-  const inputs = generateInputs(definition, count);
-  if (inputs.length > 0) return { ok: true, value: inputs };
-  return refuse(
-    'usage',
-    `no input for the fleet ${definition.name} can be generated from its contracts`,
-    [],
-    'give some with --input FILE',
-  );
-}
-
-/** One `{ "type": ..., "data": ... }` per line. The type may be left out if the fleet accepts only one. */
-async function readInputs({ inputs, offers }: FleetDefinition, path: string): Promise<Outcome<readonly SimulatedInput[]>> {
-  let text: string;
-  try {
-    text = await readFile(path, 'utf8');
-  } catch (error) {
-    return refuse('missing', `cannot read ${path}: ${messageOf(error)}`, [], HELP);
-  }
-  const accepted = [...inputs, ...offers];
-  const found: SimulatedInput[] = [];
-  for (const [index, line] of text
-    .replace(/^\uFEFF/, '')
-    .split('\n')
-    .entries()) {
-    if (line.trim() === '') continue;
-    try {
-      const { type, data } = JSON.parse(line) as { readonly type?: unknown; readonly data?: unknown };
-      const contract =
-        type === undefined && inputs.length === 1 ? inputs[0] : accepted.find((one) => one.type === type || one.name === type);
-      if (contract === undefined) throw new Error(`"type" must be one of ${accepted.map((one) => one.type).join(', ')}`);
-      found.push({ contract, data: contract.parse(data) });
-    } catch (error) {
-      return refuse('usage', `${path}:${index + 1}: ${messageOf(error)}`, [], 'write one {"type": ..., "data": ...} per line');
-    }
-  }
-  return found.length > 0 ? { ok: true, value: found } : refuse('usage', `${path} has no inputs`, [], HELP);
 }

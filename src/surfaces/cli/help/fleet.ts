@@ -143,6 +143,38 @@ export const FLEET: Commands = {
     guide: 'guides/feature-flags.md',
     load: () => import('../fleet/commands/flags.ts'),
   },
+  soak: {
+    usage: '[file]',
+    argumentsMax: 1,
+    summary: 'Run a fleet under sustained input, and check for leaks and loss',
+    description: [
+      'Runs the fleet (default: `fleet.ts`) in a scratch state directory and samples its memory, handles, backlog, latency and dead letters. The handlers really run, including their calls to outside services and what those cost.',
+      'Exits with 1 on steady growth, a lost or doubled message, a dead letter or a crash, and with 3 if the run was too short to judge.',
+    ],
+    flags: {
+      minutes: { type: 'string', value: 'N', help: 'How long to send inputs', default: '10' },
+      rate: { type: 'string', value: 'N', help: 'Inputs per second', default: '10' },
+      input: {
+        type: 'string',
+        value: 'FILE',
+        help: 'Inputs to repeat, one `{"type", "data"}` object per line; `{n}` in a string becomes the number of the input',
+        default: 'generated from the contracts',
+      },
+      kills: {
+        type: 'string',
+        value: 'N',
+        help: 'Kill and restart the process N times in the first third of the run',
+        default: '0',
+      },
+      keep: { type: 'boolean', help: 'Keep the state directory even if the run does not fail' },
+    },
+    examples: [
+      ['skein soak fleet.ts --minutes 1', 'Try a fleet on generated inputs'],
+      ['skein soak fleet.ts --minutes 1440 --input orders.jsonl --kills 20', 'Run your own inputs for a day, with crashes'],
+    ],
+    guide: 'guides/soak.md',
+    load: () => import('../fleet/commands/soak.ts'),
+  },
   fleet: {
     usage: '[status | init | spawn | retire] [file] [shard...]',
     argumentsMax: 200,

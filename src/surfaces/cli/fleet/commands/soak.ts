@@ -1,0 +1,114 @@
+/** `skein soak`: runs a fleet file under sustained input in a scratch state directory, and reports growth and loss. */
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join, resolve } from 'node:path';
+import { formatDuration, shellWord } from '../../../../kernel/index.ts';
+import type { Outcome } from '../../../../platform/index.ts';
+import { type Parsed, usage } from '../../../shared/flags.ts';
+import { emit, type ExitCode, fail, type Surface, wantsJson } from '../../../shared/surface.ts';
+import { clean, plural } from '../../../shared/terminal.ts';
+import { defaultFleetFile } from '../load.ts';
+import { OUTPUT_FILE } from '../soak/fleet-process.ts';
+import { MINIMUM, type Sample } from '../soak/growth.ts';
+import { runSoak, type SoakRun } from '../soak/run.ts';
+import { amountOf, type Verdict, verdictOf } from '../soak/verdict.ts';
+
+const NUMBERS = {
+  minutes: { standard: 10, min: 0.01, max: 20_160, kind: 'a number' },
+  rate: { standard: 10, min: 0.001, max: 100_000, kind: 'a number' },
+  kills: { standard: 0, min: 0, max: 10_000, kind: 'an integer' },
+} as const;
+const EXIT = { passed: 0, failed: 1, 'too-short': 3 } as const;
+const PROGRESS_SECONDS = 10;
+
+export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
+  const json = wantsJson(surface, flags.on('json'));
+  const numbers = readNumbers(flags);
+  if (!numbers.ok) return fail(surface, json, numbers.problem);
+  const { minutes, rate, kills } = numbers.value;
+  const { cwd, env } = surface;
+  const [file, input] = [flags.words[0] ?? defaultFleetFile(cwd), flags.text('input')];
+  const home = mkdtempSync(join(tmpdir(), 'skein-soak-'));
+  const stopping = new AbortController();
+  const stopListening = surface.onSignal(() => stopping.abort());
+  const say = (line: string): void => surface.stderr.write(`${clean(line)}\n`);
+  let [shownAt, isKept] = [0, false];
+  try {
+    const run = await runSoak({
+      file,
+      input: input === null ? null : resolve(cwd, input),
+      home,
+      cwd,
+      env,
+      seconds: 60 * minutes,
+      rate,
+      kills,
+      signal: stopping.signal,
+      onStart: (fleet) =>
+        say(
+          `running the real handlers of ${fleet} on ${plural(Math.ceil(60 * minutes * rate), 'input')} in ${home}; Ctrl-C ends the run early`,
+        ),
+      onSample(sample) {
+        if (sample.seconds - shownAt < PROGRESS_SECONDS) return;
+        shownAt = sample.seconds;
+        say(progressOf(sample));
+      },
+    });
+    if (!run.ok) return fail(surface, json, run.problem);
+    const judged = verdictOf(run.value);
+    isKept = judged.verdict === 'failed' || flags.on('keep');
+    const { fleet, seconds, inputs, last, samples } = run.value;
+    const totals = { fleet, seconds, kills: run.value.kills, inputs, outputs: last?.outputs ?? 0, home: isKept ? home : null };
+    emit(surface, json, { schema: 'skein.soak.v1', ...judged, ...totals, samples }, () =>
+      [...describe(run.value, judged), ...(isKept ? keptLines(home) : [])].map(clean),
+    );
+    return EXIT[judged.verdict];
+  } finally {
+    stopListening();
+    if (!isKept) rmSync(home, { recursive: true, force: true, maxRetries: 5 });
+  }
+}
+
+function readNumbers(flags: Parsed): Outcome<Record<keyof typeof NUMBERS, number>> {
+  const numbers: Record<string, number> = {};
+  for (const [name, { standard, min, max, kind }] of Object.entries(NUMBERS)) {
+    const text = flags.text(name) ?? String(standard);
+    numbers[name] = Number(text);
+    if (!(kind === 'an integer' ? /^\d+$/ : /^\d*\.?\d+$/).test(text) || Number(text) < min || Number(text) > max)
+      return usage(`--${name} must be ${kind} from ${min} to ${max}, got "${text}"`, 'skein help soak');
+  }
+  return { ok: true, value: numbers };
+}
+
+function progressOf({ seconds, inputs, heapBytes, handles, backlog, latencyMsP95, deadLetters }: Sample): string {
+  const latency = latencyMsP95 === null ? '' : `, p95 ${latencyMsP95} ms`;
+  const state = `heap ${amountOf('memory', heapBytes)}, ${plural(handles, 'handle')}, backlog ${backlog}${latency}`;
+  return `${formatDuration(1000 * seconds)}: ${plural(inputs, 'input')}, ${state}, ${plural(deadLetters, 'dead letter')}`;
+}
+
+function describe({ fleet, seconds, kills, inputs, last, samples }: SoakRun, { verdict, findings, growth }: Verdict): string[] {
+  const { sent, completed, expired, failed, open, lost, doubled } = inputs;
+  const p95 = samples.flatMap(({ latencyMsP95 }) => latencyMsP95 ?? []).toSorted((a, b) => a - b);
+  const needed = `${MINIMUM.seconds} s and ${MINIMUM.inputs} inputs after warm-up; raise --minutes or --rate`;
+  return [
+    `${fleet}: ${plural(sent, 'input')} in ${formatDuration(1000 * seconds)}, ${plural(kills, 'kill')}, ${plural(last?.outputs ?? 0, 'output')}`,
+    `  inputs   ${completed} completed, ${failed} failed, ${expired === 0 ? '' : `${expired} with an expired result, `}${open} still open, ${lost} lost, ${doubled} doubled`,
+    ...(p95.length === 0
+      ? []
+      : [`  latency  p95 of ${p95[p95.length >> 1]} ms in the median sample, ${p95.at(-1)} ms in the worst`]),
+    ...(growth?.trends ?? []).map(
+      ({ measure, floors, tolerance }) =>
+        `  ${measure.padEnd(8)} ${floors.map((floor) => amountOf(measure, floor)).join(', ')} (tolerance: ${amountOf(measure, tolerance)})`,
+    ),
+    ...findings.map(({ detail }) => `failed: ${detail}`),
+    ...(growth === null ? [`too short to judge growth, which needs ${needed}`] : []),
+    ...(verdict === 'passed' ? [`passed: no loss, and no steady growth over the last ${plural(growth!.inputs, 'input')}`] : []),
+  ];
+}
+
+function keptLines(home: string): string[] {
+  return [
+    `the state is kept, and the process's output is in ${join(home, OUTPUT_FILE)}`,
+    `next: skein logs --home ${shellWord(home)}`,
+  ];
+}

@@ -1,0 +1,67 @@
+/** The inputs of `skein simulate` and `skein soak`: read from a file, or generated from the fleet's contracts. */
+import { readFile } from 'node:fs/promises';
+import type { FleetDefinition } from '../../../features/fleet/index.ts';
+import { generateInputs, type SimulatedInput } from '../../../features/fleet/testing/compare.ts';
+import { messageOf } from '../../../kernel/index.ts';
+import type { Outcome } from '../../../platform/index.ts';
+import { refuse } from '../../../platform/problem.ts';
+
+interface InputSource {
+  readonly command: string;
+  /** Null: `count` inputs are generated. */
+  readonly path: string | null;
+  readonly count: number;
+  /** Fills in the placeholders of a line for validation. The result then has the line's data as it was written. */
+  readonly fill?: (data: unknown) => unknown;
+}
+
+export async function sampleInputs(
+  definition: FleetDefinition,
+  source: InputSource,
+): Promise<Outcome<readonly SimulatedInput[]>> {
+  return source.path === null ? generated(definition, source.count) : readInputs(definition, source.path, source);
+}
+
+function generated(definition: FleetDefinition, count: number): Outcome<readonly SimulatedInput[]> {
+  const inputs = generateInputs(definition, count);
+  if (inputs.length > 0) return { ok: true, value: inputs };
+  return refuse(
+    'usage',
+    `no input for the fleet ${definition.name} can be generated from its contracts`,
+    [],
+    'give some with --input FILE',
+  );
+}
+
+/** One `{ "type": ..., "data": ... }` per line. The type may be left out if the fleet accepts only one. */
+async function readInputs(
+  { inputs, offers }: FleetDefinition,
+  path: string,
+  { command, fill }: InputSource,
+): Promise<Outcome<readonly SimulatedInput[]>> {
+  let text: string;
+  try {
+    text = await readFile(path, 'utf8');
+  } catch (error) {
+    return refuse('missing', `cannot read ${path}: ${messageOf(error)}`, [], `skein help ${command}`);
+  }
+  const accepted = [...inputs, ...offers];
+  const found: SimulatedInput[] = [];
+  for (const [index, line] of text
+    .replace(/^\uFEFF/, '')
+    .split('\n')
+    .entries()) {
+    if (line.trim() === '') continue;
+    try {
+      const { type, data } = JSON.parse(line) as { readonly type?: unknown; readonly data?: unknown };
+      const contract =
+        type === undefined && inputs.length === 1 ? inputs[0] : accepted.find((one) => one.type === type || one.name === type);
+      if (contract === undefined) throw new Error(`"type" must be one of ${accepted.map((one) => one.type).join(', ')}`);
+      const parsed = contract.parse(fill === undefined ? data : fill(data));
+      found.push({ contract, data: fill === undefined ? parsed : data });
+    } catch (error) {
+      return refuse('usage', `${path}:${index + 1}: ${messageOf(error)}`, [], 'write one {"type": ..., "data": ...} per line');
+    }
+  }
+  return found.length > 0 ? { ok: true, value: found } : refuse('usage', `${path} has no inputs`, [], `skein help ${command}`);
+}

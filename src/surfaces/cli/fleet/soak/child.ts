@@ -1,0 +1,113 @@
+/** The process that runs the fleet during `skein soak`. Only it loads the user's code, and it keeps nothing for an input that has ended. */
+import { readdirSync } from 'node:fs';
+import type {
+  FleetDefinition,
+  FleetEvent,
+  FleetServices,
+  RunningFleet,
+  SimulatedInput,
+} from '../../../../features/fleet/index.ts';
+import { isPlainObject, messageOf } from '../../../../kernel/index.ts';
+import type { Outcome } from '../../../../platform/index.ts';
+import { refuse } from '../../../../platform/problem.ts';
+import { loadFleet } from '../load.ts';
+import { sampleInputs } from '../sample-inputs.ts';
+import type { FromFleet, Reading, SoakTarget, ToFleet } from './messages.ts';
+
+const GENERATED = 1_000;
+const DRAIN_MS = 2_000;
+
+const tell = (message: FromFleet): void => void process.send!(message, () => {}); // a closed channel ends the process below
+
+process.on('disconnect', () => process.exit(1));
+process.on('unhandledRejection', (error) =>
+  process.stderr.write(`a promise that nothing awaits was rejected: ${messageOf(error)}\n`),
+);
+const started = await start(JSON.parse(process.argv[2]!) as SoakTarget);
+tell(started.ok ? { is: 'up', fleet: started.value } : { is: 'unusable', problem: started.problem });
+
+async function start({ file, input, home }: SoakTarget): Promise<Outcome<string>> {
+  const loaded = await loadFleet(file, process.cwd());
+  if (!loaded.ok) return loaded;
+  const definition = loaded.value;
+  const samples = await sampleInputs(definition, {
+    command: 'soak',
+    path: input,
+    count: GENERATED,
+    fill: (data) => numbered(data, 1),
+  });
+  if (!samples.ok) return samples;
+  try {
+    serve(await definition.open({ home, onEvent }), definition, samples.value);
+    return { ok: true, value: definition.name };
+  } catch (error) {
+    return refuse('refused', `the fleet ${definition.name} did not start: ${messageOf(error)}`, [], '');
+  }
+}
+
+function serve(fleet: RunningFleet, definition: FleetDefinition, samples: readonly SimulatedInput[]): void {
+  const { keepResultsMs = 86_400_000 } = definition.compose({} as FleetServices).options;
+  const perform = async (request: ToFleet): Promise<void> => {
+    if (request.do === 'send') {
+      const { input } = request;
+      const { contract, data } = samples[(input - 1) % samples.length]!;
+      return fleet.send(contract, numbered(data, input), `soak/${input}`).then(
+        ({ id }) => tell({ is: 'accepted', input, id }),
+        (error: unknown) => tell({ is: 'refused', input, detail: messageOf(error) }),
+      );
+    }
+    if (request.do === 'await') {
+      const since = performance.now() - request.ageMs;
+      const missing = (): 'expired' | 'lost' => (performance.now() - since >= keepResultsMs ? 'expired' : 'lost');
+      const how = await fleet.result(request.id).then(
+        () => 'completed' as const,
+        ({ code }: { readonly code?: string }) => (code === 'not-found' ? missing() : code === 'closed' ? null : 'failed'),
+      );
+      return how === null ? undefined : tell({ is: 'ended', input: request.input, how });
+    }
+    if (request.do === 'measure') return tell({ is: 'measured', reading: await measure(fleet) });
+    await fleet.drain({ timeoutMs: DRAIN_MS });
+    return process.exit(0);
+  };
+  process.on('message', (request: ToFleet) => void perform(request).catch((error: unknown) => crash(messageOf(error))));
+}
+
+function onEvent(event: FleetEvent): void {
+  if (event.kind === 'completed') tell({ is: 'committed', agent: event.agent, id: event.id });
+  if (event.kind === 'crashed') crash(event.detail);
+}
+
+function crash(detail: string): never {
+  process.stderr.write(`${detail}\n`);
+  process.exit(1);
+}
+
+async function measure(fleet: RunningFleet): Promise<Reading> {
+  const [{ agents, outputs }, letters] = await Promise.all([fleet.status(), fleet.deadLetters()]);
+  const sum = (count: (agent: (typeof agents)[number]) => number): number => agents.reduce((total, one) => total + count(one), 0);
+  globalThis.gc!();
+  const { heapUsed, external, rss } = process.memoryUsage();
+  return {
+    heapBytes: heapUsed + external,
+    rssBytes: rss,
+    handles: readdirSync('/dev/fd').length + process.getActiveResourcesInfo().filter((kind) => kind === 'Timeout').length,
+    queued: sum(({ waiting }) => waiting),
+    running: sum(({ running }) => running),
+    suspended: sum(({ suspended, awaitingApproval }) => suspended + awaitingApproval),
+    // The list is one page, and the counts leave out what a policy refused.
+    deadLetters: Math.max(
+      letters.length,
+      sum(({ given_up: count }) => count),
+    ),
+    firstDeadLetter: letters[0] === undefined ? null : `${letters[0].type}: ${letters[0].detail}`,
+    outputs: outputs.last,
+    done: agents.map(({ name, done }) => [name, done]),
+  };
+}
+
+/** Replaces `{n}` in the strings of a sample with the number of the input. */
+function numbered(data: unknown, input: number): unknown {
+  if (typeof data === 'string') return data.replaceAll('{n}', String(input));
+  if (Array.isArray(data)) return data.map((one) => numbered(one, input));
+  return isPlainObject(data) ? Object.fromEntries(Object.entries(data).map(([key, one]) => [key, numbered(one, input)])) : data;
+}

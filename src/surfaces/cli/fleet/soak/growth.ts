@@ -1,0 +1,95 @@
+/** Decides from the samples of one process whether its memory, handles or backlog keep growing. Pure. */
+
+export interface Sample {
+  /** Since the run began. */
+  readonly seconds: number;
+  /** The number of kills before it. */
+  readonly restarts: number;
+  /** The inputs that had been sent. */
+  readonly inputs: number;
+  readonly heapBytes: number;
+  readonly rssBytes: number;
+  readonly handles: number;
+  /** Messages in queues, and inputs that wait to be accepted. */
+  readonly backlog: number;
+  readonly running: number;
+  readonly suspended: number;
+  readonly deadLetters: number;
+  /** Of the inputs that completed since the sample before, or null. */
+  readonly latencyMsP50: number | null;
+  readonly latencyMsP95: number | null;
+}
+
+export interface Trend {
+  readonly measure: 'memory' | 'handles' | 'backlog';
+  /** The lowest value in each quarter of the judged samples. */
+  readonly floors: readonly number[];
+  /** The rise that is ignored. */
+  readonly tolerance: number;
+  readonly growing: boolean;
+}
+
+export interface Growth {
+  /** The judged part of the run. */
+  readonly seconds: number;
+  readonly inputs: number;
+  readonly trends: readonly Trend[];
+}
+
+/** The least that the judged part must have. */
+export interface Minimum {
+  readonly seconds: number;
+  readonly inputs: number;
+}
+
+export const MINIMUM: Minimum = { seconds: 20, inputs: 100 };
+const SAMPLES_MIN = 12;
+const HEAP_TOLERANCE = 2_000_000; // compiled code and bounded caches
+const HANDLES_TOLERANCE = 8;
+const BACKLOG_TOLERANCE = 10;
+const BYTES_PER_OPEN_MESSAGE = 8_000; // in Skein and in the test's own waiter
+const STEP_SHARE_MIN = 0.1;
+
+/**
+ * Judges the last process, without the first third of its samples. A measure grows if its floor rises in every quarter, so a
+ * sawtooth, a single step and a cache that has filled do not. Null if the run was too short.
+ */
+export function judgeGrowth(samples: readonly Sample[], minimum: Minimum = MINIMUM): Growth | null {
+  const life = samples.filter(({ restarts }) => restarts === samples.at(-1)!.restarts);
+  const judged = life.slice(Math.floor(life.length / 3));
+  if (judged.length < SAMPLES_MIN) return null;
+  const [seconds, inputs] = [judged.at(-1)!.seconds - judged[0]!.seconds, judged.at(-1)!.inputs - judged[0]!.inputs];
+  if (seconds < minimum.seconds || inputs < minimum.inputs) return null;
+  const floorsOf = (value: (sample: Sample) => number): number[] =>
+    [0, 1, 2, 3].map((quarter) =>
+      Math.min(...judged.slice((quarter * judged.length) >> 2, ((quarter + 1) * judged.length) >> 2).map(value)),
+    );
+  const trend = (measure: Trend['measure'], floors: readonly number[], tolerance: number): Trend => {
+    const isSteady = floors.slice(1).every((floor, i) => floor - floors[i]! >= STEP_SHARE_MIN * riseOf(floors));
+    return { measure, floors, tolerance, growing: isSteady && riseOf(floors) > tolerance };
+  };
+  const moreOpen = Math.max(0, riseOf(floorsOf(({ backlog, running, suspended }) => backlog + running + suspended)));
+  const moreRunning = Math.max(0, riseOf(floorsOf(({ running }) => running)));
+  const trends = [
+    trend(
+      'memory',
+      floorsOf(({ heapBytes }) => heapBytes),
+      HEAP_TOLERANCE + BYTES_PER_OPEN_MESSAGE * moreOpen,
+    ),
+    trend(
+      'handles',
+      floorsOf(({ handles }) => handles),
+      HANDLES_TOLERANCE + 2 * moreRunning,
+    ),
+    trend(
+      'backlog',
+      floorsOf(({ backlog }) => backlog),
+      Math.max(BACKLOG_TOLERANCE, Math.ceil(inputs / seconds)),
+    ),
+  ];
+  return { seconds, inputs, trends };
+}
+
+export function riseOf(floors: readonly number[]): number {
+  return floors.at(-1)! - floors[0]!;
+}

@@ -1,0 +1,194 @@
+/** Drives a soak test: sends inputs at a fixed rate, kills and restarts the fleet's process, and takes samples. */
+/* oxlint-disable no-await-in-loop -- a run is a sequence of steps in time */
+import { setTimeout as sleep } from 'node:timers/promises';
+import type { Outcome } from '../../../../platform/index.ts';
+import { refuse } from '../../../../platform/problem.ts';
+import { Accounts, type InputCounts } from './accounts.ts';
+import { FleetProcess, ProcessGone } from './fleet-process.ts';
+import type { Sample } from './growth.ts';
+import type { Reading, SoakTarget } from './messages.ts';
+
+const SAMPLES = { min: 60, max: 2_000, everySeconds: 5 } as const;
+const UNACCEPTED_MAX = 10_000;
+const SETTLE = { pollMs: 200, idleMs: 5_000, maxMs: 60_000 } as const;
+const PAUSE_MS_MAX = 200;
+
+export interface SoakOptions extends SoakTarget {
+  readonly cwd: string;
+  readonly env: NodeJS.ProcessEnv;
+  readonly seconds: number;
+  /** Inputs a second. */
+  readonly rate: number;
+  readonly kills: number;
+  /** Ends the run early. */
+  readonly signal?: AbortSignal;
+  readonly onStart?: (fleet: string) => void;
+  readonly onSample?: (sample: Sample) => void;
+}
+
+export interface SoakRun {
+  readonly fleet: string;
+  readonly seconds: number;
+  readonly kills: number;
+  /** `open`: stored, and not ended when the run stopped. */
+  readonly inputs: InputCounts & { readonly open: number };
+  readonly forgottenCompletions: number;
+  readonly firstRefusal: string | null;
+  /** Null if the process never answered. */
+  readonly last: Reading | null;
+  readonly samples: readonly Sample[];
+  /** Why the run could not go on, or null. */
+  readonly stopped: { readonly kind: 'crash' | 'backlog'; readonly detail: string } | null;
+}
+
+/** Fails if the fleet or the inputs cannot be used. */
+export async function runSoak(options: SoakOptions): Promise<Outcome<SoakRun>> {
+  const soak = new Soak(options);
+  try {
+    const opened = await soak.start();
+    if (!opened.ok) return opened;
+    options.onStart?.(opened.value);
+    return { ok: true, value: await soak.run(opened.value) };
+  } catch (error) {
+    if (!(error instanceof ProcessGone)) throw error;
+    return refuse('refused', `${error.message} before the fleet was up`, [], `skein up ${options.file}`);
+  } finally {
+    await soak.kill();
+  }
+}
+
+class Soak {
+  readonly #options: SoakOptions;
+  readonly #accounts = new Accounts();
+  readonly #samples: Sample[] = [];
+  #process!: FleetProcess;
+  #last: Reading | null = null;
+  #kills = 0;
+  #began = 0;
+
+  constructor(options: SoakOptions) {
+    this.#options = options;
+  }
+
+  start(): Promise<Outcome<string>> {
+    const { file, input, home, cwd, env } = this.#options;
+    this.#process = new FleetProcess({ file, input, home }, cwd, env, (message) => {
+      const reply = this.#accounts.receive(message, performance.now());
+      if (reply !== null) this.#process.tell(reply);
+    });
+    return this.#process.opened();
+  }
+
+  async kill(): Promise<void> {
+    await (this.#process as FleetProcess | undefined)?.kill();
+  }
+
+  async run(fleet: string): Promise<SoakRun> {
+    const accounts = this.#accounts;
+    let stopped: SoakRun['stopped'] = null;
+    this.#began = performance.now();
+    try {
+      stopped = await this.#load();
+      await this.#settle();
+    } catch (error) {
+      if (!(error instanceof ProcessGone)) throw error;
+      stopped = { kind: 'crash', detail: error.message };
+    }
+    const run = {
+      fleet,
+      seconds: this.#seconds,
+      kills: this.#kills,
+      inputs: { ...accounts.counts, open: accounts.open },
+      forgottenCompletions: accounts.forgotten,
+      firstRefusal: accounts.firstRefusal,
+      last: this.#last,
+      samples: this.#samples,
+      stopped,
+    };
+    if (stopped?.kind !== 'crash') await this.#process.close();
+    return run;
+  }
+
+  get #seconds(): number {
+    return Math.round(performance.now() - this.#began) / 1000;
+  }
+
+  /** A restart clears any leak, so the kills are in the first third and one process runs for the rest. Restarts stop the clock. */
+  async #load(): Promise<SoakRun['stopped']> {
+    const { seconds, rate, kills } = this.#options;
+    const accounts = this.#accounts;
+    const samples = Math.min(SAMPLES.max, Math.max(SAMPLES.min, Math.round(seconds / SAMPLES.everySeconds)));
+    for (let origin = performance.now(); this.#samples.length < samples && this.#options.signal?.aborted !== true;) {
+      if (this.#process.gone !== null) throw this.#process.gone;
+      if (accounts.unaccepted >= UNACCEPTED_MAX)
+        return {
+          kind: 'backlog',
+          detail: `${UNACCEPTED_MAX} inputs were waiting to be accepted: the fleet cannot keep up with ${rate} a second`,
+        };
+      const inputAt = accounts.counts.sent / rate;
+      const killAt = this.#kills < kills ? (seconds * (this.#kills + 1)) / (3 * kills) : Infinity;
+      const sampleAt = (seconds * (this.#samples.length + 1)) / samples;
+      const next = Math.min(inputAt, killAt, sampleAt);
+      const waitMs = origin + 1000 * next - performance.now();
+      if (waitMs > 0) await sleep(Math.min(waitMs, PAUSE_MS_MAX));
+      else if (next === sampleAt) await this.#sample();
+      else if (next === inputAt) this.#process.tell(accounts.next(performance.now()));
+      else {
+        await this.#restart();
+        origin = performance.now() - 1000 * next;
+      }
+    }
+    return null;
+  }
+
+  async #restart(): Promise<void> {
+    // Within the next few milliseconds, so that the last input is at a different stage each time.
+    await sleep(this.#kills % 8);
+    await this.#process.kill();
+    this.#kills += 1;
+    const opened = await this.start();
+    if (!opened.ok) throw new ProcessGone(`after a kill, ${opened.problem.what}`);
+    for (const request of this.#accounts.afterRestart(performance.now())) this.#process.tell(request);
+  }
+
+  async #measure(): Promise<Reading> {
+    const reported = new Map(this.#accounts.committed);
+    this.#last = await this.#process.measure();
+    this.#accounts.reconcile(reported, this.#last);
+    return this.#last;
+  }
+
+  async #sample(): Promise<void> {
+    const { heapBytes, rssBytes, handles, queued, running, suspended, deadLetters } = await this.#measure();
+    const { latencies, counts, unaccepted } = this.#accounts;
+    const sorted = latencies.splice(0).toSorted((a, b) => a - b);
+    const latency = (share: number): number | null =>
+      sorted.length === 0 ? null : Math.round(sorted[Math.ceil(share * sorted.length) - 1]!);
+    const place = { seconds: this.#seconds, restarts: this.#kills, inputs: counts.sent };
+    const work = {
+      backlog: queued + unaccepted,
+      running,
+      suspended,
+      deadLetters,
+      latencyMsP50: latency(0.5),
+      latencyMsP95: latency(0.95),
+    };
+    this.#samples.push({ ...place, heapBytes, rssBytes, handles, ...work });
+    this.#options.onSample?.(this.#samples.at(-1)!);
+  }
+
+  /** Waits for the open messages while they make progress. */
+  async #settle(): Promise<void> {
+    const accounts = this.#accounts;
+    const began = performance.now();
+    if (!accounts.isRepeating) for (const request of accounts.repeats()) this.#process.tell(request);
+    for (let [open, changed] = [accounts.open, began]; ; await sleep(SETTLE.pollMs)) {
+      const { queued, running } = await this.#measure();
+      const now = performance.now();
+      if (open !== accounts.open || running > 0) [open, changed] = [accounts.open, now];
+      const isDone = open + queued + running === 0 && !accounts.isRepeating;
+      const limitMs = this.#options.signal?.aborted === true ? SETTLE.idleMs : SETTLE.maxMs;
+      if (isDone || now - changed > SETTLE.idleMs || now - began > limitMs) return;
+    }
+  }
+}

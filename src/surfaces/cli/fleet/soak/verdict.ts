@@ -1,0 +1,52 @@
+/** Turns a soak run into its findings and its verdict. Pure. */
+import { plural } from '../../../shared/terminal.ts';
+import { type Growth, judgeGrowth, type Minimum, riseOf, type Trend } from './growth.ts';
+import type { SoakRun } from './run.ts';
+
+export interface Finding {
+  readonly kind: Trend['measure'] | 'lost' | 'doubled' | 'dead-letters' | 'refused' | 'crash' | 'stalled';
+  readonly detail: string;
+}
+
+export interface Verdict {
+  readonly verdict: 'passed' | 'failed' | 'too-short';
+  readonly findings: readonly Finding[];
+  readonly growth: Growth | null;
+}
+
+export function verdictOf(run: SoakRun, minimum?: Minimum): Verdict {
+  const { inputs, forgottenCompletions: forgotten, last, stopped } = run;
+  const growth = judgeGrowth(run.samples, minimum);
+  const findings: Finding[] = stopped === null ? [] : [stopped];
+  const add = (count: number, kind: Finding['kind'], detail: string): void => void (count > 0 && findings.push({ kind, detail }));
+  add(inputs.lost, 'lost', `the fleet no longer knows ${plural(inputs.lost, 'input')} that it had accepted`);
+  add(forgotten, 'lost', `the store is missing ${plural(forgotten, 'completion')} that it had committed`);
+  add(inputs.doubled, 'doubled', `${plural(inputs.doubled, 'message')} accepted or completed a second time`);
+  add(inputs.refused, 'refused', `the fleet refused ${plural(inputs.refused, 'input')}, first ${run.firstRefusal}`);
+  const letters = Math.max(last?.deadLetters ?? 0, inputs.failed);
+  add(
+    letters,
+    'dead-letters',
+    `${plural(letters, 'dead letter')}${last?.firstDeadLetter == null ? '' : `, such as ${last.firstDeadLetter}`}`,
+  );
+  if (growth !== null) {
+    for (const trend of growth.trends) add(Number(trend.growing), trend.measure, describeGrowth(trend, growth));
+    add(
+      Number(inputs.open === inputs.sent),
+      'stalled',
+      'no input ended, so the end of the handlers was not tested: shorten their waits',
+    );
+  }
+  return { verdict: findings.length > 0 ? 'failed' : growth === null ? 'too-short' : 'passed', findings, growth };
+}
+
+export function amountOf(measure: Trend['measure'], value: number): string {
+  return measure === 'memory' ? `${(value / 1e6).toFixed(1)} MB` : String(value);
+}
+
+/** The floors are three quarters of the judged part apart. */
+function describeGrowth({ measure, floors }: Trend, { inputs }: Growth): string {
+  const each = riseOf(floors) / (0.75 * inputs);
+  const rate = measure === 'memory' ? `${Math.round(each)} bytes` : each.toPrecision(2);
+  return `${measure} grew steadily from ${amountOf(measure, floors[0]!)} to ${amountOf(measure, floors.at(-1)!)}, about ${rate} per input`;
+}
