@@ -1,5 +1,5 @@
-/** `skein plan`: what `skein run` with the same flags would do, with every command; runs nothing. */
-import type { Parsed } from '../../../shared/flags.ts';
+/** `skein plan`: what `skein run` with the same flags would do, with every command; runs nothing. With `--from`, it drafts the tasks. */
+import { type Parsed, usage } from '../../../shared/flags.ts';
 import { planText } from '../plan-text.ts';
 import { rehearsalLines, rehearsalOf } from '../rehearsal.ts';
 import { prepareFrom } from '../request.ts';
@@ -8,6 +8,9 @@ import { emit, type ExitCode, fail, type Surface, wantsJson } from '../../../sha
 
 export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const json = wantsJson(surface, flags.on('json'));
+  if (flags.text('from') !== null) return (await import('../draft.ts')).draftTasks(flags, surface, json);
+  if (flags.text('out') !== null || flags.on('force'))
+    return fail(surface, json, usage('--out and --force need --from', 'skein plan --from SPEC.md --agent claude').problem);
   const ready = await prepareFrom(flags, surface);
   if (!ready.ok) return fail(surface, json, ready.problem);
   const { fleet, prepared, settings } = ready.value;

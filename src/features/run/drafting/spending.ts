@@ -1,0 +1,78 @@
+/** What the attempts at one draft have used, under the limits of a run and in the daily budget. */
+import type { work } from '../../../contracts/index.ts';
+import { allot, type Attempted, usedUp, wordsOfOver } from '../../../budget/allowance.ts';
+import { refuse } from '../../../platform/problem.ts';
+import type { Outcome } from '../../../platform/types.ts';
+import type { Spending } from '../core/outcomes.ts';
+import { recordUnrecorded } from '../daily-budget.ts';
+
+export class DraftSpending {
+  /** In millionths of a USD. */
+  spent = 0;
+  tokens = 0;
+  /** Attempts without a known cost. */
+  unknown = 0;
+  readonly #attempts: Attempted['attempts'][number][] = [];
+  readonly #spec: { readonly run: string; readonly agents: work.AgentSpec[]; readonly limits: work.Limits };
+  readonly #agent: work.AgentSpec;
+  readonly #book: string;
+  #hasEntry: boolean;
+
+  /** `book`: the path of the daily budget's records. */
+  constructor(run: string, agent: work.AgentSpec, limits: work.Limits, book: string) {
+    this.#spec = { run, agents: [agent], limits };
+    this.#agent = agent;
+    this.#book = book;
+    this.#hasEntry = limits.costMax !== null; // its share of the day may be reserved
+  }
+
+  /** What the next attempt may cost (null: any amount), or the limit that forbids it. */
+  allot(): Outcome<number | null> {
+    const { name } = this.#agent;
+    if (this.#spec.limits.costMax !== null && this.unknown > 0)
+      return refuse(
+        'policy',
+        `agent ${name} reported no cost, so the cost limit cannot be enforced`,
+        [],
+        'declare its price in skein.yaml',
+      );
+    const spender = { spec: this.#spec, spent: this.spent, used: { [name]: { cost: this.spent, tokens: this.tokens } } };
+    const allotted = allot(spender, [{ state: 'ready', attempts: this.#attempts }], name, 1);
+    const over = allotted.kind === 'over' ? allotted.over : usedUp(spender, name);
+    if (over !== null) return refuse('policy', describeLimit(over), [], '');
+    return { ok: true, value: allotted.kind === 'go' ? allotted.budget : null };
+  }
+
+  charge({ cost: reported, tokens, durationMs }: Spending): void {
+    const cost = reported ?? this.#agent.attemptPrice;
+    this.spent += cost ?? 0;
+    this.tokens += tokens ?? 0;
+    this.unknown += cost === null ? 1 : 0;
+    this.#attempts.push({ agent: this.#agent.name, cost, durationMs, endedAt: Date.now() });
+  }
+
+  /** Makes the spending count for the day even if this process is killed. `running`: the cost so far of an attempt in progress. */
+  async record(running: number | null): Promise<void> {
+    const spent = this.spent + (running ?? this.#agent.attemptPrice ?? 0);
+    await this.#write(spent, Math.max(0, (this.#spec.limits.costMax ?? 0) - spent));
+  }
+
+  /** Records the total, and frees the rest of the budget. */
+  async close(): Promise<void> {
+    await this.#write(this.spent, 0);
+  }
+
+  async #write(spent: number, open: number): Promise<void> {
+    if (spent === 0 && !this.#hasEntry) return;
+    this.#hasEntry = true;
+    await recordUnrecorded(this.#book, this.#spec.run, spent, open);
+  }
+}
+
+/** A draft has one agent at a time, whose share is the whole limit. */
+export function describeLimit({ share, ...over }: work.Over): string {
+  return wordsOfOver(share === true ? { ...over, scope: 'run' } : over, over.who, {
+    all: 'the draft',
+    again: 'the same command and',
+  });
+}

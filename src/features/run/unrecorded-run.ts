@@ -1,0 +1,93 @@
+/**
+ * The activities of a run without its actor and records: clones and agents under the supervisor, the sandbox, the limits and the halts.
+ * A remote worker and the drafting of a plan use it. Nothing of it outlasts `forgetRun`.
+ */
+import { existsSync, readdirSync, readFileSync } from 'node:fs';
+import { mkdir, rm, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import type { work } from '../../contracts/index.ts';
+import {
+  type ActivityIo,
+  blameless,
+  connectWarden,
+  direct,
+  fileBlobs,
+  isAlive,
+  Meter,
+  ownIdentity,
+  placesOf,
+  type ProcessIdentity,
+  removeRun,
+} from '../../runtime/embedded/index.ts';
+import { services } from './io/index.ts';
+import { pureThread, workTable } from './activities.ts';
+import type { WorkTable, WorkTableOptions } from './activity-options.ts';
+
+const OWNER = 'worker.json';
+
+export interface UnrecordedOptions extends Pick<WorkTableOptions, 'passEnv' | 'onUsage' | 'access' | 'agents'> {
+  readonly limits: work.Limits;
+  /** Halt scopes that stop it, besides its own. */
+  readonly scopes?: readonly string[];
+}
+
+export interface UnrecordedRun {
+  readonly table: WorkTable;
+  readonly io: Pick<ActivityIo, 'exec' | 'blobs'>;
+  close(): Promise<void>;
+}
+
+/** `run` is no number, so that no command takes it for a run. Its supervisor ends its programs with this process. */
+export async function openUnrecordedRun(top: string, run: string, options: UnrecordedOptions): Promise<UnrecordedRun> {
+  const { limits, scopes = [], ...given } = options;
+  const places = placesOf(top);
+  await mkdir(places.workspaces(run), { recursive: true });
+  await mkdir(places.runDirectory(run), { recursive: true });
+  await writeFile(join(places.runDirectory(run), OWNER), JSON.stringify(ownIdentity()));
+  const record = join(places.workspaces(run), 'processes.jsonl');
+  const halt = {
+    path: places.haltRecord,
+    scopes: [`run/${run}`, ...scopes],
+    who: `warden ${run}`,
+    process: ownIdentity(),
+    record,
+  };
+  const warden = await connectWarden({ run, record, halt: { ...halt, answers: 'stop' } });
+  const meter = new Meter(run, limits, {});
+  const pure = pureThread();
+  const exec: ActivityIo['exec'] = (argv, wish) =>
+    warden.exec(argv, wish.plumbing === true ? wish : { ...wish, accounts: [...(wish.accounts ?? []), meter.account] });
+  const none = services({ repository: top, run, specs: [], sandbox: 'none', exec, env: process.env });
+  return {
+    table: workTable({ ...given, places, pure, services: () => none, say: () => {}, meter }),
+    io: { exec: blameless(exec), blobs: fileBlobs(places.blobs(run)) },
+    close: async (): Promise<void> => {
+      await warden.close();
+      await pure.close();
+    },
+  };
+}
+
+export async function forgetRun(top: string, run: string): Promise<void> {
+  const places = placesOf(top);
+  await removeRun({ exec: direct }, top, run);
+  await rm(places.workspaces(run), { recursive: true, force: true });
+  await rm(places.runDirectory(run), { recursive: true, force: true });
+}
+
+/** Removes what killed processes left of runs whose names start with `prefix`. */
+export async function forgetKilled(top: string, prefix: string): Promise<void> {
+  const runs = join(placesOf(top).home, 'runs');
+  for (const run of existsSync(runs) ? readdirSync(runs) : []) {
+    const owner = join(runs, run, OWNER);
+    if (run.startsWith(prefix) && existsSync(owner) && !isOwned(owner)) await forgetRun(top, run);
+  }
+}
+
+function isOwned(owner: string): boolean {
+  try {
+    return isAlive(JSON.parse(readFileSync(owner, 'utf8')) as ProcessIdentity);
+  } catch {
+    return false; // killed while it wrote this
+  }
+}

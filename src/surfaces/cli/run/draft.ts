@@ -1,0 +1,89 @@
+/** `skein plan --from`: an agent drafts a task file, and the command shows its tasks, its commands and its cost. */
+import { relative } from 'node:path';
+import type { PlanDraft } from '../../../features/run/index.ts';
+import { shellWord } from '../../../kernel/shell-quote.ts';
+import { type Parsed, usage } from '../../shared/flags.ts';
+import { emit, EXIT, type ExitCode, fail, skeinFile, type Surface } from '../../shared/surface.ts';
+import { clean, money, plural, type Style } from '../../shared/terminal.ts';
+import { requestOf, settingsOf } from '../config/config.ts';
+import { limitsOfNobody } from '../../shared/limits.ts';
+
+/** They select or place the work of a run. */
+const RUN_ONLY = ['message', 'goal', 'on', 'allow'];
+
+export async function draftTasks(flags: Parsed, surface: Surface, json: boolean): Promise<ExitCode> {
+  const extra = RUN_ONLY.find((name) => flags.all(name).length > 0) ?? (flags.text('reviewer') === null ? undefined : 'reviewer');
+  if (extra !== undefined)
+    return fail(surface, json, usage(`--from cannot be combined with --${extra}`, `remove --${extra}`).problem);
+  if (flags.words.length > 0)
+    return fail(
+      surface,
+      json,
+      usage('--from writes a task file and reads none', `use --out ${shellWord(flags.words[0]!)}`).problem,
+    );
+  const fleet = await surface.openFleet(surface.cwd);
+  if (!fleet.ok) return fail(surface, json, fleet.problem);
+  const file = await skeinFile(fleet.value.repository);
+  if (!file.ok) return fail(surface, json, file.problem);
+  const settings = settingsOf(flags, surface.env, file.value);
+  if (!settings.ok) return fail(surface, json, settings.problem);
+  const request = requestOf(surface.cwd, flags, surface.env, file.value, settings.value);
+  if (!request.ok) return fail(surface, json, request.problem);
+  const { agents, agentsDefined } = request.value;
+  const meant = limitsOfNobody(flags, [...agents.map(({ name }) => name), ...agentsDefined]);
+  if (!meant.ok) return fail(surface, json, meant.problem);
+
+  const interrupt = new AbortController();
+  let forget: (() => void) | undefined;
+  const onAttempt = (attempt: number, errors: readonly string[]): void => {
+    // Until money is spent, a signal may simply end the process, also while it reads standard input.
+    forget ??= surface.onSignal(() => interrupt.abort());
+    const lines = [...errors.map((error) => `  ${error}`), `agent ${agents[0]!.name} is drafting (attempt ${attempt})`];
+    if (surface.stderr.isTTY) surface.stderr.write(`${lines.map(oneLine).join('\n')}\n`);
+  };
+  const options = { from: flags.text('from')!, out: flags.text('out') ?? 'tasks.md', force: flags.on('force') };
+  const drafted = await fleet.value
+    .draft(request.value, { ...options, signal: interrupt.signal, onAttempt })
+    .finally(() => forget?.());
+  if (!drafted.ok) return fail(surface, json, drafted.problem);
+  const draft = drafted.value;
+  const exit = draft.problem === null ? 0 : EXIT[draft.problem.kind];
+  const agent = flags.all('agent').map((name) => ` --agent ${shellWord(name)}`).join(''); // prettier-ignore
+  emit(surface, json, { schema: 'skein.plan-draft.v1', ok: exit === 0, exit, ...draft }, (style) =>
+    draftLines(draft, surface.cwd, agent, style),
+  );
+  return exit;
+}
+
+function draftLines(draft: PlanDraft, cwd: string, agentFlag: string, style: Style): string[] {
+  const { problem, tasks, cost } = draft;
+  const shown = (path: string): string => oneLine(shellWord(relative(cwd, path)));
+  const lead = (word: string, text: string): string => `${style.paint('dim', `${word}:`.padEnd(6))} ${oneLine(text)}`;
+  const spent = cost.unknown === 0 ? money(cost.spent) : cost.spent === 0 ? 'unknown' : `at least ${money(cost.spent)}`;
+  const used = [plural(draft.attempts, 'attempt'), ...(draft.tokens > 0 ? [`${draft.tokens.toLocaleString('en')} tokens`] : [])];
+  const common = [...draft.notes.map((note) => lead('note', note)), lead('cost', `${spent} (${used.join(', ')})`)];
+  if (problem !== null)
+    return [
+      `${style.paint('alarm', 'skein:')} ${oneLine(problem.what)}`,
+      ...problem.details.map((line) => `  ${oneLine(line)}`),
+      ...common,
+      ...(draft.kept === null ? [] : [lead('kept', shown(draft.kept))]),
+      ...(problem.next === '' ? [] : [lead('next', problem.next)]),
+    ];
+  const file = shown(draft.file!);
+  return [
+    style.paint('strong', `Drafted ${plural(tasks.length, 'task')} in ${file}`),
+    ...tasks.flatMap(({ id, title, needs, claims, checks }) => [
+      `  ${id}: ${oneLine(title)}`,
+      ...(needs.length === 0 ? [] : [`    ${lead('needs', needs.join(', '))}`]),
+      `    ${lead('files', claims.length === 0 ? 'any' : claims.join(', '))}`,
+      ...checks.map((check) => `    ${lead('check', check)}`),
+    ]),
+    ...common,
+    lead('next', `read and edit ${file}, then: skein run ${file}${agentFlag}`),
+  ];
+}
+
+function oneLine(text: string): string {
+  return clean(text.replaceAll('\n', ' '));
+}

@@ -1,0 +1,141 @@
+/** `skein plan --from` with scripted agents. `test/real/draft.test.ts` has real agent programs. */
+import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { afterEach, expect, it, onTestFinished, vi } from 'vitest';
+import { calls, endpoint, says } from '../../runtime/model-agent/endpoint.ts';
+import { skein, typedHere, until } from './process.ts';
+import { git, repository } from './repositories.ts';
+
+const VALID = '- [ ] Add a (id: a, claims: a.txt, checks: test -f a.txt)\n- [ ] Add b (id: b, needs: a, claims: b.txt)\n';
+const CYCLE = '- [ ] Add a (id: a, needs: b)\n- [ ] Add b (id: b, needs: a)\n';
+
+/** A repository whose agent `drafter` runs `script` and costs 0.25 USD an attempt. */
+function project(script: string, files: Record<string, string> = {}) {
+  const config = 'checks: ["true"]\nagents:\n  drafter: { command: "sh draft.sh {files}", price: 0.25 }\n';
+  const top = repository('draft', { 'draft.sh': script, 'valid.txt': VALID, 'cycle.txt': CYCLE, 'skein.yaml': config, ...files });
+  writeFileSync(join(top, 'SPEC.md'), 'Add the files a and b, für alle.\n');
+  const args = ['plan', '--from', 'SPEC.md', '--agent', 'drafter'];
+  const plan = async (...more: string[]) => {
+    const { code, stdout } = await typedHere(top, [...args, ...more]);
+    return { code, ...JSON.parse(stdout) };
+  };
+  return { top, args, plan, read: (name: string) => readFileSync(join(top, name), 'utf8') };
+}
+afterEach(() => void vi.unstubAllEnvs());
+
+it('sends the errors of a draft back, writes the corrected one, changes nothing else, and the run accepts it', async () => {
+  const { top, plan, read } = project(`
+    echo spoiled > skein.yaml; git commit -qam spoiled
+    case "$SKEIN_FAILURE" in *circular*) grep -q 'für alle' skein-spec.md && cp valid.txt "$1" ;; *) cp cycle.txt "$1" ;; esac`);
+  const refs = git(top, 'for-each-ref');
+  writeFileSync(join(top, 'SPEC.md'), Buffer.from('\uFEFFAdd a and b, für alle.\r\n', 'utf16le'));
+  expect(await plan()).toMatchObject({
+    code: 0,
+    schema: 'skein.plan-draft.v1',
+    ok: true,
+    kept: null,
+    attempts: 2,
+    cost: { spent: 500_000, unknown: 0 },
+    tasks: [
+      { id: 'a', checks: ['test -f a.txt'] },
+      { id: 'b', needs: ['a'] },
+    ],
+  });
+  expect(read('tasks.md')).toBe(VALID);
+  expect(git(top, 'status', '--short').trim().split('\n')).toEqual(['?? SPEC.md', '?? tasks.md']);
+  expect([git(top, 'for-each-ref'), readdirSync(join(top, '.skein/runs'))]).toEqual([refs, []]);
+  const run = await typedHere(top, ['run', 'tasks.md', '--agent', 'touch {files}']);
+  expect([run.code, JSON.parse(run.stdout).landed]).toEqual([0, 2]);
+});
+
+it.for([
+  ['a cycle', 'cp cycle.txt "$1"', /circular/],
+  ['an unknown dependency', 'echo "- [ ] A (needs: nothing)" > "$1"', /nothing/],
+  ['a claim outside the repository', 'echo "- [ ] A (claims: ../x)" > "$1"', /\.\.\/x/],
+  ['a waived review', 'echo "- [ ] A (allow: ci)" > "$1"', /"allow", which only the user may set/],
+  ['prose', 'echo "I cannot do that." > "$1"', /no open task/],
+  ['a failed agent', 'cp valid.txt "$1"; exit 7', /exited with 7/],
+  ['a secret', 'echo "- [ ] Use $MY_TOKEN" > "$1"', /secret/],
+] as const)('keeps a draft with %s, and reports no success', async ([, script, error]) => {
+  const { top, plan } = project(script);
+  vi.stubEnv('MY_TOKEN', 'tok-3f9a1c77e02b4d58');
+  const result = await plan('--max-attempts', '1', '--pass-env', 'MY_TOKEN');
+  expect(result).toMatchObject({
+    code: 1,
+    ok: false,
+    file: null,
+    tasks: [],
+    problem: { details: [expect.stringMatching(error)] },
+  });
+  expect(readFileSync(result.kept, 'utf8')).not.toMatch(/^$|tok-3f9a/);
+  expect(existsSync(join(top, 'tasks.md'))).toBe(false);
+});
+
+it('reads no draft through a link or from a pipe', async () => {
+  const { plan } = project('if [ -L "$1" ]; then rm "$1"; mkfifo "$1"; else ln -s valid.txt "$1"; fi');
+  expect(await plan('--max-attempts', '2')).toMatchObject({ code: 1, attempts: 2, kept: null });
+});
+
+it('refuses bad input before the agent starts, and replaces a file only when asked', async () => {
+  const { top, plan, read } = project('cp valid.txt "$1"', { 'tasks.md': 'mine', 'empty.md': ' \n', 'spec.pdf': '%PDF-1.7' });
+  const refusal = async (...args: string[]) => {
+    const { code, stdout } = await typedHere(top, ['plan', ...args]);
+    return `${code} ${JSON.parse(stdout).what}`;
+  };
+  const from = (spec: string, out = 'new.md') => ['--from', spec, '--out', out, '--agent', 'drafter'];
+  expect(await refusal(...from('SPEC.md', 'tasks.md'))).toBe('2 tasks.md already exists');
+  expect(await refusal(...from('SPEC.md', './SPEC.md'), '--force')).toMatch(/^2 .* is the specification itself/);
+  expect(await refusal(...from('SPEC.md', 'tasks.csv'))).toMatch(/^2 .* must end in/);
+  expect(await refusal(...from('SPEC.md', 'no/tasks.md'))).toMatch(/^4 no\/tasks.md cannot be written/);
+  expect(await refusal(...from('none.md'))).toBe('4 the specification none.md does not exist');
+  expect(await refusal(...from('empty.md'))).toBe('4 the specification empty.md is empty');
+  expect(await refusal(...from('spec.pdf'))).toMatch(/^4 .* is not text/);
+  expect(await refusal('--from', 'SPEC.md')).toMatch(/^2 drafting needs exactly one agent/);
+  expect(await refusal('--force')).toBe('2 --out and --force need --from');
+  expect(read('tasks.md')).toBe('mine');
+  expect([(await plan('--force')).code, read('tasks.md')]).toEqual([0, VALID]);
+});
+
+it('stays within the cost limit, and counts towards the daily budget', async () => {
+  const { plan } = project('cp cycle.txt "$1"');
+  expect(await plan('--max-cost', '0.3')).toMatchObject({
+    code: 3,
+    attempts: 1,
+    cost: { spent: 250_000 },
+    kept: expect.any(String),
+  });
+  expect(await plan('--max-cost-day', '0.4')).toMatchObject({ code: 3, what: expect.stringContaining('has 0.15 USD left') });
+});
+
+it('is stopped by a halt, charged for the attempt, and does not start under it', async () => {
+  const { top, args, plan } = project('cp cycle.txt "$1"; echo drafting; exec sleep 600');
+  const drafting = skein(top, args);
+  const runs = join(top, '.skein/runs');
+  const hasBegun = () =>
+    existsSync(runs) &&
+    readdirSync(runs, { recursive: true, encoding: 'utf8' }).some(
+      (file) => file.includes('transcript') && file.includes('.') && readFileSync(join(runs, file), 'utf8').includes('drafting'),
+    );
+  await until('the agent has written its draft', hasBegun, 60_000);
+  await typedHere(top, ['halt', 'agent/drafter']);
+  const { code, out } = await drafting.ended;
+  expect([code, JSON.parse(out)]).toMatchObject([
+    3,
+    { ok: false, attempts: 1, cost: { spent: 250_000 }, kept: expect.any(String) },
+  ]);
+  expect(await plan()).toMatchObject({ code: 3, what: expect.stringContaining('nothing can start') });
+});
+
+it('has a model agent draft a YAML file, and reports its tokens and cost', async () => {
+  const yaml = 'tasks:\n  - { id: a, title: Add a }\n';
+  const model = await endpoint(calls(['write', { path: 'skein-tasks.yaml', content: yaml }]), says('Done.'));
+  onTestFinished(() => model.close());
+  const { top, read } = project('');
+  vi.stubEnv('SKEIN_MODEL_BASE_URL', model.url);
+  const agent = ['--agent', 'model:openai-compatible/test', '--model-price', '1/1'];
+  const { code, stdout } = await typedHere(top, ['plan', '--from', 'SPEC.md', '--out', 'plan.yaml', ...agent]);
+  const { tokens, cost } = JSON.parse(stdout);
+  expect([code, tokens > 0, cost.spent], stdout).toEqual([0, true, tokens]);
+  expect(read('plan.yaml')).toBe(yaml);
+  expect(JSON.stringify(model.sent[0]!.body)).toContain('für alle');
+});
