@@ -277,6 +277,7 @@ export type {
 } from './features/run/types.ts';
 export type { AddedTasks, AddTaskOptions, NewTask, TaskEditOptions } from './features/run/index.ts';
 export type { AgentList, AgentProfile, AgentReputation } from './features/run/reputation/types.ts';
+export type { DraftOptions, PlanDraft } from './features/run/drafting/types.ts';
 export type { HaltRequest, HaltReport } from './platform/halt/types.ts';
 export type { LedgerReport } from './features/run/types.ts';
 

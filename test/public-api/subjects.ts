@@ -214,7 +214,13 @@ export const OPENERS: Readonly<Record<string, Opener>> = {
       halt: [{ scope: 'run/1', reason: 'test' }],
       prune: [{ keep: 1, days: 1, dryRun: true }],
     },
-    omitted: { prepare: 'looks for agent programs', start: 'starts agent programs', publish: 'pushes', drill: 'starts programs' },
+    omitted: {
+      prepare: 'looks for agent programs',
+      draft: 'starts an agent program',
+      start: 'starts agent programs',
+      publish: 'pushes',
+      drill: 'starts programs',
+    },
   },
 };
 

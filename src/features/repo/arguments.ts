@@ -38,6 +38,14 @@ const choice: OptionRule = (value, name) => {
   return is.object(value, name) ?? wrong ?? texts(args, `${name}.args`) ?? texts(capabilities, `${name}.capabilities`);
 };
 
+const drafting = is.shape({
+  from: is.required(is.path),
+  out: is.path,
+  force: is.boolean,
+  signal: is.rule('an AbortSignal', (value) => value instanceof AbortSignal),
+  onAttempt: is.function,
+});
+
 /** In the order of the parameters. */
 const RULES: Readonly<Record<Method, Readonly<Record<string, OptionRule>>>> = {
   halt: { request },
@@ -52,6 +60,7 @@ const RULES: Readonly<Record<Method, Readonly<Record<string, OptionRule>>>> = {
   },
   drill: {},
   prepare: { request: is.object },
+  draft: { request: is.object, options: drafting },
   start: { prepared: is.object, options },
   resume: { run, limits: is.object, options },
   metrics: { run },

@@ -26,7 +26,7 @@ export async function draftPlan(site: Site, request: RunRequest, options: DraftO
   if (!output.ok) return output;
   const spec = await readSpec(request.cwd, from);
   if (!spec.ok) return spec;
-  const { reviewer: _reviewer, ...rest } = request;
+  const { reviewer: _reviewer, senior: _senior, ...rest } = request;
   const prepared = await prepareRun(site, { ...rest, tasksFile: null, messages: [TASK], goals: [], machines: [] });
   if (!prepared.ok) return prepared;
   const { spec: planned, costDayMax, notes } = prepared.value;

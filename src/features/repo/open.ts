@@ -80,6 +80,7 @@ function fleetAt(site: Site): Fleet {
     home: places.home,
 
     prepare: async (request) => (await starting()).prepareRun(site, request),
+    draft: async (request, options) => (await import('./draft-plan.ts')).draftPlan(site, request, options),
     start: async (prepared, options) => (await starting()).startRun(site, prepared, options),
     resume: async (run, limits, options) => (await starting()).resumeRun(site, run, limits, options),
     raised: async (run, limits) => (await starting()).limitsRaisedBy(site, run, limits),

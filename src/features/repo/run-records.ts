@@ -6,7 +6,6 @@ import type { work } from '../../contracts/index.ts';
 import { NewerStoreError, StoreError } from '../../ports/store.ts';
 import type { GitIo, Places, StoreReading } from '../../runtime/embedded/index.ts';
 import { callHost } from '../../runtime/embedded/control/host-file.ts';
-import { exposition, Metrics } from '../../runtime/embedded/metrics.ts';
 import { placesOf } from '../../runtime/embedded/places.ts';
 import { claimedRuns, emptyClaim, workingTrees } from '../../runtime/embedded/repository/claims.ts';
 import { readStore } from '../../runtime/embedded/store/reading.ts';
@@ -89,6 +88,7 @@ export async function runMetrics(site: Site, run: string): Promise<Outcome<strin
   if (reply.kind === 'answer' && reply.answer.ok) return { ok: true, value: (reply.answer as unknown as { text: string }).text };
   const stored = await storedRun(site, run);
   if (!stored.ok) return stored;
+  const { exposition, Metrics } = await import('../../runtime/embedded/metrics.ts');
   const metrics = new Metrics();
   metrics.gauges(() => gaugesOf(stored.value.view));
   return { ok: true, value: exposition(metrics.read()) };

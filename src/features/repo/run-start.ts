@@ -187,7 +187,7 @@ async function missingTipTree(site: Site, { tip, tipTree, spec }: work.RunRecord
 }
 
 /** Lowers the cost limit to what is left of the daily budget, if there is one. */
-async function withinDailyBudget(
+export async function withinDailyBudget(
   site: Site,
   run: string,
   { limits, ...spec }: Pick<work.RunSpec, 'agents' | 'reviewer' | 'limits'>,

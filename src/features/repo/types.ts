@@ -1,4 +1,5 @@
 /** The interface that `openFleet` returns: every operation on the runs, halts and ledgers of one repository. */
+import type { DraftOptions, PlanDraft } from '../run/drafting/types.ts';
 import type { host } from '../../contracts/index.ts';
 import type { HaltAuthority } from '../../protocol/index.ts';
 import type { AgentList } from '../run/reputation/types.ts';
@@ -57,6 +58,11 @@ export interface Fleet {
   readonly home: string;
   /** Reads the tasks, resolves agents and checks, and plans a run without starting it. */
   prepare(request: RunRequest): Promise<Outcome<Prepared>>;
+  /**
+   * Has the one agent of `request` draft a task file from a specification, like `skein plan --from`. It works in a private clone, under the
+   * limits of `request`. Once an agent has started, the result is a `PlanDraft` with its cost, even if no valid draft came of it.
+   */
+  draft(request: RunRequest, options: DraftOptions): Promise<Outcome<PlanDraft>>;
   /** Starts a prepared run in this process. `record` journals every input; `listen` serves metrics on a loopback port. */
   start(prepared: Prepared, options?: StartOptions): Promise<Outcome<LiveRun>>;
   /** Starts a new session of a stopped or interrupted run. A limit that is null keeps its value. */

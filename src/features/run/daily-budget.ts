@@ -103,6 +103,14 @@ export async function rememberSpent(path: string, run: string, view: RunView): P
   });
 }
 
+/** For work that has no run records. What is `open` has an entry of its own, which expires soon if the process is killed. */
+export async function recordUnrecorded(path: string, name: string, spent: number, open: number): Promise<void> {
+  await withBook(path, (book) => {
+    const at = Date.now();
+    return [{ ...withoutOld(book, at), [name]: { spent: 0, open, at }, [`${name}, so far,`]: { spent, open: 0, at } }, undefined];
+  });
+}
+
 function withoutOld(book: Book, now: Millis): Book {
   const counts = ({ spent, at }: Used): boolean => at > now - (spent > 0 ? DAY_MS : STARTING_MS);
   return Object.fromEntries(Object.entries(book).filter(([, used]) => counts(used)));

@@ -84,3 +84,6 @@ export { publishRun } from './delivery/publish-run.ts';
 export { haltScopes } from './halt-scopes.ts';
 export { withGoalModules } from './goal-modules.ts';
 export { prefixesOf, resultLines, resultsOf } from './context/run-context.ts';
+export type { DraftOptions, PlanDraft } from './drafting/types.ts';
+export { DRAFT_PREFIX, draftWithAgent } from './drafting/draft-with-agent.ts';
+export { checkOutput, readSpec } from './drafting/files.ts';

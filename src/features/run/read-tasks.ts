@@ -69,16 +69,22 @@ export async function parseTaskFile(bytes: Buffer, fileName: string, otherIds: r
   const refused = (what: string, todo: string): ParsedTasks => ({ ok: false, problems: [{ line: 0, what, todo }] });
   if (bytes.length > BYTES_MAX)
     return refused(`the file has ${bytes.length} bytes, more than ${BYTES_MAX}`, 'split it into several runs');
-  const encoding = encodingOf(bytes);
-  if (encoding === null) return refused('the file is not text in UTF-8 or UTF-16', 'save it as UTF-8 text, or export it as CSV');
+  const decoded = decodeText(bytes);
+  if (decoded === null) return refused('the file is not text in UTF-8 or UTF-16', 'save it as UTF-8 text, or export it as CSV');
   const [{ parseTasks }, { readCsv }] = await Promise.all([import('./core/task-list/task-file.ts'), import('./task-csv.ts')]);
-  // DOS editors end a file with Ctrl-Z.
-  const text = new TextDecoder(encoding).decode(
-    bytes.at(-1) === 0x1a && !encoding.startsWith('utf-16') ? bytes.subarray(0, -1) : bytes,
-  );
+  const { text, encoding } = decoded;
   const parsed = parseTasks(text, fileName, readCsv, otherIds);
   if (!parsed.ok || encoding !== 'windows-1252') return parsed;
   return { ...parsed, notes: [`${fileName} is not valid UTF-8 and is read as Windows-1252`, ...parsed.notes] };
+}
+
+/** The text of a file that a user saved, or null for a binary file. */
+export function decodeText(bytes: Buffer): { readonly text: string; readonly encoding: string } | null {
+  const encoding = encodingOf(bytes);
+  if (encoding === null) return null;
+  // DOS editors end a file with Ctrl-Z.
+  const hasEndMark = bytes.at(-1) === 0x1a && !encoding.startsWith('utf-16');
+  return { text: new TextDecoder(encoding).decode(hasEndMark ? bytes.subarray(0, -1) : bytes), encoding };
 }
 
 /** PowerShell's `>` writes UTF-16, and Excel's CSV is in the Windows code page. Null for a binary file. */

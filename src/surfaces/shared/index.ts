@@ -17,6 +17,7 @@ export {
   type ExitCode,
   emit,
   fail,
+  EXIT,
   hideLogins,
   wantsJson,
   chosenRun,

@@ -39,7 +39,7 @@ export interface Surface {
 
 export type ExitCode = 0 | 1 | 2 | 3 | 4;
 
-const EXIT: Record<Problem['kind'], ExitCode> = { refused: 1, usage: 2, policy: 3, missing: 4 };
+export const EXIT: Record<Problem['kind'], ExitCode> = { refused: 1, usage: 2, policy: 3, missing: 4 };
 
 export function wantsJson(surface: Surface, flag: boolean): boolean {
   return flag || !surface.stdout.isTTY;

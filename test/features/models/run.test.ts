@@ -42,3 +42,21 @@ it('a model agent lands its work through the address of several servers, and its
   expect(JSON.parse(out)).toMatchObject({ schema: 'skein.models.v1', url: up.url, done: 2, promptTokens: 2000, refused: 0 });
   expect(out + err).not.toContain(KEY);
 });
+
+it('a model agent names itself, and bids for the tasks on the critical path', async ({ annotate }) => {
+  await annotate('starts a warden, checks and three agents');
+  const top = repository('models', {
+    'tasks.md': '- [ ] First (id: first)\n- [ ] Second (id: second, needs: first)\n- [ ] Aside (id: aside)\n',
+  });
+  const seen = new Set<string>();
+  const server = await endpoint((response, sent) => {
+    const { messages } = sent.body;
+    const task = /Task (first|second|aside):/.exec(JSON.stringify(messages))![1]!;
+    seen.add([task, response.req.headers['x-skein-client'], response.req.headers['x-skein-bid']].join(' ').trim());
+    (messages.at(-1)!.role === 'tool' ? says('Done.') : calls(['write', { path: `${task}.txt`, text: task }]))(response, sent);
+  });
+  servers = [server];
+  vi.stubEnv('SKEIN_MODEL_BASE_URL', server.url);
+  const run = await typedHere(top, ['run', 'tasks.md', '--agent', 'model:openai-compatible/test', '--check', 'true']);
+  expect([run.code, [...seen].toSorted()]).toEqual([0, ['aside test', 'first test 25', 'second test 25']]);
+});

@@ -91,6 +91,7 @@ it('refuses bad input before the agent starts, and replaces a file only when ask
   expect(await refusal(...from('empty.md'))).toBe('4 the specification empty.md is empty');
   expect(await refusal(...from('spec.pdf'))).toMatch(/^4 .* is not text/);
   expect(await refusal('--from', 'SPEC.md')).toMatch(/^2 drafting needs exactly one agent/);
+  expect(await refusal(...from('SPEC.md'), '--senior', 'x')).toBe('2 --from cannot be combined with --senior');
   expect(await refusal('--force')).toBe('2 --out and --force need --from');
   expect(read('tasks.md')).toBe('mine');
   expect([(await plan('--force')).code, read('tasks.md')]).toEqual([0, VALID]);
@@ -128,7 +129,7 @@ it('is stopped by a halt, charged for the attempt, and does not start under it',
 
 it('has a model agent draft a YAML file, and reports its tokens and cost', async () => {
   const yaml = 'tasks:\n  - { id: a, title: Add a }\n';
-  const model = await endpoint(calls(['write', { path: 'skein-tasks.yaml', content: yaml }]), says('Done.'));
+  const model = await endpoint(calls(['write', { path: 'skein-tasks.yaml', text: yaml }]), says('Done.'));
   onTestFinished(() => model.close());
   const { top, read } = project('');
   vi.stubEnv('SKEIN_MODEL_BASE_URL', model.url);

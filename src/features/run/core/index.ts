@@ -39,3 +39,5 @@ export { Estimates } from './routing/estimates.ts';
 export { routesOf } from './routing/routes.ts';
 export { recordedResult } from './found-tasks.ts';
 export { hasSecret, newAttempt, newProbe, newRun, newTask, withAttempt } from './records.ts';
+export { interruptedSpending, type Spending, spendingOf, wordsOfEnding } from './outcomes.ts';
+export { RateLimits } from './rate-limits.ts';

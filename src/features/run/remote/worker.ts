@@ -3,36 +3,25 @@
  * what they changed goes back as a commit. Nothing lands here and nothing is judged here. When the other end is gone, so is all of it.
  */
 import { createHash } from 'node:crypto';
-import { existsSync, readdirSync, readFileSync } from 'node:fs';
-import { mkdir, rm, writeFile } from 'node:fs/promises';
 import { availableParallelism, freemem } from 'node:os';
-import { join } from 'node:path';
 import type { work } from '../../../contracts/index.ts';
 import {
   ActivityError,
   type ActivityIo,
-  blameless,
-  connectWarden,
   detectSandbox,
   direct,
-  fileBlobs,
   InterruptedError,
-  isAlive,
   makeHome,
-  Meter,
-  ownIdentity,
   packOf,
   placesOf,
-  type ProcessIdentity,
-  removeRun,
   takePack,
   tipsOf,
   type TwoWay,
 } from '../../../runtime/embedded/index.ts';
-import { MachineLine, services } from '../io/index.ts';
+import { MachineLine } from '../io/index.ts';
 import { AGENT_MEMORY_BYTES } from '../prepare.ts';
 import { takeTranscript } from '../transcripts.ts';
-import { pureThread, workTable } from '../activities.ts';
+import { forgetKilled, forgetRun, openUnrecordedRun } from '../unrecorded-run.ts';
 import type { OnUsage } from '../activity-options.ts';
 
 /** What the machine of the run says. */
@@ -87,7 +76,6 @@ export type FromWorker =
     };
 
 const PREFIX = 'for-'; // no run of this place is called so
-const OWNER = 'worker.json';
 
 /** What only this machine saw; everything else is found again in the change. */
 const SEEN_HERE: ReadonlySet<string> = new Set(['unsafe-path', 'too-large', 'secret']);
@@ -99,7 +87,7 @@ export async function workFor(
   { version, passEnv }: { readonly version: string; readonly passEnv: readonly string[] },
 ): Promise<void> {
   makeHome(placesOf(top).home);
-  await forgetKilled(top);
+  await forgetKilled(top, PREFIX);
   const sandbox = (await detectSandbox()).mode;
   const tips = await tipsOf({ exec: direct }, top);
   const at = new Map<number, AbortController>();
@@ -130,7 +118,7 @@ export async function workFor(
     },
     () => gone.resolve(),
   );
-  const hosts = new Map<string, ReturnType<typeof openRun>>();
+  const hosts = new Map<string, ReturnType<typeof openUnrecordedRun>>();
   /** The id of each running attempt, by its workspace. */
   const ids = new Map<string, number>();
   const onUsage: OnUsage = async ({ workspace }, usage) => {
@@ -154,7 +142,7 @@ export async function workFor(
     const here = { run, repository: top };
     try {
       let host = hosts.get(run);
-      if (host === undefined) hosts.set(run, (host = openRun(top, run, limits, passEnv, onUsage)));
+      if (host === undefined) hosts.set(run, (host = openUnrecordedRun(top, run, { limits, passEnv, onUsage })));
       const { table, io: always } = await host;
       const io: ActivityIo = { ...always, signal, idempotencyKey: `${run}/${id}` };
       await bases.catch((cause: Error) => {
@@ -198,54 +186,5 @@ export async function workFor(
   for (const stop of at.values()) stop.abort();
   for (const host of hosts.values()) await (await host.catch(() => null))?.close();
   await Promise.all(trying);
-  for (const run of hosts.keys()) await forget(top, run);
-}
-
-/** Nothing of a run elsewhere stays here. */
-async function forget(top: string, run: string): Promise<void> {
-  const places = placesOf(top);
-  await removeRun({ exec: direct }, top, run);
-  await rm(places.workspaces(run), { recursive: true, force: true });
-  await rm(places.runDirectory(run), { recursive: true, force: true });
-}
-
-/** What workers left that were killed. */
-async function forgetKilled(top: string): Promise<void> {
-  const runs = join(placesOf(top).home, 'runs');
-  for (const run of existsSync(runs) ? readdirSync(runs) : []) {
-    const owner = join(runs, run, OWNER);
-    if (run.startsWith(PREFIX) && existsSync(owner) && !isOwned(owner)) await forget(top, run);
-  }
-}
-
-function isOwned(owner: string): boolean {
-  try {
-    return isAlive(JSON.parse(readFileSync(owner, 'utf8')) as ProcessIdentity);
-  } catch {
-    return false; // killed while it wrote this
-  }
-}
-
-/** Everything that one run starts here, under a warden that ends it with this process. */
-async function openRun(top: string, run: string, limits: work.Limits, passEnv: readonly string[], onUsage: OnUsage) {
-  const places = placesOf(top);
-  await mkdir(places.workspaces(run), { recursive: true });
-  await mkdir(places.runDirectory(run), { recursive: true });
-  await writeFile(join(places.runDirectory(run), OWNER), JSON.stringify(ownIdentity()));
-  const record = join(places.workspaces(run), 'processes.jsonl');
-  const halt = { path: places.haltRecord, scopes: [`run/${run}`], who: `warden ${run}`, process: ownIdentity(), record };
-  const warden = await connectWarden({ run, record, halt: { ...halt, answers: 'stop' } });
-  const meter = new Meter(run, limits, {});
-  const pure = pureThread();
-  const exec: ActivityIo['exec'] = (argv, wish) =>
-    warden.exec(argv, wish.plumbing === true ? wish : { ...wish, accounts: [...(wish.accounts ?? []), meter.account] });
-  const none = services({ repository: top, run, specs: [], sandbox: 'none', exec, env: process.env });
-  return {
-    table: workTable({ places, passEnv, pure, services: () => none, say: () => {}, meter, onUsage }),
-    io: { exec: blameless(exec), blobs: fileBlobs(places.blobs(run)) },
-    close: async (): Promise<void> => {
-      await warden.close();
-      await pure.close();
-    },
-  };
+  for (const run of hosts.keys()) await forgetRun(top, run);
 }

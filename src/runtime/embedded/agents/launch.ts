@@ -14,6 +14,8 @@ import { presetCommand } from './presets/preset-command.ts';
 import { presetBehind, presetStartedBy } from './presets/preset-table.ts';
 import { pathOf, prepareState } from './state-folders.ts';
 
+const CRITICAL_BID = '25'; // a quarter of a client's usual credits
+
 export interface Launch {
   readonly argv: readonly string[];
   readonly env: Readonly<Record<string, string>>;
@@ -139,6 +141,21 @@ function modelInput(
   const offersCheck = sandbox === 'full';
   const checks = offersCheck ? task.checks : [];
   const prompt = delta === '' ? taskPrompt : `${taskPrompt}\n\n${delta}`;
-  const job: ModelJob = { prompt, prefix, key, budget, timeoutMs: agent.timeout, checks, offersCheck, project: repository };
+  // `skein models serve` shares its KV cache by these.
+  const headers = {
+    'x-skein-client': encodeURIComponent(agent.name),
+    ...(task.critical === true ? { 'x-skein-bid': CRITICAL_BID } : {}),
+  };
+  const job: ModelJob = {
+    prompt,
+    prefix,
+    headers,
+    key,
+    budget,
+    timeoutMs: agent.timeout,
+    checks,
+    offersCheck,
+    project: repository,
+  };
   return { env: { ...proxy, ...env }, stdin: JSON.stringify(job) };
 }

@@ -33,9 +33,23 @@ export const RUNNING: Commands = {
     summary: 'Show what a run would do, without starting it',
     description: [
       'Prints the order of the tasks, the critical path, the limits and every command that `skein run` would execute with the same arguments. Starts no agent.',
+      'With `--from`, it starts the agent to draft a task file from a specification instead. The agent works in a private clone, under the same limits as in a run. An invalid draft is sent back with its errors, up to `--max-attempts` times in all.',
     ],
-    flags: RUN,
-    examples: [['skein plan tasks.md --agent claude', 'Preview a run']],
+    flags: {
+      ...RUN,
+      from: { type: 'string', value: 'SPEC', help: 'Draft the tasks from this text file, or from standard input (`-`)' },
+      out: {
+        type: 'string',
+        value: 'FILE',
+        help: 'Where `--from` writes the tasks: a .md, .yaml or .json file',
+        default: 'tasks.md',
+      },
+      force: { type: 'boolean', help: 'Let `--from` replace an existing task file' },
+    },
+    examples: [
+      ['skein plan tasks.md --agent claude', 'Preview a run'],
+      ['skein plan --from SPEC.md --agent claude', 'Draft tasks.md from a specification'],
+    ],
     guide: 'guides/run.md',
     load: () => import('../run/commands/plan.ts'),
   },

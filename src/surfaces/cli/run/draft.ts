@@ -9,10 +9,10 @@ import { requestOf, settingsOf } from '../config/config.ts';
 import { limitsOfNobody } from '../../shared/limits.ts';
 
 /** They select or place the work of a run. */
-const RUN_ONLY = ['message', 'goal', 'on', 'allow'];
+const RUN_ONLY = ['message', 'goal', 'on', 'allow', 'hold', 'quarantine', 'reviewer', 'routing', 'senior'];
 
 export async function draftTasks(flags: Parsed, surface: Surface, json: boolean): Promise<ExitCode> {
-  const extra = RUN_ONLY.find((name) => flags.all(name).length > 0) ?? (flags.text('reviewer') === null ? undefined : 'reviewer');
+  const extra = RUN_ONLY.find((name) => flags.all(name).length > 0 || flags.text(name) !== null || flags.on(name));
   if (extra !== undefined)
     return fail(surface, json, usage(`--from cannot be combined with --${extra}`, `remove --${extra}`).problem);
   if (flags.words.length > 0)
