@@ -15,7 +15,7 @@ import type { Machine, Machines } from './remote-workers.ts';
 
 const SLOT_POLL_MS = 100;
 /** A worker may take this long to prepare a clone, plus a multiple of what that took here, before an idle machine steals the attempt. */
-const PREPARE_MS = 10_000;
+const PREPARE_MS = 15_000;
 const PREPARE_FACTOR = 2;
 
 export interface Elsewhere {

@@ -29,6 +29,9 @@ export interface Estimate extends Tally {
   readonly rate: number;
   readonly lower: number;
   readonly upper: number;
+  /** Probability that it lands a task after a failed attempt of its own, and after one of another agent. */
+  readonly repairRate: number;
+  readonly takeoverRate: number;
   /** Of one attempt in micro-units; null = unknown. */
   readonly cost: number | null;
   /** Below `cost` while that rests on few measurements. */
@@ -39,6 +42,9 @@ interface Experience {
   all: Tally;
   /** By capability. */
   readonly kinds: Map<string, Tally>;
+  /** In this run. */
+  repairs: Tally;
+  takeovers: Tally;
   costSum: number;
   costCount: number;
 }
@@ -65,15 +71,26 @@ export class Estimates {
     return agents.map(({ name }, i) => {
       const { cost, costLower } = costs[i]!;
       const priceRank = cost === null || prices.length < 2 ? 0 : prices.indexOf(cost) / (prices.length - 1);
-      const tally = tallyFor(this.#experience.get(name)!, kindsOf(task));
+      const experience = this.#experience.get(name)!;
+      const tally = tallyFor(experience, kindsOf(task));
       const weight = sizeOf(tally) + PRIOR_WEIGHT;
-      const rate = (tally.successes + PRIOR_WEIGHT * (PRIOR_RATE + PRIOR_PRICE_BONUS * priceRank)) / weight;
+      const rate = posterior(tally, PRIOR_RATE + PRIOR_PRICE_BONUS * priceRank);
       const margin = this.#deviations * Math.sqrt((rate * (1 - rate)) / (weight + 1));
-      return { agent: name, ...tally, rate, lower: rate - margin, upper: Math.min(1, rate + margin), cost, costLower };
+      const retries = { repairRate: posterior(experience.repairs, rate), takeoverRate: posterior(experience.takeovers, rate) };
+      return {
+        agent: name,
+        ...tally,
+        rate,
+        lower: rate - margin,
+        upper: Math.min(1, rate + margin),
+        ...retries,
+        cost,
+        costLower,
+      };
     });
   }
 
-  /** Only an agent's first verdict on a task counts: a repair starts from a diff and an error, which is another job. */
+  /** Only an agent's first verdict on a task counts for its success rate: a repair starts from a diff and an error, which is another job. */
   #learn({ spec, attempts }: work.TaskRecord): void {
     const judged = new Set<string>();
     for (const attempt of attempts) {
@@ -83,9 +100,14 @@ export class Estimates {
         experience.costCount += 1;
       }
       const verdict = verdictOf(attempt);
-      if (verdict === null || judged.has(attempt.agent)) continue;
-      const failures = judged.size > 0 ? HARD_FAILURE_WEIGHT : 1;
-      const gained = verdict === 'success' ? { successes: 1, failures: 0 } : { successes: 0, failures };
+      if (verdict === null) continue;
+      const one = verdict === 'success' ? { successes: 1, failures: 0 } : { successes: 0, failures: 1 };
+      if (judged.has(attempt.agent)) {
+        experience.repairs = plus(experience.repairs, one);
+        continue;
+      }
+      if (judged.size > 0) experience.takeovers = plus(experience.takeovers, one);
+      const gained = judged.size > 0 && verdict === 'failure' ? scaled(one, HARD_FAILURE_WEIGHT) : one;
       judged.add(attempt.agent);
       experience.all = plus(experience.all, gained);
       for (const kind of kindsOf(spec)) experience.kinds.set(kind, plus(experience.kinds.get(kind) ?? NONE, gained));
@@ -110,7 +132,7 @@ function earlierExperience({ standing = work.NEW_STANDING }: work.AgentSpec): Ex
   const kinds = new Map(standing.capabilities.map((tally) => [tally.name, scaled(tally, 1 / 1000)]));
   kinds.set(PLAIN, [...kinds.values()].reduce(minus, all));
   const costCount = standing.meanCost === null ? 0 : Math.max(1, Math.min(HISTORY_COST_WEIGHT, sizeOf(all)));
-  return { all, kinds, costSum: (standing.meanCost ?? 0) * costCount, costCount };
+  return { all, kinds, repairs: NONE, takeovers: NONE, costSum: (standing.meanCost ?? 0) * costCount, costCount };
 }
 
 /** The verdicts on tasks of these kinds, and a little of the others. */
@@ -118,6 +140,10 @@ function tallyFor({ all, kinds }: Experience, wanted: readonly string[]): Tally 
   const own = scaled(wanted.map((kind) => kinds.get(kind) ?? NONE).reduce(plus), 1 / wanted.length);
   const others = minus(all, own);
   return plus(own, scaled(others, PRIOR_WEIGHT / Math.max(PRIOR_WEIGHT, sizeOf(others))));
+}
+
+function posterior(tally: Tally, prior: number): number {
+  return (tally.successes + PRIOR_WEIGHT * prior) / (sizeOf(tally) + PRIOR_WEIGHT);
 }
 
 function kindsOf({ capabilities = [] }: work.TaskSpec): readonly string[] {

@@ -3,6 +3,8 @@ import { type Estimate, sizeOf } from './estimates.ts';
 
 /** No agent is written off on fewer verdicts. */
 const VERDICTS_MIN = 3;
+/** An idle agent loses nobody time, so it may steal until there are this many. */
+const THIEF_VERDICTS_MIN = 8;
 const USUALLY = 0.5;
 /** Costs within this factor of each other are the same price. */
 const SAME_PRICE = 1.25;
@@ -17,9 +19,27 @@ export interface Ranking {
 }
 
 /** The agents that may yet prove to succeed more often than not; all of them if none may. */
-export function viable(estimates: readonly Estimate[]): readonly Estimate[] {
-  const found = estimates.filter((one) => sizeOf(one) < VERDICTS_MIN || one.upper >= USUALLY);
+export function viable(estimates: readonly Estimate[], verdictsMin: number = VERDICTS_MIN): readonly Estimate[] {
+  const found = estimates.filter((one) => sizeOf(one) < verdictsMin || one.upper >= USUALLY);
   return found.length > 0 ? found : estimates;
+}
+
+/** The agents that may steal a task: the viable ones in this order, then those of which little is known. */
+export function thievesOf(estimates: readonly Estimate[], order: readonly Estimate[]): readonly Estimate[] {
+  return [...new Set([...order, ...viable(estimates, THIEF_VERDICTS_MIN)])];
+}
+
+/**
+ * A more expensive agent that makes the rest of a task cheaper than a repair by `author` does, because it saves the attempt of the best
+ * agent often enough.
+ */
+export function cheaperThanRepair(author: Estimate, estimates: readonly Estimate[]): Estimate | undefined {
+  const fallback = bySuccess(estimates, 0).order[0]!.cost;
+  if (fallback === null || author.cost === null) return undefined;
+  const expected = (cost: number, rate: number): number => cost + (1 - rate) * fallback;
+  const takingOver = ({ cost, takeoverRate }: Estimate): number => expected(cost!, takeoverRate);
+  const [least] = estimates.filter((one) => costsMore(one, author)).toSorted((a, b) => takingOver(a) - takingOver(b));
+  return least !== undefined && takingOver(least) < expected(author.cost, author.repairRate) ? least : undefined;
 }
 
 /** By the optimistic cost per landed task, cost / success rate. An unknown cost cannot be compared, so it counts as the leader's. */

@@ -6,7 +6,7 @@ import type { work } from '../../../../contracts/index.ts';
 import { verdictOf } from '../attempt-verdict.ts';
 import { nextTry, rivalsOf, type Try } from '../rivals.ts';
 import { type Estimate, type Estimates, sizeOf } from './estimates.ts';
-import { byCost, bySuccess, costsMore, isStronger, type Ranking, viable } from './ranking.ts';
+import { byCost, bySuccess, cheaperThanRepair, costsMore, isStronger, type Ranking, thievesOf, viable } from './ranking.ts';
 
 export interface Route extends Try {
   /** Missing in a run that has nothing to choose from, or that an earlier version started. */
@@ -36,7 +36,7 @@ export function routesOf(
   const only = (rule: work.RouteReason['rule'], detail: string): Route[] => [{ ...next, why: { rule, detail } }];
   if (task.spec.agent !== null) return only('pinned', 'the task names this agent');
   if (task.escalated === true) {
-    const detail = `escalated to the senior agent after ${task.failures === 1 ? 'a failed attempt' : `${task.failures} failed attempts`}`;
+    const detail = `escalated to the senior agent after ${failed(task)}`;
     const again = isRejectedByPerson(next.again) || next.again?.outcome === 'interrupted' ? next.again : null;
     return [{ agent: next.agent, tier: again === null ? 3 : 2, again, why: { rule: 'senior', detail } }];
   }
@@ -49,9 +49,11 @@ export function routesOf(
     return next.again?.agent === next.agent ? only('repair', REPAIR) : only('turn', 'round robin');
 
   const { rule, detail, first, thieves } = choose(run, task, next, estimates().of(open, task.spec));
-  const start = rule === 'escalation' ? ({ tier: 3, again: null } as const) : next;
+  // An escalation starts from a clean tree, with the errors of the earlier attempts.
+  const startOf = ({ agent }: Estimate): Omit<Try, 'agent'> =>
+    rule === 'escalation' && agent !== next.again?.agent ? { tier: 3, again: null } : next;
   const routeTo = (one: Estimate, why: work.RouteReason): Route => ({
-    ...start,
+    ...startOf(one),
     agent: one.agent,
     why: { rule: why.rule, detail: `${why.detail}${why.detail === '' ? '' : ' '}(${describe(one)})` },
   });
@@ -73,18 +75,24 @@ function choose({ routing, limits }: Run, task: work.TaskRecord, { again, tier }
   const last = task.attempts.at(-1);
   const author = all.find(({ agent }) => agent === (last?.resumable === true ? last : again)?.agent);
   const isLastChance = task.failures > 0 && task.failures + 1 >= limits.attemptsMax;
-  if (author !== undefined && last?.resumable === true) {
-    const thieves = ranking.order.filter((one) => !(isLastChance || tier === 3) || !isStronger(author, one));
-    return { rule: 'continued', detail: 'continues its interrupted attempt', first: author, thieves };
+  const choice = (first: Estimate, rule: Choice['rule'], detail: string): Choice => {
+    // The last attempt waits for its agent rather than go to one that is weaker, or has failed the task more often.
+    const isAsGood = (one: Estimate): boolean => !isStronger(first, one) && failuresOf(task, one) <= failuresOf(task, first);
+    return { rule, detail, first, thieves: isLastChance ? ranking.order.filter(isAsGood) : thievesOf(all, ranking.order) };
+  };
+  const escalation = (): Choice =>
+    choice(strongest(task, all), 'escalation', `most likely to land the task after ${failed(task)}`);
+  if (author === undefined) {
+    const { rule, detail } = firstReason(ranking, isCritical);
+    return tier === 3 || isLastChance ? escalation() : choice(ranking.order[0]!, rule, detail);
   }
-  if (author !== undefined) {
-    const isOutclassed = (isLastChance || !able.includes(author)) && able.some((one) => isStronger(one, author));
-    if (isOutclassed && !isRejectedByPerson(again)) return escalate(task, all);
-    const thieves = ranking.order.filter((one) => !isLastChance || !isStronger(author, one));
-    return { rule: 'repair', detail: REPAIR, first: author, thieves };
-  }
-  if (tier === 3 || isLastChance) return escalate(task, all);
-  return { ...firstReason(ranking, isCritical), first: ranking.order[0]!, thieves: ranking.order };
+  if (last?.resumable === true) return choice(author, 'continued', 'continues its interrupted attempt');
+  if (isRejectedByPerson(again)) return choice(author, 'repair', REPAIR);
+  if ((isLastChance || !able.includes(author)) && able.some((one) => isStronger(one, author))) return escalation();
+  const instead = isLastChance ? undefined : cheaperThanRepair(author, able);
+  return instead === undefined
+    ? choice(author, 'repair', REPAIR)
+    : choice(instead, 'escalation', `expected to cost less in the end than a repair by ${author.agent}`);
 }
 
 function firstReason({ order, inTurn }: Ranking, isCritical: boolean): work.RouteReason {
@@ -99,23 +107,23 @@ function firstReason({ order, inTurn }: Ranking, isCritical: boolean): work.Rout
     : { rule: 'cost', detail: 'lowest expected cost per landed task among the agents that usually succeed' };
 }
 
-/** The best of the agents that have failed the task least often, unless another one is stronger. No weaker agent may steal it. */
-function escalate(task: work.TaskRecord, all: readonly Estimate[]): Choice {
-  const failures = ({ agent }: Estimate): number =>
-    task.attempts.filter((attempt) => attempt.agent === agent && verdictOf(attempt) === 'failure').length;
+/** The best of the agents that have failed the task least often, unless another one is stronger. */
+function strongest(task: work.TaskRecord, all: readonly Estimate[]): Estimate {
   // Among equals, the next one after the agent that failed last.
   const after = all.findIndex(({ agent }) => agent === task.attempts.at(-1)?.agent) + 1;
   const able = viable([...all.slice(after), ...all.slice(0, after)]);
-  const least = Math.min(...able.map(failures));
-  const fresh = bySuccess(
-    able.filter((one) => failures(one) === least),
-    0,
-  ).order[0]!;
-  const { order } = bySuccess(able, 0);
-  const first = order.find((one) => isStronger(one, fresh)) ?? fresh;
-  const detail = `most likely to land the task after ${task.failures === 1 ? 'a failed attempt' : `${task.failures} failed attempts`}`;
-  const thieves = order.filter((one) => failures(one) <= failures(first) && !isStronger(first, one));
-  return { rule: 'escalation', detail, first, thieves };
+  const least = Math.min(...able.map((one) => failuresOf(task, one)));
+  const freshest = able.filter((one) => failuresOf(task, one) === least);
+  const fresh = bySuccess(freshest, 0).order[0]!;
+  return bySuccess(able, 0).order.find((one) => isStronger(one, fresh)) ?? fresh;
+}
+
+function failuresOf({ attempts }: work.TaskRecord, { agent }: Estimate): number {
+  return attempts.filter((attempt) => attempt.agent === agent && verdictOf(attempt) === 'failure').length;
+}
+
+function failed({ failures }: work.TaskRecord): string {
+  return failures === 1 ? 'a failed attempt' : `${failures} failed attempts`;
 }
 
 function isRejectedByPerson(attempt: work.AttemptRecord | null): boolean {

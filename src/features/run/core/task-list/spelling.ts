@@ -22,6 +22,7 @@ export function closest(word: string, known: readonly string[]): string | null {
 
 /** Whether `word` is within `edits` of one of `known`. Very short words are close to everything, so they never are. */
 export function resembles(word: string, known: readonly string[], edits = 1): boolean {
+  if (word === 'capability') return known.includes('capabilities'); // the singular is three edits away
   return (
     word.length > 2 &&
     known.some((one) => one.length > 2 && Math.abs(one.length - word.length) <= edits && editDistance(word, one) <= edits)

@@ -233,6 +233,36 @@ describe('JSON', () => {
   });
 });
 
+describe('capabilities', () => {
+  const required = (text: string, name: string): unknown => {
+    const parsed = parseTasks(text, name);
+    return parsed.ok ? parsed.tasks.map(({ capabilities }) => capabilities) : parsed.problems.map(({ what }) => what);
+  };
+
+  it.each([
+    ['tasks.md', '- [ ] port it (capabilities: SQL, c++, claims: src/**)'],
+    ['tasks.md', '- [ ] port it (claims: src/** capabilities: sql, c++)'],
+    ['tasks.md', '- [ ] port it\n  (Capabilities: `sql`, `c++`, sql)'],
+    ['tasks.md', '- [ ] port (capabilities: sql, c++)\n  - [ ] the schema (id: schema)'],
+    ['tasks.md', '| Task | Capabilities |\n|---|---|\n| port it | sql; C++ |'],
+    ['tasks.txt', 'port it (capabilities: sql, c++)'],
+    ['tasks.yaml', '- title: port it\n  capabilities: [sql, c++]'],
+    ['tasks.json', '[{"title": "port it", "capabilities": "sql, c++"}]'],
+    ['tasks.jsonl', '{"title": "port it", "capabilities": ["sql", "c++"]}'],
+  ])('are read from %s: %s', (name, text) => {
+    expect(required(text, name)).toEqual([['sql', 'c++']]);
+  });
+
+  it('refuse a misspelled key and a label that no card can have', () => {
+    expect(required('- [ ] a (capabilites: sql)', 'tasks.md')).toEqual(['unknown key `capabilites`']);
+    expect(required('- [ ] a (capability: sql)', 'tasks.md')).toEqual(['unknown key `capability`']);
+    expect(required('- title: a\n  capability: sql', 'tasks.yaml')).toEqual(['unknown key `capability`']);
+    expect(required('- [ ] a (capabilities: machine learning)', 'tasks.md')).toEqual([
+      '`machine learning` is not a valid capability',
+    ]);
+  });
+});
+
 describe('bounds', () => {
   it('takes 10,000 tasks and refuses one more by its line', () => {
     const lines = Array.from({ length: 10_001 }, (_, i) => `- [ ] fix it${i > 0 ? ` (needs: fix-it)` : ''}`);

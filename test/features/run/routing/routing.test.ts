@@ -1,0 +1,210 @@
+/** Which agent gets which attempt: the real actor with scripted agents. */
+import { describe, expect, it } from 'vitest';
+import { work } from '../../../../src/contracts/index.ts';
+import { type ScriptedAgent, ScriptedPool, task, tasks, type Workload } from './scripted-pool.ts';
+
+const ALWAYS = 2;
+const NEVER = -1;
+const ADAPTIVE = { strategy: 'adaptive' } as const;
+const CHEAP = { name: 'cheap', price: 0.1, skill: ALWAYS };
+const COSTLY = { name: 'costly', price: 1, skill: ALWAYS };
+
+const play = (agents: readonly ScriptedAgent[], list: readonly work.TaskSpec[], more: Partial<Workload> = {}): ScriptedPool =>
+  new ScriptedPool({ seed: 'routing', agents, tasks: list, routing: ADAPTIVE, ...more }).run();
+const recordOf = (pool: ScriptedPool, id: string): work.TaskRecord => pool.view.tasks.find(({ spec }) => spec.id === id)!;
+const routes = (pool: ScriptedPool, id = 't0'): string[] =>
+  recordOf(pool, id).attempts.map(({ agent, route }) => `${agent} ${route?.rule}`);
+const firstAgents = (pool: ScriptedPool, prefix = ''): string[] =>
+  pool.view.tasks.filter(({ spec }) => spec.id.startsWith(prefix)).map(({ attempts }) => attempts[0]!.agent);
+const standing = (successes: number, failures: number, more: Partial<work.AgentStanding> = {}): work.AgentStanding => ({
+  ...work.NEW_STANDING,
+  successes: successes * 1000,
+  failures: failures * 1000,
+  ...more,
+});
+const SERIAL = { limits: { agentsMax: 1 } };
+
+describe('agents without prices or history', () => {
+  const pool = (skill: number): ScriptedAgent[] => ['a', 'b', 'c'].map((name) => ({ name, price: null, skill }));
+
+  it.each([0, 12])('take turns as under round robin, with a chain of %i tasks', (chain) => {
+    expect(firstAgents(play(pool(ALWAYS), tasks(12, chain))).join('')).toBe('abcabcabcabc');
+  });
+
+  it('repair their own change, and then hand the task to the next agent', () => {
+    expect(routes(play(pool(NEVER), tasks(1)))).toEqual(['a turn', 'a repair', 'b escalation']);
+    expect(routes(play(pool(NEVER), tasks(1), { limits: { attemptsMax: 2 } }))).toEqual(['a turn', 'a repair']);
+  });
+
+  it('stop taking turns with one that keeps failing', () => {
+    const agents = [pool(NEVER)[0]!, pool(ALWAYS)[1]!];
+    const run = play(agents, tasks(20), SERIAL);
+    expect(run.view.run.landed).toBe(20);
+    expect(firstAgents(run).slice(10)).not.toContain('a');
+  });
+});
+
+describe('adaptive routing', () => {
+  it('gives the critical path to the best agent and the rest to the cheap one', () => {
+    const agents = [
+      { ...CHEAP, standing: standing(14, 6) },
+      { ...COSTLY, standing: standing(19, 1) },
+    ];
+    const run = play(agents, tasks(5, 3));
+    expect(['t0', 't1', 't2', 't3', 't4'].flatMap((id) => routes(run, id))).toEqual([
+      ...Array<string>(3).fill('costly critical-path'),
+      ...Array<string>(2).fill('cheap cost'),
+    ]);
+    expect(firstAgents(play(agents, tasks(5, 3), { routing: { strategy: 'cheapest' } }))).not.toContain('costly');
+  });
+
+  it('takes the best agent from the record, not from the price', () => {
+    const agents = [
+      { ...CHEAP, standing: standing(19, 1) },
+      { ...COSTLY, standing: standing(5, 15) },
+    ];
+    expect(firstAgents(play(agents, tasks(3, 3)))).toEqual(['cheap', 'cheap', 'cheap']);
+  });
+
+  it('learns within a run that a cheap agent fails, and escalates what it began', () => {
+    const run = play([{ ...CHEAP, skill: NEVER }, COSTLY], tasks(20), SERIAL);
+    expect(run.view.run.landed).toBe(20);
+    expect(firstAgents(run).slice(10)).not.toContain('cheap');
+    expect(routes(run)).toEqual(['cheap cost', 'cheap repair', 'costly escalation']);
+  });
+
+  it('knows from earlier runs that a cheap agent fails', () => {
+    expect(firstAgents(play([{ ...CHEAP, standing: standing(1, 9) }, COSTLY], tasks(8)))).not.toContain('cheap');
+  });
+
+  it('tries an agent again that began badly, and goes back to it', () => {
+    const agents = firstAgents(play([{ ...CHEAP, standing: standing(0, 3) }, COSTLY], tasks(100), SERIAL));
+    expect([agents[0], agents.at(-1)]).toEqual(['costly', 'cheap']);
+  });
+
+  it('learns for each capability where the cheap agent succeeds', () => {
+    const capabilities = ['docs', 'rust'];
+    const list = Array.from({ length: 40 }, (_, i) =>
+      task(`${capabilities[i % 2]!}${i}`, { capabilities: [capabilities[i % 2]!] }),
+    );
+    const run = play(
+      [
+        { ...CHEAP, capabilities, skills: { rust: NEVER } },
+        { ...COSTLY, capabilities },
+      ],
+      list,
+      SERIAL,
+    );
+    expect(firstAgents(run, 'docs')).not.toContain('costly');
+    expect(firstAgents(run, 'rust').slice(12)).not.toContain('cheap');
+  });
+
+  it('learns the prices of agents that report their cost', () => {
+    const agents = [COSTLY, CHEAP].map((agent) => ({ ...agent, reports: true }));
+    expect(firstAgents(play(agents, tasks(12), SERIAL)).slice(4)).not.toContain('costly');
+  });
+
+  it('skips repairs that keep failing, where a step up saves the attempt of the best agent', () => {
+    const agents = [
+      { ...CHEAP, skill: 0.7, standing: standing(70, 30) },
+      { name: 'middle', price: 0.4, skill: ALWAYS, standing: standing(8, 2) },
+      { ...COSTLY, standing: standing(20, 0) },
+    ];
+    const seconds = play(agents, tasks(80), SERIAL).view.tasks.flatMap(({ attempts }) => attempts[1]?.agent ?? []);
+    expect([seconds[0], seconds.at(-1)]).toEqual(['cheap', 'middle']);
+  });
+
+  it('gives the last attempt to a stronger agent', () => {
+    const run = play([{ ...CHEAP, skill: NEVER }, COSTLY], tasks(1), { limits: { attemptsMax: 2 } });
+    expect(routes(run)).toEqual(['cheap cost', 'costly escalation']);
+  });
+});
+
+describe('a senior agent', () => {
+  const junior = { ...CHEAP, skill: NEVER };
+  const routing = { ...ADAPTIVE, senior: { agent: 'costly', reserved: true } };
+
+  it.each(['adaptive', 'round-robin'] as const)('gets only what has used all its attempts, under %s', (strategy) => {
+    const run = play([junior, COSTLY], tasks(2), { routing: { ...routing, strategy } });
+    for (const id of ['t0', 't1'])
+      expect(routes(run, id)).toEqual([...Array<string>(3).fill('cheap only-agent'), 'costly senior']);
+    expect(run.view.run.landed).toBe(2);
+  });
+
+  it('has one attempt before the task is left to a person, and a resume starts with the others again', () => {
+    const run = play([junior, { ...COSTLY, skill: NEVER }], tasks(1), { routing, limits: { attemptsMax: 1 } });
+    expect(recordOf(run, 't0').state).toBe('open');
+    run.send(work.ResumeIntent, { run: '1', limits: run.view.run.spec.limits });
+    expect(routes(run.run())).toEqual(['cheap only-agent', 'costly senior', 'cheap only-agent', 'costly senior']);
+  });
+
+  it('does not get a task that names another agent or needs a capability that it lacks', () => {
+    const list = [task('t0', { agent: 'cheap' }), task('t1', { capabilities: ['sql'] })];
+    const run = play([{ ...junior, capabilities: ['sql'] }, COSTLY], list, { routing });
+    expect(run.view.run.used).not.toHaveProperty('costly');
+  });
+
+  it('gets a task at once if only it is capable, or the task names it', () => {
+    const list = [task('t0', { capabilities: ['sql'] }), task('t1', { agent: 'costly' })];
+    const run = play([junior, { ...COSTLY, capabilities: ['sql'] }], list, { routing });
+    expect([...routes(run), ...routes(run, 't1')]).toEqual(['costly only-agent', 'costly pinned']);
+  });
+});
+
+describe('an idle agent', () => {
+  const reasons = (pool: ScriptedPool): string => pool.ledger.map(({ detail }) => String(detail)).join('\n');
+
+  it.each([
+    ['is busy', { atOnce: 1 }],
+    ['is rate-limited', { rateLimited: 1 }],
+  ])('steals from one that %s', (obstacle, trouble) => {
+    const run = play([{ ...CHEAP, ...trouble }, COSTLY], tasks(2));
+    expect(run.view.run.landed).toBe(2);
+    expect(routes(run, 't1').at(-1)).toBe('costly stolen');
+    expect(reasons(run)).toContain(`stolen from cheap, which ${obstacle}`);
+  });
+
+  it('steals from one that is paused, and the run does not stop for it', () => {
+    const run = play([{ ...CHEAP, crashes: 1, standing: standing(500, 0) }, COSTLY], tasks(30), { limits: { agentsMax: 10 } });
+    expect(run.view.run).toMatchObject({ reason: 'done', landed: 30 });
+    expect(reasons(run)).toContain('stolen from cheap, which is paused');
+  });
+
+  it('leaves a task that names its agent, and under `cheapest` one that a cheaper agent can do', () => {
+    const agents = [{ ...CHEAP, atOnce: 1 }, COSTLY];
+    expect(firstAgents(play(agents, [task('t0'), task('t1', { agent: 'cheap' })]))).toEqual(['cheap', 'cheap']);
+    expect(firstAgents(play(agents, tasks(2), { routing: { strategy: 'cheapest' } }))).toEqual(['cheap', 'cheap']);
+  });
+});
+
+describe('a run that was started without routing', () => {
+  it('takes turns whatever the agents cost, and records no reason', () => {
+    const run = new ScriptedPool({ seed: 'routing', agents: [{ ...CHEAP, atOnce: 1 }, COSTLY], tasks: tasks(4) }).run();
+    expect(firstAgents(run)).toEqual(['cheap', 'costly', 'cheap', 'costly']);
+    expect(JSON.stringify([run.ledger, run.view])).not.toMatch(/"routed?"/);
+  });
+});
+
+describe('the queue of added tasks', () => {
+  const add = (pool: ScriptedPool, id: string, more = {}): void =>
+    pool.send(work.AddTaskIntent, { run: '1', task: id, by: 'dev', title: id, text: '', needs: [], claims: [], ...more });
+
+  it('routes by capability, and ignores a repeated request and one that no agent can do', () => {
+    const agents = [CHEAP, { ...COSTLY, capabilities: ['sql'] }];
+    const pool = new ScriptedPool({ seed: 'routing', agents, tasks: tasks(1), routing: ADAPTIVE });
+    add(pool, 'query', { capabilities: ['sql'] });
+    pool.reload();
+    add(pool, 'query', { capabilities: ['sql'] });
+    add(pool, 'kernel', { capabilities: ['c'] });
+    expect(firstAgents(pool.run())).toEqual(['cheap', 'costly']);
+  });
+
+  it('takes 1,000 that have not ended, and another one when one has', () => {
+    const pool = new ScriptedPool({ seed: 'routing', agents: [CHEAP], tasks: tasks(1) });
+    for (let n = 0; n <= 1000; n++) add(pool, `added-${n}`);
+    expect(pool.view.tasks.at(-1)!.spec.id).toBe('added-999');
+    pool.send(work.CancelTaskIntent, { run: '1', task: 'added-0', by: 'dev' });
+    add(pool, 'added-1000');
+    expect(pool.view.tasks).toHaveLength(1002);
+  });
+});

@@ -1,0 +1,52 @@
+/** The example of docs/guides/routing.md, with a script as the agent. Only the expert can fix the race. */
+import { expect, test } from 'vitest';
+import { blockOf, blocksOf, scratchProject } from './examples.ts';
+
+const AGENT = `#!/bin/sh
+case "$3" in
+  *race*) [ "$2" = expert ] || exit 1; echo fixed > race.txt ;;
+  *) echo "$2" > "$(echo "$3" | cksum | cut -d' ' -f1).txt" ;;
+esac
+`;
+
+interface Task {
+  readonly id: string;
+  readonly route: { readonly agent: string };
+  readonly attempts: readonly { readonly agent: string; readonly route: { readonly rule: string } }[];
+}
+
+test('tasks go to the agents that the guide names, and the run can be explained and replayed', async () => {
+  const page = blocksOf('docs/guides/routing.md');
+  const project = scratchProject({ git: true, files: page });
+  project.write({ '../bin/agent': AGENT });
+  const options = { env: { SKEIN_MAX_AGENTS: '4' } };
+  const [plan, run, explain] = blockOf(page, { heading: 'Example', language: 'sh' }).text.split('\n');
+
+  const unmatched = await project.run('skein run tasks.md --agent small');
+  expect([unmatched.code, unmatched.stdout]).toEqual([4, expect.stringContaining('task table requires the capability sql')]);
+
+  const planned = JSON.parse((await project.run(plan!, options)).stdout) as { tasks: Task[]; attemptsMost: number };
+  expect(Object.fromEntries(planned.tasks.map(({ id, route }) => [id, route.agent]))).toEqual({
+    table: 'large',
+    api: 'large',
+    flags: 'small',
+    race: 'small',
+  });
+
+  const { code, stdout } = await project.run(`${run!} --no-sandbox`, options);
+  expect(code, stdout).toBe(0);
+  const { tasks } = JSON.parse(stdout) as { tasks: Task[] };
+  expect(
+    Object.fromEntries(tasks.map(({ id, attempts }) => [id, attempts.map(({ agent, route }) => `${agent} ${route.rule}`)])),
+  ).toEqual({
+    table: ['large only-agent'],
+    api: ['large critical-path'],
+    flags: ['small cost'],
+    race: ['small cost', 'small repair', 'large escalation', 'expert senior'],
+  });
+  expect((await project.run(explain!)).stdout).toContain(
+    'assigned to expert: escalated to the senior agent after 3 failed attempts',
+  );
+  const checked = await project.run('skein verify 1 && skein replay 1');
+  expect(checked.code, checked.stdout).toBe(0);
+});
