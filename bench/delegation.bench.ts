@@ -22,12 +22,15 @@ interface Case {
   /** One earlier run on other tasks has given the agents a reputation. */
   readonly hasHistory?: boolean;
   readonly hasTarget?: boolean;
+  readonly isIndependent?: boolean;
+  readonly attemptsMax?: number;
 }
 
 const CASES: readonly Case[] = [
   { name: 'Mixed pool, after one run', agents: MIXED, count: 60, hasHistory: true, hasTarget: true },
   { name: 'Mixed pool, cold start', agents: MIXED, count: 60, hasTarget: true },
   { name: 'Mixed pool, cold start, 10 tasks', agents: MIXED, count: 10 },
+  { name: 'Mixed pool, cold start, independent failures', agents: MIXED, count: 60, isIndependent: true },
   { name: 'Three equal agents', agents: ['a', 'b', 'c'].map((name) => ({ ...MEDIUM, name })), count: 60 },
   {
     name: 'Only the expensive agent is useful',
@@ -42,21 +45,26 @@ interface Result {
   readonly minutes: number;
 }
 
-function play(seed: string, agents: readonly ScriptedAgent[], count: number, strategy: work.RoutingStrategy): ScriptedPool {
-  return new ScriptedPool({ seed, agents, tasks: tasks(count, count / 10), routing: { strategy } }).run();
+function play(
+  seed: string,
+  { agents, count, isIndependent = false, attemptsMax = 3 }: Case,
+  strategy: work.RoutingStrategy,
+): ScriptedPool {
+  const workload = { seed, agents, tasks: tasks(count, count / 10), isIndependent };
+  return new ScriptedPool({ ...workload, routing: { strategy }, limits: { attemptsMax } }).run();
 }
 
-function afterOneRun(seed: string, { agents, count }: Case): ScriptedAgent[] {
-  const earlier = play(`${seed}/earlier`, agents, count, 'adaptive');
+function afterOneRun(seed: string, one: Case): ScriptedAgent[] {
+  const earlier = play(`${seed}/earlier`, one, 'adaptive');
   const known = reputations(historyOf(earlier.view).attempts, new Map(), earlier.now);
-  return agents.map((agent) => (known.has(agent.name) ? { ...agent, standing: standingOf(known.get(agent.name)!) } : agent));
+  return one.agents.map((agent) => (known.has(agent.name) ? { ...agent, standing: standingOf(known.get(agent.name)!) } : agent));
 }
 
 function results(one: Case, strategy: work.RoutingStrategy): Result[] {
   return Array.from({ length: SEEDS }, (_, n) => {
     const seed = `delegation/${n}`;
     const agents = one.hasHistory === true && strategy !== 'round-robin' ? afterOneRun(seed, one) : one.agents;
-    const { view, now } = play(seed, agents, one.count, strategy);
+    const { view, now } = play(seed, { ...one, agents }, strategy);
     const { spent, landed } = view.run;
     return { costPerLanded: spent / USD / landed, landedPercent: (100 * landed) / one.count, minutes: now / 60_000 };
   });
@@ -90,13 +98,17 @@ function stealing(): Measurement {
 }
 
 export default function bench(): Measurement[] {
-  const [warm] = CASES;
+  const warm = CASES[0]!;
+  const adaptive = results(warm, 'adaptive');
+  const longer = results({ ...warm, attemptsMax: 4 }, 'round-robin');
   const largeAlone = results({ name: '', agents: [LARGE], count: 60 }, 'round-robin');
   return [
     ...CASES.flatMap((one) =>
       compared(one.name, results(one, 'adaptive'), results(one, 'round-robin'), 'round robin', one.hasTarget),
     ),
-    ...compared('Mixed pool against its best agent', results(warm!, 'adaptive'), largeAlone, 'large alone'),
+    ...compared('Mixed pool, after one run, at equal completion', adaptive, longer, 'round robin, 4 attempts'),
+    ...compared('The same with `cheapest`', results(warm, 'cheapest'), longer, 'round robin, 4 attempts'),
+    ...compared('Mixed pool, after one run, against its best agent', adaptive, largeAlone, 'large alone'),
     stealing(),
   ];
 }

@@ -79,7 +79,19 @@ export type Review = Static<typeof Review>;
 export const ReviewIntent: Contract<Review> = defineContract('work.intent.review.v1', Review);
 
 const { title, text, needs, claims, capabilities } = TaskSpec.properties;
-const AddTask = Type.Object({ run: Name, task: Name, by: Name, title, text, needs, claims, capabilities }, closed);
+const added = { task: Name, title, text, needs, claims, capabilities };
+/** Tasks in one request to add some. */
+export const ADDED_AT_ONCE_MAX = 250;
+/** `more`: further tasks. All of them are added, or none. */
+const AddTask = Type.Object(
+  {
+    run: Name,
+    by: Name,
+    ...added,
+    more: Type.Optional(Type.Array(Type.Object(added, closed), { maxItems: ADDED_AT_ONCE_MAX - 1 })),
+  },
+  closed,
+);
 export type AddTask = Static<typeof AddTask>;
 /** A person adds a task to a live run. It cannot name an agent, a check or a limit. */
 export const AddTaskIntent: Contract<AddTask> = defineContract('work.intent.add-task.v1', AddTask, { minor: 1 });

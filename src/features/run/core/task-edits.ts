@@ -34,6 +34,7 @@ export function whyNotAdded(
     const unmatched = whyNobodyCan(run.spec.agents, { id, agent: null, capabilities });
     if (unmatched !== null) return unmatched;
     known.set(id, null);
+    taken.add(id.toLowerCase());
   }
   return null;
 }

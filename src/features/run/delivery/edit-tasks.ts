@@ -1,6 +1,6 @@
 /** `skein task add` and `skein task cancel`: hands the request to a live run, and reports what its committed state then shows. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { work } from '../../../contracts/index.ts';
+import { work } from '../../../contracts/index.ts';
 import { refuse } from '../../../platform/problem.ts';
 import type { Outcome } from '../../../platform/types.ts';
 import { REQUEST_BYTES_MAX } from '../../../runtime/embedded/control/server.ts';
@@ -14,7 +14,8 @@ import { personOf, sendSigned, type SignedVerb, wellFormed } from './signed-comm
 
 const TASK_BYTES_MAX = REQUEST_BYTES_MAX - 1024; // the rest of the request
 const POLL_MS = 200;
-const ROOM_POLL_MS = 1000;
+/** Between the requests of one call, well within the rate of a person's commands that freezes everything (`HALT_RULES`). */
+const PACE_MS = 3000;
 const TRIES_MAX = 50; // a host that has just opened its store does not listen yet
 
 type Site = Omit<ReviewSite, 'open'>;
@@ -97,7 +98,7 @@ async function enqueue(
   requests: readonly work.AddTask[],
   { wait = false }: AddTaskOptions,
 ): Promise<Outcome<work.TaskRecord[]>> {
-  for (let tries = 0, failure = '', left = Infinity; ;) {
+  for (let tries = 0, failure = '', left = Infinity, nextAt = 0; ;) {
     const read = await site.read();
     if (!read.ok) return read;
     const { view, live } = read.value;
@@ -116,17 +117,29 @@ async function enqueue(
     if (room < missing.length && !wait)
       return refused(queueFull(view, room, missing.length), 'add --wait to wait for room, or try again when tasks have ended');
     if (failure !== '' || tries === TRIES_MAX) return refused(failure || `run ${run} did not take the request`);
-    if (room <= 0) {
-      await sleep(ROOM_POLL_MS);
+    if (room <= 0 || performance.now() < nextAt) {
+      await sleep(room <= 0 ? PACE_MS : nextAt - performance.now());
       continue;
     }
-    if (tries++ > 0) await sleep(POLL_MS);
-    for (const request of missing.slice(0, room)) {
-      const answer = await send(site, 'add-task', request);
-      failure = answer ?? '';
-      if (answer !== '') break;
-    }
+    const answer = await send(site, 'add-task', batchOf(missing.slice(0, room)));
+    [tries, failure, nextAt] = [tries + 1, answer ?? '', performance.now() + (answer === '' ? PACE_MS : POLL_MS)];
   }
+}
+
+/** As many of the first requests as fit in one. */
+function batchOf([first, ...others]: readonly work.AddTask[]): work.AddTask {
+  const more: NonNullable<work.AddTask['more']> = [];
+  let bytes = bytesOf(first!);
+  for (const { run: _run, by: _by, ...next } of others.slice(0, work.ADDED_AT_ONCE_MAX - 1)) {
+    bytes += bytesOf(next) + 1;
+    if (bytes > TASK_BYTES_MAX) break;
+    more.push(next);
+  }
+  return more.length === 0 ? first! : { ...first!, more };
+}
+
+function bytesOf(value: object): number {
+  return Buffer.byteLength(JSON.stringify(value));
 }
 
 /** '' once the run has handled it, null if no host listens, and otherwise what failed. */
@@ -183,7 +196,7 @@ function whyNotAddable({ checks, agent, allow, mends, given }: work.TaskSpec): s
 }
 
 function whyTooLarge(request: work.AddTask): string | null {
-  const bytes = Buffer.byteLength(JSON.stringify(request));
+  const bytes = bytesOf(request);
   return bytes > TASK_BYTES_MAX ? `has ${bytes} bytes; the limit is ${TASK_BYTES_MAX}` : null;
 }
 

@@ -49,20 +49,20 @@ describe('adding tasks to a live run', () => {
 
   it('completes a file after a crash of the run, without doubling a task', async () => {
     const { project, run, titles } = await liveRun();
-    project.write({ 'more.md': list(150) });
+    project.write({ 'more.md': list(300) });
     const adding = project.run('skein task add --from more.md');
     await expect.poll(async () => (await titles()).length, { interval: 10 }).toBeGreaterThan(0);
     await run.stop('SIGKILL');
     const { code } = await adding;
     const kept = (await titles()).length;
-    expect(code === 0).toBe(kept === 150);
+    expect(code === 0).toBe(kept === 300);
 
     const resumed = project.start('exec skein resume 1');
     await resumed.waitFor(/attempt-started/);
     const again = await project.run('skein task add --from more.md');
     expect(again.code, again.stdout).toBe(0);
     expect((JSON.parse(again.stdout) as { skipped: string[] }).skipped).toHaveLength(kept);
-    expect(await titles()).toEqual(Array.from({ length: 150 }, (_, n) => `Step ${n}`));
+    expect(await titles()).toEqual(Array.from({ length: 300 }, (_, n) => `Step ${n}`));
     await resumed.stop();
   });
 });

@@ -40,6 +40,8 @@ export interface Workload {
   readonly seed: string;
   readonly agents: readonly ScriptedAgent[];
   readonly tasks: readonly work.TaskSpec[];
+  /** The difficulty is drawn again for every attempt, so a failure says nothing about the task. */
+  readonly isIndependent?: boolean;
   readonly routing?: work.Routing;
   readonly limits?: Partial<work.Limits>;
 }
@@ -182,7 +184,7 @@ export class ScriptedPool {
   }
 
   #attempt({ task: { id, capabilities = [] }, agent: { name }, fence }: work.AgentPayload): readonly [number, unknown] {
-    const { seed, agents } = this.#workload;
+    const { seed, agents, isIndependent = false } = this.#workload;
     const agent = agents.find((one) => one.name === name)!;
     const random = seededRandom(`${seed}/attempt/${id}/${name}/${fence}`);
     const cost = agent.reports === true ? Math.round(agent.price! * USD) : null;
@@ -195,7 +197,16 @@ export class ScriptedPool {
     }
     const nth = this.#tries.get(`${id}/${name}`) ?? 0;
     this.#tries.set(`${id}/${name}`, nth + 1);
-    if (!solves(seed, id, name, agent.skills?.[capabilities[0] ?? ''] ?? agent.skill, nth)) this.#flawed.add(`${id}/${fence}`);
+    if (
+      !solves(
+        isIndependent ? `${seed}/${name}/${nth}` : seed,
+        id,
+        name,
+        agent.skills?.[capabilities[0] ?? ''] ?? agent.skill,
+        nth,
+      )
+    )
+      this.#flawed.add(`${id}/${fence}`);
     const durationMs = Math.round((agent.ms ?? 60_000) * (0.5 + random.unit()));
     return [durationMs, { ...result, durationMs }];
   }

@@ -25,13 +25,15 @@ export class TaskControl {
 
   add(request: work.AddTask): void {
     const { run, tasks } = this.#state;
-    const records = [...tasks.values()];
-    if (run === null || roomForAdded(records) <= 0 || whyNotAdded(run, records, [request]) !== null) return;
-    const { task: id, title, text, needs, claims, capabilities, by } = request;
-    const spec = { id, title, text, needs, claims, checks: [], agent: null, estimate: 0, given: true, ...work.WITHOUT_GOAL };
-    const added = this.#state.addTasks([capabilities === undefined ? spec : { ...spec, capabilities }]);
-    this.#state.putTask({ ...tasks.get(id)!, addedBy: by });
-    this.#state.effects.audit({ kind: 'decision', body: { run: run.spec.run, added: title, by, ...added } });
+    const { by, more = [] } = request;
+    const [records, all] = [[...tasks.values()], [request, ...more]];
+    if (run === null || roomForAdded(records) < all.length || whyNotAdded(run, records, all) !== null) return;
+    for (const { task: id, title, text, needs, claims, capabilities } of all) {
+      const spec = { id, title, text, needs, claims, checks: [], agent: null, estimate: 0, given: true, ...work.WITHOUT_GOAL };
+      const added = this.#state.addTasks([capabilities === undefined ? spec : { ...spec, capabilities }]);
+      this.#state.putTask({ ...tasks.get(id)!, addedBy: by });
+      this.#state.effects.audit({ kind: 'decision', body: { run: run.spec.run, added: title, by, ...added } });
+    }
   }
 
   cancel({ task: id, by }: work.CancelTask): void {
