@@ -1,7 +1,7 @@
 /** What the activities of the room `memory` are on a machine: a search, the register that hosts share, DNS, and the user's own handler. */
 import { promises as dns } from 'node:dns';
 import { memory } from '../../contracts/index.ts';
-import { CONFLICT_ACTIVITY, DISCOVER_ACTIVITY, REGISTER_ACTIVITY } from './core/index.ts';
+import { CONFLICT_ACTIVITY, DISCOVER_ACTIVITY, REGISTER_ACTIVITY, type RegisterRequest } from './core/index.ts';
 import type { Register, Registered, RegisterError, Swapped } from '../../ports/index.ts';
 import { ActivityError, type ActivityTable } from '../../runtime/embedded/index.ts';
 import { type MemoryIndex, recall, type Similar } from './io/index.ts';
@@ -28,16 +28,25 @@ export function memoryTable({ index, similar, onConflict, register }: MemoryNeed
       });
       return records.flatMap((parts) => DNS_RECORD.exec(parts.join(''))?.[1] ?? []);
     },
-    [REGISTER_ACTIVITY]: async ({ key, value }: { readonly key: string; readonly value: string | null }) => {
+    [REGISTER_ACTIVITY]: async ({ key, value, isRead = false, replicasMin }: RegisterRequest) => {
       const shared = await register();
+      const unfit = replicasMin === undefined ? null : engineProblem(shared, replicasMin);
+      if (unfit !== null) throw new ActivityError(unfit, { retryable: true });
       if (shared === null)
         throw new ActivityError('this host has no shared coordination store: open it with peers: "machine"', { retryable: true });
       const held = await asked<Registered>((done) => shared.read(key, done));
-      if ((held === null) === (value === null)) return held === null ? null : held.value;
+      if (isRead || (held === null) === (value === null)) return held === null ? null : held.value;
       const swapped = await asked<Swapped>((done) => shared.swap(key, held?.revision ?? 0, value, done));
       return swapped?.ok === false ? (swapped.current?.value ?? null) : value;
     },
   };
+}
+
+/** Why this coordination store cannot decide for a Raft group, or null. */
+export function engineProblem(store: Register | null, quorum: number): string | null {
+  if (store === null || !('replicas' in store) || typeof store.replicas !== 'number') return 'raft needs a JetStream cluster';
+  if (store.replicas >= quorum) return null;
+  return `the realm's JetStream stream has ${store.replicas} ${store.replicas === 1 ? 'replica' : 'replicas'}, fewer than the quorum of ${quorum}: use a cluster of ${quorum > 3 ? 5 : 3} NATS servers and raise the stream's replicas, or choose paxos`;
 }
 
 function asked<T>(ask: (done: (error: RegisterError | null, answer: T | null) => void) => void): Promise<T | null> {

@@ -4,6 +4,7 @@ import { memory, memorySync } from '../../contracts/index.ts';
 import { base64, checkArgument, checkOptions, ClosedError, fromBase64, hex, is } from '../../kernel/index.ts';
 import {
   type FederationView,
+  type Group,
   type MemoryConfig,
   type Offer,
   offerKey,
@@ -17,6 +18,7 @@ import {
 import { LoadIntent } from './core/lazy-load.ts';
 import type { Contract } from '../../protocol/index.ts';
 import type { Metrics } from '../../runtime/embedded/index.ts';
+import { type Agreement, type ConsensusOptions, notAgreed, Proposals } from './agreement.ts';
 import { type Card, cardText } from './card.ts';
 import { type Consistency, consistentRecall } from './consistency.ts';
 import type { MemoryHost, StoreLink } from './shared/link.ts';
@@ -68,6 +70,7 @@ export class Memory {
   readonly #scrubbed: () => Promise<void>;
   readonly #unlearned: () => Promise<readonly Unlearned[]>;
   readonly #transfers: TransferStore;
+  readonly #proposals: Proposals;
   /** The calls of other processes that are in progress. */
   readonly #served = new Set<Promise<unknown>>();
   #closing: Promise<void> | null = null;
@@ -83,6 +86,7 @@ export class Memory {
       readonly vectors: { embed(options: { readonly timeoutMs?: number }): Promise<EmbeddingStatus> };
       readonly stored: MemoryRecords;
       readonly plan: CheckedOptions;
+      readonly group: Group | null;
       /** Resolves when the erasures so far have been scrubbed from the files. */
       readonly scrubbed: () => Promise<void>;
       /** Cleans up after the host has closed. */
@@ -102,8 +106,10 @@ export class Memory {
     this.#vectors = opened.vectors;
     this.#records = opened.stored;
     this.#config = opened.plan.config ?? {};
-    this.#transfers = new TransferStore(this.#records, this);
+    this.#transfers = new TransferStore(this.#records, this, opened.group !== null);
     this.#requests = new MemoryRequests(opened.host, agent, opened.plan);
+    const { host, stored: records, group, plan: options } = opened;
+    this.#proposals = new Proposals({ host, records, identity, group, options, requests: this.#requests });
   }
 
   /** Sends any memory intent as this agent and returns the raw answer, which may be a rejection. */
@@ -120,6 +126,30 @@ export class Memory {
   async learn(said: memory.LearnRequest, caller: MemoryCaller = { agent: this.agent }): Promise<string> {
     return this.#requests.learn(said, caller);
   }
+
+  /**
+   * Stores a universal memory and returns its id once a quorum of the consensus group has agreed to it. Of the proposals with one
+   * `subject` and `relation`, only one is agreed.
+   *
+   * @throws MemoryRefused with the reason `denied` if another proposal won, or `unavailable` if there was no quorum in time. Its
+   * `agreement` has the proposal's id. A proposal that timed out may still be agreed later.
+   * @example
+   * await memory.learnWithConsensus({ text: 'refunds stop at 100', subject: 'refund limit', object: '100' }, { timeoutMs: 5000 });
+   */
+  async learnWithConsensus(said: memory.LearnRequest, options: ConsensusOptions = {}): Promise<string> {
+    const id = await this.propose(said, options, this.agent);
+    const agreement = await this.agreement(id, options.timeoutMs === undefined ? {} : { timeoutMs: options.timeoutMs });
+    if (agreement.status !== 'agreed') throw notAgreed(agreement);
+    return id;
+  }
+
+  /** Waits up to `timeoutMs` milliseconds (default: 10,000) until a proposal is agreed or has lost, and returns where it stands. */
+  agreement(id: string, options: Pick<ConsensusOptions, 'timeoutMs'> = {}): Promise<Agreement> {
+    return this.#proposals.agreement(id, options);
+  }
+
+  /** @internal */
+  propose: Proposals['propose'] = (...args) => this.#proposals.propose(...args);
 
   /** The memory with this id, or null if there is none or it was erased. */
   get(id: string): memory.EngramRecord | null {

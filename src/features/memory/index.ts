@@ -4,6 +4,8 @@ export { Memory, type Placing } from './client.ts';
 export type { MemoryStats } from './stats.ts';
 export type { KeptMemory } from './core/index.ts';
 export type { Consistency } from './consistency.ts';
+export { type Agreement, CONSENSUS_MS_MAX, type ConsensusOptions } from './agreement.ts';
+export { type ConsensusGroup, groupProblem, storedGroup } from './group-file.ts';
 export type { Erasure } from './forget.ts';
 export { openMemory } from './open.ts';
 export { type Sharing, sharing } from './sharing.ts';

@@ -14,6 +14,7 @@ import type { MemoryOptions } from './options.ts';
 import { MemoryRefused } from './errors.ts';
 import { nameOf, addressOf, idOf, agentOf, isOfAnother } from './names.ts';
 import { AUTHOR, type MemoryIdentity, memoryIdentity, shred, encryptionKeys, segmentOf } from './keys.ts';
+import { groupPath } from './group-file.ts';
 import { hostNames } from './stored.ts';
 import { decodeRecords } from './storage/encoding.ts';
 
@@ -44,6 +45,7 @@ export function forgetMemory(options: MemoryOptions): void {
   removeIndex(join(directory, `${name}.index`));
   removeVectors(join(directory, `${name}.vectors`));
   rmSync(join(directory, `${name}.pending`), { recursive: true, force: true }); // what a fleet has not yet stored
+  rmSync(groupPath(home, name), { force: true });
   if (host === undefined) rmSync(join(directory, 'host'));
   if (hasMemory(home) || hostNames(home).length > 0) return;
   const all = existsSync(join(directory, RUNS_MARK)) ? readdirSync(directory).filter((file) => file !== RUNS_MARK) : [''];

@@ -25,6 +25,7 @@ import { renew, removeIndex } from './maintenance.ts';
 import { whenAvailable } from './waiting.ts';
 import { Memory } from './client.ts';
 import { Vectors } from './embeddings-vectors.ts';
+import { connectGroup, withGroup } from './group-member.ts';
 import { MemoryMetrics } from './health.ts';
 import { followInstances } from './instances.ts';
 import { StoreLink } from './shared/link.ts';
@@ -56,13 +57,15 @@ export { type Sharing, sharing } from './sharing.ts';
  * await memory.close();
  */
 export async function openMemory(given: MemoryOptions): Promise<Memory> {
-  const options = checkedMemoryOptions(given);
-  const { home, realm = MEMORY_REALM, config = {}, peers = 'none' } = options;
-  const agent = agentOf(options);
-  const identity = await memoryIdentity(options).catch((cause: unknown) => {
+  const checked = checkedMemoryOptions(given);
+  const { home, realm = MEMORY_REALM, config = {} } = checked;
+  const agent = agentOf(checked);
+  const identity = await memoryIdentity(checked).catch((cause: unknown) => {
     if (!['ENOSPC', 'EDQUOT'].includes((cause as NodeJS.ErrnoException).code ?? '')) throw cause;
     throw new StorageError(`the memory in ${home} cannot open: ${messageOf(cause)}`, { cause });
   });
+  const { group, options } = withGroup(checked, identity);
+  const { peers = 'none' } = options;
   const { crypto } = await openCrypto();
   const keys = encryptionKeys(options);
   const passphrase = options.passphrase ?? process.env.SKEIN_MEMORY_KEY ?? '';
@@ -125,6 +128,7 @@ export async function openMemory(given: MemoryOptions): Promise<Memory> {
       folds: foldsOf(options),
       stored: records,
       relay: link?.turns,
+      group,
       isOffline: peers === 'none' && options.bus === undefined,
     });
   };
@@ -184,10 +188,12 @@ export async function openMemory(given: MemoryOptions): Promise<Memory> {
     scrubbed,
     link,
     vectors,
+    group,
   });
   try {
     vectors.start();
     await remembered.settled(); // finishes the work of a process that was killed
+    if (group !== null) await connectGroup(remembered, group, options.nats === undefined ? null : host.register);
     await link?.start();
   } catch (error) {
     await linked.close();
@@ -196,7 +202,8 @@ export async function openMemory(given: MemoryOptions): Promise<Memory> {
     throw error;
   }
   acceptStreams(remembered, streams);
-  if (host.register !== null && options.brief !== true)
+  // Any holder of the realm's key can claim to be an instance of this agent, and would receive its private scope.
+  if (host.register !== null && options.brief !== true && group?.protocol !== 'pbft')
     streams.onClose(await followInstances(remembered, host.register, records, options));
   ready.resolve(remembered);
   return remembered;

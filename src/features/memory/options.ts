@@ -10,6 +10,7 @@ import { anEmbeddings, type Embeddings } from './embeddings.ts';
 import type { Similar } from './io/index.ts';
 import { checkedRules, guardedMerge, type MergeFunction } from './merge-functions.ts';
 import type { Sharing } from './shared/link.ts';
+import { aGroup, type ConsensusGroup } from './group-file.ts';
 import type { Unlearned } from './unlearned.ts';
 
 /** The options of `openMemory`. */
@@ -24,7 +25,7 @@ export interface MemoryOptions {
   readonly host?: string;
   /** Conflict rules, sync interval, discovery, quotas and retention. */
   readonly config?: Partial<Omit<MemoryConfig, 'conflicts'>> & { readonly conflicts?: Partial<ConflictRules> };
-  /** `machine`: sync shared scopes with the other hosts of this state directory. Default: `none`. */
+  /** `machine`: sync shared scopes with the other hosts of this state directory. Default: `none`, unless it is in a consensus group. */
   readonly peers?: 'machine' | 'none';
   /**
    * A NATS server, such as `nats://10.0.0.5:4222`. The agent's instances then sync live on all machines that reach the server and have
@@ -33,6 +34,11 @@ export interface MemoryOptions {
   readonly nats?: string | NatsPlace;
   /** How many replicas a read or a write waits for. A call that does not reach them rejects with `MemoryRefused`. Default: none. */
   readonly consistency?: Consistency;
+  /**
+   * Joins a group whose members must agree before a universal memory is recalled. The group is stored, so it applies to every later
+   * opening too, and cannot be changed. The members connect over `nats`, or else within this state directory.
+   */
+  readonly consensus?: ConsensusGroup;
   /** A Redis or Valkey server, as `redis://` or `rediss://` URL, through which replicas sync without being open at the same time. */
   readonly redis?: string;
   /** @internal Shared stores other than `redis`. */
@@ -111,6 +117,7 @@ const RULES: OptionRules<MemoryOptions> = {
   peers: is.oneOf('machine', 'none'),
   nats: (value, name) => (typeof value === 'string' ? is.text : is.object)(value, name), // `openHost` checks the fields
   consistency: is.shape<Consistency>({ read: aLevel, write: aLevel, timeoutMs: is.integer(1, 30_000) }),
+  consensus: aGroup,
   redis: (value, name) => (isRedisUrl(value) ? null : `"${name}" must be a redis:// or rediss:// URL`), // it may hold a password
   shared: is.object,
   unlearned: is.function,

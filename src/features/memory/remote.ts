@@ -42,6 +42,8 @@ export const METHODS = [
   'archivedBefore',
   'forget',
   'settled',
+  'propose',
+  'agreement',
 ] as const;
 
 const INTENTS: readonly Contract[] = [

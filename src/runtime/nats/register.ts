@@ -71,7 +71,7 @@ export class NatsRegister implements Register {
   #seen = 0;
   #pending = 0;
   #closed = false;
-  #isReplicated = false;
+  #replicas = 0;
   /** The last write to a replicated stream: this host's own would only make each other fail. */
   #writing: Promise<unknown> = Promise.resolve();
 
@@ -98,6 +98,15 @@ export class NatsRegister implements Register {
       register.close();
       throw register.#error(error);
     }
+  }
+
+  /** How many servers kept the stream when this register was opened. */
+  get replicas(): number {
+    return this.#replicas;
+  }
+
+  get #isReplicated(): boolean {
+    return this.#replicas > 1;
   }
 
   read(key: string, done: (error: RegisterError | null, entry: Registered | null) => void): void {
@@ -172,7 +181,7 @@ export class NatsRegister implements Register {
       num_replicas: client.copies,
       allow_direct: false, // a copy that lags would answer reads
     };
-    this.#isReplicated = (await ensureStream(client, config)) > 1;
+    this.#replicas = await ensureStream(client, config);
     // The one record that lies open: who the others belong to.
     const subject = `${this.#subject}owner`;
     await this.#publish(subject, utf8(owner), 0);

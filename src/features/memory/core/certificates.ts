@@ -16,7 +16,11 @@ const CHECKED_MAX = 10_000;
 
 /** Whether a statement has the votes that these rules ask for; signatures are checked once. `anyReplica`: without voters, any
  *  replica's vote counts, or each new replica of a shared store would add one to every memory. */
-export function certifier(config: MemoryConfig, own: Uint8Array, anyReplica = false): Reading['certified'] {
+export function certifier(
+  config: Pick<MemoryConfig, 'voters' | 'quorum'>,
+  own: Uint8Array,
+  anyReplica = false,
+): Reading['certified'] {
   const voters = new Set(config.voters.length === 0 ? [hex(own)] : config.voters);
   const checked = new Map<string, boolean>();
   return (scope, statement, votes) => {

@@ -3,7 +3,7 @@
  * Nothing here decides who may do something; the room does.
  */
 import { memory } from '../../../contracts/index.ts';
-import type { Json, Millis } from '../../../kernel/index.ts';
+import { equalBytes, type Json, type Millis } from '../../../kernel/index.ts';
 import type { KeyedValue } from '../../../ports/index.ts';
 import type { KeyPair } from '../../../protocol/index.ts';
 import { compareStamps, type HybridStamp, LargeMap } from '../../../structures/index.ts';
@@ -33,6 +33,7 @@ import {
   type EngramDraft,
   fitting,
   idOf,
+  isGoverned,
   type Reading,
   refines,
   saying,
@@ -199,6 +200,23 @@ export class EngramScope {
     const view = record === null ? null : this.scope.read(record);
     const [best] = view === null ? [] : answersOf(this.scope, view, this.#rules);
     return best === undefined ? null : statementOf(this.scope, record!, best);
+  }
+
+  /** `[key, signature]` of those who agreed, unchecked. */
+  votes(id: string): readonly Value[] {
+    const record = dotOfId(this.scope, id);
+    const view = record === null ? null : this.scope.read(record);
+    return view === null ? [] : elements(view, 'votes');
+  }
+
+  wasCreatedWith(id: string, key: Uint8Array): boolean {
+    const log = this.scope.logOf(id.slice(0, id.indexOf('.')));
+    return log !== null && equalBytes(log.name.author, key);
+  }
+
+  /** Whether a consensus group decides which of its memories count. */
+  get isGoverned(): boolean {
+    return isGoverned(this.scope, this.#rules);
   }
 
   permissionOf(id: string): string | null {
@@ -551,6 +569,7 @@ export class EngramScope {
 
   #groupOf({ view, engram: { id, type, subject, relation, object, archived } }: Derived): string | undefined {
     if (archived) return undefined; // put away: it answers nothing any more
+    if (this.isGoverned) return undefined; // no conflict rule may prefer a proposal to the agreed memory
     if (type === 'procedural') return `skill ${refines(view)?.first ?? id}`;
     if (subject === null || relation === null || object === null || !this.#rules.functional.has(relation)) return undefined;
     return `facts ${factKey(subject, relation)}`;

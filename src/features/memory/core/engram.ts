@@ -5,6 +5,7 @@
  */
 import { memory } from '../../../contracts/index.ts';
 import { base64, canonicalJson, hex, sha256Hex, utf8 } from '../../../kernel/index.ts';
+import { wholeOf } from './access.ts';
 import { DOT_LOG, type LocalDot } from './live-record.ts';
 import { FIELD_DELETED } from './operation.ts';
 import type { Scope } from './scope.ts';
@@ -145,6 +146,8 @@ export type Choice =
 export interface Reading {
   /** Whether enough of those who may agreed to this statement; `votes` as they are in the record. */
   readonly certified: (scope: Scope, statement: Uint8Array, votes: readonly Value[]) => boolean;
+  /** Set in a consensus group: what its members sign for a memory. */
+  readonly groupStatement?: ((engram: memory.EngramRecord) => Uint8Array) | undefined;
   /** Who this key may speak for; null: for nobody of that name. */
   readonly speaker: (key: Uint8Array, named: string) => string | null;
   /** How far the word of an author counts at most, the same on every replica: else they would choose differently. */
@@ -269,7 +272,9 @@ export function deriveEngram(scope: Scope, record: LocalDot, choice: Choices, re
     values: others.length === 0 ? [] : [best, ...others].map((each) => saying(each)),
     archived: view.archived,
     proposed:
-      scope.terms.name === 'universal' && !reading.certified(scope, statementOf(scope, record, best), elements(view, 'votes')),
+      scope.terms.name === 'universal' &&
+      !isGoverned(scope, reading) &&
+      !reading.certified(scope, statementOf(scope, record, best), elements(view, 'votes')),
     origin: orNull(shown(view, 'origin')),
     events: latest(eventsOf(view), document === null ? EVENTS_CHARS_MAX : EVENTS_BESIDE_DOCUMENT_CHARS_MAX),
     succeeded: whole(shown(view, 'succeeded'), Number.MAX_SAFE_INTEGER),
@@ -278,7 +283,14 @@ export function deriveEngram(scope: Scope, record: LocalDot, choice: Choices, re
     document,
     ...(imported === null ? {} : { imported: { key: imported.key, author: imported.author } }),
   };
-  return { view, answers, engram };
+  if (!isGoverned(scope, reading)) return { view, answers, engram };
+  const proposed = !reading.certified(scope, reading.groupStatement!(engram), elements(view, 'votes'));
+  return { view, answers, engram: { ...engram, proposed } };
+}
+
+/** Whether a consensus group decides which memories of this scope count. */
+export function isGoverned(scope: Scope, { groupStatement }: Reading): boolean {
+  return groupStatement !== undefined && wholeOf(scope.terms.name) === 'universal';
 }
 
 /** The text that a rule makes of several answers. Null if the conflict stays open. */

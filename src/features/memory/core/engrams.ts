@@ -22,6 +22,9 @@ import type { Written } from './writer.ts';
 const KEEP: Millis = 600_000;
 const INSTANT_MAX = 64; // what one instance attends to at once; a person holds seven
 
+/** A change of one of these would void the signatures of a consensus group. */
+const AGREED_FIELDS = ['text', 'subject', 'relation', 'object', 'validFrom', 'validTo', 'events', 'document'] as const;
+
 /** As it comes: which instance speaks was looked at already. */
 type Said = Omit<EngramDraft, 'author' | 'document'> & { readonly instance?: string; readonly document?: string };
 
@@ -198,6 +201,12 @@ export class Engrams implements Part {
     if (refused !== null) return refused;
     if (this.#scopes.of(id)!.permissionOf(id) === 'read' && Object.keys(said).length > 0) {
       return no('denied', `${id} was shared read-only: learn a new memory that lists it in sources`);
+    }
+    if (this.#scopes.of(id)!.isGoverned && AGREED_FIELDS.some((field) => said[field] !== undefined)) {
+      return no(
+        'denied',
+        `the consensus group decides what ${id} says: propose a memory that replaces it, with learnWithConsensus`,
+      );
     }
     // Who cannot merge would put his own in the place of all others.
     if (said.document !== undefined && !this.#scopes.folds(YJS)) {

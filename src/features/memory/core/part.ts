@@ -50,7 +50,16 @@ export function no(reason: memory.MemoryRefusal, message: string): memory.Memory
 export const REGISTER_ACTIVITY = 'memory.register';
 const REGISTER_PATIENCE: Millis = 30_000;
 
+export interface RegisterRequest {
+  readonly key: string;
+  readonly value: string | null;
+  /** Only reads the key. */
+  readonly isRead?: boolean;
+  /** Fails unless the store is JetStream with at least this many replicas. */
+  readonly replicasMin?: number;
+}
+
 /** A later one takes the place of one that is under way, also of one from before a crash. */
-export function register(payload: { readonly key: string; readonly value: string | null }, now: Millis): Activity {
+export function register(payload: RegisterRequest, now: Millis): Activity {
   return { name: REGISTER_ACTIVITY, kind: 'idempotent', payload, fence: now, attempt: 1, deadline: now + REGISTER_PATIENCE };
 }

@@ -39,9 +39,11 @@ export class Recalls implements Part {
   readonly #engrams: Engrams;
   readonly #trust: TrustBook;
   readonly #replicas: Replicas;
+  readonly #isAgreedOnly: boolean;
   readonly #asked: Map<string, Asked> = new Map();
 
-  constructor(scopes: Scopes, engrams: Engrams, trust: TrustBook, replicas: Replicas) {
+  constructor(scopes: Scopes, engrams: Engrams, trust: TrustBook, replicas: Replicas, isAgreedOnly = false) {
+    this.#isAgreedOnly = isAgreedOnly;
     this.#replicas = replicas;
     this.#scopes = scopes;
     this.#engrams = engrams;
@@ -150,7 +152,8 @@ export class Recalls implements Part {
     const { request, heard } = asked;
     const { speaker } = heard;
     const scopes = this.#scopesOf(asked);
-    const payload: memory.RecallSearch = { request, scopes, trust: this.#trust.table(speaker.name, now), now };
+    const trust = this.#trust.table(speaker.name, now);
+    const payload: memory.RecallSearch = { request, scopes, trust, now, ...(this.#isAgreedOnly ? { isAgreedOnly: true } : {}) };
     out.perform(key, {
       name: memory.RECALL_ACTIVITY,
       kind: 'idempotent',

@@ -10,7 +10,7 @@
  * Causality decides before clocks, and trust is applied when a memory is read.
  */
 import { memory } from '../../../contracts/index.ts';
-import { assert, concat, hex, type Json, type Millis, utf8 } from '../../../kernel/index.ts';
+import { assert, concat, fromHex, hex, type Json, type Millis, utf8 } from '../../../kernel/index.ts';
 import type { Context, Draft, Effects, Gate, RecordSource, Room, RoomInput, StoredRecord } from '../../../ports/index.ts';
 import type { Contract, Crypto, Envelope, KeyPair } from '../../../protocol/index.ts';
 import { holdersOf, speakerOf } from './access.ts';
@@ -19,6 +19,8 @@ import { compareCheckpoint, decodeCheckpoint, encodeCheckpoint, makeCheckpoint }
 import { sourceOf } from './cold-source.ts';
 import { RECORD_VERSION } from './cold-summary.ts';
 import { configProblem, DEFAULTS, type MemoryConfig } from './config.ts';
+import { Agreements, type Standing } from './consensus/agreements.ts';
+import { type Group, proposalOf } from './consensus/group.ts';
 import { Consolidation } from './consolidation.ts';
 import { Disputes } from './disputes.ts';
 import { Engrams, isVerdict } from './engrams.ts';
@@ -62,6 +64,8 @@ export interface MemoryOptions {
   readonly isOffline?: boolean;
   /** The work of syncing with shared stores. */
   readonly relay?: RelayJobs | undefined;
+  /** Takes the place of `voters`, `quorum` and `arbiter` for universal memories. */
+  readonly group?: Group | null;
 }
 
 export type MemoryQuestion =
@@ -71,6 +75,9 @@ export type MemoryQuestion =
   /** Who cannot be believed, or takes too much: at most a hundred. */
   | { readonly ask: 'troubles' }
   | { readonly ask: 'federations' }
+  /** In a consensus group: where a proposal stands, and which memories were decided about a question. */
+  | { readonly ask: 'standing'; readonly id: string }
+  | { readonly ask: 'chain'; readonly question: string }
   /** Snapshots that are being sent, received or merged. */
   | { readonly ask: 'transfers' }
   /** What goes on by itself: readers do not know everything yet, or see what is being erased, or logs are being cut. */
@@ -84,6 +91,7 @@ export type MemoryReply =
   | 'showing'
   | 'cutting'
   | memory.EngramRecord
+  | Standing
   | null
   | readonly memory.Conflict[]
   | readonly string[]
@@ -110,6 +118,7 @@ export class MemoryRoom implements Room<RoomInput, MemoryQuestion, MemoryReply> 
   readonly #replicas: Replicas;
   readonly #relay: Relay | null;
   readonly #syncs: Syncs;
+  readonly #agreements: Agreements | null;
   readonly #parts: readonly Part[];
   readonly #handles: ReadonlyMap<string, Handling>;
   readonly #operators: ReadonlySet<string>;
@@ -134,13 +143,17 @@ export class MemoryRoom implements Room<RoomInput, MemoryQuestion, MemoryReply> 
     stored,
     isOffline = false,
     relay,
+    group = null,
   }: MemoryOptions) {
     const full = { ...DEFAULTS, ...config };
     const problem = configProblem(full);
     assert(problem === null, `invalid memory configuration: ${problem}`);
     const ceiling = (author: string): number => full.ceilings[author] ?? 1000;
-    const certified = certifier(full, keys.publicKey, relay !== undefined);
-    const rules = { conflicts: full.conflicts, functional: new Set(full.functional), ceiling, certified };
+    const voting = group === null ? full : { voters: group.members.map(({ key }) => key), quorum: group.quorum };
+    const groupStatement =
+      group === null ? undefined : (engram: memory.EngramRecord): Uint8Array => fromHex(proposalOf(group, engram).statement)!;
+    const certified = certifier(voting, keys.publicKey, relay !== undefined);
+    const rules = { conflicts: full.conflicts, functional: new Set(full.functional), ceiling, certified, groupStatement };
     this.#stored = stored;
     this.coldTables = stored === undefined ? [] : ['log', memory.ENGRAM_TABLE];
     this.#host = host;
@@ -156,7 +169,7 @@ export class MemoryRoom implements Room<RoomInput, MemoryQuestion, MemoryReply> 
         boxes,
         epochSeed,
         residents: full.operators.filter((each) => each.startsWith('agent:')),
-        voters: full.voters,
+        voters: voting.voters,
         quota: full.quota,
         rules,
         folds,
@@ -178,7 +191,8 @@ export class MemoryRoom implements Room<RoomInput, MemoryQuestion, MemoryReply> 
     this.#shares = new Shares(this.#scopes, engrams, federations);
     const trust = new TrustBook(full, federations, this.#scopes);
     this.#replicas = new Replicas(this.#scopes, full, this.#syncs, host);
-    this.#recalls = new Recalls(this.#scopes, engrams, trust, this.#replicas);
+    this.#recalls = new Recalls(this.#scopes, engrams, trust, this.#replicas, group !== null);
+    this.#agreements = group === null ? null : new Agreements(this.#scopes, group, host, primitives, keys);
     this.#relay =
       relay === undefined ? null : new Relay(this.#scopes, relay, (name, turn) => this.#replicas.replaced(name, turn));
     this.#parts = [
@@ -194,7 +208,7 @@ export class MemoryRoom implements Room<RoomInput, MemoryQuestion, MemoryReply> 
       this.#shares,
       new Speech(engrams, federations),
       new Loading(this.#scopes, (scope, turn) => this.#replicas.moved(scope, turn)),
-      new Certificates(this.#scopes, full, primitives, keys),
+      this.#agreements ?? new Certificates(this.#scopes, full, primitives, keys),
       ...(primaries === null ? [] : [primaries]),
       ...(this.#relay === null ? [] : [this.#relay]),
     ];
@@ -218,6 +232,7 @@ export class MemoryRoom implements Room<RoomInput, MemoryQuestion, MemoryReply> 
     }
     const engrams = withClaims(watched, stored);
     for (const part of this.#parts) part.changed?.({ engrams, gone: [] }, null);
+    this.#agreements?.start(now, out);
     this.#deferred.drain(out);
     this.#goOn(now, out);
   }
@@ -250,7 +265,9 @@ export class MemoryRoom implements Room<RoomInput, MemoryQuestion, MemoryReply> 
     if (question.ask === 'troubles') return this.#replicas.troubles().slice(0, PAGE);
     if (question.ask === 'transfers') return this.#replicas.transfers().slice(0, PAGE);
     if (question.ask === 'checkpoint') return this.#checkpoint(question.scope, question.of);
-    if (question.ask === 'busy' && this.#replicas.merging) return 'showing';
+    if (question.ask === 'standing') return this.#agreements?.standing(question.id) ?? null;
+    if (question.ask === 'chain') return this.#agreements?.chain(question.question) ?? [];
+    if (question.ask === 'busy' && (this.#replicas.merging || this.#agreements?.isJoining === true)) return 'showing';
     if (question.ask === 'busy')
       return this.#scopes.behind || this.#engrams.erasing ? 'showing' : this.#replicas.busy ? 'cutting' : null;
     if (question.ask === 'federations') return this.#federations.views().slice(0, PAGE);

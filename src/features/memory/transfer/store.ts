@@ -35,6 +35,7 @@ interface Client {
 export class TransferStore {
   readonly #records: MemoryRecords;
   readonly #client: Client;
+  readonly #isAgreedOnly: boolean;
   /** Ids by scope and key. Built when an import starts, and dropped soon after the last one ends. */
   readonly #known = new Map<string, string>();
   /** The imports since whose start `#known` was built. */
@@ -43,7 +44,9 @@ export class TransferStore {
   #queue: Promise<unknown> = Promise.resolve();
   #isClosed = false;
 
-  constructor(records: MemoryRecords, client: Client) {
+  /** `isAgreedOnly`: proposals are not exported, because an import could not tell them from agreed memories. */
+  constructor(records: MemoryRecords, client: Client, isAgreedOnly = false) {
+    this.#isAgreedOnly = isAgreedOnly;
     this.#records = records;
     this.#client = client;
   }
@@ -117,6 +120,7 @@ export class TransferStore {
     for (const { key, value } of page) {
       const record = value as unknown as memory.EngramRecord;
       if (!scopes.includes(wholeOf(record.scope)) || !isExported(record)) continue;
+      if (this.#isAgreedOnly && record.proposed) continue;
       const hasRevisions = record.contested && (record.object === null || (revised ??= this.#revisedFacts()).has(key));
       const entry = entryOf(record, placeOf(wholeOf(record.scope), path), hasRevisions);
       entries.push(entry);

@@ -19,6 +19,9 @@ const ARGUMENTS_MAX: Readonly<Record<string, number>> = {
   revoke: 1,
   checkpoint: 1,
   export: 1,
+  group: 1,
+  vote: 0,
+  agreement: 1,
 };
 
 /** Flags that are not listed apply to every subcommand. */
@@ -34,7 +37,12 @@ const FLAG_USERS: Readonly<Record<string, readonly string[]>> = {
   with: ['share'],
   redact: ['share'],
   'on-conflict': ['sync'],
-  member: ['encrypt'],
+  member: ['encrypt', 'group'],
+  quorum: ['group'],
+  consensus: ['learn'],
+  replaces: ['learn'],
+  timeout: ['learn', 'agreement'],
+  nats: ['learn', 'agreement', 'vote'],
   relay: ['encrypt'],
   all: ['forget'],
   text: ['resolve'],
@@ -54,6 +62,11 @@ export function checkArguments(given: string, words: readonly string[], flags: P
     if (isGiven && !users.includes(action))
       return usage(`skein memory ${given} has no flag --${name}; it is for ${users.join(', ')}`, 'skein help memory');
   }
+  const stray = ['replaces', 'timeout', 'nats'].find((name) => flags.text(name) !== null);
+  if (action === 'learn' && stray !== undefined && !flags.on('consensus'))
+    return usage(`skein memory learn takes --${stray} only with --consensus`, 'skein help memory');
+  if (action === 'group' && flags.text('host') !== null)
+    return usage('skein memory group has no flag --host', 'name the memory with --member NAME');
   if (action === 'forget' && [words.length > 0, flags.on('all'), flags.text('scope') !== null].filter(Boolean).length > 1)
     return usage('skein memory forget takes ids, --scope or --all, but only one of them', 'skein help memory');
   return { ok: true, value: null };

@@ -9,6 +9,8 @@ import { hint } from '../../shared/nearest.ts';
 import { emit, type ExitCode, fail, type Surface, wantsJson } from '../../shared/surface.ts';
 import { checkArguments } from './arguments.ts';
 import { checkpoint } from './checkpoint.ts';
+import { asMember } from './consensus.ts';
+import { group } from './group.ts';
 import { card, encrypt, revoke } from './encryption.ts';
 import { forgetAll } from './forget-all.ts';
 import type { Say } from './output.ts';
@@ -45,7 +47,7 @@ const ACTIONS: Readonly<Record<string, Action>> = {
   seal: encrypt, // deprecated alias
   revoke,
 };
-const OTHERS = ['recall', 'forget', 'sync', 'serve', 'rekey', 'checkpoint', 'import', 'export'];
+const OTHERS = ['recall', 'forget', 'sync', 'serve', 'rekey', 'checkpoint', 'import', 'export', 'group', 'vote', 'agreement'];
 /** These begin a memory where there is none. */
 const BEGIN = ['learn', 'import', 'card', 'encrypt', 'seal'];
 
@@ -82,6 +84,7 @@ async function run(
   output: { readonly surface: Surface; readonly json: boolean; readonly say: Say },
 ): Promise<Outcome<ExitCode>> {
   const { surface, json, say } = output;
+  if (action === 'group') return group(home, words, flags, say);
   const named = flags.text('host');
   const ofRuns = named === null && flags.text('home') === null;
   if (ofRuns && action !== 'forget') await learnFromRuns(home);
@@ -97,7 +100,8 @@ async function run(
   if (targets.length > 0 && action === 'recall') return recall(targets, words, flags, say);
   if (targets.length > 0 && isWhole) return forgetScope(targets, scope!, say);
   if (action === 'forget' && !isWhole) return forget(targets, words, say);
-  const creates = [...BEGIN, 'sync', 'serve'].includes(action);
+  const isMember = action === 'vote' || action === 'agreement' || flags.on('consensus');
+  const creates = !isMember && [...BEGIN, 'sync', 'serve'].includes(action);
   // These create the memory without a name rather than write to a program's own. A fleet's memory is meant for its operator too.
   const candidates =
     creates && named === null ? targets.filter((one) => one.options.host === undefined || isOfFleet(one)) : targets;
@@ -107,6 +111,7 @@ async function run(
   }
   const target = candidates[0] ?? { options: { home }, stored: null };
   const { options } = target;
+  if (isMember) return asMember(action, target, { words, flags, surface, say });
   if (action === 'rekey') await refuseIfOpen(target, action);
   if (action === 'serve') return done(await serve(options, flags, surface, json));
   if (action === 'sync') return done(await sync(options, words, flags, surface, json));

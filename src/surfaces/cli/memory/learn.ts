@@ -11,6 +11,23 @@ import { done, refused, scopeOf } from './outcomes.ts';
 const FACT_CHARS_MAX = 200;
 
 export async function learn(opened: MemoryAccess, words: readonly string[], flags: Parsed, say: Say): Promise<Outcome<ExitCode>> {
+  const request = learnRequest(words, flags);
+  if (!request.ok) return request;
+  const { text } = request.value;
+  const scope = await scopeOf(opened, flags);
+  if (typeof scope === 'object' && scope !== null) return scope;
+  const answer = await opened.say(memory.LearnIntent, { ...request.value, ...(scope === null ? {} : { scope }) });
+  if (!answer.ok) return refused(answer);
+  const { id = '', scope: where = '' } = answer;
+  return done(
+    say({ schema: 'skein.memory-learned.v1', id, scope: where, text }, (style) => [
+      `${symbol(style, 'landed')} remembered in ${where}  ${style.paint('dim', id)}`,
+    ]),
+  );
+}
+
+/** What the arguments ask to learn, without its scope. */
+export function learnRequest(words: readonly string[], flags: Parsed): Outcome<memory.LearnRequest> {
   const text = words.join(' ').trim();
   if (text === '') return usage('skein memory learn requires text', "skein memory learn 'the build needs node 24'");
   if (text.length > memory.TEXT_CHARS_MAX) {
@@ -29,22 +46,13 @@ export async function learn(opened: MemoryAccess, words: readonly string[], flag
       `the subject and the value of --fact have at most ${FACT_CHARS_MAX} characters each`,
       'put the details in the text',
     );
-  const scope = await scopeOf(opened, flags);
-  if (typeof scope === 'object' && scope !== null) return scope;
-  const answer = await opened.say(memory.LearnIntent, {
+  const value = {
     text,
     tags: [...flags.all('tag')],
-    ...(scope === null ? {} : { scope }),
     ...(percent === null ? {} : { confidence: Math.round(percent * 10) }),
     ...(fact === undefined ? {} : { subject: fact[0], relation: 'is', object: fact[1] }),
-  });
-  if (!answer.ok) return refused(answer);
-  const { id = '', scope: where = '' } = answer;
-  return done(
-    say({ schema: 'skein.memory-learned.v1', id, scope: where, text }, (style) => [
-      `${symbol(style, 'landed')} remembered in ${where}  ${style.paint('dim', id)}`,
-    ]),
-  );
+  };
+  return { ok: true, value };
 }
 
 /** Splits at the first `=` with spaces around it, or else at the first `=`, so that both sides can contain one. */

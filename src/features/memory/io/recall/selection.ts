@@ -33,6 +33,10 @@ export class Selection {
     let reason: string | null = null;
     for (const engram of duplicates) {
       if (engram === null || !this.#scopes.has(engram.scope)) continue;
+      if (engram.proposed && this.#search.isAgreedOnly === true) {
+        reason ??= 'not agreed';
+        continue;
+      }
       const excluded = this.#exclusion(engram);
       const word = this.#wordOf(engram);
       const isHeard = !engram.archived || excluded === null;

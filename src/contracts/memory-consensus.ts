@@ -1,0 +1,58 @@
+/** What the members of a consensus group send each other. Members are numbered in the order of their keys. */
+import type { Static, TSchema } from 'typebox';
+import { type Contract, defineContract, Type } from '../protocol/index.ts';
+import { closed, Sha256, Signature } from './words.ts';
+
+/** A new-view message grows with the square of this. */
+export const MEMBERS_MAX = 16;
+
+/** The id of a memory, and the hash of what it says. */
+const Value = Type.String({ pattern: '^[0-9a-f]{16}\\.[0-9a-z]{1,7} [0-9a-f]{64}$' });
+const Round = Type.Integer({ minimum: 0, maximum: 2 ** 48 });
+const Member = Type.Integer({ minimum: 0, maximum: MEMBERS_MAX - 1 });
+const perMember = <S extends TSchema>(each: S) => Type.Array(each, { maxItems: MEMBERS_MAX });
+const orNull = <S extends TSchema>(of: S) => Type.Union([of, Type.Null()]);
+
+const Accepted = Type.Object({ ballot: Round, value: Value }, closed);
+export type Accepted = Static<typeof Accepted>;
+const Paxos = Type.Union([
+  Type.Object({ type: Type.Literal('prepare'), ballot: Round }, closed),
+  Type.Object({ type: Type.Literal('promise'), ballot: Round, accepted: orNull(Accepted) }, closed),
+  Type.Object({ type: Type.Literal('accept'), ballot: Round, value: Value }, closed),
+  Type.Object({ type: Type.Literal('accepted'), ballot: Round }, closed),
+  /** `ballot` is the higher one that the sender has promised. */
+  Type.Object({ type: Type.Literal('rejected'), ballot: Round }, closed),
+  Type.Object({ type: Type.Literal('decided'), value: Value }, closed),
+]);
+export type PaxosMessage = Static<typeof Paxos>;
+
+/** The prepares or commits of a quorum for one value in one view. */
+const Certificate = Type.Object(
+  { view: Round, value: Value, votes: perMember(Type.Object({ member: Member, signature: Signature }, closed)) },
+  closed,
+);
+export type Certificate = Static<typeof Certificate>;
+const viewChange = { view: Round, prepared: orNull(Certificate), signature: Signature };
+const ViewChange = Type.Object({ member: Member, ...viewChange }, closed);
+export type ViewChange = Static<typeof ViewChange>;
+const vote = { view: Round, value: Value, signature: Signature };
+const Pbft = Type.Union([
+  /** After view 0 this is the new-view message, and has the view changes that justify its value. */
+  Type.Object({ type: Type.Literal('pre-prepare'), ...vote, viewChanges: perMember(ViewChange) }, closed),
+  Type.Object({ type: Type.Literal('prepare'), ...vote }, closed),
+  Type.Object({ type: Type.Literal('commit'), ...vote }, closed),
+  Type.Object({ type: Type.Literal('view-change'), ...viewChange }, closed),
+  Type.Object({ type: Type.Literal('decided'), commits: Certificate }, closed),
+]);
+export type PbftMessage = Static<typeof Pbft>;
+
+/** Without a protocol's message, it asks for the slot's decision. */
+const Consensus = Type.Object({ group: Sha256, slot: Sha256, paxos: Type.Optional(Paxos), pbft: Type.Optional(Pbft) }, closed);
+export type ConsensusMessage = Static<typeof Consensus>;
+
+/** The protocols retransmit, so a message need not wait long for a member that is down. */
+export const ConsensusEvent: Contract<ConsensusMessage> = defineContract('memory.event.consensus.v1', Consensus, {
+  durability: 'ephemeral',
+  journal: 'none',
+  ttlMax: 10_000,
+});

@@ -1,0 +1,174 @@
+/** Proposes a memory to the consensus group, and waits for the outcome. */
+import { setTimeout as sleep } from 'node:timers/promises';
+import { memory, memorySync } from '../../contracts/index.ts';
+import { checkArgument, checkOptions, is, type OptionRules } from '../../kernel/index.ts';
+import { type Group, memberIndex, type MemoryQuestion, questionOf, REPLACES, type Standing } from './core/index.ts';
+import { MemoryRefused } from './errors.ts';
+import type { MemoryIdentity } from './keys.ts';
+import type { CheckedOptions } from './options.ts';
+import type { MemoryRecords } from './records.ts';
+import type { MemoryRequests } from './requests.ts';
+import type { MemoryHost } from './shared/link.ts';
+
+export const CONSENSUS_MS = 10_000;
+export const CONSENSUS_MS_MAX = 300_000; // below the time for which another process waits for a command
+const SPREAD_MS = 500;
+const POLL_MS = 2;
+const POLL_MS_MAX = 50;
+
+/** The options of `learnWithConsensus`. */
+export interface ConsensusOptions {
+  /** How long to wait for the quorum, in milliseconds, up to 300,000. Default: 10,000. */
+  readonly timeoutMs?: number;
+  /** The id of the agreed memory about the same subject that this one replaces. Without it, a subject is decided only once. */
+  readonly replaces?: string;
+  /** A repeated call with this key waits for the first call's proposal instead of competing with it. */
+  readonly idempotencyKey?: string;
+}
+
+/** Where a proposal stands, as far as this member knows. */
+export interface Agreement {
+  readonly id: string;
+  /** `agreed` and `lost` are final. A memory that is still `proposed` may be decided later. */
+  readonly status: 'agreed' | 'lost' | 'proposed';
+  /** If it lost: the id of the latest memory that was decided about its subject. */
+  readonly winner: string | null;
+  /** The addresses of the members that have signed it. */
+  readonly signers: readonly string[];
+  readonly quorum: number;
+  /** The status as a sentence. */
+  readonly detail: string;
+}
+
+const aTimeout = is.integer(0, CONSENSUS_MS_MAX);
+const RULES: OptionRules<ConsensusOptions> = {
+  timeoutMs: aTimeout,
+  replaces: is.matching(/^[0-9a-f]{16}\.[0-9a-z]{1,7}$/, 'a memory id'),
+  idempotencyKey: is.text,
+};
+
+interface Parts {
+  readonly host: MemoryHost;
+  readonly requests: MemoryRequests;
+  readonly records: MemoryRecords;
+  readonly identity: MemoryIdentity;
+  readonly group: Group | null;
+  readonly options: CheckedOptions;
+}
+
+export class Proposals {
+  readonly #parts: Parts;
+  #spreading: Promise<unknown> | null = null;
+
+  constructor(parts: Parts) {
+    this.#parts = parts;
+  }
+
+  /** Stores the proposal and returns its id. */
+  async propose(said: memory.LearnRequest, options: ConsensusOptions, agent: string): Promise<string> {
+    checkArgument('learnWithConsensus', 'said', said, is.object);
+    checkOptions<ConsensusOptions>('learnWithConsensus', options, RULES);
+    const { replaces, idempotencyKey } = options;
+    const { scope = 'universal', links = [] } = said;
+    checkArgument('learnWithConsensus', 'scope', scope, is.oneOf('universal'));
+    checkArgument('learnWithConsensus', 'links', links, is.listOf(is.object));
+    const disconnected = this.#disconnected(this.#group());
+    if (disconnected !== null) throw new MemoryRefused('invalid', `nothing was proposed: ${disconnected}`);
+    if (replaces !== undefined) await this.#checkReplaced(said, replaces);
+    const request = { ...said, scope, links: replaces === undefined ? links : [...links, { kind: REPLACES, to: replaces }] };
+    // Not `learn`: a write level would wait first, and its failure would hide the proposal's id.
+    const answer = await this.#parts.requests.say(memory.LearnIntent, request, agent, idempotencyKey);
+    if (!answer.ok) throw new MemoryRefused(answer.reason, answer.message);
+    return answer.id!;
+  }
+
+  async agreement(id: string, options: Pick<ConsensusOptions, 'timeoutMs'>): Promise<Agreement> {
+    checkArgument('agreement', 'id', id, is.string);
+    checkOptions('agreement', options, { timeoutMs: aTimeout });
+    const { timeoutMs = CONSENSUS_MS } = options;
+    const group = this.#group();
+    const start = performance.now();
+    /* oxlint-disable no-await-in-loop -- polling */
+    for (let polls = 0; ; polls++) {
+      const standing = await this.#ask<Standing | null>({ ask: 'standing', id });
+      if (standing === null) throw new MemoryRefused('not-found', `this host has no universal memory ${id}`);
+      const waited = performance.now() - start;
+      // The stored record can be a few turns behind the actor, and it is what `recall` reads.
+      const isAgreed = standing.isAgreed && this.#parts.records.engram(id)?.proposed === false;
+      if (isAgreed && polls > 0) await this.#spread(standing.signers);
+      if (isAgreed || standing.winner !== null || (waited >= timeoutMs && !standing.isAgreed))
+        return this.#describe(id, standing, group, timeoutMs);
+      await sleep(Math.min(POLL_MS + waited / 20, POLL_MS_MAX));
+    }
+    /* oxlint-enable no-await-in-loop */
+  }
+
+  /** Gives the other signers the signatures, in case this member closes next. One that has just failed gets them later. */
+  async #spread(signers: readonly string[]): Promise<void> {
+    const { host, requests } = this.#parts;
+    const sync = (peer: string): Promise<unknown> =>
+      requests.requestEvent(memorySync.SyncIntent, { scope: 'universal', peer }, () => `sync ${peer} universal`, SPREAD_MS);
+    // The answers to concurrent syncs with one peer cannot be told apart, so callers share the one in progress.
+    this.#spreading ??= Promise.allSettled(signers.filter((each) => each !== host.address).map(sync)).finally(() => {
+      this.#spreading = null;
+    });
+    await this.#spreading;
+  }
+
+  #describe(id: string, { isAgreed, winner, signers, obstacles }: Standing, group: Group, timeoutMs: number): Agreement {
+    const { protocol, members, quorum } = group;
+    const known = { id, winner, signers, quorum };
+    const signed = `${signers.length} of ${members.length} members have signed it`;
+    if (isAgreed) return { ...known, status: 'agreed', detail: `memory ${id} is agreed by ${protocol}: ${signed}` };
+    if (winner !== null) {
+      const detail = `memory ${id} was not agreed: the group has decided on memory ${winner} for this subject. To change that, propose a memory that replaces it`;
+      return { ...known, status: 'lost', detail };
+    }
+    const causes = [this.#disconnected(group) ?? [], obstacles].flat();
+    const why = causes.length === 0 ? '' : ` (${causes.join('; ')})`;
+    const detail = `memory ${id} reached no quorum within ${timeoutMs} ms: ${signed}, and ${protocol} needs ${quorum}${why}. It stays proposed and is not recalled, but may still be agreed when enough members are back`;
+    return { ...known, status: 'proposed', detail };
+  }
+
+  async #checkReplaced(
+    { subject = null, relation = null }: Partial<memory.EngramRecord | memory.LearnRequest>,
+    id: string,
+  ): Promise<void> {
+    const isText = typeof subject === 'string' && (relation === null || typeof relation === 'string');
+    const question = isText ? questionOf({ subject, relation }) : null;
+    if (question === null) throw new MemoryRefused('invalid', `only a fact with a subject can replace memory ${id}`);
+    const known = this.#parts.records.engram(id);
+    if (known?.scope === 'universal' && !known.proposed && questionOf(known) === question) return;
+    if ((await this.#ask<readonly string[]>({ ask: 'chain', question })).includes(id)) return;
+    throw new MemoryRefused('not-found', `this member knows no agreed memory ${id} about "${subject}", so it cannot be replaced`);
+  }
+
+  #group(): Group {
+    const { group, options } = this.#parts;
+    if (group !== null) return group;
+    throw new MemoryRefused(
+      'invalid',
+      `the memory in ${options.home} has no consensus group: pass the consensus option to openMemory, or run skein memory group`,
+    );
+  }
+
+  #disconnected(group: Group): string | null {
+    const { protocol, members } = group;
+    const { nats, peers, bus } = this.#parts.options;
+    const { address, keys } = this.#parts.identity;
+    if (memberIndex(group, address, keys.publicKey) === -1) return `${address} lacks the address or signing key of a member`;
+    if (protocol === 'raft' && nats === undefined)
+      return 'raft needs a JetStream cluster, but the memory was opened without the nats option or --nats';
+    const isAlone = members.length > 1 && peers !== 'machine' && bus === undefined;
+    return isAlone ? 'the process that has the memory open is not connected to the other members' : null;
+  }
+
+  #ask<T>(question: MemoryQuestion): Promise<T> {
+    return this.#parts.host.ask(memory.MEMORY_ROOM, question) as Promise<T>;
+  }
+}
+
+/** The error for a proposal that is not agreed. */
+export function notAgreed(agreement: Agreement): MemoryRefused {
+  return new MemoryRefused(agreement.status === 'lost' ? 'denied' : 'unavailable', agreement.detail, agreement);
+}

@@ -1,0 +1,254 @@
+/**
+ * Certifies universal memories in a consensus group. Every universal memory is a proposal for a slot. A member signs the one that the
+ * protocol decides, and a quorum of signatures in the memory's record makes it agreed on every replica that the record reaches.
+ */
+import { type memory, memoryConsensus } from '../../../../contracts/index.ts';
+import { equalBytes, fromHex, hex, type Millis } from '../../../../kernel/index.ts';
+import type { Effects, Outcome, StoredRecord } from '../../../../ports/index.ts';
+import type { Crypto, KeyPair } from '../../../../protocol/index.ts';
+import { wholeOf } from '../access.ts';
+import type { EngramScope, Refreshed } from '../engram-scope.ts';
+import { type Handling, type Heard, on, type Part, type Turn } from '../part.ts';
+import type { Scopes } from '../scopes.ts';
+import { type Group, memberIndex, type Proposal, proposalOf, slotOf } from './group.ts';
+import { SLOT_KEY, SLOT_TABLE, Slots } from './slots.ts';
+
+/** The ids of the proposals that this member has neither signed nor seen lose. */
+const PENDING_TABLE = 'consensus-pending';
+/** The id of the group under whose rules the stored memories were derived. */
+const GROUP_TABLE = 'consensus-group';
+const JOIN_KEY = 'consensus/join';
+const MEMORY_KEY = 'consensus/memory/';
+const ACTIVE_MAX = 32; // slots that this member starts at a time; the others wait for their turn
+const INQUIRE_MS: Millis = 2000;
+
+/** What a member knows of one proposal. */
+export interface Standing {
+  readonly isAgreed: boolean;
+  /** The members whose signature it has. */
+  readonly signers: readonly string[];
+  /** If another proposal was decided instead: the latest decided memory about the subject. */
+  readonly winner: string | null;
+  /** What keeps it from being decided, where that is known. */
+  readonly obstacles: readonly string[];
+}
+
+export class Agreements implements Part {
+  readonly name = 'consensus';
+  readonly handles: readonly Handling[] = [on(memoryConsensus.ConsensusEvent, (data, heard) => this.#receive(data, heard))];
+  readonly #scopes: Scopes;
+  readonly #group: Group;
+  readonly #crypto: Crypto;
+  readonly #keys: KeyPair;
+  readonly #slots: Slots;
+  /** False after a restore without the signing key. It then only checks the members' signatures. */
+  readonly #isMember: boolean;
+  /** By id: the undecided slot that the proposal waits for, or null if it has not been looked at. */
+  readonly #pending: Map<string, string | null> = new Map();
+  readonly #waiting: Map<string, Set<string>> = new Map();
+  /** Slots that wait for one of the active ones to end. */
+  readonly #queued: Set<string> = new Set();
+  /** Members whose last message named another group. */
+  readonly #misconfigured: Set<string> = new Set();
+  #hasJoined = false;
+
+  constructor(scopes: Scopes, group: Group, host: string, primitives: Crypto, keys: KeyPair) {
+    this.#scopes = scopes;
+    this.#group = group;
+    this.#crypto = primitives;
+    this.#keys = keys;
+    const self = memberIndex(group, host, keys.publicKey);
+    this.#isMember = self !== -1;
+    this.#slots = new Slots(group, self, primitives, keys);
+  }
+
+  load({ table, key, value }: StoredRecord, now: Millis, out: Effects): void {
+    if (table === SLOT_TABLE) this.#slots.load(key, value);
+    else if (table === GROUP_TABLE) this.#hasJoined = value === this.#group.id;
+    else if (table === PENDING_TABLE) {
+      this.#pending.set(key, null);
+      out.timer(MEMORY_KEY + key, now);
+    }
+  }
+
+  /** Called after all records are loaded. */
+  start(now: Millis, out: Effects): void {
+    if (!this.#hasJoined) out.timer(JOIN_KEY, now);
+  }
+
+  get isJoining(): boolean {
+    return !this.#hasJoined;
+  }
+
+  changed({ engrams, gone }: Pick<Refreshed, 'engrams' | 'gone'>, turn: Turn | null): void {
+    if (turn === null) return;
+    const universal = engrams.filter(({ scope }) => wholeOf(scope) === 'universal').map(({ id }) => id);
+    for (const id of [...universal, ...gone.filter((each) => this.#pending.has(each))]) {
+      turn.out.timer(MEMORY_KEY + id, turn.now);
+      if (this.#pending.has(id)) continue;
+      this.#pending.set(id, null);
+      turn.out.put(PENDING_TABLE, id, true);
+    }
+  }
+
+  timer(key: string, turn: Turn): void {
+    if (key === JOIN_KEY) this.#join(turn);
+    else if (key.startsWith(MEMORY_KEY)) this.#consider(key.slice(MEMORY_KEY.length), turn);
+    else {
+      this.#slots.timer(key.slice(SLOT_KEY.length), turn);
+      this.#proceed(key.slice(SLOT_KEY.length), turn);
+    }
+  }
+
+  outcome(key: string, outcome: Outcome, turn: Turn): void {
+    this.#slots.outcome(key.slice(SLOT_KEY.length), outcome, turn);
+    this.#proceed(key.slice(SLOT_KEY.length), turn);
+  }
+
+  /** The ids of the memories that were decided about a question, oldest first. */
+  chain(question: string): readonly string[] {
+    const ids = new Set<string>();
+    for (let last: string | null = null; ;) {
+      last = this.#slots.decision(slotOf(this.#group, question, last))?.split(' ')[0] ?? null;
+      if (last === null || ids.has(last)) return [...ids];
+      ids.add(last);
+    }
+  }
+
+  /** Null if there is no such universal memory. */
+  standing(id: string): Standing | null {
+    const found = this.#find(id);
+    if (found === null) return null;
+    const { scope, engram, proposal } = found;
+    const decided = this.#slots.decision(slotOf(this.#group, proposal.question, proposal.replaces));
+    const hasLost = decided !== null && decided !== `${id} ${proposal.statement}`;
+    const { engineProblem } = this.#slots;
+    return {
+      isAgreed: !engram.proposed,
+      signers: this.#group.members.filter(({ key }) => this.#hasSigned(key, scope, id, proposal)).map(({ host }) => host),
+      winner: hasLost ? (this.chain(proposal.question).at(-1) ?? decided.split(' ')[0]!) : null,
+      obstacles: [
+        ...(engineProblem === null ? [] : [engineProblem]),
+        ...[...this.#misconfigured].map((host) => `${host} has a different protocol, members or quorum`),
+      ],
+    };
+  }
+
+  /** The memories from before the group were certified under other rules, and become proposals. */
+  #join({ out }: Turn): void {
+    for (const name of this.#scopes.withParts('universal'))
+      if (this.#scopes.get(name) !== null) this.#scopes.use(name, out).lookAgain();
+    this.#hasJoined = true;
+    out.put(GROUP_TABLE, 'id', this.#group.id);
+  }
+
+  #receive(message: memoryConsensus.ConsensusMessage, heard: Heard): null {
+    const { source } = heard.envelope;
+    const from = this.#group.members.findIndex(({ host }) => host === source);
+    if (from === -1 || !this.#isMember) return null;
+    if (message.group !== this.#group.id) {
+      this.#misconfigured.add(source);
+      return null;
+    }
+    this.#misconfigured.delete(source);
+    // Members start their queued slots in different orders, and would otherwise wait for each other.
+    if (this.#queued.has(message.slot)) this.#start(message.slot, heard);
+    this.#slots.receive(from, message, heard);
+    this.#proceed(message.slot, heard);
+    return null;
+  }
+
+  #consider(id: string, turn: Turn): void {
+    const found = this.#find(id);
+    if (found === null || !this.#isMember) return this.#finish(id, turn);
+    const { scope, proposal } = found;
+    const { question, replaces, statement } = proposal;
+    const chain = replaces === null ? [] : this.chain(question);
+    if (replaces !== null && !chain.includes(replaces)) {
+      // This member has missed a decision, and its memory may have been erased since.
+      const missing = slotOf(this.#group, question, chain.at(-1) ?? null);
+      this.#wait(id, missing, turn);
+      this.#slots.inquire(missing, turn);
+      return turn.out.timer(MEMORY_KEY + id, turn.now + INQUIRE_MS);
+    }
+    const slot = slotOf(this.#group, question, replaces);
+    const decided = this.#slots.decision(slot);
+    if (decided === null) {
+      this.#wait(id, slot, turn);
+      if (this.#slots.isActive(slot) || this.#slots.activeCount < ACTIVE_MAX) this.#start(slot, turn);
+      else this.#queued.add(slot);
+      return;
+    }
+    if (decided === `${id} ${statement}` && !this.#hasSigned(hex(this.#keys.publicKey), scope, id, proposal))
+      this.#sign(scope.name, id, proposal, turn);
+    this.#finish(id, turn);
+  }
+
+  #start(slot: string, turn: Turn): void {
+    this.#queued.delete(slot);
+    for (const id of this.#waiting.get(slot) ?? []) {
+      const found = this.#find(id);
+      if (found === null || slotOf(this.#group, found.proposal.question, found.proposal.replaces) !== slot) continue;
+      const isOwn = found.scope.wasCreatedWith(id, this.#keys.publicKey);
+      this.#slots.propose(slot, `${id} ${found.proposal.statement}`, isOwn, turn);
+    }
+    this.#wake(slot, turn);
+  }
+
+  #proceed(slot: string, turn: Turn): void {
+    this.#wake(slot, turn);
+    for (const next of this.#queued) {
+      if (this.#slots.activeCount >= ACTIVE_MAX) break;
+      this.#start(next, turn);
+    }
+  }
+
+  #wake(slot: string, { now, out }: Turn): void {
+    if (this.#slots.decision(slot) === null) return;
+    for (const id of this.#waiting.get(slot) ?? []) out.timer(MEMORY_KEY + id, now);
+  }
+
+  /** Records which slot a proposal waits for. A slot that no proposal waits for is abandoned. */
+  #wait(id: string, slot: string | null, turn: Turn): void {
+    const before = this.#pending.get(id) ?? null;
+    if (before === slot) return;
+    this.#pending.set(id, slot);
+    if (slot !== null) this.#waiting.set(slot, (this.#waiting.get(slot) ?? new Set<string>()).add(id));
+    const others = this.#waiting.get(before ?? '');
+    others?.delete(id);
+    if (before === null || others?.size !== 0) return;
+    this.#waiting.delete(before);
+    this.#queued.delete(before);
+    this.#slots.abandon(before);
+    this.#proceed(before, turn);
+  }
+
+  #finish(id: string, turn: Turn): void {
+    this.#wait(id, null, turn);
+    if (this.#pending.delete(id)) turn.out.put(PENDING_TABLE, id, null);
+  }
+
+  /** The replaced memory is archived first, so that no replica shows both as agreed. */
+  #sign(name: string, id: string, { statement, replaces }: Proposal, { now, out }: Turn): void {
+    const replaced = replaces === null ? null : this.#find(replaces);
+    if (replaced !== null && !replaced.engram.archived) this.#scopes.use(replaced.scope.name, out).archive(replaces!, true, now);
+    const vote = [this.#keys.publicKey, this.#crypto.sign(this.#keys.secretKey, fromHex(statement)!)];
+    if (!this.#scopes.use(name, out).change(id, [{ field: 'votes', add: vote }], now).ok) return;
+    out.audit({ kind: 'decision', body: { memory: 'certified', id, statement, protocol: this.#group.protocol } });
+  }
+
+  #hasSigned(key: string, scope: EngramScope, id: string, { statement }: Proposal): boolean {
+    const publicKey = fromHex(key)!;
+    return scope.votes(id).some((vote) => {
+      const [signer, signature] = Array.isArray(vote) ? (vote as readonly unknown[]) : [];
+      if (!(signer instanceof Uint8Array && signature instanceof Uint8Array && equalBytes(signer, publicKey))) return false;
+      return this.#crypto.verify(publicKey, fromHex(statement)!, signature);
+    });
+  }
+
+  #find(id: string): { readonly scope: EngramScope; readonly engram: memory.EngramRecord; readonly proposal: Proposal } | null {
+    const scope = this.#scopes.of(id);
+    const engram = scope !== null && wholeOf(scope.name) === 'universal' ? scope.read(id) : null;
+    return engram === null ? null : { scope: scope!, engram, proposal: proposalOf(this.#group, engram) };
+  }
+}

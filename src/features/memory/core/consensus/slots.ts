@@ -1,0 +1,154 @@
+/** Runs the group's protocol for each slot: stores its state, and connects it to the host's messages, timers and coordination store. */
+import { memory, memoryConsensus } from '../../../../contracts/index.ts';
+import { base64, fromBase64, fromHex, type Json, type Millis, utf8 } from '../../../../kernel/index.ts';
+import type { Outcome } from '../../../../ports/index.ts';
+import type { Crypto, KeyPair } from '../../../../protocol/index.ts';
+import { register, type Turn } from '../part.ts';
+import { firstPrimaryOf, type Group } from './group.ts';
+import type { Environment, Instance } from './instance.ts';
+import { Paxos, type PaxosState } from './paxos.ts';
+import { Pbft, type PbftState } from './pbft.ts';
+
+/** By slot: a `PaxosState`, a `PbftState`, or for Raft `{ decided }`. */
+export const SLOT_TABLE = 'consensus-slot';
+/** Starts the keys of a slot's timer and activity. */
+export const SLOT_KEY = 'consensus/slot/';
+const IDLE_MAX = 1024; // instances that only other members have spoken of; dropping one is like restarting it
+const ENGINE_RETRY_MS: Millis = 500;
+
+type Message = memoryConsensus.PaxosMessage | memoryConsensus.PbftMessage;
+
+export class Slots {
+  /** Why the Raft engine did not answer the last request, or null. */
+  engineProblem: string | null = null;
+  readonly #group: Group;
+  readonly #self: number;
+  readonly #crypto: Crypto;
+  readonly #keys: KeyPair;
+  readonly #states: Map<string, Json> = new Map();
+  readonly #instances: Map<string, Instance<Message>> = new Map();
+  /** The slots that this replica is trying to decide, each with its first candidate. */
+  readonly #active: Map<string, string> = new Map();
+  /** The turn in which an instance is being called. */
+  #turn!: Turn;
+
+  constructor(group: Group, self: number, primitives: Crypto, keys: KeyPair) {
+    this.#group = group;
+    this.#self = self;
+    this.#crypto = primitives;
+    this.#keys = keys;
+  }
+
+  get activeCount(): number {
+    return this.#active.size;
+  }
+
+  isActive(slot: string): boolean {
+    return this.#active.has(slot);
+  }
+
+  load(slot: string, state: Json): void {
+    this.#states.set(slot, state);
+  }
+
+  decision(slot: string): string | null {
+    const { decided = null } = (this.#states.get(slot) ?? {}) as Partial<PaxosState | PbftState>;
+    return typeof decided === 'string' ? decided : (decided?.value ?? null);
+  }
+
+  propose(slot: string, value: string, isOwn: boolean, turn: Turn): void {
+    if (this.decision(slot) !== null) return;
+    const isFirst = !this.#active.has(slot);
+    if (isFirst) this.#active.set(slot, value);
+    if (this.#group.protocol !== 'raft') this.#call(slot, turn, (instance) => instance.propose(value, isOwn, turn.now));
+    else if (isFirst) this.#askEngine(slot, value, turn);
+  }
+
+  /** Stops trying. The saved state stays, and still answers the other members. */
+  abandon(slot: string): void {
+    this.#active.delete(slot);
+    this.#instances.delete(slot);
+  }
+
+  /** Asks for a decision without proposing anything. */
+  inquire(slot: string, turn: Turn): void {
+    if (this.#group.protocol === 'raft') {
+      if (!this.#active.has(slot)) this.#askEngine(slot, null, turn);
+    } else for (const to of this.#group.members.keys()) if (to !== this.#self) this.#send(to, { slot }, turn);
+  }
+
+  receive(from: number, { slot, ...messages }: memoryConsensus.ConsensusMessage, turn: Turn): void {
+    const { protocol } = this.#group;
+    if (protocol === 'raft' || from === this.#self) return;
+    const message = messages[protocol];
+    this.#call(slot, turn, (instance) =>
+      message === undefined ? instance.announce(from) : instance.receive(from, message, turn.now),
+    );
+  }
+
+  timer(slot: string, turn: Turn): void {
+    const value = this.#active.get(slot);
+    if (value === undefined) return;
+    if (this.#group.protocol === 'raft') this.#askEngine(slot, value, turn);
+    else this.#call(slot, turn, (instance) => instance.tick(turn.now));
+  }
+
+  outcome(slot: string, outcome: Outcome, { now, out }: Turn): void {
+    if (this.decision(slot) !== null) return;
+    if (outcome.status === 'done') this.engineProblem = null;
+    else this.engineProblem = outcome.status === 'refused' ? outcome.refusal.detail : outcome.detail;
+    if (outcome.status !== 'done' || typeof outcome.value !== 'string') return out.timer(SLOT_KEY + slot, now + ENGINE_RETRY_MS);
+    this.#save(slot, { decided: outcome.value }, out);
+    this.abandon(slot);
+  }
+
+  /** The first value that the engine commits under a key stays. */
+  #askEngine(slot: string, value: string | null, { now, out }: Turn): void {
+    const key = `memory/consensus/${slot}`;
+    out.perform(SLOT_KEY + slot, register({ key, value, isRead: value === null, replicasMin: this.#group.quorum }, now));
+  }
+
+  #call(slot: string, turn: Turn, use: (instance: Instance<Message>) => void): void {
+    this.#turn = turn;
+    const instance = this.#instances.get(slot) ?? this.#create(slot);
+    use(instance);
+    if (this.#active.has(slot)) turn.out.timer(SLOT_KEY + slot, instance.deadline);
+    if (instance.decided !== null) return this.abandon(slot);
+    this.#instances.set(slot, instance);
+    if (this.#instances.size <= this.#active.size + IDLE_MAX) return;
+    this.#instances.delete([...this.#instances.keys()].find((each) => !this.#active.has(each))!);
+  }
+
+  #create(slot: string): Instance<Message> {
+    const { protocol, members, quorum } = this.#group;
+    const saved: unknown = this.#states.get(slot) ?? null;
+    const environment: Environment<PaxosState | PbftState, Message> = {
+      size: members.length,
+      self: this.#self,
+      quorum,
+      random: () => this.#turn.ctx.random,
+      save: (state) => this.#save(slot, state as unknown as Json, this.#turn.out),
+      send: (to, message) => this.#send(to, { slot, [protocol]: message }, this.#turn),
+    };
+    if (protocol === 'paxos') return new Paxos(environment, saved as PaxosState | null);
+    // The slot's hash covers the group.
+    const bytesOf = (text: string): Uint8Array => utf8(`skein memory pbft 1 ${slot} ${text}`);
+    const sign = (text: string): string => base64(this.#crypto.sign(this.#keys.secretKey, bytesOf(text)));
+    const verify = (member: number, text: string, signature: string): boolean => {
+      const [key, bytes] = [members[member]?.key, fromBase64(signature)];
+      return key !== undefined && bytes !== null && this.#crypto.verify(fromHex(key)!, bytesOf(text), bytes);
+    };
+    return new Pbft({ ...environment, firstPrimary: firstPrimaryOf(this.#group, slot), sign, verify }, saved as PbftState | null);
+  }
+
+  #save(slot: string, state: Json, out: Turn['out']): void {
+    this.#states.set(slot, state);
+    out.put(SLOT_TABLE, slot, state);
+  }
+
+  #send(to: number, message: Omit<memoryConsensus.ConsensusMessage, 'group'>, { out }: Turn): void {
+    const { id, members } = this.#group;
+    const data = { group: id, ...message };
+    out.send({ contract: memoryConsensus.ConsensusEvent, data, audience: members[to]!.host, subject: memory.MEMORY_ROOM });
+  }
+}

@@ -1,0 +1,106 @@
+/** The consensus group of a memory: checks its definition, and keeps it in `memory/<name>.group` so that every process applies it. */
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { memoryConsensus } from '../../contracts/index.ts';
+import { InvalidOptionError, is, messageOf, type OptionRule, StorageError } from '../../kernel/index.ts';
+import { readCard } from './card.ts';
+import { byzantineQuorum, type Group, makeGroup, memberIndex } from './core/index.ts';
+import { MemoryRefused } from './errors.ts';
+import type { MemoryIdentity } from './keys.ts';
+import { hasMemory } from './location.ts';
+import { nameOf, readOrCreate } from './names.ts';
+import type { MemoryOptions } from './options.ts';
+
+const VERSION = 1;
+const PBFT_MEMBERS_MIN = 4;
+
+/** The memories that must agree before a universal memory counts. Every member needs the same values. */
+export interface ConsensusGroup {
+  /** `raft`: a JetStream cluster decides. `paxos`: the members decide. `pbft`: they decide even if fewer than a third of them lie. */
+  readonly protocol: 'raft' | 'paxos' | 'pbft';
+  /** The `card` of each member, including this one, in any order. At most 16, and for `pbft` at least 4. */
+  readonly members: readonly string[];
+  /** How many members must agree. Default and minimum: more than half; for `pbft`, 2f + 1 of 3f + 1. */
+  readonly quorum?: number;
+}
+
+export const aGroup: OptionRule = is.shape<ConsensusGroup>({
+  protocol: is.required(is.oneOf('raft', 'paxos', 'pbft')),
+  members: is.required(
+    is.listOf(
+      is.rule('a card, as printed by skein memory card', (value) => typeof value === 'string' && readCard(value) !== null),
+      1,
+      memoryConsensus.MEMBERS_MAX,
+    ),
+  ),
+  quorum: is.integer(1),
+});
+
+/** Why these members cannot form the group, or null. */
+export function groupProblem(protocol: ConsensusGroup['protocol'], size: number, quorum?: number): string | null {
+  if (size > memoryConsensus.MEMBERS_MAX)
+    return `a consensus group has at most ${memoryConsensus.MEMBERS_MAX} members, got ${size}`;
+  if (protocol === 'pbft' && size < PBFT_MEMBERS_MIN)
+    return `pbft needs at least ${PBFT_MEMBERS_MIN} members to tolerate a faulty one, got ${size}`;
+  const least = smallestQuorum(protocol, size);
+  if (quorum === undefined || (quorum >= least && quorum <= size)) return null;
+  return `the quorum of ${protocol} with ${size} members must be from ${least} to ${size}, got ${quorum}`;
+}
+
+/** The stored group, or null if the memory has none. */
+export function readGroup(home: string, name: string): Group | null {
+  const path = groupPath(home, name);
+  try {
+    const { version, ...stored } = JSON.parse(readFileSync(path, 'utf8')) as ConsensusGroup & { readonly version: unknown };
+    const problem = version === VERSION ? aGroup(stored, 'group') : `it has version ${String(version)}, not ${VERSION}`;
+    if (problem !== null) throw new Error(problem);
+    return groupOf(stored);
+  } catch (cause) {
+    if ((cause as NodeJS.ErrnoException).code === 'ENOENT') return null;
+    throw new StorageError(
+      `cannot read the consensus group in ${path} (${messageOf(cause)}): copy the file from another member`,
+      {
+        cause,
+      },
+    );
+  }
+}
+
+/** Stores the group on first use. Another group later is refused: its members would not know what this one has decided. */
+export function joinGroup(home: string, { name, address, keys }: MemoryIdentity, given: ConsensusGroup): Group {
+  const group = groupOf(given);
+  if (memberIndex(group, address, keys.publicKey) === -1)
+    throw new InvalidOptionError(`the members of the consensus group do not include this memory (${address}): add its own card`);
+  const stored = { version: VERSION, protocol: given.protocol, members: given.members, quorum: group.quorum };
+  readOrCreate(groupPath(home, name), () => `${JSON.stringify(stored, null, 2)}\n`);
+  const { id, protocol, members, quorum } = readGroup(home, name)!;
+  if (id === group.id) return group;
+  throw new MemoryRefused(
+    'invalid',
+    `the memory in ${home} already belongs to another consensus group (${protocol}, ${members.length} members, quorum ${quorum}), which cannot be changed: export its memories, and import them into a new group`,
+  );
+}
+
+/** The protocol and quorum of a memory's group, or null if it has none. Creates nothing. */
+export function storedGroup(options: MemoryOptions): (Pick<ConsensusGroup, 'protocol'> & { readonly quorum: number }) | null {
+  return options.host === undefined && !hasMemory(options.home) ? null : readGroup(options.home, options.host ?? nameOf(options));
+}
+
+export function groupPath(home: string, name: string): string {
+  return join(home, 'memory', `${name}.group`);
+}
+
+function groupOf({ protocol, members, quorum }: ConsensusGroup): Group {
+  const cards = members.map((each) => readCard(each)!);
+  const repeated = cards.find((card, i) => cards.findIndex(({ host, key }) => host === card.host || key === card.key) !== i);
+  const problem =
+    repeated === undefined
+      ? groupProblem(protocol, cards.length, quorum)
+      : `two members of the consensus group have the address or key of ${repeated.host}: list each memory once, and give each its own host name`;
+  if (problem !== null) throw new InvalidOptionError(problem);
+  return makeGroup(protocol, cards, quorum ?? smallestQuorum(protocol, cards.length));
+}
+
+function smallestQuorum(protocol: ConsensusGroup['protocol'], size: number): number {
+  return protocol === 'pbft' ? byzantineQuorum(size) : Math.floor(size / 2) + 1;
+}

@@ -1,0 +1,92 @@
+/** `skein memory vote`, `agreement` and `learn --consensus`: the commands that connect to the other members of a consensus group. */
+import { randomUUID } from 'node:crypto';
+import {
+  type Agreement,
+  CONSENSUS_MS_MAX,
+  type MemoryAccess,
+  openMemory,
+  personAgent,
+  storedGroup,
+} from '../../../features/memory/index.ts';
+import type { Outcome } from '../../../platform/index.ts';
+import { type Parsed, usage } from '../../shared/flags.ts';
+import type { ExitCode, Surface } from '../../shared/surface.ts';
+import { clean, symbol } from '../../shared/terminal.ts';
+import { durationOf } from '../mesh/instant.ts';
+import { optionsOf } from './group.ts';
+import { learnRequest } from './learn.ts';
+import { done, ID, noId } from './outcomes.ts';
+import type { Say } from './output.ts';
+import { refuseIfOpen, type Target, withMemory } from './targets.ts';
+
+interface Context {
+  readonly words: readonly string[];
+  readonly flags: Parsed;
+  readonly surface: Surface;
+  readonly say: Say;
+}
+
+export async function asMember(action: string, target: Target, context: Context): Promise<Outcome<ExitCode>> {
+  const { words, flags, surface, say } = context;
+  const group = storedGroup(target.options);
+  if (group === null)
+    return usage(`the memory in ${target.options.home} has no consensus group`, 'skein memory group paxos --member CARD ...');
+  const nats = flags.text('nats') ?? surface.env['SKEIN_NATS'] ?? '';
+  const member: Target = { ...target, options: { ...target.options, peers: 'machine', ...(nats === '' ? {} : { nats }) } };
+  if (action === 'vote') {
+    if (group.protocol === 'raft' && nats === '')
+      return usage('raft needs a JetStream cluster', 'skein memory vote --nats URL,URL,URL');
+    return vote(member, group.protocol, context);
+  }
+  const text = flags.text('timeout');
+  const timeoutMs = text === null ? undefined : durationOf(text);
+  if (timeoutMs === null || (timeoutMs ?? 0) > CONSENSUS_MS_MAX)
+    return usage(`--timeout ${text} is not a duration of at most ${CONSENSUS_MS_MAX / 60_000} minutes`, '--timeout 30s');
+  const wait = timeoutMs === undefined ? {} : { timeoutMs: Math.round(timeoutMs) };
+  const id = action === 'agreement' ? (words[0] ?? '') : flags.text('replaces');
+  if (id !== null && !ID.test(id)) return noId(id);
+  const report = async (opened: MemoryAccess, proposal: string): Promise<Outcome<ExitCode>> =>
+    done(printed(await opened.agreement(proposal, wait), say));
+  if (action === 'agreement') return withMemory(member, (opened) => report(opened, id!));
+  if ((flags.text('scope') ?? 'universal') !== 'universal')
+    return usage('--consensus applies only to the scope universal', 'leave out --scope');
+  const request = learnRequest(words, flags);
+  if (!request.ok) return request;
+  if (id !== null && request.value.subject === undefined)
+    return usage('--replaces requires --fact', "--fact 'refund limit = 200'");
+  const options = { idempotencyKey: randomUUID(), ...(id === null ? {} : { replaces: id }) };
+  return withMemory(member, async (opened) =>
+    report(opened, await opened.propose(request.value, options, personAgent(target.options.realm))),
+  );
+}
+
+/** Keeps the memory open, and so lets it vote, until a signal arrives. */
+async function vote(target: Target, protocol: string, { surface, say }: Context): Promise<Outcome<ExitCode>> {
+  await refuseIfOpen(target, 'vote');
+  const ended = Promise.withResolvers<Error | null>();
+  const unlisten = surface.onSignal(() => ended.resolve(null));
+  const stopTicking = surface.every(3_600_000, () => {}); // keeps the process alive
+  try {
+    const opened = await openMemory({ ...optionsOf(target), onFailed: ended.resolve });
+    const { address } = opened.identity;
+    say({ schema: 'skein.memory-voting.v1', protocol, address }, () => [`voting by ${protocol} as ${address}; Ctrl-C stops`]);
+    const failure = await ended.promise;
+    await opened.close();
+    if (failure !== null) throw failure;
+    return done(0);
+  } finally {
+    unlisten();
+    stopTicking();
+  }
+}
+
+function printed(agreement: Agreement, say: Say): ExitCode {
+  const { id, status, winner, detail } = agreement;
+  const next = status === 'lost' ? `add --replaces ${winner} to replace it` : `skein memory agreement ${id}`;
+  say({ schema: 'skein.memory-agreement.v1', ...agreement }, (style) =>
+    status === 'agreed'
+      ? [`${symbol(style, 'landed')} ${detail}`]
+      : [`${style.paint('alarm', 'skein:')} ${clean(detail)}`, `${style.paint('dim', 'next:')}  ${next}`],
+  );
+  return status === 'agreed' ? 0 : status === 'lost' ? 1 : 4;
+}

@@ -1,0 +1,74 @@
+/** `skein memory group`: makes memories the members of a consensus group. */
+import {
+  type ConsensusGroup,
+  groupProblem,
+  type MemoryOptions,
+  memoryTargets,
+  openMemory,
+  readCard,
+  storedGroup,
+} from '../../../features/memory/index.ts';
+import type { Outcome } from '../../../platform/index.ts';
+import { type Parsed, usage } from '../../shared/flags.ts';
+import type { ExitCode } from '../../shared/surface.ts';
+import { symbol } from '../../shared/terminal.ts';
+import { done } from './outcomes.ts';
+import type { Say } from './output.ts';
+import { refuseIfOpen, type Target, withMemory } from './targets.ts';
+
+const PROTOCOLS: readonly ConsensusGroup['protocol'][] = ['raft', 'paxos', 'pbft'];
+const HOST_NAME = /^\w[\w.-]{0,31}$/;
+const EXAMPLE = 'skein memory group paxos --member CARD --member CARD --member CARD';
+
+/** Every memory of this state directory that is among the members joins. A member that is a host name is created here. */
+export async function group(home: string, [word]: readonly string[], flags: Parsed, say: Say): Promise<Outcome<ExitCode>> {
+  const protocol = PROTOCOLS.find((each) => each === word);
+  if (protocol === undefined)
+    return usage(
+      `skein memory group requires a protocol: raft, paxos or pbft${word === undefined ? '' : `, not "${word}"`}`,
+      EXAMPLE,
+    );
+  const given = flags.all('member');
+  if (given.length === 0) return usage('skein memory group requires a --member for each member, including this one', EXAMPLE);
+  const wrong = given.find((each) => readCard(each) === null && !HOST_NAME.test(each));
+  if (wrong !== undefined)
+    return usage(`"${wrong.slice(0, 40)}" is neither a card nor a host name`, 'run skein memory card on that member');
+  const repeated = given.find((each, i) => given.indexOf(each) !== i);
+  if (repeated !== undefined) return usage(`the member "${repeated.slice(0, 60)}" is listed twice`, EXAMPLE);
+  const text = flags.text('quorum');
+  if (text !== null && !/^\d{1,9}$/.test(text)) return usage(`--quorum ${text} is not a number of members`, '--quorum 3');
+  const problem = groupProblem(protocol, given.length, text === null ? undefined : Number(text));
+  if (problem !== null) return usage(problem, 'skein help memory');
+
+  const existing = memoryTargets(home);
+  const members: string[] = [];
+  const local: Target[] = [];
+  /* oxlint-disable no-await-in-loop -- one memory is open at a time */
+  for (const each of given) {
+    const card = readCard(each);
+    const target =
+      card === null
+        ? (existing.find(({ options }) => options.host === each) ?? { options: { home, host: each }, stored: null })
+        : existing.find(({ stored }) => stored?.store.endsWith(`/${card.host.split('/')[1]}/store.db`) === true);
+    if (target !== undefined) await refuseIfOpen(target, 'group');
+    if (target !== undefined) local.push(target);
+    members.push(card === null ? await withMemory(target!, async (opened) => opened.card) : each);
+  }
+  if (local.length === 0)
+    return usage(`none of the members is a memory in ${home}`, 'add the card that skein memory card prints here');
+  const consensus = { protocol, members, ...(text === null ? {} : { quorum: Number(text) }) };
+  for (const target of local) await (await openMemory({ ...optionsOf(target), consensus, brief: true })).close();
+  /* oxlint-enable no-await-in-loop */
+  const { quorum } = storedGroup(local[0]!.options)!;
+  return done(
+    say({ schema: 'skein.memory-group.v1', protocol, quorum, members }, (style) => [
+      `${symbol(style, 'landed')} joined a ${protocol} group: ${quorum} of its ${members.length} members must agree`,
+      style.paint('dim', 'keep each member running with skein memory vote, then use skein memory learn --consensus'),
+    ]),
+  );
+}
+
+/** Opening a plain memory with a passphrase would encrypt it, as in `withMemory`. */
+export function optionsOf({ options, stored }: Target): MemoryOptions {
+  return options.host !== undefined && stored?.isEncrypted === false ? { ...options, passphrase: '' } : options;
+}

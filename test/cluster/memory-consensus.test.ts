@@ -1,0 +1,115 @@
+/** Consensus among `skein memory` processes with separate state directories and real NATS servers, some of which are killed. */
+import { copyFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { describe, expect, it, onTestFinished } from 'vitest';
+import { firstPrimaryOf, questionOf, slotOf } from '../../src/features/memory/core/consensus/group.ts';
+import { readGroup } from '../../src/features/memory/group-file.ts';
+import { connectMemory, openMemory } from '../../src/index.ts';
+import { openOperator } from '../../src/runtime/embedded/index.ts';
+import { scratchProject } from '../manual/examples.ts';
+import { hasNats, NatsServer } from '../runtime/nats/server.ts';
+
+const PATIENT = { timeout: 90_000, interval: 200 };
+
+async function machines(protocol, size, servers) {
+  onTestFinished(() => Promise.all(servers.map((each) => each.stop())));
+  const project = scratchProject({ env: { SKEIN_NATS: servers.map(({ url }) => url).join(',') } });
+  const homes = Array.from({ length: size }, (_, i) => join(project.directory, `machine-${i}`));
+  const members = [];
+  const seed = join(project.directory, 'realm.seed');
+  openOperator(seed);
+  for (const [i, home] of homes.entries()) {
+    const memory = await openMemory({ home, host: `m${i}`, agent: `agent:memory/owner-${i}` });
+    members.push(memory.card);
+    await memory.close();
+    copyFileSync(seed, join(home, 'realm.seed'));
+  }
+  for (const [i, home] of homes.entries())
+    await (await openMemory({ home, host: `m${i}`, consensus: { protocol, members } })).close();
+  const command = (i, args) => `exec skein memory ${args} --home ${homes[i]} --host m${i}`;
+  const voters = [];
+  return {
+    members,
+    homes,
+    group: readGroup(homes[0], 'm0'),
+    async skein(i, args) {
+      const { code, stdout, stderr } = await project.run(command(i, args));
+      expect(stdout, stderr).not.toBe('');
+      return { code, ...JSON.parse(stdout) };
+    },
+    vote: (i) => (voters[i] = project.start(command(i, 'vote'))).waitFor(/memory-voting/),
+    kill: (i) => voters[i].stop('SIGKILL'),
+    async recalled(i, text) {
+      const memory = await connectMemory({ home: homes[i], host: `m${i}` });
+      return (await memory.recall({ text }).finally(() => memory.close())).found.map((each) => each.text);
+    },
+  };
+}
+
+const fact = (subject, value, timeout = '90s') =>
+  `learn '${subject} is ${value}' --fact '${subject} = ${value}' --consensus --timeout ${timeout}`;
+
+async function expectOneWinner({ skein }, one, other) {
+  const results = await Promise.all([skein(one, fact('limit', 100)), skein(other, fact('limit', 200))]);
+  const [won, lost] = results.toSorted((a, b) => a.code - b.code);
+  expect([won, lost]).toMatchObject([
+    { code: 0, status: 'agreed' },
+    { code: 1, status: 'lost', winner: won.id },
+  ]);
+  return won === results[0] ? 'limit is 100' : 'limit is 200';
+}
+
+describe.skipIf(!hasNats)('with NATS, a consensus group of processes', { timeout: 300_000 }, () => {
+  it.for([
+    ['paxos', 3],
+    ['pbft', 4],
+  ])('decides by %s without its first primary, and waits without a quorum', async ([protocol, size]) => {
+    const all = await machines(protocol, size, [await NatsServer.start()]);
+    const { group, members, skein, vote, kill, recalled } = all;
+    await Promise.all(members.map((_, i) => vote(i)));
+    const slot = slotOf(group, questionOf({ subject: 'limit', relation: 'is' }), null);
+    const primary = members.findIndex((card) => card.includes(group.members[firstPrimaryOf(group, slot)].host));
+    const [one, other] = [...members.keys()].filter((i) => i !== primary);
+    await kill(primary);
+    const winner = await expectOneWinner(all, one, other);
+
+    await kill(other);
+    const stuck = await skein(one, fact('region', 'east', '1s'));
+    expect(stuck).toMatchObject({ code: 4, status: 'proposed', signers: [] });
+    expect(await recalled(one, 'region')).toEqual([]);
+
+    await kill(one);
+    await Promise.all([vote(one), vote(primary)]);
+    expect(await skein(one, `agreement ${stuck.id} --timeout 90s`)).toMatchObject({ code: 0, status: 'agreed' });
+    await expect.poll(() => recalled(primary, 'limit'), PATIENT).toEqual([winner]);
+  });
+
+  it('decides by Raft while two of three JetStream servers run', async () => {
+    const servers = await NatsServer.cluster(3);
+    const all = await machines('raft', 3, servers);
+    const { homes, skein, vote, recalled } = all;
+    // The servers elect a leader first.
+    const nats = servers.map(({ url }) => url).join(',');
+    const opens = () => openMemory({ home: homes[0], host: 'm0', nats }).then((memory) => memory.close(), String);
+    await expect.poll(opens, PATIENT).toBeUndefined();
+    await Promise.all([vote(0), vote(1)]);
+    await servers[0].kill();
+    const winner = await expectOneWinner(all, 0, 1);
+
+    await servers[1].kill();
+    const stuck = await skein(0, fact('region', 'east', '1s'));
+    expect(stuck).toMatchObject({ code: 4, status: 'proposed', signers: [] });
+    await Promise.all([servers[0].run(), servers[1].run()]);
+    expect(await skein(0, `agreement ${stuck.id} --timeout 90s`)).toMatchObject({ code: 0, status: 'agreed' });
+    await vote(2);
+    await expect.poll(() => recalled(2, 'limit'), PATIENT).toEqual([winner]);
+  });
+
+  it('refuses Raft on a single JetStream server', async () => {
+    const server = await NatsServer.start();
+    const { homes } = await machines('raft', 3, [server]);
+    const open = (nats) => openMemory({ home: homes[0], host: 'm0', nats });
+    await expect(open(server.url)).rejects.toThrow('needs that many running JetStream servers');
+    await expect(open({ servers: server.url, copies: 1 })).rejects.toThrow('has 1 replica, fewer than the quorum of 2');
+  });
+});
