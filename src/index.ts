@@ -143,6 +143,7 @@ export {
 } from './features/memory/card.ts';
 export { forgetMemory, rekeyMemory } from './features/memory/open.ts';
 export type { Consistency, Erasure, KeptMemory, MergeFunction, MergeResult } from './features/memory/index.ts';
+export type { Agreement, ConsensusGroup, ConsensusOptions } from './features/memory/index.ts';
 export { connectMemory, type MemoryConnection, type MemoryConnectionOptions } from './features/memory/connection.ts';
 export { MemoryImportError } from './features/memory/transfer/import.ts';
 export type {

@@ -150,6 +150,7 @@ const NUMBERS = [
   '550 memory.event.session.v1',
   '551 memory.intent.sync.v1',
   '552 memory.event.synced.v1',
+  '560 memory.event.consensus.v1',
   '570 memory.event.heard.v1',
   '571 memory.event.admitted.v1',
 ];

@@ -9,6 +9,7 @@ import * as host from './host.ts';
 import * as ledger from './ledger.ts';
 import * as marketdata from './marketdata.ts';
 import * as memory from './memory.ts';
+import * as consensus from './memory-consensus.ts';
 import * as sync from './memory-sync.ts';
 import * as mesh from './mesh.ts';
 import * as system from './system.ts';
@@ -170,6 +171,7 @@ export const CATALOGUE: readonly (readonly [number: number, contract: Contract])
   [550, sync.SessionEvent],
   [551, sync.SyncIntent],
   [552, sync.SyncedEvent],
+  [560, consensus.ConsensusEvent],
 
   [570, memory.HeardEvent],
   [571, memory.AdmittedEvent],

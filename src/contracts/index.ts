@@ -5,6 +5,7 @@ export * as inference from './inference.ts';
 export * as ledger from './ledger.ts';
 export * as marketdata from './marketdata.ts';
 export * as memory from './memory.ts';
+export * as memoryConsensus from './memory-consensus.ts';
 export * as memorySync from './memory-sync.ts';
 export * as mesh from './mesh.ts';
 export * as system from './system.ts';

@@ -256,6 +256,8 @@ export interface RecallSearch {
   /** Trust in authors, in thousandths; `*` for all others. */
   readonly trust: Readonly<Record<string, number>>;
   readonly now: number;
+  /** Leaves out proposals. Set in a consensus group. */
+  readonly isAgreedOnly?: boolean;
 }
 
 export const RECALL_ACTIVITY = 'memory.recall';

@@ -8,6 +8,7 @@ import { connectMemory, openMemory } from '../../src/index.ts';
 import { openOperator } from '../../src/runtime/embedded/index.ts';
 import { scratchProject } from '../manual/examples.ts';
 import { hasNats, NatsServer } from '../runtime/nats/server.ts';
+import { scaled } from '../seeds.ts';
 
 const PATIENT = { timeout: 90_000, interval: 200 };
 
@@ -32,16 +33,18 @@ async function machines(protocol, size, servers) {
     members,
     homes,
     group: readGroup(homes[0], 'm0'),
-    async skein(i, args) {
+    skein: async (i, args) => {
       const { code, stdout, stderr } = await project.run(command(i, args));
       expect(stdout, stderr).not.toBe('');
       return { code, ...JSON.parse(stdout) };
     },
     vote: (i) => (voters[i] = project.start(command(i, 'vote'))).waitFor(/memory-voting/),
     kill: (i) => voters[i].stop('SIGKILL'),
-    async recalled(i, text) {
+    recalled: async (i, text) => {
       const memory = await connectMemory({ home: homes[i], host: `m${i}` });
-      return (await memory.recall({ text }).finally(() => memory.close())).found.map((each) => each.text);
+      const { found } = await memory.recall({ text });
+      await memory.close();
+      return found.map((each) => each.text);
     },
   };
 }
@@ -60,29 +63,29 @@ async function expectOneWinner({ skein }, one, other) {
 }
 
 describe.skipIf(!hasNats)('with NATS, a consensus group of processes', { timeout: 300_000 }, () => {
-  it.for([
-    ['paxos', 3],
-    ['pbft', 4],
-  ])('decides by %s without its first primary, and waits without a quorum', async ([protocol, size]) => {
-    const all = await machines(protocol, size, [await NatsServer.start()]);
-    const { group, members, skein, vote, kill, recalled } = all;
-    await Promise.all(members.map((_, i) => vote(i)));
-    const slot = slotOf(group, questionOf({ subject: 'limit', relation: 'is' }), null);
-    const primary = members.findIndex((card) => card.includes(group.members[firstPrimaryOf(group, slot)].host));
-    const [one, other] = [...members.keys()].filter((i) => i !== primary);
-    await kill(primary);
-    const winner = await expectOneWinner(all, one, other);
+  it.for([['pbft', 4], ...scaled([], [['paxos', 3]])])(
+    'decides by %s without its first primary, and waits without a quorum',
+    async ([protocol, size]) => {
+      const all = await machines(protocol, size, [await NatsServer.start()]);
+      const { group, members, skein, vote, kill, recalled } = all;
+      await Promise.all(members.map((_, i) => vote(i)));
+      const slot = slotOf(group, questionOf({ subject: 'limit', relation: 'is' }), null);
+      const primary = members.findIndex((card) => card.includes(group.members[firstPrimaryOf(group, slot)].host));
+      const [one, other] = [...members.keys()].filter((i) => i !== primary);
+      await kill(primary);
+      const winner = await expectOneWinner(all, one, other);
 
-    await kill(other);
-    const stuck = await skein(one, fact('region', 'east', '1s'));
-    expect(stuck).toMatchObject({ code: 4, status: 'proposed', signers: [] });
-    expect(await recalled(one, 'region')).toEqual([]);
+      await kill(other);
+      const stuck = await skein(one, fact('region', 'east', '1s'));
+      expect(stuck).toMatchObject({ code: 4, status: 'proposed', signers: [] });
+      expect(await recalled(one, 'region')).toEqual([]);
 
-    await kill(one);
-    await Promise.all([vote(one), vote(primary)]);
-    expect(await skein(one, `agreement ${stuck.id} --timeout 90s`)).toMatchObject({ code: 0, status: 'agreed' });
-    await expect.poll(() => recalled(primary, 'limit'), PATIENT).toEqual([winner]);
-  });
+      await kill(one);
+      await Promise.all([vote(one), vote(primary)]);
+      expect(await skein(one, `agreement ${stuck.id} --timeout 90s`)).toMatchObject({ code: 0, status: 'agreed' });
+      await expect.poll(() => recalled(primary, 'limit'), PATIENT).toEqual([winner]);
+    },
+  );
 
   it('decides by Raft while two of three JetStream servers run', async () => {
     const servers = await NatsServer.cluster(3);

@@ -148,8 +148,16 @@ export const OPENERS: Readonly<Record<string, Opener>> = {
       buildContext: [{ tokens: 100, text: 'cache' }],
       say: [Note, note],
       federate: ['project', ['agent:memory/b']],
+      learnWithConsensus: [{ text: 'the cache is cold' }, { timeoutMs: 1 }],
+      agreement: ['0123456789abcdef.0', { timeoutMs: 1 }],
     },
-    omitted: { exportPage: 'internal', exportScopes: 'internal', importBatch: 'internal', serve: 'internal' },
+    omitted: {
+      exportPage: 'internal',
+      exportScopes: 'internal',
+      importBatch: 'internal',
+      propose: 'internal',
+      serve: 'internal',
+    },
   },
   connectMemory: {
     example: (home) => [{ home, agent: 'agent:memory/a', host: 'a' }],

@@ -117,7 +117,7 @@ const doors: Rule = {
 /** Programs and threads that start often, and how many files of ours each may load before it begins. */
 const STARTS: Readonly<Record<string, number>> = {
   'src/surfaces/cli/process.ts': 18, // every call of skein
-  'src/features/repo/open.ts': 145, // whatever asks about runs: status, verify, halt
+  'src/features/repo/open.ts': 146, // whatever asks about runs: status, verify, halt
   'src/runtime/embedded/warden/main.ts': 50,
   'src/runtime/embedded/store/commit-thread.ts': 52,
   'src/features/run/pure-functions.ts': 20,

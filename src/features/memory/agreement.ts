@@ -2,6 +2,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { memory, memorySync } from '../../contracts/index.ts';
 import { checkArgument, checkOptions, is, type OptionRules } from '../../kernel/index.ts';
+import type { Agreement, ConsensusOptions } from './consensus-options.ts';
 import { type Group, memberIndex, type MemoryQuestion, questionOf, REPLACES, type Standing } from './core/index.ts';
 import { MemoryRefused } from './errors.ts';
 import type { MemoryIdentity } from './keys.ts';
@@ -10,35 +11,11 @@ import type { MemoryRecords } from './records.ts';
 import type { MemoryRequests } from './requests.ts';
 import type { MemoryHost } from './shared/link.ts';
 
-export const CONSENSUS_MS = 10_000;
+const CONSENSUS_MS = 10_000;
 export const CONSENSUS_MS_MAX = 300_000; // below the time for which another process waits for a command
 const SPREAD_MS = 500;
 const POLL_MS = 2;
 const POLL_MS_MAX = 50;
-
-/** The options of `learnWithConsensus`. */
-export interface ConsensusOptions {
-  /** How long to wait for the quorum, in milliseconds, up to 300,000. Default: 10,000. */
-  readonly timeoutMs?: number;
-  /** The id of the agreed memory about the same subject that this one replaces. Without it, a subject is decided only once. */
-  readonly replaces?: string;
-  /** A repeated call with this key waits for the first call's proposal instead of competing with it. */
-  readonly idempotencyKey?: string;
-}
-
-/** Where a proposal stands, as far as this member knows. */
-export interface Agreement {
-  readonly id: string;
-  /** `agreed` and `lost` are final. A memory that is still `proposed` may be decided later. */
-  readonly status: 'agreed' | 'lost' | 'proposed';
-  /** If it lost: the id of the latest memory that was decided about its subject. */
-  readonly winner: string | null;
-  /** The addresses of the members that have signed it. */
-  readonly signers: readonly string[];
-  readonly quorum: number;
-  /** The status as a sentence. */
-  readonly detail: string;
-}
 
 const aTimeout = is.integer(0, CONSENSUS_MS_MAX);
 const RULES: OptionRules<ConsensusOptions> = {

@@ -18,7 +18,8 @@ import {
 import { LoadIntent } from './core/lazy-load.ts';
 import type { Contract } from '../../protocol/index.ts';
 import type { Metrics } from '../../runtime/embedded/index.ts';
-import { type Agreement, type ConsensusOptions, notAgreed, Proposals } from './agreement.ts';
+import { notAgreed, Proposals } from './agreement.ts';
+import type { Agreement, ConsensusOptions } from './consensus-options.ts';
 import { type Card, cardText } from './card.ts';
 import { type Consistency, consistentRecall } from './consistency.ts';
 import type { MemoryHost, StoreLink } from './shared/link.ts';

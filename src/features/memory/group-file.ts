@@ -2,8 +2,9 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { memoryConsensus } from '../../contracts/index.ts';
-import { InvalidOptionError, is, messageOf, type OptionRule, StorageError } from '../../kernel/index.ts';
+import { InvalidOptionError, messageOf, StorageError } from '../../kernel/index.ts';
 import { readCard } from './card.ts';
+import { aGroup, type ConsensusGroup } from './consensus-options.ts';
 import { byzantineQuorum, type Group, makeGroup, memberIndex } from './core/index.ts';
 import { MemoryRefused } from './errors.ts';
 import type { MemoryIdentity } from './keys.ts';
@@ -13,28 +14,6 @@ import type { MemoryOptions } from './options.ts';
 
 const VERSION = 1;
 const PBFT_MEMBERS_MIN = 4;
-
-/** The memories that must agree before a universal memory counts. Every member needs the same values. */
-export interface ConsensusGroup {
-  /** `raft`: a JetStream cluster decides. `paxos`: the members decide. `pbft`: they decide even if fewer than a third of them lie. */
-  readonly protocol: 'raft' | 'paxos' | 'pbft';
-  /** The `card` of each member, including this one, in any order. At most 16, and for `pbft` at least 4. */
-  readonly members: readonly string[];
-  /** How many members must agree. Default and minimum: more than half; for `pbft`, 2f + 1 of 3f + 1. */
-  readonly quorum?: number;
-}
-
-export const aGroup: OptionRule = is.shape<ConsensusGroup>({
-  protocol: is.required(is.oneOf('raft', 'paxos', 'pbft')),
-  members: is.required(
-    is.listOf(
-      is.rule('a card, as printed by skein memory card', (value) => typeof value === 'string' && readCard(value) !== null),
-      1,
-      memoryConsensus.MEMBERS_MAX,
-    ),
-  ),
-  quorum: is.integer(1),
-});
 
 /** Why these members cannot form the group, or null. */
 export function groupProblem(protocol: ConsensusGroup['protocol'], size: number, quorum?: number): string | null {

@@ -10,7 +10,7 @@ import { anEmbeddings, type Embeddings } from './embeddings.ts';
 import type { Similar } from './io/index.ts';
 import { checkedRules, guardedMerge, type MergeFunction } from './merge-functions.ts';
 import type { Sharing } from './shared/link.ts';
-import { aGroup, type ConsensusGroup } from './group-file.ts';
+import { aGroup, type ConsensusGroup } from './consensus-options.ts';
 import type { Unlearned } from './unlearned.ts';
 
 /** The options of `openMemory`. */

@@ -3,7 +3,7 @@ import { memory } from '../../../contracts/index.ts';
 import { ClosedError } from '../../../kernel/index.ts';
 import { eachRecord } from '../../../ports/index.ts';
 import type { Contract } from '../../../protocol/index.ts';
-import { ALONE, mayRead, type ScopeSettings, speakerOf, wholeName, wholeOf } from '../core/index.ts';
+import { ALONE, mayRead, REPLACES, type ScopeSettings, speakerOf, wholeName, wholeOf } from '../core/index.ts';
 import { MemoryRefused } from '../errors.ts';
 import type { MemoryRecords } from '../records.ts';
 import { type CheckedEntry, contentKey, entryOf, type MemoryEntry } from './entries.ts';
@@ -122,7 +122,8 @@ export class TransferStore {
       if (!scopes.includes(wholeOf(record.scope)) || !isExported(record)) continue;
       if (this.#isAgreedOnly && record.proposed) continue;
       const hasRevisions = record.contested && (record.object === null || (revised ??= this.#revisedFacts()).has(key));
-      const entry = entryOf(record, placeOf(wholeOf(record.scope), path), hasRevisions);
+      const links = record.links.filter(({ kind }) => kind !== REPLACES); // it names a decision of this group only
+      const entry = entryOf({ ...record, links }, placeOf(wholeOf(record.scope), path), hasRevisions);
       entries.push(entry);
       chars += JSON.stringify(entry).length;
       if (chars > PAGE_CHARS) return { entries, next: key };

@@ -27,7 +27,7 @@ const FAULTS: Readonly<Record<FaultClass, true>> = {
 export const MEMORY_AND_FLOWS: Commands = {
   memory: {
     usage:
-      '[learn | recall | import | export | sync | conflicts | resolve | share | accept | scopes | stats | gc | embed | forget | card | encrypt | seal | revoke | rekey | checkpoint | serve] [words...]',
+      '[learn | recall | import | export | sync | conflicts | resolve | share | accept | scopes | stats | gc | embed | forget | card | encrypt | seal | revoke | rekey | checkpoint | serve | group | vote | agreement] [words...]',
     argumentsMax: 1000,
     summary: 'Store, search and synchronize shared memory',
     description: [
@@ -60,6 +60,9 @@ export const MEMORY_AND_FLOWS: Commands = {
       ['revoke <card>', 'Remove a member from an encrypted `--scope`'],
       ['rekey', 'Rotate the on-disk encryption keys; `SKEIN_MEMORY_NEW_KEY` sets a new passphrase'],
       ['checkpoint [checkpoint]', "Print a checkpoint of a scope, or compare with another replica's"],
+      ['group <protocol>', 'Join a consensus group that decides universal memories by `raft`, `paxos` or `pbft`'],
+      ['vote', "Keep this member of a consensus group running, so that it can decide the others' proposals"],
+      ['agreement <id>', 'Wait for the outcome of a proposal; exits with 1 if it lost, and 4 without a quorum'],
     ],
     flags: {
       tag: { type: 'string', multiple: true, value: 'TAG', help: 'learn, import: add this tag; recall, export: filter by it' },
@@ -105,7 +108,27 @@ export const MEMORY_AND_FLOWS: Commands = {
         default: "by the file's extension",
       },
       force: { type: 'boolean', help: 'export: replace the file if it exists' },
-      member: { type: 'string', multiple: true, value: 'CARD', help: 'encrypt: a replica that can read the scope' },
+      member: {
+        type: 'string',
+        multiple: true,
+        value: 'CARD',
+        help: 'encrypt: a replica that can read the scope; group: a member, by its card or a host name in this state directory',
+      },
+      quorum: { type: 'string', value: 'N', help: 'group: how many members must agree', default: 'a majority; for pbft, 2f + 1' },
+      consensus: { type: 'boolean', help: 'learn: propose it to the consensus group, and wait as `agreement` does' },
+      replaces: { type: 'string', value: 'ID', help: 'learn --consensus: the agreed memory that this fact replaces' },
+      timeout: {
+        type: 'string',
+        value: 'TIME',
+        help: 'learn --consensus, agreement: how long to wait for a quorum',
+        default: '10s',
+      },
+      nats: {
+        type: 'string',
+        value: 'URL',
+        help: 'learn --consensus, agreement, vote: NATS servers that connect the members',
+        default: 'SKEIN_NATS, or else only this state directory',
+      },
       relay: {
         type: 'string',
         multiple: true,

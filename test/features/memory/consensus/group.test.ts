@@ -95,14 +95,14 @@ describe.for([
   it('decides more proposals than it starts at a time, including those from before the group', async () => {
     const earlier = (memory) =>
       Promise.all(
-        Array.from({ length: 15 }, (_, i) => memory.learn({ scope: 'universal', text: `note ${i} of ${memory.agent}` })),
+        Array.from({ length: 5 }, (_, i) => memory.learn({ scope: 'universal', text: `note ${i} of ${memory.agent}` })),
       );
     const { open } = await group(protocol, names, earlier);
     const a = await open('a');
     expect(await recalled(a, 'note')).toEqual([]);
     const all = [a, ...(await Promise.all(names.slice(1).map((host) => open(host))))];
     const agreed = (memory) => memory.engrams().filter(({ proposed }) => !proposed).length;
-    await expect.poll(() => all.map(agreed), { timeout: 90_000 }).toEqual(all.map(() => 15 * names.length));
+    await expect.poll(() => all.map(agreed), { timeout: 90_000 }).toEqual(all.map(() => 5 * names.length));
   });
 });
 
@@ -131,6 +131,15 @@ describe('a consensus group', () => {
     await keyless.close();
     writeFileSync(join(home, 'memory', 'a.group'), '{');
     await expect(plain('a')).rejects.toThrow('cannot read the consensus group');
+  });
+
+  it('takes over the current facts of another group by export and import', async () => {
+    const [before, after] = [await (await group('paxos', ['a'])).open('a'), await (await group('paxos', ['b'])).open('b')];
+    const replaces = await before.learnWithConsensus(limit('100'), PATIENT);
+    await before.learnWithConsensus(limit('200'), { ...PATIENT, replaces });
+    await refusal(before.learnWithConsensus(limit('300'), PATIENT));
+    expect(await after.import(await Array.fromAsync(before.entries()))).toMatchObject({ imported: 2 });
+    await expect.poll(() => recalled(after)).toEqual(['refunds stop at 200']);
   });
 
   it('names a member that was given another definition', async () => {

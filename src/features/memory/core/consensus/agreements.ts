@@ -19,7 +19,7 @@ const PENDING_TABLE = 'consensus-pending';
 const GROUP_TABLE = 'consensus-group';
 const JOIN_KEY = 'consensus/join';
 const MEMORY_KEY = 'consensus/memory/';
-const ACTIVE_MAX = 32; // slots that this member starts at a time; the others wait for their turn
+const ACTIVE_MAX = 8; // slots that this member starts at a time: with more, a busy machine misses PBFT's view timeouts
 const INQUIRE_MS: Millis = 2000;
 
 /** What a member knows of one proposal. */
@@ -161,7 +161,7 @@ export class Agreements implements Part {
   #consider(id: string, turn: Turn): void {
     const found = this.#find(id);
     if (found === null || !this.#isMember) return this.#finish(id, turn);
-    const { scope, proposal } = found;
+    const { scope, engram, proposal } = found;
     const { question, replaces, statement } = proposal;
     const chain = replaces === null ? [] : this.chain(question);
     if (replaces !== null && !chain.includes(replaces)) {
@@ -173,7 +173,8 @@ export class Agreements implements Part {
     }
     const slot = slotOf(this.#group, question, replaces);
     const decided = this.#slots.decision(slot);
-    if (decided === null) {
+    // An archived memory does not compete, or an import of a fact's history could decide on an old value.
+    if (decided === null && !engram.archived) {
       this.#wait(id, slot, turn);
       if (this.#slots.isActive(slot) || this.#slots.activeCount < ACTIVE_MAX) this.#start(slot, turn);
       else this.#queued.add(slot);

@@ -14,6 +14,7 @@ export const SLOT_TABLE = 'consensus-slot';
 /** Starts the keys of a slot's timer and activity. */
 export const SLOT_KEY = 'consensus/slot/';
 const IDLE_MAX = 1024; // instances that only other members have spoken of; dropping one is like restarting it
+const VERIFIED_MAX = 4096;
 const ENGINE_RETRY_MS: Millis = 500;
 
 type Message = memoryConsensus.PaxosMessage | memoryConsensus.PbftMessage;
@@ -29,6 +30,8 @@ export class Slots {
   readonly #instances: Map<string, Instance<Message>> = new Map();
   /** The slots that this replica is trying to decide, each with its first candidate. */
   readonly #active: Map<string, string> = new Map();
+  /** The same signatures recur in every certificate of a view change. */
+  readonly #verified: Set<string> = new Set();
   /** The turn in which an instance is being called. */
   #turn!: Turn;
 
@@ -135,8 +138,13 @@ export class Slots {
     const bytesOf = (text: string): Uint8Array => utf8(`skein memory pbft 1 ${slot} ${text}`);
     const sign = (text: string): string => base64(this.#crypto.sign(this.#keys.secretKey, bytesOf(text)));
     const verify = (member: number, text: string, signature: string): boolean => {
+      const name = `${slot} ${member} ${signature} ${text}`;
+      if (this.#verified.has(name)) return true;
       const [key, bytes] = [members[member]?.key, fromBase64(signature)];
-      return key !== undefined && bytes !== null && this.#crypto.verify(fromHex(key)!, bytesOf(text), bytes);
+      if (key === undefined || bytes === null || !this.#crypto.verify(fromHex(key)!, bytesOf(text), bytes)) return false;
+      if (this.#verified.size >= VERIFIED_MAX) this.#verified.clear();
+      this.#verified.add(name);
+      return true;
     };
     return new Pbft({ ...environment, firstPrimary: firstPrimaryOf(this.#group, slot), sign, verify }, saved as PbftState | null);
   }

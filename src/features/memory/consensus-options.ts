@@ -1,0 +1,50 @@
+/** The public types of consensus, and the check of the option that defines a group. */
+import { memoryConsensus } from '../../contracts/index.ts';
+import { is, type OptionRule } from '../../kernel/index.ts';
+import { readCard } from './card.ts';
+
+/** The memories that must agree before a universal memory counts. Every member needs the same values. */
+export interface ConsensusGroup {
+  /** `raft`: a JetStream cluster decides. `paxos`: the members decide. `pbft`: they decide even if fewer than a third of them lie. */
+  readonly protocol: 'raft' | 'paxos' | 'pbft';
+  /** The `card` of each member, including this one, in any order. At most 16, and for `pbft` at least 4. */
+  readonly members: readonly string[];
+  /** How many members must agree. Default and minimum: more than half; for `pbft`, 2f + 1 of 3f + 1. */
+  readonly quorum?: number;
+}
+
+export const aGroup: OptionRule = is.shape<ConsensusGroup>({
+  protocol: is.required(is.oneOf('raft', 'paxos', 'pbft')),
+  members: is.required(
+    is.listOf(
+      is.rule('a card, as printed by skein memory card', (value) => typeof value === 'string' && readCard(value) !== null),
+      1,
+      memoryConsensus.MEMBERS_MAX,
+    ),
+  ),
+  quorum: is.integer(1),
+});
+
+/** The options of `learnWithConsensus`. */
+export interface ConsensusOptions {
+  /** How long to wait for the quorum, in milliseconds, up to 300,000. Default: 10,000. */
+  readonly timeoutMs?: number;
+  /** The id of the agreed memory about the same subject that this one replaces. Without it, a subject is decided only once. */
+  readonly replaces?: string;
+  /** A repeated call with this key waits for the first call's proposal instead of competing with it. */
+  readonly idempotencyKey?: string;
+}
+
+/** Where a proposal stands, as far as this member knows. */
+export interface Agreement {
+  readonly id: string;
+  /** `agreed` and `lost` are final. A memory that is still `proposed` may be decided later. */
+  readonly status: 'agreed' | 'lost' | 'proposed';
+  /** If it lost: the id of the latest memory that was decided about its subject. */
+  readonly winner: string | null;
+  /** The addresses of the members that have signed it. */
+  readonly signers: readonly string[];
+  readonly quorum: number;
+  /** The status as a sentence. */
+  readonly detail: string;
+}

@@ -1,0 +1,17 @@
+/** The examples of docs/guides/memory-consensus.md, as a reader runs them. */
+import { expect, it } from 'vitest';
+import { blockOf, blocksOf, scratchProject } from './examples.ts';
+
+const page = blocksOf('docs/guides/memory-consensus.md');
+
+it('agrees on the first fact, and tells the second that it lost', async () => {
+  const { code, stdout, stderr } = await scratchProject().run(blockOf(page, { heading: 'Try it on one machine' }));
+  expect(code, stdout + stderr).toBe(0);
+  expect(stdout).toMatch(/"status": "agreed".*"status": "lost".*exit code 1.*"text": "refunds stop at 100"/s);
+  expect(stdout).not.toContain('refunds stop at 200');
+});
+
+it('agree.ts names the winner', async () => {
+  const { stdout, stderr } = await scratchProject({ files: page }).run('node agree.ts');
+  expect(stdout, stderr).toBe('lost true\n');
+});
