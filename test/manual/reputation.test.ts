@@ -1,6 +1,7 @@
 import { existsSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
+import { openFleet } from '../../src/index.ts';
 import { blockOf, blocksOf, type Project, scratchProject } from './examples.ts';
 
 async function json(project: Project, command: string, code = 0) {
@@ -52,6 +53,26 @@ describe('the guide to reputation', () => {
     project.write({ 'skein.yaml': project.read('skein.yaml').replace('echo done', 'echo finished') });
     expect(await json(project, 'skein agents show careful')).toMatchObject({ otherAttempts: 1, reputation: { attempts: 0 } });
     expect((await json(project, 'skein agents reset nobody', 2)).what).toContain('nobody');
+  }, 120_000);
+
+  it('gives a session the standings from other runs, and a run that was resumed with new ones still verifies', async ({
+    annotate,
+  }) => {
+    await annotate('starts runs');
+    const project = scratchProject({ git: true, files: { 'readme.txt': 'a\n' } });
+    project.write(blocksOf('docs/guides/reputation.md'));
+    project.commit();
+    const opened = await openFleet(project.directory);
+    const standing = async (run: string) => (await opened.value.read(run)).value.view.run.spec.agents[0].standing;
+    const start = "skein run -m 'Write (claims: a.txt) (capabilities: docs)' --agent hasty --max-attempts 1";
+    await json(project, start, 1);
+    await json(project, start, 1);
+    const once = { failures: 1000, capabilities: [{ name: 'docs', successes: 0, failures: 1000 }], meanCost: 50_000 };
+    expect([await standing('1'), await standing('2')]).toMatchObject([undefined, once]);
+    await json(project, 'skein resume 1', 1);
+    expect(await standing('1')).toMatchObject(once);
+    await json(project, 'skein verify 1');
+    expect((await json(project, 'skein agents show hasty')).reputation).toMatchObject({ attempts: 3, failures: 2 });
   }, 120_000);
 });
 

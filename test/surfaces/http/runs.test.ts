@@ -51,6 +51,7 @@ describe('a run over HTTP', { timeout: 240_000 }, () => {
     expect((await get('/held-changes')).items).toMatchObject([
       { run: '1', task: 'ci', reasons: [{ kind: 'ci' }, { kind: 'unreadable' }] },
     ]);
+    expect((await get('/coding-agents')).items).toMatchObject([{ reputation: { attempts: 1, failures: 1 } }]);
     expect((await get('/runs/1/tasks/broken')).attempts).toMatchObject([
       { outcome: 'refused', verdicts: [{ status: 'red' }], violations: [expect.anything()] },
     ]);

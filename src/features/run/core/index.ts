@@ -5,7 +5,7 @@ export { hashOfRecords, hashOfRequest } from './record-hash.ts';
 export { judge } from './landing/landing-rule.ts';
 export { screen, type Change, needsContent, type Screening } from './screening/screen.ts';
 export { commitMessage, templateProblem, verdictText } from './landing/commit-message.ts';
-export { verdictOf } from './attempt-verdict.ts';
+export { isOutage, verdictOf } from './attempt-verdict.ts';
 export { clip } from './record-size.ts';
 export { withStandings } from './standings.ts';
 export { flagChange } from './screening/screen.ts';

@@ -1,7 +1,7 @@
 /** Reduces the records of a run to what they show about its agents. Pure. */
 import type { work } from '../../../contracts/index.ts';
 import { sha256Hex } from '../../../kernel/index.ts';
-import { verdictOf } from '../core/attempt-verdict.ts';
+import { isOutage, verdictOf } from '../core/attempt-verdict.ts';
 import { commitMessage } from '../core/landing/commit-message.ts';
 import type { RunView } from '../types.ts';
 import { isCapability } from './card.ts';
@@ -59,7 +59,7 @@ export function historyOf({ run, tasks }: RunView): RunHistory {
     const [tried, failed] = [new Set<string>(), new Set<string>()];
     return task.attempts.flatMap((attempt): AttemptHistory[] => {
       const { agent, outcome, cost } = attempt;
-      const verdict = verdictOf(attempt);
+      const verdict = isOutage(attempt) ? null : verdictOf(attempt);
       if (verdict === null && outcome !== 'outscored') return [];
       const entry: AttemptHistory = {
         id: attemptId(run, task, attempt),

@@ -33,6 +33,8 @@ describe('reputation', () => {
       { outcome: 'refused', violations: [{ rule: 'check-could-not-run', detail: '' }] },
       { outcome: 'refused', violations: [{ rule: 'empty-change', detail: '' }], filesTotal: 1 },
       { outcome: 'agent-failed', failure: "the agent's command exited with 127: not found" },
+      { outcome: 'agent-failed', failure: "the agent's command exited with 1: Cannot connect to API: connect ECONNREFUSED" },
+      { outcome: 'refused', failure: "the agent's process was killed by a signal" },
     ];
     expect(scored([taskOf('a', [...excused, {}])]).claude).toMatchObject({ attempts: 1, successes: 1, failures: 0 });
   });

@@ -3,7 +3,7 @@
  * A decision moves it to the directory of another state. Only `acceptSkill` writes into the repository.
  */
 import { existsSync } from 'node:fs';
-import { mkdir, readdir, readFile, rename, writeFile } from 'node:fs/promises';
+import { mkdir, readdir, readFile, rename, rmdir, writeFile } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
 import { refuse } from '../../../platform/problem.ts';
 import type { Outcome } from '../../../platform/types.ts';
@@ -128,6 +128,7 @@ export function rejectSkill(site: LessonSite, skill: Skill): Promise<Outcome<nul
 async function move(site: LessonSite, { name, path }: Skill, state: Skill['state']): Promise<void> {
   await mkdir(dirname(pathOf(site, state, name)), { recursive: true, mode: 0o700 });
   await rename(path, pathOf(site, state, name));
+  await rmdir(dirname(path)).catch(() => {}); // it stays if an editor left a file in it
 }
 
 function pathOf({ places }: LessonSite, state: Skill['state'], name: string): string {

@@ -2,6 +2,7 @@
 import { INBOX_ROUTES } from './inbox.ts';
 import { ME_ROUTES } from '../access/me.ts';
 import type { Route } from '../route.ts';
+import { CODING_AGENT_ROUTES } from './coding-agents.ts';
 import { EVENT_ROUTES } from './events.ts';
 import { FLEET_ROUTES } from './fleets.ts';
 import { FLEET_MESSAGE_ROUTES } from './fleets-messages.ts';
@@ -26,5 +27,6 @@ export const ROUTES: readonly Route[] = [
   ...RECORD_ROUTES,
   ...ME_ROUTES,
   ...MESH_ROUTES,
+  ...CODING_AGENT_ROUTES,
   ...RUN_ROUTES,
 ];
