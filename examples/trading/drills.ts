@@ -30,13 +30,13 @@ export async function sendRogueOrder({ desk, operators, say }: Stage, { date, ba
   const terms = { size: '1000000', notional: 40_000_000, decisionPrice: bar.close, newSymbol: false };
   try {
     await desk.call(Order, { id: 'rogue', side: 'BUY', ...terms, decidedOn: date, date, bar });
-    return false;
   } catch (error) {
     if (!(error instanceof MessageFailedError)) throw error;
-    say('The policy denied an order for 40,000,000 that did not come from the portfolio.');
   }
-  for (const { key, type } of await desk.deadLetters()) if (type === Order.type) await operators.skein('dlq', 'drop', key);
-  return true;
+  const denied = (await desk.deadLetters()).filter(({ detail }) => detail.includes('only-the-portfolio-orders'));
+  for (const { key } of denied) await operators.skein('dlq', 'drop', key);
+  if (denied.length > 0) say('The policy denied an order for 40,000,000 that did not come from the portfolio.');
+  return denied.length > 0;
 }
 
 /** Retries what the compliance agent gave up on. Returns how many dead letters that was. */

@@ -3,7 +3,7 @@ import { StoreError } from '../../../ports/store.ts';
 import { bodyOf, type ReadEntry, readEntry } from '../search.ts';
 import type { LedgerSource } from '../sources.ts';
 import type { FleetLedgers } from '../types.ts';
-import { eventOf, type LedgerEvent } from './events.ts';
+import { eventOf, isTime, type LedgerEvent } from './events.ts';
 import { HaltTracker } from './halt-tracker.ts';
 import { plusOne } from './tally.ts';
 import type { Citation, Counted, EventKind, Period, Postmortem, TimelineRow } from './types.ts';
@@ -142,7 +142,8 @@ async function* read(reader: Reader): AsyncGenerator<ReadEntry> {
     const end = reader.end ?? source.length();
     for (let from = 0; from < end; from += BATCH) {
       const count = Math.min(BATCH, end - from);
-      const entries = (await source.read(from, count)).flatMap((entry) => readEntry(source.name, entry) ?? []);
+      const stored = await source.read(from, count);
+      const entries = stored.flatMap((entry) => readEntry(source.name, entry) ?? []).filter(({ at }) => isTime(at));
       reader.unreadable += count - entries.length;
       yield* entries;
     }

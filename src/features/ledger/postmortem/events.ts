@@ -30,7 +30,7 @@ export function eventOf(entry: ReadEntry, body: Body, previousAt: number | null)
       return { kind: 'restart', text: `The host started again (incarnation ${show(body['incarnation'])})${gap}.` };
     }
     case 'halt':
-      return haltEvent(body as unknown as HaltRecord);
+      return isHaltRecord(body) ? haltEvent(body) : null;
     case 'input.refused':
       return refusalEvent(body);
     case 'activity.outcome':
@@ -49,6 +49,16 @@ export function eventOf(entry: ReadEntry, body: Body, previousAt: number | null)
     default:
       return null;
   }
+}
+
+export function isTime(value: unknown): boolean {
+  return typeof value === 'number' && !Number.isNaN(new Date(value).getTime());
+}
+
+/** A user's own actor can write entries of any kind, and a ledger that fails verification can hold anything. */
+function isHaltRecord(body: Body): body is Body & HaltRecord {
+  const hasTexts = ['state', 'scope', 'by', 'reason'].every((field) => typeof body[field] === 'string');
+  return hasTexts && typeof body['epoch'] === 'number' && isTime(body['at']);
 }
 
 /** A record that neither halts nor ends a halt is a confirmation, a stage or a change of operators. */
