@@ -21,6 +21,8 @@ const IMPACT: readonly (readonly [EventKind, string])[] = [
 
 export function formatPostmortem(subject: string | null, postmortem: Postmortem): readonly string[] {
   const { period, verified, ledgers } = postmortem;
+  const unread = ledgers.reduce((sum, { unreadable }) => sum + unreadable, 0);
+  const gap = `**This account may be incomplete:** ${plural(unread, 'entry is', 'entries are')} pruned, erased or encrypted.`;
   return [
     `# Post-mortem${subject === null ? '' : `: ${/^\d+$/.test(subject) ? 'run ' : ''}${text(subject)}`}`,
     '',
@@ -28,8 +30,9 @@ export function formatPostmortem(subject: string | null, postmortem: Postmortem)
       ? 'The ledgers have no readable entry in this period.'
       : `From ${iso(period.first.at)} (${cite(period.first)}) to ${iso(period.last.at)} (${cite(period.last)}).`,
     verified
-      ? `${ledgers.length === 1 ? 'The ledger' : `All ${ledgers.length} ledgers`} passed verification.`
+      ? `${ledgers.length === 1 ? 'The ledger' : `The ${ledgers.length} ledgers`} passed verification.`
       : '**Verification failed, so the statements below cannot be relied on.** See Evidence.',
+    ...(unread === 0 ? [] : [gap]),
     ...(period === null ? [] : [...formatImpact(postmortem), ...formatHalts(postmortem), ...formatTimeline(postmortem)]),
     ...formatEvidence(postmortem),
     ...section('Root cause and follow-up', [
@@ -81,7 +84,9 @@ function formatTimeline({ timeline, omitted }: Postmortem): readonly string[] {
   if (timeline.length === 0) return section('Timeline', ['The period has no event besides completed work.']);
   const rows = timeline.map((row) => {
     const more =
-      row.count === 1 ? '' : ` And ${row.count - 1} more of this kind in the next ${formatDuration(row.last.at - row.first.at)}.`;
+      row.count === 1
+        ? ''
+        : ` (and ${row.count - 1} more of this kind in the next ${formatDuration(row.last.at - row.first.at)})`;
     return [iso(row.first.at), row.kind, text(row.text) + more, citeRange(row)];
   });
   const rest = `${plural(omitted, 'later event')} did not fit, and ${omitted === 1 ? 'is' : 'are'} counted under Impact. Narrow the period with \`--since\` and \`--until\`.`;
