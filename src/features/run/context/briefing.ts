@@ -46,13 +46,7 @@ export async function overviewOf(objects: GitObjects, commit: string, mapChars: 
 async function changesSince(objects: GitObjects, { run, attempt }: NonNullable<work.AgentPayload['commits']>): Promise<string> {
   if (run === attempt) return '';
   const [versions = []] = await objects.changes([attempt], run);
-  const change = await describeChange(
-    objects,
-    versions.filter(({ path }) => !isCredentialFile(path)),
-  );
-  const files = change.files.filter(
-    ({ path, status }) => status !== 'modified' || change.signatures.some((each) => each.path === path),
-  );
-  const lines = changeLines({ ...change, files });
+  const shown = versions.filter(({ path }) => !isCredentialFile(path));
+  const lines = changeLines(await describeChange(objects, shown, true));
   return lines.length === 0 ? '' : ['Changes that have landed since the repository map was made:', ...lines].join('\n');
 }

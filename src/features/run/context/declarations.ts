@@ -21,6 +21,8 @@ const SIGNATURE_CHARS_MAX = 240;
 const SIGNATURE_LINES_MAX = 20;
 const KEYWORD = /^(?:if|else|for|while|switch|catch|return|function|await|new|throw|sizeof|super|defined)$/;
 
+/** A string with the `=` before it. The quote of a Rust lifetime starts none. */
+const QUOTED = /(=\s*[a-z]?|)(["`]|(?<!&)'(?!\w+[>,:][ ('>]))((?:\\.|(?!\2)[^\\\n])*)\2/g;
 const SCRIPT_KIND = String.raw`(?:function\*?|class|interface|type|enum|namespace)`;
 const JVM_MODIFIERS = String.raw`(?:(?:public|internal|protected|open|abstract|final|sealed|static|data|partial|case|enum|inline|suspend|override|async|readonly) )*`;
 const LANGUAGES: readonly Language[] = [
@@ -78,7 +80,7 @@ export function declarationsOf(path: string, text: string): Declaration[] {
   const language = LANGUAGES.find(({ files }) => files.test(path));
   if (language === undefined) return [];
   const isScript = language === LANGUAGES[0];
-  const top = isScript && !/^export /m.test(text) ? [...language.top, UNEXPORTED] : language.top;
+  const top = isScript && !/^\uFEFF?export /m.test(text) ? [...language.top, UNEXPORTED] : language.top;
   const lines = text.replace(/^\uFEFF/, '').split(/\r?\n/);
   const found: Declaration[] = [];
   // A call in a script's function is indented like a method, so methods count only at the first indentation of a type.
@@ -93,25 +95,31 @@ export function declarationsOf(path: string, text: string): Declaration[] {
     const member = isScript && !(isInType && indent === memberIndent) ? undefined : language.member?.exec(line)?.[1];
     const declared = name ?? member;
     if (declared === undefined || KEYWORD.test(declared)) continue;
-    found.push({ name: declared, signature: signatureAt(lines, at), isMember: name === undefined });
+    found.push({
+      name: declared,
+      signature: signatureAt(lines, at, /\.pyi?$/.test(path) && /^\s*(?:async|def|class) /.test(line) ? ':' : '{=;\n'),
+      isMember: name === undefined,
+    });
   }
   return found;
 }
 
-/** Up to the first `{`, `=`, `;`, comment or line end outside brackets. Quoted default values are blanked. */
-function signatureAt(lines: readonly string[], at: number): string {
+/** Up to the first of `ends` outside brackets, without comments. Strings are blanked, except a word that is a literal type. */
+function signatureAt(lines: readonly string[], at: number, ends: string): string {
   const text = lines
     .slice(at, at + SIGNATURE_LINES_MAX)
     .map((line) => line.slice(0, LINE_CHARS_MAX))
     .join('\n')
-    .replaceAll(/(=\s*[a-z]?)(["'`])(?:\\.|(?!\2)[^\\\n])*\2?/g, '$1$2…$2')
+    .replaceAll(QUOTED, (all, before: string, quote: string, value: string) =>
+      before === '' && /^[a-z-]{0,16}$/i.test(value) ? all : `${before}${quote}…${quote}`,
+    )
     .replaceAll(/\/\*[^]*?\*\/|(?:^|\s)(?:\/\/|# ).*/g, '');
   const isFunctionValue = /^[^(=\n]*= ?(?:async )?(?:function\b|\([^()]*\)(?:: [^=\n]+)? ?=>)/.test(text);
   let [depth, end, skips] = [0, 0, isFunctionValue ? 1 : 0];
   for (; end < text.length; end++) {
     const char = text[end]!;
     if (depth === 0 && char === '=' && skips-- > 0) continue;
-    if (depth === 0 && '{=;\n'.includes(char)) break;
+    if (depth === 0 && ends.includes(char)) break;
     if ('([{'.includes(char) || (char === '<' && /\w/.test(text[end - 1] ?? '') && text.includes('>', end))) depth += 1;
     else if (')]}'.includes(char) || (char === '>' && !'=-'.includes(text[end - 1]!))) depth = Math.max(0, depth - 1);
   }

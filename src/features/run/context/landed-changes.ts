@@ -5,6 +5,7 @@ import type { WorkTable } from '../activity-options.ts';
 import { declarationsOf, hasDeclarations } from './declarations.ts';
 import { type FileVersions, GitObjects } from './git-objects.ts';
 
+const SOURCES_MAX = 500; // further files are listed or counted without their signatures
 const FILES_CHARS_MAX = 2_500;
 const SIGNATURES_CHARS_MAX = 4_000;
 const ENTRY_CHARS = 40; // of an entry's field names and status
@@ -25,29 +26,40 @@ export function describingChanges(land: WorkTable['work.land']): WorkTable['work
   };
 }
 
-/** Source files come first. What exceeds the limits is counted; the signatures of an omitted file are not looked for. */
-export async function describeChange(objects: GitObjects, all: readonly FileVersions[]): Promise<work.LandedChange> {
-  const ordered = all.toSorted((a, b) => Number(hasDeclarations(b.path)) - Number(hasDeclarations(a.path)));
-  const files = within(FILES_CHARS_MAX, ordered, ({ path }) => path.length);
-  const sources = files.filter(({ path }) => hasDeclarations(path));
+/**
+ * Files whose declarations changed come first, and what exceeds the limits is counted. With `onlyOutline`, a modified file is left out
+ * when it is known to declare the same as before.
+ */
+export async function describeChange(
+  objects: GitObjects,
+  all: readonly FileVersions[],
+  onlyOutline = false,
+): Promise<work.LandedChange> {
+  const sources = all.filter(({ path }) => hasDeclarations(path)).slice(0, SOURCES_MAX);
   const texts = await objects.texts(sources.flatMap(({ before, after }) => [before ?? [], after ?? []].flat()));
-  const found: work.ChangedSignature[] = [];
+  const found = new Map<string, work.ChangedSignature[]>();
   for (const { path, before, after } of sources) {
     const [was, now] = [before, after].map((blob) => (blob === null ? '' : texts.get(blob)));
-    if (was !== undefined && now !== undefined) found.push(...changedSignatures(path, was, now));
+    if (was !== undefined && now !== undefined) found.set(path, changedSignatures(path, was, now));
     // oxlint-disable-next-line no-await-in-loop -- the host goes on between two files
     await nextTurn();
   }
-  const signatures = within(SIGNATURES_CHARS_MAX, found, ({ path, signature }) => path.length + signature.length);
+  const isSame = ({ path, status }: FileVersions): boolean =>
+    status === 'modified' && (!hasDeclarations(path) || found.get(path)?.length === 0);
+  const rank = (file: FileVersions): number => ((found.get(file.path)?.length ?? 0) > 0 ? 0 : isSame(file) ? 2 : 1);
+  const ordered = all.filter((file) => !onlyOutline || !isSame(file)).toSorted((a, b) => rank(a) - rank(b));
+  const files = within(FILES_CHARS_MAX, ordered, ({ path }) => path.length);
+  const listed = files.flatMap(({ path }) => found.get(path) ?? []);
+  const signatures = within(SIGNATURES_CHARS_MAX, listed, ({ path, signature }) => path.length + signature.length);
   return {
     files: files.map(({ path, status }) => ({ path, status })),
-    filesOmitted: all.length - files.length,
+    filesOmitted: ordered.length - files.length,
     signatures,
-    signaturesOmitted: found.length - signatures.length,
+    signaturesOmitted: [...found.values()].flat().length - signatures.length,
   };
 }
 
-export function changedSignatures(path: string, before: string, after: string): work.ChangedSignature[] {
+function changedSignatures(path: string, before: string, after: string): work.ChangedSignature[] {
   const [was, now] = [declarationsOf(path, before), declarationsOf(path, after)];
   const [old, current] = [new Set(was.map(({ signature }) => signature)), new Set(now.map(({ signature }) => signature))];
   const gone = was.filter(({ signature }) => !current.has(signature));

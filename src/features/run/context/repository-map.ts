@@ -34,9 +34,12 @@ export async function repositoryMap(objects: GitObjects, files: readonly TreeFil
     // oxlint-disable-next-line no-await-in-loop -- the host goes on between two files
     await nextTurn();
   }
+  // An import names a file by one word, so files of the same name share their count.
+  const namesakes = Map.groupBy(sources, ({ path }) => stemOf(path));
+  const usesOf = (stem: string): number => (imports.get(stem) ?? 0) / namesakes.get(stem)!.length;
   const ranked = ordered
     .map(({ path }) => ({ path, symbols: symbols.get(path) ?? [], tier: tierOf(path) }))
-    .map((file) => ({ ...file, uses: file.symbols.length === 0 ? -1 : (imports.get(stemOf(file.path)) ?? 0) }))
+    .map((file) => ({ ...file, uses: file.symbols.length === 0 ? -1 : usesOf(stemOf(file.path)) }))
     .toSorted((a, b) => a.tier - b.tier || b.uses - a.uses);
   return mapText(ranked, chars, sources.length - symbols.size);
 }
@@ -101,7 +104,8 @@ function outlineOf(files: readonly MappedFile[], chars: number): string {
 function tierOf(path: string): number {
   if (depthOf(path) === 1 && (isManifest(path) || /^(?:readme|agents|contributing)\b/i.test(path))) return 0;
   if (/(?:^|\/)(?:vendor|third_party|dist)\//.test(path)) return 4;
-  return isTestFile(path) ? 2 : hasDeclarations(path) ? 1 : 3;
+  if (!hasDeclarations(path)) return 3;
+  return isTestFile(path) || /^(?:bench\w*|examples?|samples?|docs?)\//.test(path) ? 2 : 1;
 }
 
 function depthOf(path: string): number {

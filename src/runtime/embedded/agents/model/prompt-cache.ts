@@ -78,6 +78,6 @@ function cacheKey(prefix: string): string {
 
 /** From GPT-5.6 on, the automatic breakpoint is at the last message, so the end of a shared prefix must be marked. */
 function hasBreakpoints(name: string): boolean {
-  const [, major = '0', minor = '0'] = /^gpt-(\d+)(?:\.(\d+))?/.exec(name) ?? [];
+  const [, major = '0', minor = '0'] = /^gpt-(\d)(?!\d)(?:\.(\d+))?/.exec(name) ?? [];
   return Number(major) > 5 || (major === '5' && Number(minor) >= 6);
 }
