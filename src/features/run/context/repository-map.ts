@@ -15,6 +15,7 @@ export interface MappedFile {
 
 const SOURCES_MAX = 5_000; // files that are read for their symbols
 const SYMBOLS_MAX = 8; // of one file
+const CONSTANT = /^[A-Z\d_]+$/; // says less about a file than its functions and types do
 const HEADING = 'Repository map: each directory, then its files with their main symbols.';
 const IMPORT =
   /^\s{0,8}(?:import|from|use|using|require|require_relative|mod|#include)\b.{0,300}|\b(?:from |require\()['"].{0,200}/gm;
@@ -28,7 +29,11 @@ export async function repositoryMap(objects: GitObjects, files: readonly TreeFil
   for (const { path, blob } of sources) {
     const text = texts.get(blob!);
     if (text === undefined) continue;
-    symbols.set(path, [...new Set(declarationsOf(path, text).flatMap(({ name, isMember }) => (isMember ? [] : [name])))]);
+    const names = new Set(declarationsOf(path, text).flatMap(({ name, isMember }) => (isMember ? [] : [name])));
+    symbols.set(
+      path,
+      [...names].toSorted((a, b) => Number(CONSTANT.test(a)) - Number(CONSTANT.test(b))),
+    );
     for (const word of new Set((text.match(IMPORT) ?? []).flatMap((line) => line.match(/[\w-]+/g) ?? [])))
       imports.set(word, (imports.get(word) ?? 0) + 1);
     // oxlint-disable-next-line no-await-in-loop -- the host goes on between two files
@@ -51,7 +56,7 @@ export function mapText(files: readonly MappedFile[], chars: number, unread = 0)
     const lacking = unread + files.slice(described, named).filter(({ symbols }) => symbols.length > 0).length;
     const left = [
       ...(named < all ? [`${all - named} of ${all} files`] : []),
-      ...(lacking > 0 ? [`the symbols of ${lacking} files`] : []),
+      ...(lacking > 0 ? [`the symbols of ${lacking} ${lacking === 1 ? 'file' : 'files'}`] : []),
     ];
     const note = left.length === 0 ? '' : ` It is abridged: it omits ${left.join(' and ')}. Use list and search for those.`;
     const shown = files.slice(0, named).map((file, i) => (i < described ? file : { ...file, symbols: [] }));
