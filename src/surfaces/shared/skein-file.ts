@@ -333,6 +333,14 @@ function problemsOf(value: unknown): Finding[] {
       const schema = AGENTS[kinds[0]!];
       keys(agent, path, Object.keys(schema.properties));
       if (isMap(agent)) keys(agent.limits, [...path, 'limits'], Object.keys(AgentAmounts.properties));
+      if (isMap(agent) && kinds[0] === 'model') {
+        keys(agent.price, [...path, 'price'], Object.keys(AGENTS.model.properties.price.anyOf[1].properties));
+        keys(agent.context, [...path, 'context'], Object.keys(AGENTS.model.properties.context.properties));
+        const styles = AGENTS.model.properties.context.properties.cache.anyOf.map((each) => each.const);
+        const cache = isMap(agent.context) ? agent.context.cache : undefined;
+        if (cache !== undefined && !styles.some((style) => style === cache))
+          add([...path, 'context', 'cache'], `agents.${name}.context.cache must be one of ${styles.join(', ')}`);
+      }
       // By itself: an agent that fits no kind would be told only that.
       for (const error of checking().Errors(schema, agent)[1]) wrong(path, error);
     }
@@ -343,6 +351,9 @@ function problemsOf(value: unknown): Finding[] {
       // By itself: a map with one wrong value would be told that it must be a string.
       if (isMap(check)) for (const error of checking().Errors(CheckEntry, check)[1]) wrong(['checks', String(i)], error);
     }
-  for (const error of checking().Errors(SkeinFile, value)[1]) wrong([], error);
+  // An agent with a known problem would also be told why it is not of the other two kinds.
+  const told = [...found.values()].flatMap(({ path: [key, name] }) => (key === 'agents' ? [`/agents/${name}/`] : []));
+  for (const error of checking().Errors(SkeinFile, value)[1])
+    if (!told.some((start) => error.instancePath.startsWith(start))) wrong([], error);
   return [...found.values()].slice(0, 20);
 }

@@ -4,11 +4,9 @@
  */
 import { seededRandom } from '../../../src/kernel/index.ts';
 
-const [WIDTH, INNER, LAYERS, HEADS, CONTEXT] = [64, 128, 2, 4, 65_536];
+const [INNER, CONTEXT] = [128, 65_536];
 const BYTES = Array.from({ length: 256 }, (_, i) => `<0x${i.toString(16).toUpperCase().padStart(2, '0')}>`);
 const WORDS = ['\u2581the', '\u2581a', '\u2581file', '\u2581sum'];
-const TOKENS = ['<unk>', '<s>', '</s>', ...BYTES, ...WORDS];
-const KINDS = [2, 3, 3, ...BYTES.map(() => 6), ...WORDS.map(() => 1)]; // unknown, control, byte, normal
 const ALIGNMENT = 32;
 
 type Value =
@@ -38,16 +36,20 @@ function encoded([type, value]: Value): Buffer {
   return Buffer.concat([u32(TYPES.list), u32(TYPES[kind]), u64(value.length), ...value.map((each) => one(kind, each))]);
 }
 
-export function tinyModel(): Buffer {
+/** `pieces` are further tokens; without them nearly every byte of a prompt is a token. */
+export function tinyModel({ pieces = [] as readonly string[], layers = 2, heads = 4, width = 64 } = {}): Buffer {
+  const normal = [...pieces.filter((piece) => !WORDS.includes(piece)), ...WORDS];
+  const TOKENS = ['<unk>', '<s>', '</s>', ...BYTES, ...normal];
+  const KINDS = [2, 3, 3, ...BYTES.map(() => 6), ...normal.map(() => 1)]; // unknown, control, byte, normal
   const settings: Readonly<Record<string, Value>> = {
     'general.architecture': ['text', 'llama'],
     'llama.context_length': ['u32', CONTEXT],
-    'llama.embedding_length': ['u32', WIDTH],
-    'llama.block_count': ['u32', LAYERS],
+    'llama.embedding_length': ['u32', width],
+    'llama.block_count': ['u32', layers],
     'llama.feed_forward_length': ['u32', INNER],
-    'llama.attention.head_count': ['u32', HEADS],
+    'llama.attention.head_count': ['u32', heads],
     'llama.attention.layer_norm_rms_epsilon': ['f32', 1e-5],
-    'llama.rope.dimension_count': ['u32', WIDTH / HEADS],
+    'llama.rope.dimension_count': ['u32', width / heads],
     'tokenizer.ggml.model': ['text', 'llama'],
     'tokenizer.ggml.tokens': ['texts', TOKENS],
     'tokenizer.ggml.scores': ['f32s', TOKENS.map(() => -1)],
@@ -58,27 +60,27 @@ export function tinyModel(): Buffer {
   const random = seededRandom('tiny');
   const weights = (rows: number, columns: number, scale: (row: number) => number = () => 0.1): Float32Array =>
     Float32Array.from({ length: rows * columns }, (_, i) => (random.unit() * 2 - 1) * scale(Math.floor(i / columns)));
-  const ones = new Float32Array(WIDTH).fill(1);
+  const ones = new Float32Array(width).fill(1);
   const tensors: (readonly [name: string, shape: readonly number[], data: Float32Array])[] = [
-    ['token_embd.weight', [WIDTH, TOKENS.length], weights(TOKENS.length, WIDTH)],
-    ['output_norm.weight', [WIDTH], ones],
+    ['token_embd.weight', [width, TOKENS.length], weights(TOKENS.length, width)],
+    ['output_norm.weight', [width], ones],
     // It says only whole words: bytes would be no text.
     [
       'output.weight',
-      [WIDTH, TOKENS.length],
-      weights(TOKENS.length, WIDTH, (row) => (row < TOKENS.length - WORDS.length ? 0 : 5)),
+      [width, TOKENS.length],
+      weights(TOKENS.length, width, (row) => (row < TOKENS.length - WORDS.length ? 0 : 5)),
     ],
   ];
-  for (let layer = 0; layer < LAYERS; layer++) {
-    const square = ['attn_q', 'attn_k', 'attn_v', 'attn_output'].map((name) => [name, WIDTH, WIDTH] as const);
+  for (let layer = 0; layer < layers; layer++) {
+    const square = ['attn_q', 'attn_k', 'attn_v', 'attn_output'].map((name) => [name, width, width] as const);
     for (const [name, rows, columns] of [
       ...square,
-      ['ffn_gate', INNER, WIDTH],
-      ['ffn_up', INNER, WIDTH],
-      ['ffn_down', WIDTH, INNER],
+      ['ffn_gate', INNER, width],
+      ['ffn_up', INNER, width],
+      ['ffn_down', width, INNER],
     ] as const)
       tensors.push([`blk.${layer}.${name}.weight`, [columns, rows], weights(rows, columns)]);
-    for (const name of ['attn_norm', 'ffn_norm']) tensors.push([`blk.${layer}.${name}.weight`, [WIDTH], ones]);
+    for (const name of ['attn_norm', 'ffn_norm']) tensors.push([`blk.${layer}.${name}.weight`, [width], ones]);
   }
   let offset = 0;
   const infos = tensors.map(([name, shape, data]) => {

@@ -1,7 +1,7 @@
 /**
- * The activity `work.agent`: one agent's process on one task, in its own workspace. It sees the workspace, its task and the
- * failures of its own task; nothing of any other agent. What it left in the files is taken by others later: this activity
- * commits nothing, merges nothing, and its result says nothing about success.
+ * The activity `work.agent`: one agent's process on one task, in its own workspace. It sees the workspace, its task, the
+ * failures of its own task and the landed results that the task needs. What it left in the files is taken by others
+ * later: this activity commits nothing, merges nothing, and its result says nothing about success.
  */
 import { mkdirSync, readdirSync } from 'node:fs';
 import { readdir, rm, stat } from 'node:fs/promises';
