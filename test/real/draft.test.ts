@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { scaled } from '../seeds.ts';
 import { hasRealAgents, isolatedMachine, NOBODY } from './isolated-machine.ts';
-import { inOrder } from './scripted-model.ts';
+import { inOrder, TOKENS } from './scripted-model.ts';
 
 const FILES = { 'SPEC.md': '# Calculator\n\nAdd subtraction, and document it.\n' };
 const draft = (needs: string) => `- [ ] Add subtraction (id: sub)\n- [ ] Document it (id: docs, needs: ${needs})\n`;
@@ -22,7 +22,9 @@ describe.skipIf(!hasRealAgents)('drafting a plan (needs root and the agent progr
       const { code, stdout, stderr } = await machine.run(['skein', 'plan', '--from', 'SPEC.md', '--agent', agent]);
       expect(code, stdout + stderr).toBe(0);
       const result = JSON.parse(stdout);
-      expect(result).toMatchObject({ attempts: 2, tokens: model.tokensServed });
+      // Over ACP, Gemini does not report the requests of its model router.
+      const tokens = agent.startsWith('acp:') ? (TOKENS.input + TOKENS.output) * model.requests.length : model.tokensServed;
+      expect(result).toMatchObject({ attempts: 2, tokens });
       expect(result.cost).toEqual(
         agent === 'claude' ? { spent: 6000 * model.requests.length, unknown: 0 } : { spent: 0, unknown: 2 },
       );
