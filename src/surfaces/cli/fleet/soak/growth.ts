@@ -44,7 +44,8 @@ export interface Minimum {
 
 export const MINIMUM: Minimum = { seconds: 20, inputs: 100 };
 const SAMPLES_MIN = 12;
-const HEAP_TOLERANCE = 2_000_000; // compiled code and bounded caches
+const HEAP_TOLERANCE = 2_000_000; // compiled code and buffer pools
+const KEY_CACHE = { bytesPerInput: 250, bytesMax: 3_000_000 } as const; // the host's cache of idempotency keys
 const HANDLES_TOLERANCE = 8;
 const BACKLOG_TOLERANCE = 10;
 const BYTES_PER_OPEN_MESSAGE = 8_000; // in Skein and in the test's own waiter
@@ -74,7 +75,7 @@ export function judgeGrowth(samples: readonly Sample[], minimum: Minimum = MINIM
     trend(
       'memory',
       floorsOf(({ heapBytes }) => heapBytes),
-      HEAP_TOLERANCE + BYTES_PER_OPEN_MESSAGE * moreOpen,
+      HEAP_TOLERANCE + Math.min(KEY_CACHE.bytesMax, KEY_CACHE.bytesPerInput * inputs) + BYTES_PER_OPEN_MESSAGE * moreOpen,
     ),
     trend(
       'handles',
