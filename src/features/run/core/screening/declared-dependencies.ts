@@ -75,8 +75,9 @@ export function newDependencies(files: ReadonlyMap<string, Versions>): string[] 
     return format === undefined ? [] : [{ path, format, before: declared(format, before), after: declared(format, after) }];
   });
   const known = new Set(manifests.flatMap(({ format, before }) => (before ?? []).map((name) => `${format.ecosystem} ${name}`)));
-  return manifests.flatMap(({ path, format: { ecosystem }, after }) => {
+  return manifests.flatMap(({ path, format: { ecosystem }, before, after }) => {
     if (after === null) return [`${path} cannot be read, so its dependencies are unknown`];
+    if (before === null && after.length > 0) return [`${path} could not be read before, so its new dependencies are unknown`];
     const added = [...new Set(after)].filter((name) => !known.has(`${ecosystem} ${name}`));
     return added.length === 0
       ? []

@@ -13,10 +13,13 @@ const VERBS = 'get|post|put|patch|delete|head|options|request|stream';
 const pattern = (source: string, flags = ''): RegExp => new RegExp(source, `g${flags}`);
 /** Not a method of something else, and not a definition. */
 const free = (names: string): RegExp =>
-  pattern(String.raw`(?<![\w.$])(?<!(?:function|def|func|fn|async) )(?:${names})\s{0,4}\((?![^()\n]{0,200}\)\s{0,4}\{\s{0,4}\n)`);
+  pattern(
+    String.raw`(?<![\w.$])(?<!(?:function|def|func|fn|async) )(?:${names})\s{0,4}\((?![^()\n]{0,200}\)(?:: [^\n=]{1,100})?\s{0,4}\{\s{0,4}\n)`,
+  );
 
 /** A program that code starts: `exec('curl -s ...')`, `run(['wget', url])`. */
-const STARTS_PROGRAM = /(?:["'`]|[;&|] ?)(curl|wget)(?: +["']?(?:-{1,2}\w|https?:|\$|\{)|["']\s{0,40}[,)])/g;
+const STARTS_PROGRAM =
+  /(?:["'`]|[;&|] ?)(curl|wget)(?: +["']?(?:-(?!-version)-?\w|https?:|\$|\{)|["'](?<=[([]\s{0,40}.{6})\s{0,40}[,)](?<!(?:LookPath|which)\(.{7}))/g;
 const fixed = (syntax: Syntax, source: string, ...inStrings: RegExp[]): Language => {
   const calls = [pattern(source)];
   return { syntax, calls: () => calls, inStrings: [STARTS_PROGRAM, ...inStrings] };
@@ -71,10 +74,13 @@ const PYTHON: Language = {
 };
 
 /** Where a command begins: a line, a recipe, a YAML or Dockerfile step, an operator or a wrapper. */
-const COMMAND_START = String.raw`(?<=(?:^|[;&|(\x60!{]|\b(?:run|script|command):|\b(?:RUN|if|then|else|do|while|until|sudo|exec|time|xargs|env|timeout \d{1,6}s?)[ \t])[ \t]{0,80}(?:[@-][ \t]?)?(?:\w{1,40}=\S{0,200} ){0,3}(?:/usr/bin/)?)`;
+const COMMAND_START = String.raw`(?<=(?:(?<![^;&|\s][ \t]{0,8}\\\r?\n)^|[;&|(\x60!{]|\b(?:run|script|command):|\b(?:RUN|if|then|else|do|while|until|sudo|exec|time|xargs|env|timeout \d{1,6}s?)[ \t])[ \t]{0,80}(?:[@-][ \t]?)?(?:\w{1,40}=\S{0,200} ){0,3}(?:/usr/bin/)?)`;
 const PROGRAMS = String.raw`curl|wget|nc|ncat|netcat|socat|telnet|ssh|scp|s?ftp|git (?:clone|ls-remote)|Invoke-(?:WebRequest|RestMethod)|iwr|irm`;
 const SHELL_CALLS = [
-  pattern(String.raw`(?=[a-zI])${COMMAND_START}(?:(?:${PROGRAMS})(?=[ \t]+[^\s=:)|])|rsync(?=[ \t].{0,300}\w:))`, 'm'),
+  pattern(
+    String.raw`(?=[a-zI])${COMMAND_START}(?:(?:${PROGRAMS})(?=[ \t]+(?!--version|--help|-V\b)[^\s=:)|])|rsync(?=[ \t].{0,300}\w:))`,
+    'm',
+  ),
 ];
 const SHELL: Language = {
   syntax: 'shell',

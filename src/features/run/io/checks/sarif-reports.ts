@@ -141,10 +141,20 @@ function cleaned(text: string, { directory, temp }: Place): string {
 /** Without what a package manager or the scanner prints before and after it. */
 function printedReport(stdout: Uint8Array): string {
   const text = plain(decode(stdout));
-  const start = text.search(/^[ \t]*\{\s*(?:"|$)/m);
-  if (start < 0) return '';
-  const end = text.lastIndexOf('}') + 1;
-  return end > start ? text.slice(start, end) : text.slice(start);
+  const objects = [...text.matchAll(/^\{.*\}(?=[ \t]*$)|^\{[ \t]*$[^]*?(?:^\}|(?![^]))/gm)].map(([object]) => object);
+  const reports = objects.filter((object) => /"runs"\s*:/.test(object));
+  // Any other layout, and several reports, are left to the parser to accept or refuse.
+  const start = text.search(/^[ \t]*\{/m);
+  return reports.length === 1 && isJson(reports[0]!) ? reports[0]! : start < 0 ? '' : text.slice(start);
+}
+
+function isJson(text: string): boolean {
+  try {
+    JSON.parse(text);
+    return true;
+  } catch {
+    return false;
+  }
 }
 
 /** SARIF is UTF-8, but a redirection in PowerShell writes UTF-16. The byte-order mark is dropped. */
