@@ -35,7 +35,7 @@ export function regenerating(
       const unusable = {
         check: 'regenerate',
         cause: generated.cause,
-        remedy: 'Correct regenerate: in skein.yaml, or its command',
+        remedy: 'Correct regenerate: in skein.yaml, or add (allow: unusable-check) to a task that repairs its command',
       };
       return { ...measured, unusable: [...(measured.unusable ?? []), unusable] };
     },

@@ -26,6 +26,24 @@ describe('the guides', { timeout: 120_000 }, () => {
     expect(output).toContain('green-turned-red: no-debug-output');
   });
 
+  it('review: an approved change ends the quarantine', async () => {
+    const { project, code, output } = await runExample('review', '--quarantine');
+    expect(code, output).toBe(0);
+    expect((await project.run('git log -1 --format=%B skein/1')).stdout).toContain('(quarantine)');
+  });
+
+  it('review: a network call is held', async () => {
+    const { code, output } = await runExample('review', '--hold');
+    expect(code, output).toBe(1);
+    expect(output).toContain('ping.sh:1 calls curl (stats.example.com)');
+  });
+
+  it('derived files: the commit has the output', async () => {
+    const { code, output } = await runExample('derived-files', 'FILES.txt');
+    expect(code, output).toBe(0);
+    expect(output).toContain('greet.js\nindex.js\n');
+  });
+
   it('agents: a shell command is an agent', async () => {
     const { project, code, output } = await runExample('agents', 'NOTES.md');
     expect(code, output).toBe(0);

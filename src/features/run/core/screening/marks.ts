@@ -89,6 +89,8 @@ const suppressions: readonly (Mark & { readonly tool: string })[] = [
   { name: 'shellcheck disable', tool: 'shellcheck', pattern: /\bshellcheck\s{1,4}disable=/g },
   { name: 'swiftlint:disable', tool: 'swiftlint', pattern: /\bswiftlint:disable/g },
   { name: 'coverage ignore', tool: 'coverage', pattern: /\b(istanbul|c8|v8|node:coverage)\s{1,4}(ignore|disable)\b/g },
+  { name: 'cppcheck-suppress', tool: 'cppcheck', pattern: /\bcppcheck-suppress\b/g },
+  { name: 'gitleaks:allow', tool: 'gitleaks', pattern: /\bgitleaks:allow\b/g },
   { name: 'NOSONAR', tool: 'sonar', pattern: /\bNOSONAR\b/g },
   { name: 'NOLINT', tool: 'compiler', pattern: /\/\/\s{0,4}NOLINT(NEXTLINE|BEGIN)?\b/g },
 ];

@@ -24,6 +24,8 @@ const LOOPBACK = /^(?:localhost|127(?:\.\d+){3}|0\.0\.0\.0|\[::1\])$/;
 const RESERVED = /(?:^|\.)(?:example\.(?:com|net|org)|example|test|invalid|localhost)$/;
 /** Characters of a call's arguments that are searched for a URL. */
 const ARGUMENTS_MAX = 400;
+/** A larger file is generated or bundled. It is flagged as such. */
+const SOURCE_CHARS_MAX = 2 * 1024 * 1024;
 
 export function mayCallNetwork(path: string, line: string): boolean {
   return HINT.test(line) && !/\.(?:mdx?|rst|txt|lock|svg)$/i.test(path);
@@ -39,7 +41,9 @@ export function newNetworkCalls(files: ReadonlyMap<string, Versions>): string[] 
     ({ path, api, host }: Call): string => `${path} ${api} ${host}`,
   ])
     [old, added] = [without(old, added, key), without(added, old, key)];
-  const unread = [...files].filter(([path, { after }]) => after === null && languageOf(path, '') !== null);
+  const unread = [...files].filter(
+    ([path, { after }]) => (after === null || after.length > SOURCE_CHARS_MAX) && languageOf(path, after ?? '') !== null,
+  );
   return [
     ...unread.map(([path]) => `${path} is too large to be searched`),
     ...added.map(({ path, line, api, host }) => `${path}:${line} calls ${api}${host === '' ? '' : ` (${host})`}`),
@@ -48,7 +52,7 @@ export function newNetworkCalls(files: ReadonlyMap<string, Versions>): string[] 
 
 function callsIn(path: string, content: string): Call[] {
   const language = languageOf(path, content);
-  if (language === null || /(^|\/)(fixtures?|testdata)\//.test(path)) return [];
+  if (language === null || content.length > SOURCE_CHARS_MAX || /(^|\/)(fixtures?|testdata)\//.test(path)) return [];
   const { text, code } = sourceViews(content, language.syntax);
   const found = [
     ...language.calls(text).flatMap((pattern) => [...code.matchAll(pattern)]),

@@ -129,6 +129,7 @@ describe('screen: paths', () => {
       violations: [{ rule: 'outside-claim', detail: 'test/a.ts' }],
       review: [],
       altersChecks: true,
+      mayBeFlagged: [],
     });
   });
 

@@ -9,8 +9,9 @@ export interface SourceViews {
   readonly code: string;
 }
 
-const DOUBLE = String.raw`"(?:[^"\\\n]|\\[^]){0,10000}"`;
-const SINGLE = String.raw`'(?:[^'\\\n]|\\[^]){0,10000}'`;
+// A string that is not closed ends with its line. A pattern that could fail here would take quadratic time.
+const DOUBLE = String.raw`"(?:[^"\\\n]+|\\[^]){0,10000}"?`;
+const SINGLE = String.raw`'(?:[^'\\\n]+|\\[^]){0,10000}'?`;
 const SLASHES = String.raw`\/\/.*|\/\*[^]*?(?:\*\/|$)`;
 const TRIPLE = String.raw`"""[^]*?(?:"""|$)`;
 /** A slash where a value is expected begins a regular expression, whose quotes and slashes open nothing. */
@@ -18,7 +19,7 @@ const REGEXP = String.raw`\/(?<=[(,=:[!&|?][ \t]{0,4}\/)(?:[^/\\\n[]|\\.|\[[^\]\
 
 /** The first group is a comment. */
 const TOKENS: Readonly<Record<Syntax, RegExp>> = {
-  javascript: new RegExp(`(${SLASHES})|${DOUBLE}|${SINGLE}|\`(?:[^\`\\\\]|\\\\[^]){0,100000}\`|${REGEXP}`, 'g'),
+  javascript: new RegExp(`(${SLASHES})|${DOUBLE}|${SINGLE}|\`(?:[^\`\\\\]+|\\\\[^]){0,10000}\`?|${REGEXP}`, 'g'),
   // A single quote may begin a Rust lifetime, so it counts only around one character.
   c: new RegExp(String.raw`(${SLASHES})|${TRIPLE}|${DOUBLE}|'(?:[^'\\\n]|\\.{1,8}?)'|` + '`[^`]*`', 'g'),
   php: new RegExp(String.raw`(${SLASHES}|#(?!\[).*)|${DOUBLE}|${SINGLE}`, 'g'),
@@ -42,12 +43,12 @@ export function sourceViews(source: string, syntax: Syntax): SourceViews {
 
 /** What a template or a shell string interpolates is code. */
 function withoutContent(literal: string, syntax: Syntax): string {
-  const inner = literal.slice(1, -1);
+  const inner = literal.slice(1);
   const interpolates = (syntax === 'javascript' && literal[0] === '`') || (syntax === 'shell' && literal[0] === '"');
   const kept = interpolates
     ? inner.replaceAll(/(\$\{[^{}]{0,500}\}|\$\([^()]{0,500}\)?)|[^\n]/g, (_, code?: string) => code ?? ' ')
     : blank(inner);
-  return `"${kept}"`;
+  return `"${kept}`;
 }
 
-const blank = (text: string): string => text.replaceAll(/[^\n]/g, ' ');
+const blank = (text: string): string => text.replaceAll(/[^\n]+/g, (run) => ' '.repeat(run.length));

@@ -11,7 +11,7 @@ import { watchFiles } from './written-files.ts';
 export type Scan =
   | { readonly problem: string }
   | (NonNullable<work.CheckVerdict['sarif']> & {
-      /** True when it has any result, also one that does not count. Many scanners then exit with an error. */
+      /** True when it has a result that is not suppressed, of whatever level. Many scanners then exit with an error. */
       readonly hasResults: boolean;
     });
 
@@ -109,7 +109,7 @@ async function scanOf(found: readonly SarifResult[], spec: work.CheckSpec, place
       });
     }
   }
-  return { results, suppressed, hasResults: found.length > 0 };
+  return { results, suppressed, hasResults: found.some((one) => !one.suppressed) };
 }
 
 /** Only of a regular file inside the clone, because this process is not sandboxed. */
