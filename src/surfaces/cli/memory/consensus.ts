@@ -41,7 +41,7 @@ export async function asMember(action: string, target: Target, context: Context)
   const text = flags.text('timeout');
   const timeoutMs = text === null ? undefined : durationOf(text);
   if (timeoutMs === null || (timeoutMs ?? 0) > CONSENSUS_MS_MAX)
-    return usage(`--timeout ${text} is not a duration of at most ${CONSENSUS_MS_MAX / 60_000} minutes`, '--timeout 30s');
+    return usage(`--timeout ${text} is not a duration from 1ms to ${CONSENSUS_MS_MAX / 60_000}m`, '--timeout 30s');
   const wait = timeoutMs === undefined ? {} : { timeoutMs: Math.round(timeoutMs) };
   const id = action === 'agreement' ? (words[0] ?? '') : flags.text('replaces');
   if (id !== null && !ID.test(id)) return noId(id);
