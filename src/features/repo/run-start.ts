@@ -33,7 +33,7 @@ export async function prepareRun(site: Site, request: RunRequest): Promise<Outco
   const opened = await openRepository(site.io, site.repository);
   if (!opened.ok) return refuse('missing', opened.message, [], opened.todo);
   const { prepare } = await import('../run/prepare.ts');
-  return prepare(site.io, opened, request);
+  return prepare(site.io, opened, request, (agents) => withReputations(site, agents));
 }
 
 export async function startRun(

@@ -42,7 +42,12 @@ export const AGENT_MEMORY_BYTES: number = 1.5 * 1024 ** 3; // what a coding agen
 /** Their programs report tokens or nothing. */
 const SAY_NO_COST: readonly work.AgentSpec['usage'][] = ['none', 'codex-jsonl', 'gemini-json'];
 
-export async function prepare(io: GitIo, opened: OpenRepository, given: RunRequest): Promise<Outcome<Prepared>> {
+export async function prepare(
+  io: GitIo,
+  opened: OpenRepository,
+  given: RunRequest,
+  withStandings: (agents: readonly work.AgentSpec[]) => Promise<readonly work.AgentSpec[]> = async (agents) => agents,
+): Promise<Outcome<Prepared>> {
   const { costDayMax = null } = given;
   const request = costDayMax === null ? given : { ...given, costMax: Math.min(given.costMax ?? costDayMax, costDayMax) };
   const tasks = await readTasks(request);
@@ -161,7 +166,7 @@ export async function prepare(io: GitIo, opened: OpenRepository, given: RunReque
   };
   const critical = new Set(plan.criticalPath);
   const rows = new Map(plan.rows.map((row) => [row.id, row]));
-  const routeOf = firstRoutes(spec);
+  const routeOf = firstRoutes(spec.routing === undefined ? spec : { ...spec, agents: [...(await withStandings(spec.agents))] });
   const view: PlanView = {
     tasks: ordered.map((task, order) => ({
       id: task.id,
