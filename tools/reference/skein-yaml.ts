@@ -26,6 +26,12 @@ const EXAMPLE = `checks:
     junit: build/reports/*.xml
 setup: npm ci
 allow: [lock-file]
+hold: [new-dependency]
+quarantine: 3
+regenerate:
+  command: npm run generate
+  paths: [docs/api.md]
+routing: adaptive
 commit-message: 'fix({id}): {title}'
 scopes: [client/acme]
 
