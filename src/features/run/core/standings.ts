@@ -3,7 +3,8 @@ import type { work } from '../../../contracts/index.ts';
 
 /** Replaces the standings of all agents. An agent that is not listed has no history. */
 export function withStandings(agents: readonly work.AgentSpec[], standings: work.Standings): work.AgentSpec[] {
-  return agents.map(({ standing: _, ...agent }) => {
+  return agents.map((before) => {
+    const { standing: _earlier, ...agent } = before;
     const standing = standings.find((each) => each.agent === agent.name)?.standing;
     return standing === undefined ? agent : { ...agent, standing };
   });
