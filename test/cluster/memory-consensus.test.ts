@@ -90,12 +90,11 @@ describe.skipIf(!hasNats)('with NATS, a consensus group of processes', { timeout
   it('decides by Raft while two of three JetStream servers run', async () => {
     const servers = await NatsServer.cluster(3);
     const all = await machines('raft', 3, servers);
-    const { homes, skein, vote, recalled } = all;
-    // The servers elect a leader first.
-    const nats = servers.map(({ url }) => url).join(',');
-    const opens = () => openMemory({ home: homes[0], host: 'm0', nats }).then((memory) => memory.close(), String);
-    await expect.poll(opens, PATIENT).toBeUndefined();
-    await Promise.all([vote(0), vote(1)]);
+    const { skein, vote, recalled } = all;
+    // A member cannot open while the servers elect a leader, after their start and after a restart.
+    const started = (i) => expect.poll(() => vote(i).then(() => 'voting', String), PATIENT).toBe('voting');
+    await started(0);
+    await started(1);
     await servers[0].kill();
     const winner = await expectOneWinner(all, 0, 1);
 
@@ -104,7 +103,7 @@ describe.skipIf(!hasNats)('with NATS, a consensus group of processes', { timeout
     expect(stuck).toMatchObject({ code: 4, status: 'proposed', signers: [] });
     await Promise.all([servers[0].run(), servers[1].run()]);
     expect(await skein(0, `agreement ${stuck.id} --timeout 90s`)).toMatchObject({ code: 0, status: 'agreed' });
-    await vote(2);
+    await started(2);
     await expect.poll(() => recalled(2, 'limit'), PATIENT).toEqual([winner]);
   });
 

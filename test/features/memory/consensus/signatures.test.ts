@@ -19,7 +19,7 @@ it.for([
     .toSorted((a, b) => (hex(a.publicKey) < hex(b.publicKey) ? -1 : 1));
   const members = keys.map(({ publicKey }, i) => ({ host: `host:test/${i}`, key: hex(publicKey) }));
   const group = makeGroup('pbft', members, 3);
-  const text = utf8(`skein memory pbft 1 ${signedSlot} commit 0 ${VALUE}`);
+  const text = utf8(`skein memory pbft 1 ${String(signedSlot)} commit 0 ${VALUE}`);
   const votes = signers.map((signer, i) => ({ member: i + 1, signature: base64(crypto.sign(keys[signer].secretKey, text)) }));
   const slots = new Slots(group, 0, crypto, keys[0]);
   const pbft = { type: 'decided', commits: { view: 0, value: VALUE, votes } };
