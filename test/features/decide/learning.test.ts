@@ -174,7 +174,10 @@ describe('kellySizer', () => {
         const sizer = kellySizer({ min, max, fraction, minSamples: 2 });
         const size = () => sizer.size(Array.isArray(past) ? after(sizer, past) : past, given);
         const [low, high] = [Math.max(min, given.min ?? min), Math.min(max, given.max ?? max)];
-        if (low > high) return expect(size).toThrow('no size is at least');
+        if (low > high) {
+          expect(size).toThrow('no size is at least');
+          return;
+        }
         expect(size().size).toBeGreaterThanOrEqual(low);
         expect(size().size).toBeLessThanOrEqual(high);
         expect(Number.isFinite(size().wanted)).toBe(true);

@@ -48,7 +48,10 @@ it('plan agrees with an exhaustive search on random problems with costs and nega
     }
     const best = Math.min(...costs.filter((_, state) => (mask(goal) & ~state) === 0));
     const result = plan(problem);
-    if (best === Infinity) return expect(result).toMatchObject({ found: false, reason: 'unreachable' });
+    if (best === Infinity) {
+      expect(result).toMatchObject({ found: false, reason: 'unreachable' });
+      return;
+    }
     solved += 1;
     expect(result.cost).toBeCloseTo(best, 9);
     expect(execute(problem, result.actions)).toBe(result.cost);
