@@ -48,11 +48,17 @@ export function equivocating({ random, size, quorum, faulty, honest, firstPrimar
     return trick === 2 ? all.map((each) => Object.assign({}, each, { prepared: null })) : all;
   }
 
+  /** View 0 needs no justification, so nothing that comes with it may be believed. */
+  function unsigned() {
+    const [view, prepared] = [pick([0, 1, 2 ** 48]), pick([null, { view: 0, value: anyValue(), votes: [] }])];
+    return honest.map((member) => ({ member, view, prepared, signature: 'forged' }));
+  }
+
   function lead(view, to) {
     const primary = (firstPrimary + view) % size;
     const member = faulty.has(primary) ? primary : pick([...faulty]);
     const prePrepare = vote(member, 'pre-prepare', view, anyValue());
-    send(member, to, { ...prePrepare, viewChanges: view === 0 ? [] : justification(view) });
+    send(member, to, { ...prePrepare, viewChanges: view > 0 ? justification(view) : random.chance(0.1) ? unsigned() : [] });
   }
 
   function act(to, { type, view, value = anyValue() }) {

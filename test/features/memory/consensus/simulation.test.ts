@@ -59,6 +59,7 @@ const BUGS = [
     '(latestPrepared(viewChanges)?.value ?? value) === value',
     'true',
   ],
+  ['pbft', 'trusts view changes that come with view 0', 'validity|liveness', 'viewChanges.length === 0', 'true'],
   ['pbft', 'trusts prepared certificates', 'agreement|validity', " && this.#isCertificate('prepare', prepared)", ''],
   ['pbft', 'counts one member twice', 'agreement|validity', 'new Set(signed.map(({ member }) => member)).size', 'signed.length'],
   [

@@ -121,11 +121,12 @@ export class Pbft implements Instance<Message> {
     if (message.type === 'view-change') return this.#isViewChange({ ...message, member: from });
     const { type, view, value, signature } = message;
     if (!this.#environment.verify(from, voteText(type, view, value), signature)) return false;
-    return message.type !== 'pre-prepare' || (from === this.#primaryOf(view) && (view === 0 || this.#isNewView(message)));
+    return message.type !== 'pre-prepare' || (from === this.#primaryOf(view) && this.#isNewView(message));
   }
 
   /** A quorum has entered the view, and the value is that of the latest prepared certificate among them, if there is one. */
   #isNewView({ view, value, viewChanges }: PrePrepare): boolean {
+    if (view === 0) return viewChanges.length === 0;
     if (!this.#isQuorum(viewChanges)) return false;
     if (!viewChanges.every((each) => each.view === view && this.#isViewChange(each))) return false;
     return (latestPrepared(viewChanges)?.value ?? value) === value;
