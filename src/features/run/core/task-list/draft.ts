@@ -107,8 +107,16 @@ function ranges(lines: readonly number[], unit: string): string {
 // oxlint-disable-next-line no-control-regex -- these are what is removed
 const CONTROLS = /[\u0000-\u0008\u000b-\u001f\u007f-\u009f\u202a-\u202e\u2066-\u2069]/g;
 
+// oxlint-disable-next-line no-control-regex -- escape sequences start with a control character
+const ESCAPES = /\u001b(?:\[[0-9;:?]{0,64}[@-~]|\][^\u0007\u001b\n]{0,2048}(?:\u0007|\u001b\\)|\([0B])/g;
+
+/** Removes the colour codes, links and cursor movements of terminal output. */
+export function withoutEscapes(text: string): string {
+  return text.replace(ESCAPES, '');
+}
+
 export function withoutControls(text: string): string {
-  return text.replace(CONTROLS, '');
+  return withoutEscapes(text).replace(CONTROLS, '');
 }
 
 /** A user's value as part of a one-line message. */

@@ -235,3 +235,37 @@ it('lets a message need a task of the file, and keeps needs between messages whe
   const parsed = tasksFromMessages(['a', 'b (needs: a, lexer)'], ['a', 'lexer']);
   expect(parsed).toMatchObject({ tasks: [{ id: 'a-2' }, { id: 'b', needs: ['a-2', 'lexer'] }] });
 });
+
+describe('text that hides a marker', () => {
+  it.each([
+    ['tasks.md', '\u001b[32m- [ ] one\u001b[0m\n- \u001b[1;38:5:2m[ ]\u001b(B\u001b[m two'],
+    ['tasks.md', '- [ ] one\n\u001b[2K- [ ] \u001b]8;;file:///a\u0007two\u001b]8;;\u0007'],
+    ['piped', '\u001b[34mtasks\u001b[0m:\n  - title: \u001b[32mone\u001b[0m\n  - title: two'],
+    ['piped', '\u001b[1m[\u001b[0m{"title": "\\u001b[32mone\\u001b[0m"}, {"title": "two"}]'],
+  ])('colour codes are ignored: %s %j', (name, text) => expect(titles(text, name)).toEqual(['one', 'two']));
+
+  it.each(['\u200b', '\ufeff', '\u200e', '\u00ad', '\f', '\u0001', '\u2028'])('%j is ignored in a marker', (mark) => {
+    expect(titles(`${mark}- [ ] one\n${mark}- [ ] two\n-${mark} [${mark} ] three\n- [x${mark}] done`)).toEqual([
+      'one',
+      'two',
+      'three',
+    ]);
+    expect(titles(`- one\n${mark}- two`)).toEqual(['one', 'two']);
+  });
+
+  it.each([
+    ['- [ ] one - [ ] two', 1],
+    ['- [ ] one\v- [ ] two', 1],
+    ['- [ ] one\n12:00 - [ ] two', 2],
+    ['- [ ] one\n－ ［ ］ two\n\\- [ ] three', 2],
+    ['- [ ] one\n- [x] done\n+- [ ] two', 3],
+  ])('a checkbox that is read as text is named: %j', (text, line) => {
+    expect(titles(text)).toHaveLength(1);
+    expect(notes(text)).toMatch(new RegExp(`^lines? ${line}\\b`, 'm'));
+  });
+
+  it('steps, code and emoji stay as they are', () => {
+    const { tasks, notes: all } = read('- [ ] 👩‍💻 Parse `[ ]` and int[ ]\n  - [ ] a step');
+    expect([tasks[0]!.title, tasks[0]!.text, all]).toEqual(['👩‍💻 Parse `[ ]` and int[ ]', '- [ ] a step', []]);
+  });
+});

@@ -14,6 +14,8 @@ import { markdownTable, readTable } from './table.ts';
 /** Of introductory prose, which is repeated in every task below it. */
 const CONTEXT_MAX = 8_000;
 const CONTEXT_TOTAL_MAX = 4_000_000;
+const LEADING_BOX = /^\s*(?:[-*+]|\d{1,9}[.)])\s+\[ \]/;
+const OPEN_BOX = /(?<!\w)[[［]\s\\?[\]］]|☐/;
 
 interface Section {
   readonly heading: Block | null;
@@ -144,7 +146,9 @@ class ListReader {
     if (candidates.some((child) => this.#standsAlone(child, marks.title))) subtasks = candidates;
     else if (state !== 'open' && this.#isChecklist) subtasks = candidates.filter(holdsOpenBox);
     const head = { number: block.line, text: marks.title, isCode: false };
-    const draft = readEntry(head, this.#body(block, subtasks), state, this.#diagnostics, block.level === 0);
+    const body = this.#body(block, subtasks);
+    if (this.#isChecklist) this.#noteStrayBoxes(head, body);
+    const draft = readEntry(head, body, state, this.#diagnostics, block.level === 0);
     draft.parent = parent;
     draft.hasOwnWork ||= draft.fields.text !== '';
     if (state === 'open') draft.context = this.#context(above);
@@ -206,6 +210,15 @@ class ListReader {
   /** `Backend:` or `**Backend**`. */
   #isLabel(block: Block): boolean {
     return block.kind === 'text' && block.line === block.end && /:[*_]*$|^\*\*[^*]+\*\*$/.test(this.#lineAt(block.end).trim());
+  }
+
+  /** Two tasks on one line, or one behind a prefix, become text of the task above. */
+  #noteStrayBoxes(head: Line, body: readonly Line[]): void {
+    for (const { number, text, isCode } of [head, ...body]) {
+      const rest = number === head.number ? text : text.replace(LEADING_BOX, '');
+      if (!isCode && OPEN_BOX.test(rest.replace(/`[^`]*`/g, '')))
+        this.#diagnostics.note(number, 'a checkbox that does not start a list item is not a task; start a new line with `- [ ]`');
+    }
   }
 
   #noteBoxless(block: Block): void {

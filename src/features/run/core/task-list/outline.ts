@@ -31,9 +31,11 @@ export interface Outline {
 const CHECKLIST_LINE = /^[ \t]*(?:[-*+]|\d{1,9}[.)])[ \t]+\[.?\]/;
 /** The parser's time grows with the square of the nesting depth. */
 const TOO_DEEP = /^(?:[ \t]{0,8}(?:>|[-*+][ \t]|\d{1,9}[.)][ \t])){100}/;
+/** Without the tab, and without the joiner and tags of emoji. */
+const INVISIBLE = /(?![\t\u200d\u{e0020}-\u{e007f}])[\p{Cc}\p{Cf}\u2028\u2029]/gu;
 
 export function outlineOf(text: string, diagnostics: Diagnostics): Outline {
-  const source = withoutFrontMatter(text, diagnostics).split('\n');
+  const source = withoutFrontMatter(text, diagnostics).split('\n').map(withVisibleStart);
   const deep = source.findIndex((line) => TOO_DEEP.test(line));
   if (deep >= 0) {
     diagnostics.problem(deep + 1, 'lists or quotes are nested 100 levels deep', 'flatten them');
@@ -98,10 +100,15 @@ function withoutComments(lines: readonly string[], code: ReadonlySet<number>, di
   });
 }
 
+/** A control or zero-width character before or within a marker would hide it, and join the line to the task above. */
+function withVisibleStart(line: string): string {
+  return line.replace(/^(?:[^\p{L}]|[xX](?=\P{L})){1,200}/u, (start) => start.replace(INVISIBLE, ''));
+}
+
 /** Bullets from word processors, `-[ ]`, a box without a bullet, and no-break spaces. */
 function withStandardMarker(line: string): string {
   return line
-    .replace(/^([ \t]*)[•◦▪‣●–—][ \t\u00a0]+/, '$1- ')
+    .replace(/^([ \t]*)[•◦▪‣●–—−－‐‑][ \t\u00a0]+/, '$1- ')
     .replace(/^[\s*+[\]\d.)-]+/, (start) => start.replace(/[\u00a0\u2000-\u200a\u202f\u3000]/g, ' '))
     .replace(/^([ \t]*)(?:[-*+][ \t]+)?([☐☑☒])[ \t]*/, (_, indent: string, box) => `${indent}- [${box === '☐' ? ' ' : 'x'}] `)
     .replace(/^([ \t]*)[-*+]?(?=\[[ xX]\][ \t])/, '$1- ');

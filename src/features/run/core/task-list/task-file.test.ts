@@ -109,7 +109,7 @@ describe('a Markdown checklist', () => {
   });
 
   it('takes out what would steer a terminal', () => {
-    expect(tasksOf('- [ ] a\u001b[31m b\u0000\u202e (checks: x\u0007)')[0]).toMatchObject({ title: 'a[31m b', checks: ['x'] });
+    expect(tasksOf('- [ ] a\u001b[31m b\u0000\u202e (checks: x\u0007)')[0]).toMatchObject({ title: 'a b', checks: ['x'] });
   });
 
   it('gives every task its own short id, never one that somebody chose', () => {

@@ -8,7 +8,7 @@
  */
 import type { work } from '../../../../contracts/index.ts';
 import { readJson, readJsonLines, readYaml } from './documents.ts';
-import { clip, Diagnostics, type Draft, EXAMPLE, type Fields, newDraft, type TaskProblem } from './draft.ts';
+import { clip, Diagnostics, type Draft, EXAMPLE, type Fields, newDraft, type TaskProblem, withoutEscapes } from './draft.ts';
 import { readMessage } from './entry.ts';
 import { readMarkdown } from './markdown.ts';
 import { settle } from './settle.ts';
@@ -50,7 +50,7 @@ const EXTENSIONS: ReadonlyMap<string, Format> = new Map([
  */
 export function parseTasks(text: string, fileName: string, readCsv?: CsvReader, otherIds: readonly string[] = []): ParsedTasks {
   const diagnostics = new Diagnostics();
-  const clean = unfenced(text.replace(/^\uFEFF+/, '').replace(/\r{1,2}\n|\r/g, '\n'));
+  const clean = unfenced(withoutEscapes(text.replace(/^\uFEFF+/, '').replace(/\r{1,2}\n|\r/g, '\n')));
   const format = formatOf(clean, fileName);
   const max = format === 'json' || format === 'jsonl' || format === 'csv' ? EXPORT_MAX : FILE_MAX;
   if (text.length > max)
@@ -80,7 +80,7 @@ export function taskFromMessage(text: string): ParsedTasks {
 export function tasksFromMessages(texts: readonly string[], otherIds: readonly string[] = []): ParsedTasks {
   const diagnostics = new Diagnostics();
   const drafts = texts.flatMap((text, i) => {
-    const message = text.replace(/\r\n?/g, '\n').trim();
+    const message = withoutEscapes(text).replace(/\r\n?/g, '\n').trim();
     if (message !== '') return [readMessage(message, i + 1, diagnostics)];
     diagnostics.problem(i + 1, 'the message is empty', "describe the task: -m 'fix #12'");
     return [];
