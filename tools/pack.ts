@@ -4,11 +4,16 @@ import { existsSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 
 rmSync('dist', { recursive: true, force: true });
-execFileSync('node_modules/.bin/tsc', ['-b', 'src/surfaces/cli', 'src', 'src/features/run/goals'], { stdio: 'inherit' });
+const projects = ['src/surfaces/cli', 'src', 'src/features/run/goals', 'src/features/decide/core'];
+execFileSync('node_modules/.bin/tsc', ['-b', ...projects], { stdio: 'inherit' });
 
 const { exports } = JSON.parse(readFileSync('package.json', 'utf8')) as {
   readonly exports: Readonly<Record<string, string | { readonly types?: string }>>;
 };
+const missing = Object.values(exports)
+  .flatMap((entry) => (typeof entry === 'string' ? entry : Object.values(entry)))
+  .filter((file) => !existsSync(file));
+if (missing.length > 0) throw new Error(`package.json exports ${missing.join(', ')}, which the build did not write`);
 const reached = new Set<string>();
 const ahead = Object.values(exports)
   .flatMap((door) => (typeof door === 'string' ? [] : (door.types ?? [])))
