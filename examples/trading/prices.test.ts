@@ -83,6 +83,34 @@ describe('a price file is read as it is saved by', () => {
         '2024.03.12,00:00,1211,1,1,1190.75,9',
         '2024.03.13,00:00,1188.5,1,1,1234.5,9',
       ),
+      'Binance, without a header and with a change to microseconds': lines(
+        '1710115200000,1200.5,1300,1100,1210.25,9,1710201599999,9,9,9,9,0',
+        '1710201600000,1211,1300,1100,1190.75,9,1710287999999,9,9,9,9,0',
+        '1710288000000000,1188.5,1300,1100,1234.5,9,1710374399999999,9,9,9,9,0',
+      ),
+      'Binance futures': lines(
+        'open_time,open,high,low,close,volume,close_time',
+        '1710115200000,1200.5,1,1,1210.25,9,1710201599999',
+        '1710201600000,1211,1,1,1190.75,9,1710287999999',
+        '1710288000000,1188.5,1,1,1234.5,9,1710374399999',
+      ),
+      Dukascopy: lines(
+        'Gmt time,Open,High,Low,Close,Volume',
+        '11.03.2024 00:00:00.000,1200.5,1,1,1210.25,9',
+        '12.03.2024 00:00:00.000,1211,1,1,1190.75,9',
+        '13.03.2024 00:00:00.000,1188.5,1,1,1234.5,9',
+      ),
+      'a tool that writes no header': lines(
+        '20240311;0:00;1200,5;1300;1100;1210,25;9',
+        '20240312;0:00;1211;1300;1100;1190,75;9',
+        '20240313;0:00;1188,5;1300;1100;1234,5;9',
+      ),
+      'a tool that writes the date and time as one number': lines(
+        'Date,Open,Close',
+        '202403110930,1200.5,1210.25',
+        '20240312093000,1211,1190.75',
+        '20240313 093000,1188.5,1234.5',
+      ),
       'Excel in German, as Windows-1252': Buffer.from(german.replaceAll('€', '\u0080'), 'latin1'),
       'Excel in German, as big-endian UTF-16': utf16(german.replaceAll(';', '\t')).swap16(),
       'Excel in Switzerland': lines(
@@ -120,6 +148,11 @@ it('notes the rows that it skipped, and a price that may have split', () => {
     'X.csv: skipped line 3 without a price',
     'X moves from 100 to 50 on 2024-01-03 (line 4). If that is a split, use adjusted prices',
   ]);
+});
+
+it('says how it read a file without a header', () => {
+  const { notes } = load(lines(...['01', '02', '03'].map((day) => `2024-01-${day} 00:00\t5\t7\t4\t6\t9`)));
+  expect(notes).toEqual(['X.csv: there is no header, so the prices are read as open, high, low, close']);
 });
 
 describe('nothing is guessed', () => {
@@ -178,5 +211,7 @@ it.each([
   ['Date,Close,Adj Close\n2024-01-01,1,', 'line 2: "1" has no adjusted close'],
   ['Date,Symbol,Close\n2024-01-01,spx,1\n2024-01-02,SPX,1', 'are almost the same'],
   ['2024-01-01,1', 'found no header'],
+  ['2024-01-01,90,110,95,105,9', 'found no header'], // low, high, open, close
+  ['Date,Open,Close\n2024-01-01,1,3\n2024-01-01,2,3', 'a second price for 2024-01-01, 2; line 2 has 1'],
   ['PK\u0003\u0004', 'Save the sheet as CSV'],
 ])('refuses the file %j', (content, message) => expect(() => load(content)).toThrow(message));

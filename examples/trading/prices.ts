@@ -78,8 +78,9 @@ function withoutRepeats(rows: readonly Located[]): readonly Located[] {
     if (before?.date !== row.date || before.symbol !== row.symbol) return true;
     if (before.close === row.close && before.open === row.open) return false;
     const other = before.file === row.file ? `line ${before.line}` : `line ${before.line} of ${before.file}`;
+    const field = before.close === row.close ? 'open' : 'close';
     throw new InputError(
-      `${row.file}: line ${row.line}: ${row.symbol} has a second price for ${row.date}, ${row.close}; ${other} has ${before.close}. ` +
+      `${row.file}: line ${row.line}: ${row.symbol} has a second price for ${row.date}, ${row[field] ?? 'none'}; ${other} has ${before[field] ?? 'none'}. ` +
         'Export one row per day, with a Symbol column if there are several symbols',
     );
   });

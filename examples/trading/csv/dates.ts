@@ -62,7 +62,12 @@ function readDate(written: string, format: DateFormat): string | null {
   const text = written.replace(TIME, '').replace(WEEKDAY, '');
   if (/^\d{5}(?:[.,]\d+)?$/.test(text))
     return format === 'excel' ? isoDate(Date.UTC(1899, 11, 30) + Number(text.slice(0, 5)) * DAY_MS) : null;
-  if (/^(?:\d{9,10}|\d{12,13})$/.test(text)) return isoDate(Number(text) * (text.length > 10 ? 1 : 1000)); // Unix time
+  // As Unix time in milliseconds, 202403110930 would be in 1976.
+  const compact = /^((?:19|20)\d\d)(\d\d)(\d\d)(?:[T ]?[0-2]\d[0-5]\d(?:[0-5]\d)?)$/.exec(text);
+  if (compact !== null) return calendarDate(compact[1]!, compact[2]!, compact[3]!);
+  // Unix time in seconds, milliseconds or microseconds.
+  const unix = /^(\d{9,10})(?:\d{3}){0,2}(?:\.0+)?$/.exec(text);
+  if (unix !== null) return isoDate(Number(unix[1]) * 1000);
   const parts = text
     .replace(/^(\d{4})(\d\d)(\d\d)$/, '$1-$2-$3')
     .replaceAll(/(?<=\d)(?:st|nd|rd|th|er)\b|\b(?:de|of)\b|[年月日]/gi, ' ')

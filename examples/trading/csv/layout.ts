@@ -33,15 +33,16 @@ export interface ColumnOptions {
 
 /** In order of preference, as `normalize` spells them. */
 const NAMES = {
-  date: 'date tradedate tradingdate pricedate observationdate datum fecha data 日付 日期 дата datetime timestamp time day'.split(
-    ' ',
-  ),
+  date: [
+    ...'date tradedate tradingdate pricedate observationdate datum fecha data 日付 日期 дата'.split(' '),
+    ...'datetime timestamp opentime timeopen gmttime localtime time day'.split(' '),
+  ],
   symbol: 'symbol ticker code instrument'.split(' '),
-  open: 'open openprice openingprice eroffn eroffnung eroffnungskurs erster ouv ouverture apertura abertura otwarcie 始値 开盘'.split(
+  open: 'open openprice priceopen openingprice eroffn eroffnung eroffnungskurs erster ouv ouverture apertura abertura otwarcie 始値 开盘'.split(
     ' ',
   ),
   close: [
-    ...'close closelast closeprice closingprice closeclosepriceadjustedforsplits last lastprice price'.split(' '),
+    ...'close closelast closeprice priceclose closingprice closeclosepriceadjustedforsplits last lastprice price'.split(' '),
     ...'schluss schlusskurs zuletzt kurs cloture dernier cierre ultimo chiusura fechamento zamkniecie slot 終値 收盘'.split(' '),
   ],
   adjusted:
@@ -51,6 +52,7 @@ const NAMES = {
 };
 const NOT_CLOSING_PRICES: ReadonlySet<string> = new Set([...NAMES.open, 'high', 'low', 'volume', 'vol', 'change']);
 const TITLE_ROWS_MAX = 100;
+const CANDLE_SHARE_MIN = 0.9; // real files have a few bad rows
 
 /** Null if these rows have no header, which is also the case when they were split at the wrong delimiter. */
 export function findLayout(rows: readonly Row[], options: ColumnOptions): Layout | null {
@@ -59,7 +61,7 @@ export function findLayout(rows: readonly Row[], options: ColumnOptions): Layout
     .slice(0, TITLE_ROWS_MAX)
     .filter(({ cells }) => cells.length > 1 && findColumn(cells, dateNames) >= 0 && !cells.some(isDate));
   const header = candidates.find(({ cells }) => findColumn(cells, [...NAMES.close, ...NAMES.adjusted]) >= 0) ?? candidates[0];
-  if (header === undefined) return metaTraderLayout(rows);
+  if (header === undefined) return headerlessLayout(rows);
   const at = rows.indexOf(header);
   const date = findColumn(header.cells, dateNames);
   const symbol = findColumn(header.cells, NAMES.symbol);
@@ -109,14 +111,27 @@ function tickerSeries(first: Row | undefined, second: Row | undefined, header: R
   );
 }
 
-/** MetaTrader's history center writes no header: `2024.01.02`, perhaps a time, then open, high, low, close and volume. */
-function metaTraderLayout(rows: readonly Row[]): Layout | null {
+/**
+ * MetaTrader's history center and Binance write no header: a date, perhaps a time, then open, high, low, close and volume. Other
+ * dates than MetaTrader's `2024.01.02` do not identify the format, so there the high and the low must enclose the other two.
+ */
+function headerlessLayout(rows: readonly Row[]): Layout | null {
   const [header] = rows;
-  if (header === undefined || !/^\d{4}\.\d\d\.\d\d/.test(header.cells[0] ?? '')) return null;
-  const open = /^\d\d:\d\d/.test(header.cells[1] ?? '') ? 2 : 1;
+  const [first = '', second = ''] = header?.cells ?? [];
+  if (header === undefined || !isDate(first)) return null;
+  const open = /^(?:\d\d?:\d\d.*|000000)$/.test(second) ? 2 : 1;
   if (header.cells.length < open + 5 || !header.cells.slice(open).every(isNumber)) return null;
+  const isMetaTrader = /^\d{4}\.\d\d\.\d\d/.test(first);
+  if (!isMetaTrader && rows.filter(({ cells }) => isCandle(cells.slice(open, open + 4))).length < CANDLE_SHARE_MIN * rows.length)
+    return null;
   const series = [{ symbol: null, open, close: open + 3, adjusted: -1 }];
-  return { header, rows, date: 0, symbol: -1, series, hasDecimalPoint: true };
+  const hasDecimalPoint = isMetaTrader && !rows.some(({ cells }) => cells.some((cell) => cell.includes(',')));
+  return { header, rows, date: 0, symbol: -1, series, hasDecimalPoint };
+}
+
+function isCandle(cells: readonly string[]): boolean {
+  const [open = NaN, high = NaN, low = NaN, close = NaN] = cells.map((cell) => Number(cell.replace(',', '.')));
+  return low <= Math.min(open, close) && Math.max(open, close) <= high;
 }
 
 function findColumn(cells: readonly string[], names: readonly string[]): number {

@@ -61,7 +61,9 @@ export function readPriceCsv(
     const open = cells.open === null ? 0 : readNumber(cells.open) * (close / unadjusted);
     return { line: cells.date.line, date: readDate(cells.date), symbol: cells.symbol, open: open === 0 ? null : open, close };
   });
-  return { prices, notes: [...skipped(withoutDate, 'without a date'), ...skipped(withoutPrice, 'without a price')] };
+  const assumed =
+    layout.header === layout.rows[0] ? ['there is no header, so the prices are read as open, high, low, close'] : [];
+  return { prices, notes: [...assumed, ...skipped(withoutDate, 'without a date'), ...skipped(withoutPrice, 'without a price')] };
 }
 
 function readLayout(text: string, options: CsvOptions): Layout {
