@@ -67,6 +67,9 @@ class Context:
     def recall(self, query: str) -> list[Line]:
         return self._value(self._ask("recall", query=query))
 
+    def flag(self, name: str, key: str | None = None) -> Any:
+        return self._value(self._ask("flag", name=name, key=key))
+
     def call(self, contract: str, data: Any) -> Any:
         return self._value(self._ask("call", contract=contract, data=data))
 

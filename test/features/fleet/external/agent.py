@@ -36,6 +36,8 @@ def handle(data, ctx):
         ctx.learn("lamps break in transit")
     elif text == "recall":
         text = " ".join(found["text"] for found in ctx.recall("lamps"))
+    elif text in ("mode", "unknown"):
+        text = f"{ctx.flag(text)} {ctx.flag(text, key='acme')}"
     elif text == "count":
         ctx.set_state(ctx.state + 1)
         text = str(ctx.state)

@@ -2,7 +2,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { worker } from '../../../../src/features/fleet/external/index.ts';
-import { agent, NonRetryableError } from '../../../../src/features/flow/index.ts';
+import { agent, defineFlag, NonRetryableError } from '../../../../src/features/flow/index.ts';
 import { Ask, eventually, hasPython, isRunning, Job, Note, open, outputsOf, PYTHON_EXAMPLE, scratch } from './fleets.ts';
 
 describe.skipIf(!hasPython)('a Python worker (needs python3)', { timeout: 60_000 }, () => {
@@ -17,7 +17,7 @@ describe.skipIf(!hasPython)('a Python worker (needs python3)', { timeout: 60_000
     });
     const agents = [agent('py', { inputs: [Job], outputs: [Note], maxAttempts: 2, ...limits }, handler), echo];
     return {
-      start: () => open({ agents }, join(directory, '.skein')),
+      start: () => open({ agents, flags: [defineFlag('mode', { default: 'safe' })] }, join(directory, '.skein')),
       steps: () => readFileSync(log, 'utf8').trim().split('\n'),
     };
   }
@@ -64,6 +64,16 @@ describe.skipIf(!hasPython)('a Python worker (needs python3)', { timeout: 60_000
     expect(await textsOf(app)).toEqual(['innocent', 'innocent']);
     expect(JSON.stringify(await app.deadLetters())).toContain('the worker of py exited with code 3');
     expect(steps()).toHaveLength(3);
+  });
+
+  it('reads a feature flag, and fails on one that the fleet does not have', async () => {
+    const app = await python().start();
+    await app.send(Job, { text: 'mode' });
+    await app.settled();
+    await app.setFlag('mode', 'fast');
+    for (const text of ['mode', 'unknown']) await app.send(Job, { text });
+    expect(await textsOf(app)).toEqual(['safe safe', 'fast fast']);
+    expect(await app.deadLetters()).toMatchObject([{ detail: expect.stringContaining('unknown') }]);
   });
 
   it('does not retry a final error or invalid data', async () => {
