@@ -114,6 +114,21 @@ describe('adaptive routing', () => {
     expect([seconds[0], seconds.at(-1)]).toEqual(['cheap', 'middle']);
   });
 
+  it('escalates to an expensive agent that failed once, but not to one that keeps failing', () => {
+    const lastAgents = (costly: work.AgentStanding): string[] => {
+      const agents = [
+        { ...CHEAP, skill: NEVER, standing: standing(60, 40) },
+        { name: 'middle', price: 0.4, skill: NEVER, standing: standing(7, 3) },
+        { ...COSTLY, standing: costly },
+      ];
+      return play(agents, tasks(3), { limits: { agentsMax: 1, attemptsMax: 2 } }).view.tasks.map(
+        ({ attempts }) => attempts[1]!.agent,
+      );
+    };
+    expect(lastAgents(standing(0, 1))).toEqual(['costly', 'costly', 'costly']);
+    expect(lastAgents(standing(4, 6))).toEqual(['middle', 'middle', 'middle']);
+  });
+
   it('gives the last attempt to a stronger agent', () => {
     const run = play([{ ...CHEAP, skill: NEVER }, COSTLY], tasks(1), { limits: { attemptsMax: 2 } });
     expect(routes(run)).toEqual(['cheap cost', 'costly escalation']);

@@ -115,7 +115,10 @@ function strongest(task: work.TaskRecord, all: readonly Estimate[]): Estimate {
   const least = Math.min(...able.map((one) => failuresOf(task, one)));
   const freshest = able.filter((one) => failuresOf(task, one) === least);
   const fresh = bySuccess(freshest, 0).order[0]!;
-  return bySuccess(able, 0).order.find((one) => isStronger(one, fresh)) ?? fresh;
+  const best = bySuccess(able, 0).order.find((one) => isStronger(one, fresh)) ?? fresh;
+  // Escalations are often all that an expensive agent gets. Without optimism, one early failure would keep it from any further verdict.
+  const promising = freshest.filter((one) => costsMore(one, best) && one.upper >= best.upper);
+  return promising.length === 0 ? best : bySuccess(promising, 0).order[0]!;
 }
 
 function failuresOf({ attempts }: work.TaskRecord, { agent }: Estimate): number {
