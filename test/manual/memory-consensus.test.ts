@@ -11,6 +11,13 @@ it('agrees on the first fact, and tells the second that it lost', async () => {
   expect(stdout).not.toContain('refunds stop at 200');
 });
 
+it('says that a plain learn is only a proposal', async () => {
+  const learn = "skein memory learn 'refunds stop at 100' --scope universal --host a";
+  const { stdout, stderr } = await scratchProject().run(`export SKEIN_HOME=group
+    skein memory group paxos --member a --member b; ${learn}`);
+  expect(stdout, stderr).toMatch(/memory-learned.*"proposed": true/s);
+});
+
 it('agree.ts names the winner', async () => {
   const { stdout, stderr } = await scratchProject({ files: page }).run('node agree.ts');
   expect(stdout, stderr).toBe('lost true\n');

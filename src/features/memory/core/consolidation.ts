@@ -44,6 +44,9 @@ export class Consolidation implements Part {
     const denied = this.#engrams.rights.refusal(heard, name);
     if (denied !== null) return denied;
     if (this.#scopes.get(name) === null) return no('not-found', `scope ${name} is empty`);
+    // The merged memory would be a proposal, and would archive the agreed one.
+    if (this.#scopes.get(name)!.isGoverned)
+      return no('denied', `a consensus group decides ${name}, so it cannot be consolidated`);
     const key = `${this.name}/${name}`;
     if (!this.#jobs.has(key)) {
       const turn = { at: heard as Turn };

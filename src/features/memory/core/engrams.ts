@@ -8,6 +8,7 @@ import type { Effects, StoredRecord } from '../../../ports/index.ts';
 import { authorityOf } from '../../../trust/index.ts';
 import { isLocal, mayRead, mayWrite, owns, type Speaker, wholeName, wholeOf } from './access.ts';
 import type { MemoryConfig } from './config.ts';
+import { REPLACES } from './consensus/group.ts';
 import { type EngramDraft, wordsOf, YJS } from './engram.ts';
 import type { EngramScope, Refreshed } from './engram-scope.ts';
 import { tombstoneOf } from './erased-records.ts';
@@ -32,6 +33,8 @@ export class Engrams implements Part {
   readonly name = 'engram';
   readonly rights: Rights;
   readonly erasures: Erasures;
+  /** Set in a consensus group. */
+  isReplaced: (id: string) => boolean = () => false;
   readonly #scopes: Scopes;
   readonly #config: MemoryConfig;
   readonly #host: string;
@@ -72,7 +75,12 @@ export class Engrams implements Part {
       on(memory.RetractIntent, ({ id }, heard) => this.#own(id, heard, (scope) => scope.retract(id, heard.now))),
       on(memory.EraseIntent, (data, heard) => this.#erase(data, heard)),
       on(memory.ArchiveIntent, ({ id, archived = true }, heard) =>
-        this.#change(id, heard, (scope) => scope.archive(id, archived, heard.now), {}),
+        !archived && this.isReadable(id, heard.speaker) && this.isReplaced(id)
+          ? no(
+              'denied',
+              `the consensus group has replaced ${id}: to restore it, propose it as the replacement of the current fact`,
+            )
+          : this.#change(id, heard, (scope) => scope.archive(id, archived, heard.now), {}),
       ),
       on(memory.PromoteIntent, (data, heard) => this.#promote(data, heard)),
       on(memory.RefineIntent, (data, heard) => this.#refine(data, heard)),
@@ -202,7 +210,9 @@ export class Engrams implements Part {
     if (this.#scopes.of(id)!.permissionOf(id) === 'read' && Object.keys(said).length > 0) {
       return no('denied', `${id} was shared read-only: learn a new memory that lists it in sources`);
     }
-    if (this.#scopes.of(id)!.isGoverned && AGREED_FIELDS.some((field) => said[field] !== undefined)) {
+    const isSigned =
+      AGREED_FIELDS.some((field) => said[field] !== undefined) || said.links?.some(({ kind }) => kind === REPLACES);
+    if (isSigned === true && this.#scopes.of(id)!.isGoverned) {
       return no(
         'denied',
         `the consensus group decides what ${id} says: propose a memory that replaces it, with learnWithConsensus`,

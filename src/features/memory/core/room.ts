@@ -193,6 +193,7 @@ export class MemoryRoom implements Room<RoomInput, MemoryQuestion, MemoryReply> 
     this.#replicas = new Replicas(this.#scopes, full, this.#syncs, host);
     this.#recalls = new Recalls(this.#scopes, engrams, trust, this.#replicas, group !== null);
     this.#agreements = group === null ? null : new Agreements(this.#scopes, group, host, primitives, keys);
+    engrams.isReplaced = (id) => this.#agreements?.isReplaced(id) === true;
     this.#relay =
       relay === undefined ? null : new Relay(this.#scopes, relay, (name, turn) => this.#replicas.replaced(name, turn));
     this.#parts = [

@@ -1,7 +1,7 @@
 /** `skein memory`: selects the memory and runs a subcommand on it. */
 import { existsSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
-import { listMemories, type MemoryAccess, personAgent } from '../../../features/memory/index.ts';
+import { listMemories, type MemoryAccess, personAgent, storedGroup } from '../../../features/memory/index.ts';
 import type { Outcome } from '../../../platform/index.ts';
 import { type Parsed, usage } from '../../shared/flags.ts';
 import { homeOf, isHomeNamed } from '../../shared/home.ts';
@@ -128,9 +128,15 @@ async function run(
   }
   if (action === 'checkpoint') return done(await checkpoint(options, words, flags, output));
   const others = targets.flatMap((one) => (one === target ? [] : (one.options.host ?? [])));
+  const isUniversal = scope === null ? action !== 'share' && isOfFleet(target) : scope === 'universal';
+  const proposed = isUniversal && ['learn', 'import', 'share'].includes(action) && storedGroup(options) !== null;
+  const added = { ...(options.host === undefined ? {} : { host: options.host }), ...(proposed ? { proposed } : {}) };
   const sayWithHost: Say = (document, lines) =>
-    say({ ...document, ...(options.host === undefined ? {} : { host: options.host }) }, (style) => [
+    say({ ...document, ...added }, (style) => [
       ...lines(style),
+      ...(proposed
+        ? ['only proposed: it is recalled once the consensus group agrees; skein memory agreement ID waits for that']
+        : []),
       ...(others.length === 0
         ? []
         : [style.paint('dim', clean(`other memories here: ${others.join(', ')}; select one with --host`))]),

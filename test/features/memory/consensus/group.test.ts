@@ -142,6 +142,40 @@ describe('a consensus group', () => {
     await expect.poll(() => recalled(after)).toEqual(['refunds stop at 200']);
   });
 
+  it('keeps one current fact through consolidation, links and the restoring of a replaced fact', async () => {
+    const { open, plain } = await group('paxos', ['a']);
+    const a = await open('a');
+    const replaces = await a.learnWithConsensus(limit('100'), PATIENT);
+    const current = await a.learnWithConsensus(limit('200'), { ...PATIENT, replaces });
+    await refusal(a.learnWithConsensus(limit('200'), PATIENT));
+    await expect(a.consolidate('universal')).rejects.toThrow('cannot be consolidated');
+    await expect(a.archive(replaces, false)).rejects.toThrow('has replaced');
+    await expect(a.revise(current, { links: [{ kind: 'consensus:replaces', to: current }] })).rejects.toThrow('group decides');
+
+    const outsider = await plain('x', { agent: a.agent, peers: 'machine' });
+    await expect.poll(() => outsider.get(replaces)?.archived).toBe(true);
+    await outsider.archive(replaces, false);
+    await outsider.revise(replaces, { tags: ['restored'] });
+    await expect.poll(() => a.get(replaces)).toMatchObject({ tags: ['restored'], archived: true });
+    expect(await recalled(a)).toEqual(['refunds stop at 200']);
+  });
+
+  it('learns a decision from the signatures, without a member that remembers it', async () => {
+    const { open, plain } = await group('paxos', ['a', 'b', 'c']);
+    const agent = 'agent:memory/owner';
+    const [a, b] = [await open('a', { agent }), await open('b', { agent })];
+    const carrier = await plain('x', { agent, peers: 'machine' });
+    const id = await a.learnWithConsensus(limit('100'), PATIENT);
+    // A replica's operations arrive in order, so these come after the signatures.
+    for (const each of [a, b]) await each.learn({ scope: 'universal', text: `note of ${each.identity.name}` });
+    await expect.poll(() => carrier.engrams().length).toBe(3);
+    await Promise.all([a.close(), b.close()]);
+
+    const c = await open('c', { agent });
+    await expect.poll(() => c.get(id)?.proposed).toBe(false);
+    expect((await refusal(c.learnWithConsensus(limit('200'), PATIENT))).agreement).toMatchObject({ status: 'lost', winner: id });
+  });
+
   it('names a member that was given another definition', async () => {
     const { members, plain, open } = await group('paxos', ['a', 'b', 'c']);
     const [a, b] = [await open('a'), await plain('b', { consensus: { protocol: 'paxos', members, quorum: 3 } })];

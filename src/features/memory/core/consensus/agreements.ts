@@ -115,6 +115,12 @@ export class Agreements implements Part {
     }
   }
 
+  /** Whether the group has decided on a memory that replaces this one. */
+  isReplaced(id: string): boolean {
+    const found = this.#find(id);
+    return found !== null && this.#slots.decision(slotOf(this.#group, found.proposal.question, id)) !== null;
+  }
+
   /** Null if there is no such universal memory. */
   standing(id: string): Standing | null {
     const found = this.#find(id);
@@ -125,7 +131,7 @@ export class Agreements implements Part {
     const { engineProblem } = this.#slots;
     return {
       isAgreed: !engram.proposed,
-      signers: this.#group.members.filter(({ key }) => this.#hasSigned(key, scope, id, proposal)).map(({ host }) => host),
+      signers: this.#signers(scope, id, proposal),
       winner: hasLost ? (this.chain(proposal.question).at(-1) ?? decided.split(' ')[0]!) : null,
       obstacles: [
         ...(engineProblem === null ? [] : [engineProblem]),
@@ -163,6 +169,15 @@ export class Agreements implements Part {
     if (found === null || !this.#isMember) return this.#finish(id, turn);
     const { scope, engram, proposal } = found;
     const { question, replaces, statement } = proposal;
+    const slot = slotOf(this.#group, question, replaces);
+    // The signatures prove the decision, also to a member that has lost its votes.
+    const isNews = !engram.proposed && this.#slots.decision(slot) === null;
+    if (isNews && this.#signers(scope, id, proposal).length >= this.#group.quorum) {
+      this.#slots.learn(slot, `${id} ${statement}`, turn);
+      this.#proceed(slot, turn);
+    }
+    // It arrived after its replacement, or a replica restored it.
+    if (!engram.archived && this.isReplaced(id)) this.#scopes.use(scope.name, turn.out).archive(id, true, turn.now);
     const chain = replaces === null ? [] : this.chain(question);
     if (replaces !== null && !chain.includes(replaces)) {
       // This member has missed a decision, and its memory may have been erased since.
@@ -171,7 +186,6 @@ export class Agreements implements Part {
       this.#slots.inquire(missing, turn);
       return turn.out.timer(MEMORY_KEY + id, turn.now + INQUIRE_MS);
     }
-    const slot = slotOf(this.#group, question, replaces);
     const decided = this.#slots.decision(slot);
     // An archived memory does not compete, or an import of a fact's history could decide on an old value.
     if (decided === null && !engram.archived) {
@@ -236,6 +250,10 @@ export class Agreements implements Part {
     const vote = [this.#keys.publicKey, this.#crypto.sign(this.#keys.secretKey, fromHex(statement)!)];
     if (!this.#scopes.use(name, out).change(id, [{ field: 'votes', add: vote }], now).ok) return;
     out.audit({ kind: 'decision', body: { memory: 'certified', id, statement, protocol: this.#group.protocol } });
+  }
+
+  #signers(scope: EngramScope, id: string, proposal: Proposal): readonly string[] {
+    return this.#group.members.filter(({ key }) => this.#hasSigned(key, scope, id, proposal)).map(({ host }) => host);
   }
 
   #hasSigned(key: string, scope: EngramScope, id: string, { statement }: Proposal): boolean {

@@ -67,6 +67,13 @@ export class Slots {
     else if (isFirst) this.#askEngine(slot, value, turn);
   }
 
+  /** Takes a decision that is proved otherwise. PBFT keeps asking, because it has to pass on the commits. */
+  learn(slot: string, value: string, { out }: Turn): void {
+    if (this.#group.protocol === 'pbft') return;
+    this.#save(slot, { promised: 0, accepted: null, decided: value } satisfies PaxosState, out);
+    this.abandon(slot);
+  }
+
   /** Stops trying. The saved state stays, and still answers the other members. */
   abandon(slot: string): void {
     this.#active.delete(slot);
