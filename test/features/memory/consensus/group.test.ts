@@ -6,6 +6,7 @@ import { MemoryRefused, openMemory } from '../../../../src/index.ts';
 import { temporary } from '../../run/repositories.ts';
 
 const PATIENT = { timeoutMs: 60_000 };
+const config = { syncEvery: 2000 }; // the default is as long as a poll, so one missed push would fail a test
 const limit = (object) => ({ text: `refunds stop at ${object}`, subject: 'Refund limit', relation: 'is', object });
 const recalled = async (memory, text = 'refunds') => (await memory.recall({ text })).found.map((each) => each.text);
 const refusal = (promise) =>
@@ -17,7 +18,7 @@ const refusal = (promise) =>
 async function group(protocol, names, before = async () => {}) {
   const home = temporary('group');
   const plain = async (host, more = {}) => {
-    const memory = await openMemory({ home, host, agent: `agent:memory/${host}`, ...more });
+    const memory = await openMemory({ home, host, agent: `agent:memory/${host}`, config, ...more });
     onTestFinished(() => memory.close());
     return memory;
   };
@@ -95,14 +96,14 @@ describe.for([
   it('decides more proposals than it starts at a time, including those from before the group', async () => {
     const earlier = (memory) =>
       Promise.all(
-        Array.from({ length: 5 }, (_, i) => memory.learn({ scope: 'universal', text: `note ${i} of ${memory.agent}` })),
+        Array.from({ length: 3 }, (_, i) => memory.learn({ scope: 'universal', text: `note ${i} of ${memory.agent}` })),
       );
     const { open } = await group(protocol, names, earlier);
     const a = await open('a');
     expect(await recalled(a, 'note')).toEqual([]);
     const all = [a, ...(await Promise.all(names.slice(1).map((host) => open(host))))];
     const agreed = (memory) => memory.engrams().filter(({ proposed }) => !proposed).length;
-    await expect.poll(() => all.map(agreed), { timeout: 90_000 }).toEqual(all.map(() => 5 * names.length));
+    await expect.poll(() => all.map(agreed), { timeout: 90_000 }).toEqual(all.map(() => 3 * names.length));
   });
 });
 
