@@ -12,7 +12,7 @@ async function server(pages: Record<string, string> = {}) {
   const http = createServer((request, response) => {
     request.resume();
     const page = { '/v1/models': '{"data":[]}', ...pages }[request.url!];
-    if (request.url!.endsWith('/chat/completions')) held.push({ response, headers: request.headers });
+    if (request.url!.endsWith('/completions')) held.push({ response, headers: request.headers });
     else response.writeHead(page === undefined ? 404 : 200).end(page);
   });
   await once(http.listen(0, '127.0.0.1'), 'listening');
@@ -78,6 +78,25 @@ it('does not count the bytes of an image as text', async () => {
   expect(Math.floor(models.servers()[0]!.kvReserved! / 100)).toBe(36); // two images, the response and a few words
   held[0]!.response.end('{}');
   expect((await answer).status).toBe(200);
+});
+
+it('admits a list of prompts that only together exceed the budget, and reserves a response for each', async () => {
+  const { url, held } = await server();
+  const models = await proxy([url], { kvBudget: 3_000 });
+  const complete = (prompt) =>
+    fetch(`${models.address}/v1/completions`, { method: 'POST', body: JSON.stringify({ prompt, max_tokens: 500 }) });
+  const batches = [
+    [Array(20).fill('word '.repeat(300)), 30],
+    [['a', 'b', 'c', 'd'], 20],
+  ];
+  for (const [i, [prompts, hundreds]] of batches.entries()) {
+    const answer = complete(prompts);
+    await eventually(() => held.length).toBe(i + 1);
+    expect(Math.floor(models.servers()[0]!.kvReserved! / 100)).toBe(hundreds);
+    held[i]!.response.end('{}');
+    expect((await answer).status).toBe(200);
+  }
+  expect((await complete(Array(4_000).fill(7))).status).toBe(400);
 });
 
 it('gives servers on one host their own metric series, each with a description', async () => {

@@ -34,6 +34,7 @@ const ROUTES: ReadonlyMap<string, Route> = new Map([
 
 export const PATHS: readonly string[] = [...ROUTES.keys()];
 
+const BATCH_FIELDS = ['prompt', 'text', 'input_ids'];
 const OUTPUT_FIELDS = ['max_completion_tokens', 'max_tokens', 'max_output_tokens', 'n_predict', 'max_new_tokens'];
 const OUTPUT_TOKENS = 1_024; // assumed for a request that sets no limit
 
@@ -47,6 +48,8 @@ export interface Prompt {
   /** From `x-skein-client`, which may be percent-encoded, else `user`. */
   readonly client: string;
   readonly isStream: boolean;
+  /** Its inputs are separate sequences, which need not be in the cache together. */
+  readonly isBatch: boolean;
   /** The most that the response may have. */
   readonly outputTokens: number;
 }
@@ -65,6 +68,7 @@ export function promptOf(path: string, headers: IncomingHttpHeaders, body: Buffe
     return null; // also where it is so deep that it cannot be written again
   }
   const { model, user, stream } = request;
+  const batch = batchSizeOf(fields, request);
   const key = headers.authorization ?? headers['x-api-key'] ?? '';
   const [named, client] = [typeof user === 'string' ? user : '', unescape(String(headers['x-skein-client'] ?? ''))];
   return {
@@ -76,7 +80,8 @@ export function promptOf(path: string, headers: IncomingHttpHeaders, body: Buffe
       .digest('base64'),
     client: client || named,
     isStream: stream === true,
-    outputTokens: kind === 'generates' ? outputTokensOf(request) : 0,
+    isBatch: kind === 'reads' || batch > 0,
+    outputTokens: kind === 'generates' ? outputTokensOf(request, Math.max(1, batch)) : 0,
   };
 }
 
@@ -86,10 +91,16 @@ export function bidOf(headers: IncomingHttpHeaders): number | null {
   return /^\d{1,15}(?:\.\d+)?$/.test(text) ? Number(text) : null;
 }
 
-function outputTokensOf(request: Readonly<Record<string, unknown>>): number {
+/** 0 unless the request has a list of prompts. A list with token ids is one prompt. */
+function batchSizeOf(fields: readonly string[], request: Readonly<Record<string, unknown>>): number {
+  const list = BATCH_FIELDS.map((field) => fields.includes(field) && request[field]).find(Array.isArray) ?? [];
+  return list.some((each) => typeof each === 'number') ? 0 : list.length;
+}
+
+function outputTokensOf(request: Readonly<Record<string, unknown>>, prompts: number): number {
   const nested = request['sampling_params'];
   const settings: Readonly<Record<string, unknown>> = typeof nested === 'object' ? { ...request, ...nested } : request;
   const isCount = (value: unknown): value is number => Number.isSafeInteger(value) && (value as number) >= 0;
   const limit = OUTPUT_FIELDS.map((field) => settings[field]).find(isCount) ?? OUTPUT_TOKENS;
-  return Math.min(2 ** 31, limit * (isCount(settings['n']) ? Math.max(1, settings['n']) : 1));
+  return Math.min(2 ** 31, prompts * limit * (isCount(settings['n']) ? Math.max(1, settings['n']) : 1));
 }

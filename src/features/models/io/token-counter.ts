@@ -35,8 +35,7 @@ export class TokenCounter {
     const added = TEMPLATE_TOKENS + MESSAGE_TOKENS * (prompt.parts.length - ids) + MEDIA_TOKENS * media;
     return {
       tokens: (counted ?? Math.ceil(bytes / BYTES_PER_TOKEN_MIN)) + ids + added + prompt.outputTokens,
-      // The inputs of a batch need not be in the cache together.
-      tokensMin: prompt.kind === 'reads' ? 0 : (counted ?? Math.floor(bytes / BYTES_PER_TOKEN_MAX)) + ids,
+      tokensMin: prompt.isBatch ? 0 : (counted ?? Math.floor(bytes / BYTES_PER_TOKEN_MAX)) + ids,
     };
   }
 
