@@ -53,6 +53,18 @@ export interface ComposePayload {
   readonly time: number;
   /** The commit also gets what this command writes. */
   readonly regenerate?: Regenerate & Pick<CheckPayload, 'setup' | 'sandbox' | 'installOnline'>;
+  /** Missing = the output of `regenerate` is not screened. */
+  readonly screening?: OutputScreening;
+}
+
+/** What screening needs to know about the run and the task to judge regenerated files. */
+export interface OutputScreening {
+  readonly checks: readonly CheckSpec[];
+  /** Command lines of the task's own checks and of those of earlier tasks. */
+  readonly commands: readonly string[];
+  /** The task's claims, if they waive a review. */
+  readonly claims: readonly string[];
+  readonly hold: NonNullable<RunSpec['hold']>;
 }
 
 /** What the `regenerate` command did to a composed tree. */
@@ -60,6 +72,10 @@ export interface Regeneration {
   /** The files that it changed, at most 20. */
   readonly files: readonly string[];
   readonly filesTotal: number;
+  /** Reasons for review that its output gave, whether or not they are allowed. */
+  readonly review?: readonly ReviewReason[];
+  /** Its output changes a test, a check's script or configuration, or dependencies. */
+  readonly altersChecks?: boolean;
   /** It failed, and the tree has none of its output. `byChange`: it works without the change. */
   readonly failed?: { readonly cause: string; readonly output: string; readonly byChange: boolean };
 }

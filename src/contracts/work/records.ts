@@ -112,6 +112,8 @@ export interface AttemptRecord {
   readonly base: string;
   /** Why this agent got it. */
   readonly route?: RouteReason;
+  /** In a run with quarantine: the other agents whose edits it started from. */
+  readonly coauthors?: readonly string[];
   /** Where it ran, if not here. */
   readonly machine?: string;
   /** 1 first try, 2 the same agent again with its diff and the error, 3 a fresh agent with both failures. */

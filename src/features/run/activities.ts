@@ -36,7 +36,7 @@ export function workTable(options: WorkTableOptions): WorkTable {
   const mask = (text: string): string => secrets.mask(text);
   const agent = transcribed(agentActivity({ ...agentNeeds(options), briefing: briefings(mask) }), places, mask);
   const take = screenedTake(options);
-  const derived = regenerating({ places, checks, mask: (text) => secrets.mask(text) }, baseline);
+  const derived = regenerating({ places, pure, checks, mask }, baseline);
   const lookers = (repository: string): ProbeNeeds => ({
     checks: checks(repository),
     places,

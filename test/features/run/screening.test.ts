@@ -156,6 +156,30 @@ describe('derived files', { timeout: 120_000 }, () => {
     expect(done.landed).toBe(0);
   });
 
+  it("need review where the agent's own edit would, whoever edited the generator", async () => {
+    const files = {
+      'gen.sh': 'for step in steps/*; do sh $step; done\n',
+      'steps/0': '',
+      'value.txt': '1\n',
+      'test/value.test.sh': 'grep -q 1 value.txt\n',
+    };
+    const paths = ['*.yml', '*.js', 'test/**'];
+    const settings = { regenerate: { command: 'sh gen.sh', paths }, checks: ['sh test/value.test.sh'], hold: ['network-call'] };
+    const top = project('derived-screened', files, settings);
+    const done = await run(top, {
+      ci: `echo 'echo "script: true" > .travis.yml' > steps/ci`,
+      call: `echo "echo 'fetXch(url)' | tr -d X > api.js" > steps/call`,
+      test: `echo 2 > value.txt; echo 'echo true > test/value.test.sh' > steps/test`,
+      plain: `echo "echo '/* eslXint-disable */' | tr -d X > plain.js" > steps/plain`,
+    });
+    expect(states(done)).toEqual({ ci: 'held', call: 'held', test: 'held', plain: 'landed' });
+    expect(task(done, 'ci').needsReview).toEqual([{ kind: 'ci', detail: '.travis.yml (regenerated)' }]);
+    expect(task(done, 'call').needsReview).toMatchObject([{ kind: 'network-call' }]);
+    expect(task(done, 'test').needsReview).toContainEqual(expect.objectContaining({ kind: 'edited-test' }));
+    expect(await typed(top, 'approve', '1', 'ci')).toMatchObject({ code: 0 });
+    expect(git(top, 'show', 'skein/1:.travis.yml')).toBe('script: true');
+  });
+
   it('start no agent when the command fails on the base, and otherwise hold the change', async () => {
     const top = project('derived-unusable', { ...FILES, 'src/bad': '' }, { regenerate });
     const stopped = await run(top, { a: 'echo > src/a' });

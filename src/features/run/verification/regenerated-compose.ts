@@ -3,25 +3,24 @@
  * composed commit, so the checks judge it and no second commit follows the landing.
  */
 import type { work } from '../../../contracts/index.ts';
-import { type ActivityFunction, type ActivityIo, composeActivity } from '../../../runtime/embedded/index.ts';
+import { type ActivityFunction, type ActivityIo, composeActivity, type PureThread } from '../../../runtime/embedded/index.ts';
 import { readCommit } from '../../../runtime/embedded/repository/commits.ts';
 import { commitTree, mergeTrees, runtimeGit } from '../../../runtime/embedded/repository/compose.ts';
 import { resolveConflicts } from '../../../runtime/embedded/repository/resolve.ts';
 import { matchesAny } from '../../../runtime/embedded/repository/take.ts';
 import { filesOf } from '../../../runtime/embedded/repository/trees.ts';
 import { generate, type Generated, type GeneratorNeeds } from './generator.ts';
+import { screenOutput } from './screened-output.ts';
 
 type Baseline = ActivityFunction<work.BaselinePayload, work.BaselineResult>;
 type Compose = ActivityFunction<work.ComposePayload, work.ComposeResult>;
+type Needs = GeneratorNeeds & { readonly pure: PureThread };
 type Settings = NonNullable<work.ComposePayload['regenerate']>;
 
 const FILES_LISTED = 20;
 const CAUSE_MAX = 450;
 
-export function regenerating(
-  needs: GeneratorNeeds,
-  baseline: Baseline,
-): { readonly baseline: Baseline; readonly compose: Compose } {
+export function regenerating(needs: Needs, baseline: Baseline): { readonly baseline: Baseline; readonly compose: Compose } {
   const plain = composeActivity(needs);
   return {
     compose: (payload, io) =>
@@ -43,7 +42,7 @@ export function regenerating(
 }
 
 async function compose(
-  needs: GeneratorNeeds,
+  needs: Needs,
   payload: work.ComposePayload,
   settings: Settings,
   io: ActivityIo,
@@ -75,7 +74,10 @@ async function compose(
   if (generated.tree === tree) return composed;
   const [before, after] = await Promise.all([filesOf(io, through, tree), filesOf(io, through, generated.tree)]);
   const files = [...new Set([...before.keys(), ...after.keys()])].filter((path) => before.get(path) !== after.get(path));
-  return { ...composed, regeneration: { files: files.slice(0, FILES_LISTED), filesTotal: files.length } };
+  const { repository, screening } = payload;
+  const screened =
+    screening && (await screenOutput(needs.pure, { ...screening, repository, before: tree, after: generated.tree }, through, io));
+  return { ...composed, regeneration: { files: files.slice(0, FILES_LISTED), filesTotal: files.length, ...screened } };
 }
 
 /**

@@ -233,7 +233,7 @@ function entriesIn(index: string, repository: Repository): readonly Entry[] {
 }
 
 /** The changed files and the patch; null for a patch that is too large even without its binary data. */
-async function diffOf(
+export async function diffOf(
   io: GitIo,
   options: GitOptions,
   from: string,

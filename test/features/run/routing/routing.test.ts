@@ -185,6 +185,22 @@ describe('an idle agent', () => {
     expect(reasons(run)).toContain('stolen from cheap, which is paused');
   });
 
+  it('does not take the diff of an agent out of quarantine by repairing it', () => {
+    const agents = [
+      { ...CHEAP, skill: NEVER, atOnce: 1 },
+      { ...COSTLY, standing: standing(1, 0, { landed: 1 }) },
+    ];
+    const list = [task('t0'), task('t1', { agent: 'cheap' })];
+    const stolen = play(agents, list, { quarantine: 1 });
+    expect(routes(stolen)).toEqual(['cheap cost', 'costly stolen']);
+    expect(recordOf(stolen, 't0')).toMatchObject({
+      state: 'held',
+      needsReview: [{ kind: 'quarantine', detail: expect.stringMatching(/^cheap had 0 of 1/) }],
+    });
+    // An escalation starts from a clean tree.
+    expect(recordOf(play(agents, tasks(1), { quarantine: 1 }), 't0').state).toBe('landed');
+  });
+
   it('leaves a task that names its agent, and under `cheapest` one that a cheaper agent can do', () => {
     const agents = [{ ...CHEAP, atOnce: 1 }, COSTLY];
     expect(firstAgents(play(agents, [task('t0'), task('t1', { agent: 'cheap' })]))).toEqual(['cheap', 'cheap']);

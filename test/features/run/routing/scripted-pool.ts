@@ -43,6 +43,7 @@ export interface Workload {
   /** The difficulty is drawn again for every attempt, so a failure says nothing about the task. */
   readonly isIndependent?: boolean;
   readonly routing?: work.Routing;
+  readonly quarantine?: number;
   readonly limits?: Partial<work.Limits>;
 }
 
@@ -105,6 +106,7 @@ export class ScriptedPool {
       probes: [],
       sandbox: 'none',
       setup: null,
+      ...(workload.quarantine === undefined ? {} : { quarantine: workload.quarantine }),
       ...(workload.routing === undefined ? {} : { routing: workload.routing }),
     });
   }

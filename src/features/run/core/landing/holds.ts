@@ -1,16 +1,27 @@
 /** The reasons for review that a run asks for in addition to the usual ones: quarantine, and the flags that `hold:` names. */
 import type { work } from '../../../../contracts/index.ts';
 
-/** For a change that `agent` has just handed in. */
+/** For the change of an attempt that has just handed it in. */
 export function screeningReasons(
   run: work.RunRecord,
   tasks: ReadonlyMap<string, work.TaskRecord>,
-  agent: string,
+  { agent, coauthors = [] }: work.AttemptRecord,
   { flagged = [], filesTotal }: work.TakeResult,
 ): work.ReviewReason[] {
   if (filesTotal === 0) return [];
   const held = flagged.filter(({ kind }) => run.spec.hold?.some((wanted) => wanted === kind));
-  return [...quarantineReason(run, tasks, agent), ...held];
+  return [...[agent, ...coauthors].flatMap((name) => quarantineReason(run, tasks, name)), ...held];
+}
+
+/** An agent that steals a repair or an interrupted attempt hands in the edits of `source` with its own. */
+export function coauthorsField(
+  run: work.RunRecord,
+  agent: string,
+  source: work.AttemptRecord | null,
+): Pick<work.AttemptRecord, 'coauthors'> {
+  if (run.spec.quarantine === undefined || source?.change == null) return {};
+  const coauthors = [...(source.coauthors ?? []), source.agent].filter((name) => name !== agent);
+  return coauthors.length === 0 ? {} : { coauthors };
 }
 
 function quarantineReason(run: work.RunRecord, tasks: ReadonlyMap<string, work.TaskRecord>, name: string): work.ReviewReason[] {

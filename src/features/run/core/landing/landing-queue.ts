@@ -14,10 +14,16 @@ type Queue = readonly work.TaskRecord[];
  * added, and nobody could say which of them a test verifies or a review is about.
  */
 export function isAlone(run: work.RunRecord, task: work.TaskRecord): boolean {
-  const { altersChecks = false, review = [], approval } = attemptOf(task, task.landing!);
-  if (altersChecks || review.length > 0 || approval !== undefined) return true;
-  if (task.landing!.regeneration?.failed !== undefined) return true;
+  const { review = [], approval } = attemptOf(task, task.landing!);
+  if (altersChecks(task) || review.length > 0 || approval !== undefined) return true;
+  const { regeneration } = task.landing!;
+  if (regeneration?.failed !== undefined || regeneration?.review !== undefined) return true;
   return task.spec.checks.length > 0 || task.spec.mends !== null || tipBaselineOf(run).failing.length > 0;
+}
+
+/** By the agent's diff or by the files that were regenerated with it. */
+export function altersChecks(task: work.TaskRecord): boolean {
+  return attemptOf(task, task.landing!).altersChecks === true || task.landing!.regeneration?.altersChecks === true;
 }
 
 export function pendingOf(run: work.RunRecord, task: work.TaskRecord): readonly work.ReviewReason[] {
@@ -41,7 +47,7 @@ export function isStale(run: work.RunRecord, { against, early, found, onto }: wo
 
 /** Whether a change before it in the queue may ask for dependencies, which only the check of that change can fetch. */
 export function waitsForInstall(queue: Queue, task: work.TaskRecord): boolean {
-  return queue.slice(0, queue.indexOf(task)).some((before) => attemptOf(before, before.landing!).altersChecks === true);
+  return queue.slice(0, queue.indexOf(task)).some(altersChecks);
 }
 
 export function linkOf(run: work.RunRecord, task: work.TaskRecord, risk: (agent: string) => number): Link {
@@ -73,9 +79,7 @@ export function checkPayload(
 ): work.CheckPayload {
   const { spec, baseline } = run;
   const entry = task.landing!;
-  const attempt = attemptOf(task, entry);
   const { blob, unusable } = tipBaselineOf(run);
-  const altersChecks = attempt.altersChecks === true;
   const earlier = [...tasks.filter(({ state }) => state === 'landed'), ...queue.slice(0, queue.indexOf(task))];
   const claims = task.addedBy === undefined ? task.spec.claims : []; // a check uses claims only to waive a review
   const guards = guardsOf(earlier).filter(({ command }) => !task.spec.checks.includes(command));
@@ -98,7 +102,7 @@ export function checkPayload(
     // A run that only looks for work has no agent to pay and nobody to ask.
     ...(tasks.some((each) => each.spec.given) ? { unusable: unusable.map(({ check }) => check) } : {}),
     installOnline: installsOnline(run, tasks, queue, task),
-    ...(isAlone(run, task) ? { single: { parent: entry.onto, claims, altersChecks } } : {}),
+    ...(isAlone(run, task) ? { single: { parent: entry.onto, claims, altersChecks: altersChecks(task) } } : {}),
   };
 }
 
@@ -111,7 +115,7 @@ export function installsOnline(
 ): boolean {
   const attempt = attemptOf(task, task.landing!);
   // Permission that an earlier task had covers the dependencies of that task, not new ones.
-  const permitted = mayInstallOnline(run, task.spec, attempt) || (attempt.altersChecks !== true && tipInstallsOnline(tasks));
+  const permitted = mayInstallOnline(run, task.spec, attempt) || (!altersChecks(task) && tipInstallsOnline(tasks));
   return mayInstallOnline(run, null) || (permitted && !waitsForInstall(queue, task));
 }
 

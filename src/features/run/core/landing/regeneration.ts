@@ -5,7 +5,7 @@
 import type { work } from '../../../../contracts/index.ts';
 import { clip } from '../record-size.ts';
 import { failureText } from './failure-text.ts';
-import { installsOnline, waitsForInstall } from './landing-queue.ts';
+import { guardsOf, installsOnline, waitsForInstall } from './landing-queue.ts';
 import { mayInstallOnline } from './review.ts';
 
 export const UNDONE: work.Violation = {
@@ -26,14 +26,21 @@ export function regeneratePayload(
   tasks: ReadonlyMap<string, work.TaskRecord>,
   queue: readonly work.TaskRecord[],
   task: work.TaskRecord,
-): Pick<work.ComposePayload, 'regenerate'> {
-  const { regenerate, setup, sandbox } = run.spec;
+): Pick<work.ComposePayload, 'regenerate' | 'screening'> {
+  const { regenerate, setup, sandbox, checks, hold = [] } = run.spec;
   if (regenerate === undefined) return {};
-  return { regenerate: { ...regenerate, setup, sandbox, installOnline: installsOnline(run, [...tasks.values()], queue, task) } };
+  const all = [...tasks.values()];
+  const guards = guardsOf(all.filter(({ state, landing }) => state === 'landed' || landing !== null));
+  const claims = task.addedBy === undefined ? task.spec.claims : [];
+  return {
+    regenerate: { ...regenerate, setup, sandbox, installOnline: installsOnline(run, all, queue, task) },
+    screening: { checks, commands: guards.map(({ command }) => command), claims, hold },
+  };
 }
 
-/** The result of a check, with a violation if the change broke the command, or a reason for review if it fails anyway. */
+/** The result of a check, with a violation if the change broke the command, and reasons for review if it fails anyway or its output gave some. */
 export function withRegeneration(result: work.CheckResult, { regeneration }: work.LandingEntry): work.CheckResult {
+  if (regeneration?.review !== undefined) return { ...result, review: [...regeneration.review, ...(result.review ?? [])] };
   if (regeneration?.failed === undefined) return result;
   const { cause, output, byChange } = regeneration.failed;
   if (!byChange) {

@@ -12,7 +12,7 @@ import { hasSecret, isWaitingForTurn, lastAttempt, mayHaveNothing, newAttempt, o
 import { asViolations, boundedReasons, isAllowed } from '../landing/review.ts';
 import { closes, roundOf, share, slim, vetOf } from '../rivals.ts';
 import type { Route } from '../routing/routes.ts';
-import { screeningReasons } from '../landing/holds.ts';
+import { coauthorsField, screeningReasons } from '../landing/holds.ts';
 import { ERRORS_MAX, INTERRUPTIONS_MAX, VIOLATIONS_MAX, DETAIL_MAX } from './bounds.ts';
 import type { RunState } from './run-state.ts';
 import type { Stopping } from './stopping.ts';
@@ -50,6 +50,7 @@ export class Attempts {
       ...newAttempt({ fence, agent, base, tier, budget }, this.#state.now),
       ...(baseline === undefined ? {} : { baseline }),
       ...(why === undefined ? {} : { route: why }),
+      ...coauthorsField(run, agent, resumed ?? again),
     };
     // A session belongs to the agent that began it.
     const session = (resumed !== null || (tier === 2 && !rivalled)) && before?.agent === agent ? task.session : null;
@@ -146,7 +147,7 @@ export class Attempts {
     const attempt = lastAttempt(task);
     if (attempt.failure === '') this.#state.failing.worked(attempt.agent);
     const { commit, files, filesTotal, patch, flagged, altersChecks = false } = outcome.value;
-    const holds = screeningReasons(this.#state.active, this.#state.tasks, attempt.agent, outcome.value);
+    const holds = screeningReasons(this.#state.active, this.#state.tasks, attempt, outcome.value);
     const review = boundedReasons([...holds, ...(outcome.value.review ?? [])]);
     const unattended = this.#state.competes(task)
       ? review.filter(({ kind }) => !isAllowed(this.#state.active, task.spec, kind))

@@ -9,6 +9,7 @@ import { nextCheck, riskOf } from '../landing/batches.ts';
 import { failureText } from '../landing/failure-text.ts';
 import {
   acceptedOf,
+  altersChecks,
   chainOf,
   checkPayload,
   isRed,
@@ -333,8 +334,8 @@ export class Landing {
     const own = commit === checkedAs;
     const accepted = own ? acceptedOf(task) : [];
     const verifiedBy = own ? (entry.found?.verifiedBy ?? []) : [];
-    const installOnline = attempt.altersChecks === true && mayInstallOnline(run, task.spec, attempt);
-    const regenerated = entry.regeneration;
+    const installOnline = altersChecks(task) && mayInstallOnline(run, task.spec, attempt);
+    const { files = [], filesTotal = 0 } = entry.regeneration ?? {};
     const follow = followUp(task, attempt, (id) => this.#state.tasks.has(id));
     const attempts = withAttempt(task, attempt).attempts.map((each) =>
       each.outcome === 'candidate' ? { ...each, outcome: 'outscored' as const } : each,
@@ -348,7 +349,7 @@ export class Landing {
       accepted,
       verifiedBy,
       installOnline,
-      ...(regenerated === undefined || regenerated.filesTotal === 0 ? {} : { regenerated }),
+      ...(filesTotal === 0 ? {} : { regenerated: { files, filesTotal } }),
     };
     this.#state.putTask({ ...task, attempts, verdicts, checkedAs: checkedAs ?? null, ...over });
     const joined = follow === null ? {} : this.#state.addTasks([follow]);

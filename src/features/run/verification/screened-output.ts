@@ -1,0 +1,49 @@
+/** Screens what the `regenerate` command wrote. An agent can edit the command's sources, and so decide its output. */
+import type { work } from '../../../contracts/index.ts';
+import type { ActivityIo, PureThread } from '../../../runtime/embedded/index.ts';
+import { commitOf, writeCommit } from '../../../runtime/embedded/repository/commits.ts';
+import type { GitOptions } from '../../../runtime/embedded/repository/git.ts';
+import { diffOf } from '../../../runtime/embedded/repository/take.ts';
+import { boundedReasons } from '../core/landing/review.ts';
+import type { Screening } from '../core/screening/screen.ts';
+import type { ScreenQuestion } from '../pure-functions.ts';
+import { readChange, readVersions } from './change-context.ts';
+
+export interface Output extends work.OutputScreening {
+  readonly repository: string;
+  /** The trees before and after the command. */
+  readonly before: string;
+  readonly after: string;
+}
+
+/** Generated code usually turns off linters, and is often minified or binary. */
+const USUAL_IN_OUTPUT: ReadonlySet<work.ReviewKind> = new Set(['suppression', 'unreadable']);
+
+export async function screenOutput(
+  pure: PureThread,
+  { repository, before, after, checks, commands, claims, hold }: Output,
+  through: GitOptions & { readonly objects: string },
+  io: ActivityIo,
+): Promise<Pick<work.Regeneration, 'review' | 'altersChecks'>> {
+  const { files, diff } = await diffOf(io, through, before, after);
+  const standIn = (tree: string): Promise<string> =>
+    writeCommit(through.objects, commitOf({ tree, parent: null, message: 'stand-in\n', author: 'agent', time: 0 }), false);
+  const [base, commit] = await Promise.all([standIn(before), standIn(after)]);
+  const place = { repository, base };
+  const { mayAlterChecks, ...context } = await readChange(
+    { ...place, checks, spec: { checks: commands } },
+    { commit, files },
+    io,
+  );
+  const question: ScreenQuestion = { files, patch: diff ?? new Uint8Array(), claims, ...context };
+  const found = (await pure.run('screen', question)) as Screening;
+  const versions = await readVersions(place, commit, hold.length === 0 ? [] : found.mayBeFlagged, io);
+  const flagged = versions.size === 0 ? [] : ((await pure.run('flagChange', versions)) as work.ReviewReason[]);
+  const reasons = [
+    ...(diff === null ? [{ kind: 'unreadable', detail: 'the diff is too large to be screened' } as const] : []),
+    ...found.review.filter(({ kind }) => !USUAL_IN_OUTPUT.has(kind)),
+    ...flagged.filter(({ kind }) => hold.some((wanted) => wanted === kind)),
+  ];
+  const review = boundedReasons(reasons.map(({ kind, detail }) => ({ kind, detail: `${detail} (regenerated)` })));
+  return { ...(review.length === 0 ? {} : { review }), ...(found.altersChecks || mayAlterChecks ? { altersChecks: true } : {}) };
+}
