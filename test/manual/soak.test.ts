@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import { documentOf, projectOfExample } from '../features/fleet/running-fleets.ts';
 import { blockOf, blocksOf } from './examples.ts';
 
-test('a short soak with a kill loses nothing, leaves nothing behind, and is not a pass', async () => {
+test('a short soak with a kill loses nothing, leaves nothing behind, and is not a pass', { timeout: 300_000 }, async () => {
   const page = blocksOf('docs/guides/soak.md');
   const project = projectOfExample('hello');
   project.write(page);

@@ -29,6 +29,7 @@ describe('flags', () => {
   test.each([
     [['--max-minuets', '3'], 'usage: skein run has no flag --max-minuets; did you mean --max-minutes?'],
     [['--agnet', 'claude'], 'usage: skein run has no flag --agnet; did you mean --agent?'],
+    [['-1.5'], 'usage: skein run has no flag -1.5; to pass it as an argument, put it last, after --'],
     [['--frobnicate'], 'usage: skein run has no flag --frobnicate'],
     [['--__proto__'], 'usage: skein run has no flag --__proto__'],
     [['--agent'], 'usage: --agent needs a value: --agent SPEC'],

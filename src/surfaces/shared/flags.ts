@@ -213,6 +213,12 @@ export function parseFlags(command: string, args: readonly string[], flags: Flag
     if (token.kind !== 'option') continue;
     const flag = Object.hasOwn(known, token.name) ? known[token.name] : undefined;
     if (flag === undefined) {
+      const word = args[token.index]!;
+      if (wordsMax > 0 && /^-\.?\d/.test(word))
+        return usage(
+          `skein ${command} has no flag ${word}; to pass it as an argument, put it last, after --`,
+          `skein help ${command}`,
+        );
       const near = hint(token.name, Object.keys(known)).replace('did you mean ', 'did you mean --');
       return usage(`skein ${command} has no flag ${token.rawName}${near}`, `skein help ${command}`);
     }

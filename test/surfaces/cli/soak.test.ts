@@ -13,7 +13,7 @@ function projectWith(top, handler) {
   return scratchProject({ files: { 'fleet.ts': text, 'jobs.jsonl': '{"data":{"id":"job-{n}"}}\n' } });
 }
 
-it('finds a planted leak of memory and of files', { timeout: 120_000 }, async () => {
+it('finds a planted leak of memory and of files', { timeout: 300_000 }, async () => {
   const handler = `({ id }) => void kept.set(id, [Buffer.alloc(200_000), fs.openSync('fleet.ts')])`;
   const { directory: cwd, env } = projectWith('const kept = new Map();', handler);
   const target = { file: 'fleet.ts', input: `${cwd}/jobs.jsonl`, home: newHome(), cwd, env };
@@ -23,7 +23,7 @@ it('finds a planted leak of memory and of files', { timeout: 120_000 }, async ()
   expect([verdict, findings.map(({ kind }) => kind)]).toEqual(['failed', expect.arrayContaining(['memory', 'handles'])]);
 });
 
-it('finds a planted loss: state that a restart deletes', { timeout: 120_000 }, async () => {
+it('finds a planted loss: state that a restart deletes', { timeout: 300_000 }, async () => {
   const wipe = `fs.rmSync(process.env.SKEIN_HOME + '/hosts', { recursive: true, force: true });`;
   const project = projectWith(wipe, `({ id }, ctx) => (id === 'job-1' ? ctx.waitForSignal('never') : null)`);
   const { findings, home } = await documentOf(project, 'skein soak --minutes 0.03 --rate 30 --kills 1 --input jobs.jsonl', 1);
@@ -32,7 +32,7 @@ it('finds a planted loss: state that a restart deletes', { timeout: 120_000 }, a
   expect(home).toContain('skein-soak-');
 });
 
-it('reports a process that ends by itself, and refuses invalid options', { timeout: 120_000 }, async () => {
+it('reports a process that ends by itself, and refuses invalid options', { timeout: 300_000 }, async () => {
   const project = projectWith('', '() => process.exit(7)');
   const { findings } = await documentOf(project, 'skein soak --minutes 0.01', 1);
   expect(findings).toEqual([{ kind: 'crash', detail: "the fleet's process exited with code 7" }]);

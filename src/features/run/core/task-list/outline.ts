@@ -32,7 +32,7 @@ const CHECKLIST_LINE = /^[ \t]*(?:[-*+]|\d{1,9}[.)])[ \t]+\[.?\]/;
 /** The parser's time grows with the square of the nesting depth. */
 const TOO_DEEP = /^(?:[ \t]{0,8}(?:>|[-*+][ \t]|\d{1,9}[.)][ \t])){100}/;
 /** Without the tab, and without the joiner and tags of emoji. */
-const INVISIBLE = /(?![\t\u200d\u{e0020}-\u{e007f}])[\p{Cc}\p{Cf}\u2028\u2029]/gu;
+const INVISIBLE = /(?!\t|\u200d|[\u{e0020}-\u{e007f}])[\p{Cc}\p{Cf}\u2028\u2029]/gu;
 
 export function outlineOf(text: string, diagnostics: Diagnostics): Outline {
   const source = withoutFrontMatter(text, diagnostics).split('\n').map(withVisibleStart);
