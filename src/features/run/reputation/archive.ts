@@ -2,8 +2,8 @@
  * What is learned from runs. It is derived from their records on every read, so a crash or a concurrent run cannot count anything twice.
  * Before a run is dropped, its extract is written to a file of its own.
  */
-import { existsSync } from 'node:fs';
-import { mkdir, readdir, readFile, rename, rm, writeFile } from 'node:fs/promises';
+import { existsSync, readFileSync } from 'node:fs';
+import { mkdir, readdir, rename, rm, writeFile } from 'node:fs/promises';
 import { randomUUID } from 'node:crypto';
 import { dirname, join } from 'node:path';
 import { messageOf } from '../../../kernel/errors.ts';
@@ -25,17 +25,18 @@ export interface Found<T> {
   readonly unreadable: readonly string[];
 }
 
-/** The runs that still have a store, live ones included, oldest first. */
-export async function storedViews(places: Places): Promise<Found<RunView>> {
+/** An extract of each run that still has a store, live ones included, oldest first. `extract` may throw on damaged records. */
+export async function fromStores<T>(places: Places, extract: (view: RunView) => T): Promise<Found<T>> {
   const names = await readdir(join(places.home, 'runs')).catch(() => [] as string[]);
   const runs = names.filter((name) => /^[1-9]\d{0,8}$/.test(name)).toSorted((a, b) => Number(a) - Number(b));
   const unreadable: string[] = [];
   const items = runs.flatMap((run) => {
     try {
-      return viewOf(readStore(places.store(run)).records) ?? [];
+      const view = viewOf(readStore(places.store(run)).records);
+      return view === null ? [] : [extract(view)];
     } catch (error) {
-      if (!(error instanceof StoreError)) throw error;
-      if (!(error instanceof EmptyStoreError) && existsSync(places.store(run))) unreadable.push(`run ${run}: ${error.message}`);
+      const cause = error instanceof StoreError ? error.message : `its records are damaged: ${messageOf(error)}`;
+      if (!(error instanceof EmptyStoreError) && existsSync(places.store(run))) unreadable.push(`run ${run}: ${cause}`);
       return [];
     }
   });
@@ -79,8 +80,7 @@ export async function readRecords<T>(
   for (const name of names.filter(isWanted).toSorted()) {
     const path = join(directory, name);
     try {
-      // oxlint-disable-next-line no-await-in-loop -- there can be more files than descriptors
-      const value: unknown = JSON.parse(await readFile(path, 'utf8'));
+      const value: unknown = JSON.parse(readFileSync(path, 'utf8'));
       const { format = 0 } = (value ?? {}) as { readonly format?: number };
       if (format > FORMAT) throw new NewerFormatError('it', format, FORMAT);
       if (!isValid(value)) throw new Error('it is damaged');

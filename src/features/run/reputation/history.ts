@@ -4,7 +4,7 @@ import { sha256Hex } from '../../../kernel/index.ts';
 import { isOutage, verdictOf } from '../core/attempt-verdict.ts';
 import { commitMessage } from '../core/landing/commit-message.ts';
 import type { RunView } from '../types.ts';
-import { isCapability } from './card.ts';
+import { definitionOf, isCapability } from './card.ts';
 import { creditOf } from './credit.ts';
 
 /** This is stored when a run is dropped. */
@@ -94,7 +94,9 @@ export function isRunHistory(value: unknown): value is RunHistory {
     [at, cost === null ? 0 : cost].every(isAmount) &&
     (landing === undefined || isLanding(landing));
   try {
-    const { run, startedAt, agents, attempts } = value as RunHistory;
+    const { run, startedAt, baseBranch, agents, attempts } = value as RunHistory;
+    // It becomes an argument of git.
+    if (baseBranch !== null && (typeof baseBranch !== 'string' || /\p{Cc}/u.test(baseBranch))) return false;
     return areTexts([run, ...agents.map(({ name }) => name)]) && isAmount(startedAt) && attempts.every(isAttempt);
   } catch {
     return false; // a list or an object is missing
@@ -106,7 +108,9 @@ export function attemptId(run: work.RunRecord, task: work.TaskRecord, attempt: w
   return sha256Hex(JSON.stringify([run.startedAt, task.spec.id, attempt.fence, attempt.agent, attempt.startedAt])).slice(0, 20);
 }
 
-function recordedAgent({ name, definition, card, attemptPrice }: work.AgentSpec): RecordedAgent {
+function recordedAgent({ name, kind, argv, card, attemptPrice, ...recorded }: work.AgentSpec): RecordedAgent {
+  // Earlier versions recorded no definition. Unrelated shell commands share a default name, so theirs is derived from the command.
+  const definition = recorded.definition ?? (kind === 'shell' ? definitionOf({ spec: argv.at(-1)!, args: [] }) : undefined);
   return { name, attemptPrice, ...(definition === undefined ? {} : { definition }), ...(card === undefined ? {} : { card }) };
 }
 

@@ -10,7 +10,7 @@ import type { Places } from '../../../runtime/embedded/places.ts';
 import type { GitIo } from '../../../runtime/embedded/repository/git.ts';
 import { withStandings } from '../core/standings.ts';
 import type { AgentChoice, RunView } from '../types.ts';
-import { readExtracts, readRecords, storedViews, writeExtract, writeRecord } from './archive.ts';
+import { fromStores, readExtracts, readRecords, writeExtract, writeRecord } from './archive.ts';
 import { cardOf, definitionOf } from './card.ts';
 import { attemptId, historyOf, isRunHistory, type RecordedAgent, type RunHistory } from './history.ts';
 import { identityOf, mergeHistories, type MergedAttempt } from './merge.ts';
@@ -117,13 +117,11 @@ export async function resetAgent(site: ReputationSite, name: string): Promise<Ou
 
 async function readEvidence(site: ReputationSite, present: readonly RecordedAgent[]): Promise<Evidence> {
   const { io, repository, hasGit, places } = site;
-  const stored = await storedViews(places);
+  const stored = await fromStores(places, checkedHistoryOf);
   const kept = await readExtracts(historyDirectory(places), isRunHistory);
   const marks = await readRecords(resetDirectory(places), (name) => name.endsWith('.json'), isReset);
   const unreadable = [...stored.unreadable, ...kept.unreadable, ...marks.unreadable];
-  const runs = [...kept.items, ...stored.items.map(historyOf)].toSorted(
-    (a, b) => a.startedAt - b.startedAt || Number(a.run) - Number(b.run),
-  );
+  const runs = [...kept.items, ...stored.items].toSorted((a, b) => a.startedAt - b.startedAt || Number(a.run) - Number(b.run));
   const resets = new Map(marks.items.map(({ agent, at }) => [agent, at]));
   const { attempts, changes } = mergeHistories(runs, { present, resets, now: Date.now() });
   const branches = [...new Set(runs.flatMap(({ baseBranch }) => baseBranch ?? []))];
@@ -133,6 +131,12 @@ async function readEvidence(site: ReputationSite, present: readonly RecordedAgen
     return new Map<string, Revert>();
   });
   return { runs, attempts, reverts, resets, unreadable };
+}
+
+function checkedHistoryOf(view: RunView): RunHistory {
+  const history = historyOf(view);
+  if (!isRunHistory(history)) throw new Error('an attempt has an invalid field');
+  return history;
 }
 
 function isReset(value: unknown): value is Reset {

@@ -5,7 +5,7 @@ import { sha256Hex } from '../../../kernel/index.ts';
 import type { Places } from '../../../runtime/embedded/places.ts';
 import { git, type GitIo } from '../../../runtime/embedded/repository/git.ts';
 import { clip } from '../core/record-size.ts';
-import { type Found, readExtracts, storedViews, writeExtract } from '../reputation/archive.ts';
+import { type Found, fromStores, readExtracts, writeExtract } from '../reputation/archive.ts';
 import type { RunView } from '../types.ts';
 import { failuresOf } from './failure-kinds.ts';
 import { isSecretFile, redacted } from './redaction.ts';
@@ -42,10 +42,10 @@ const FILES_MAX = 200;
 export const EXAMPLES_MAX = 2;
 
 export async function readLessons({ places }: LessonSite): Promise<Found<Lesson>> {
-  const stored = await storedViews(places);
+  const stored = await fromStores(places, lessonsOf);
   const kept = await readExtracts(lessonDirectory(places), isExtract);
   const lessons = new Map<string, Lesson>();
-  for (const lesson of [...kept.items.flatMap((extract) => extract.lessons), ...stored.items.flatMap(lessonsOf)]) {
+  for (const lesson of [...kept.items.flatMap((extract) => extract.lessons), ...stored.items.flat()]) {
     const key = `${lesson.task} ${lesson.kind}`;
     if (lessons.get(key)?.fix == null) lessons.set(key, lesson);
   }

@@ -111,6 +111,11 @@ describe('a check that prints SARIF', () => {
     expect(judge([await verdict(one)], [await verdict('')], [])).toMatchObject([{ rule: 'check-could-not-run' }]);
   });
 
+  it.each([134, 137, 139, 143])('has not passed when it is killed after a report, with exit code %i', async (code) => {
+    expect(await verdict(one, code, { sarifLevel: 'error' })).toMatchObject({ status: 'unavailable' });
+    expect(judge([await verdict(one, 1)], [await verdict(one, code)], [])).toMatchObject([{ rule: 'check-could-not-run' }]);
+  });
+
   it('is blamed only for findings that are new', async () => {
     const lines = (...numbers: number[]) => verdict(log({ results: numbers.map((line) => result(at({ uri: 'a.js' }, line))) }));
     expect(judge([await lines(1)], [await lines(9)], [])).toEqual([]);

@@ -25,6 +25,8 @@ const SOURCE_BYTES_MAX = 4 * 1024 * 1024;
 const MESSAGE_MAX = 400;
 const CAUSE_MAX = 500;
 const TAIL_MAX = 4000;
+/** A shell's exit codes after SIGABRT, SIGKILL, SIGSEGV and SIGTERM. Other high codes may be a count of findings. */
+const KILLED: ReadonlySet<number> = new Set([134, 137, 139, 143]);
 const LOOKS_LIKE_SARIF = /"\$schema"\s*:\s*"[^"\n]{0,300}sarif|"version"\s*:\s*"2\.1\.0"/i;
 
 /** Call it before the check starts, and the function that it returns once the check has ended. Null: the check has no report. */
@@ -68,6 +70,7 @@ export function withScan(verdict: work.CheckVerdict, scan: Scan): work.CheckVerd
   if ('problem' in scan) return verdict.status === 'unavailable' ? verdict : unavailable(scan.problem);
   // A missing program is never explained by a result.
   if (verdict.exitCode === 126 || verdict.exitCode === 127) return verdict;
+  if (KILLED.has(verdict.exitCode)) return unavailable('it was killed, so its SARIF reports may be incomplete');
   const { results, suppressed, hasResults } = scan;
   const hasFailedTests = verdict.status === 'red' && (verdict.tests !== null || verdict.counts !== null);
   if (verdict.exitCode !== 0 && !hasResults && !hasFailedTests)

@@ -1,0 +1,48 @@
+/** What old and damaged records do to reputations, through the commands that a user types. */
+import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { DatabaseSync } from 'node:sqlite';
+import { describe, expect, it } from 'vitest';
+import { typedHere } from './process.ts';
+import { repository } from './repositories.ts';
+
+async function typed(top: string, ...args: string[]) {
+  const { code, stdout, stderr } = await typedHere(top, args);
+  expect(stdout, stderr).not.toBe('');
+  return { ...JSON.parse(stdout), code };
+}
+
+const run = (top: string, command: string, ...args: string[]) =>
+  typed(top, 'run', '-m', 'Write', '--agent', `sh:${command}`, '--check', 'true', '--no-sandbox', ...args);
+
+function editRecords(top: string, table: string, value: string): void {
+  const database = new DatabaseSync(join(top, '.skein/runs/1/store.db'));
+  expect(database.prepare(`UPDATE record SET value = ${value} WHERE "table" = ?`).run(table).changes).toBe(1);
+  database.close();
+}
+
+describe('reputation', { timeout: 120_000 }, () => {
+  it('of a shell agent in a run without definitions ends the quarantine of that command only', async () => {
+    const top = repository('reputation-old', { readme: '' });
+    await run(top, 'echo > a');
+    editRecords(top, 'run', "json_remove(value, '$.spec.agents[0].definition')");
+    expect((await run(top, 'echo > b', '--quarantine', '1')).tasks).toMatchObject([{ state: 'held' }]);
+    expect((await run(top, 'echo > a', '--quarantine', '1')).tasks).toMatchObject([{ state: 'landed' }]);
+  });
+
+  it('leaves out a damaged store and a damaged file, and a run still starts', async () => {
+    const top = repository('reputation-damaged', { readme: '' });
+    await run(top, 'echo > a');
+    await run(top, 'echo > a');
+    await typed(top, 'runs', 'drop', '2', '--force');
+    const kept = join(top, '.skein/reputation/runs');
+    const file = join(kept, readdirSync(kept)[0]!);
+    writeFileSync(file, JSON.stringify({ ...JSON.parse(readFileSync(file, 'utf8')), baseBranch: 'a\0' }));
+    editRecords(top, 'task', "json_remove(value, '$.attempts[0].violations')");
+    expect((await typed(top, 'agents')).unreadable).toEqual([
+      expect.stringContaining('run 1: its records are damaged'),
+      `${file}: it is damaged`,
+    ]);
+    expect(await run(top, 'echo > a')).toMatchObject({ code: 0, landed: 1 });
+  });
+});
