@@ -121,12 +121,12 @@ describe('adaptive routing', () => {
         { name: 'middle', price: 0.4, skill: NEVER, standing: standing(7, 3) },
         { ...COSTLY, standing: costly },
       ];
-      return play(agents, tasks(3), { limits: { agentsMax: 1, attemptsMax: 2 } }).view.tasks.map(
+      return play(agents, tasks(6), { limits: { agentsMax: 1, attemptsMax: 2 } }).view.tasks.map(
         ({ attempts }) => attempts[1]!.agent,
       );
     };
-    expect(lastAgents(standing(0, 1))).toEqual(['costly', 'costly', 'costly']);
-    expect(lastAgents(standing(4, 6))).toEqual(['middle', 'middle', 'middle']);
+    expect(lastAgents(standing(0, 1)).slice(3)).toEqual(['costly', 'costly', 'costly']);
+    expect(lastAgents(standing(1, 19))).not.toContain('costly');
   });
 
   it('gives the last attempt to a stronger agent', () => {

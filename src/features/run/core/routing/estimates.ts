@@ -32,6 +32,8 @@ export interface Estimate extends Tally {
   /** Probability that it lands a task after a failed attempt of its own, and after one of another agent. */
   readonly repairRate: number;
   readonly takeoverRate: number;
+  /** The optimistic bound of `takeoverRate`; it may exceed 1. */
+  readonly takeoverUpper: number;
   /** Of one attempt in micro-units; null = unknown. */
   readonly cost: number | null;
   /** Below `cost` while that rests on few measurements. */
@@ -73,9 +75,8 @@ export class Estimates {
       const priceRank = cost === null || prices.length < 2 ? 0 : prices.indexOf(cost) / (prices.length - 1);
       const experience = this.#experience.get(name)!;
       const tally = tallyFor(experience, kindsOf(task));
-      const weight = sizeOf(tally) + PRIOR_WEIGHT;
       const rate = posterior(tally, PRIOR_RATE + PRIOR_PRICE_BONUS * priceRank);
-      const margin = this.#deviations * Math.sqrt((rate * (1 - rate)) / (weight + 1));
+      const margin = this.#margin(rate, tally);
       const retries = { repairRate: posterior(experience.repairs, rate), takeoverRate: posterior(experience.takeovers, rate) };
       return {
         agent: name,
@@ -84,10 +85,15 @@ export class Estimates {
         lower: rate - margin,
         upper: Math.min(1, rate + margin),
         ...retries,
+        takeoverUpper: retries.takeoverRate + this.#margin(retries.takeoverRate, experience.takeovers),
         cost,
         costLower,
       };
     });
+  }
+
+  #margin(rate: number, tally: Tally): number {
+    return this.#deviations * Math.sqrt((rate * (1 - rate)) / (sizeOf(tally) + PRIOR_WEIGHT + 1));
   }
 
   /** Only an agent's first verdict on a task counts for its success rate: a repair starts from a diff and an error, which is another job. */

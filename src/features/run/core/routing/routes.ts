@@ -117,7 +117,7 @@ function strongest(task: work.TaskRecord, all: readonly Estimate[]): Estimate {
   const fresh = bySuccess(freshest, 0).order[0]!;
   const best = bySuccess(able, 0).order.find((one) => isStronger(one, fresh)) ?? fresh;
   // Escalations are often all that an expensive agent gets. Without optimism, one early failure would keep it from any further verdict.
-  const promising = freshest.filter((one) => costsMore(one, best) && one.upper >= best.upper);
+  const promising = freshest.filter((one) => costsMore(one, best) && one.takeoverUpper > best.takeoverUpper);
   return promising.length === 0 ? best : bySuccess(promising, 0).order[0]!;
 }
 
