@@ -218,6 +218,7 @@ export {
   collect,
   commitTree,
   filesOf,
+  diffOf,
   matchesAny,
   mergeTrees,
   resolveConflicts,

@@ -41,3 +41,4 @@ export { recordedResult } from './found-tasks.ts';
 export { hasSecret, newAttempt, newProbe, newRun, newTask, withAttempt } from './records.ts';
 export { interruptedSpending, type Spending, spendingOf, wordsOfEnding } from './outcomes.ts';
 export { RateLimits } from './rate-limits.ts';
+export { boundedReasons } from './landing/review.ts';

@@ -32,7 +32,7 @@ export {
   openRepository,
   type OpenRepository,
 } from './open.ts';
-export { collect, matchesAny, takeActivity } from './take.ts';
+export { collect, diffOf, matchesAny, takeActivity } from './take.ts';
 export { baseIndexOf, discardActivity, workspaceActivity, type WorkspaceOptions } from './workspace.ts';
 export { type CheckOut, checkOutTree } from './checkout.ts';
 export { removeRun } from './remove.ts';
