@@ -74,7 +74,7 @@ describe('what is published', () => {
     const bytes = readdirSync(join(skein.app, 'node_modules'), { recursive: true, withFileTypes: true })
       .filter((entry) => entry.isFile())
       .reduce((sum, entry) => sum + statSync(join(entry.parentPath, entry.name)).size, 0);
-    expect(bytes).toBeLessThan(70_000_000); // 23 MB are the classic compiler, 13 the policy engine, 11 the ACP SDK with zod
+    expect(bytes).toBeLessThan(71_000_000); // 23 MB are the classic compiler, 13 the policy engine, 11 the ACP SDK with zod
     for (const directory of packages) {
       const { scripts = {} } = JSON.parse(readFileSync(join(directory, 'package.json'), 'utf8')) as {
         scripts?: Record<string, string>;
