@@ -58,7 +58,7 @@ it('keys the cache by the prefix and not by the task, and marks its end only for
   expect(['gpt-4.1', 'gpt-5.5', 'gpt-35-turbo', 'o3', 'gpt-5.6', 'gpt-6-x'].filter(marked)).toEqual(['gpt-5.6', 'gpt-6-x']);
 });
 
-it('marks the prefix and the last message for a gateway, and goes on without when they are rejected', async ({ annotate }) => {
+it('marks the prefix and the last message for a gateway, and continues without when they are rejected', async ({ annotate }) => {
   await annotate('starts the agent, which loads the SDK');
   const usage = {
     prompt_tokens: 1000,

@@ -41,7 +41,7 @@ export async function describeChange(
   for (const { path, before, after } of sources) {
     const [was, now] = [before, after].map((blob) => (blob === null ? '' : texts.get(blob)));
     if (was !== undefined && now !== undefined) found.set(path, changedSignatures(path, was, now));
-    // oxlint-disable-next-line no-await-in-loop -- the host goes on between two files
+    // oxlint-disable-next-line no-await-in-loop -- lets the host handle other work between files
     await nextTurn();
   }
   const isSame = ({ path, status }: FileVersions): boolean =>

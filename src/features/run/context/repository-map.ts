@@ -36,7 +36,7 @@ export async function repositoryMap(objects: GitObjects, files: readonly TreeFil
     );
     for (const word of new Set((text.match(IMPORT) ?? []).flatMap((line) => line.match(/[\w-]+/g) ?? [])))
       imports.set(word, (imports.get(word) ?? 0) + 1);
-    // oxlint-disable-next-line no-await-in-loop -- the host goes on between two files
+    // oxlint-disable-next-line no-await-in-loop -- lets the host handle other work between files
     await nextTurn();
   }
   // An import names a file by one word, so files of the same name share their count.

@@ -164,7 +164,7 @@ async function recheck(
   });
 }
 
-/** A commit that gets another parent gets its derived files anew, as in the landing queue. */
+/** A commit that gets another parent has its derived files regenerated, as in the landing queue. */
 function regeneratingRebase(
   { io: gitIo, repository, places }: LandSite,
   { run: { spec }, tasks }: RunView,

@@ -37,7 +37,7 @@ export interface SoakRun {
   /** Null if the process never answered. */
   readonly last: Reading | null;
   readonly samples: readonly Sample[];
-  /** Why the run could not go on, or null. */
+  /** Why the run could not continue, or null. */
   readonly stopped: { readonly kind: 'crash' | 'backlog'; readonly detail: string } | null;
 }
 

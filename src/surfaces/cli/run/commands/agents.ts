@@ -28,7 +28,7 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
     if (!reset.ok) return fail(surface, json, reset.problem);
     const { attempts } = reset.value;
     emit(surface, json, { schema: 'skein.agent-reset.v1', agent: name, attempts }, () => [
-      `agent ${clean(name!)} starts anew; no longer counted: ${plural(attempts, 'attempt')}`,
+      `agent ${clean(name!)} was reset; no longer counted: ${plural(attempts, 'attempt')}`,
     ]);
     return 0;
   }
