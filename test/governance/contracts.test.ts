@@ -58,7 +58,11 @@ it('no host opens with another edition than two reviewers signed, and what it wo
 
 it('hosts and policies that know the released edition of a work contract accept the current one', async ({ annotate }) => {
   await annotate('hosts with stores on disk');
-  const { tipTree: _, ...properties } = (work.ResumeIntent.schema as ReturnType<typeof Type.Object>).properties;
+  const {
+    tipTree: _,
+    standings: _standings,
+    ...properties
+  } = (work.ResumeIntent.schema as ReturnType<typeof Type.Object>).properties;
   const released = defineContract(work.ResumeIntent.type, Type.Object(properties, closed));
   expect(catalogue().meet([{ type: released.type, minor: 0, hash: released.hash, number: 103 }]).ok).toBe(true);
   await signs(released);
