@@ -94,6 +94,7 @@ const isLiteral = (value: unknown): value is Record<string, unknown> =>
     value !== null &&
     Object.getPrototypeOf(value) === Object.prototype &&
     !('plan' in value && 'run' in value) &&
+    !('name' in value && 'default' in value) &&
     !('compose' in value));
 
 /** The arguments without their marks, and with the value at `path` replaced. */

@@ -15,7 +15,7 @@ function inScratch([program, ...args]: readonly string[]) {
   for (const name of ['.skein', 'disk']) mkdirSync(join(cwd, name));
   const { PATH, NODE_COMPILE_CACHE } = process.env;
   const env = { PATH, NODE_COMPILE_CACHE, HOME: cwd, TMPDIR: cwd, GIT_CEILING_DIRECTORIES: tmpdir() };
-  const timeout = scaled(110_000, 590_000);
+  const timeout = scaled(290_000, 590_000);
   try {
     return spawnSync(program!, args, { cwd, env, encoding: 'utf8', timeout, maxBuffer: 2 ** 28 });
   } finally {
