@@ -10,3 +10,10 @@ export function formatDuration(ms: number): string {
   if (minutes < 60) return seconds % 60 === 0 ? `${minutes} min` : `${minutes} min ${seconds % 60} s`;
   return minutes % 60 === 0 ? `${minutes / 60} h` : `${Math.floor(minutes / 60)} h ${minutes % 60} min`;
 }
+
+/** The time limit of a session that has none. Stored runs and JSON output need a number, and no session lasts a year. */
+export const NO_TIME_LIMIT_MS: number = 365 * 86_400_000;
+
+export function formatTimeLimit(ms: number): string {
+  return ms === NO_TIME_LIMIT_MS ? 'no limit' : formatDuration(ms);
+}
