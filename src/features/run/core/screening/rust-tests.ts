@@ -109,7 +109,7 @@ function itemEnd(text: string, from: number, to: number, closers: string): numbe
 }
 
 /** The same length, with spaces for comments, strings and characters: the brackets that are left are code. */
-function withoutLiterals(text: string): string {
+export function withoutLiterals(text: string): string {
   const literal = /\/\/[^\n]*|\/\*|\b[bc]?r(#*)"|"[^"\\]*(?:\\[^][^"\\]*)*"|'(?:[^'\\\n]|\\[^\n][^'\n]{0,8})'/gu;
   let result = '';
   for (let match = literal.exec(text); match !== null; match = literal.exec(text)) {
