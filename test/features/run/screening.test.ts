@@ -190,3 +190,16 @@ describe('derived files', { timeout: 120_000 }, () => {
     expect(git(top, 'log', '-1', '--format=%B', 'skein/2')).toContain('(regeneration)');
   });
 });
+
+describe('skein land', { timeout: 120_000 }, () => {
+  it('offers the tasks that do not depend on a conflict, and lands them beside uncommitted edits', async () => {
+    const top = project('land-by-name', { 'a.txt': 'a\n', 'notes.txt': '' }, {});
+    await run(top, { a: 'echo theirs > a.txt', 'b, needs: a': 'echo > b', c: 'echo > c' });
+    writeFileSync(join(top, 'a.txt'), 'mine\n');
+    git(top, 'commit', '-qam', 'Edit a');
+    writeFileSync(join(top, 'notes.txt'), 'mine\n');
+    expect((await typedHere(top, ['land', '1'])).stdout).toContain('skein land 1 c; or merge');
+    expect(await typed(top, 'land', '1', 'c')).toMatchObject({ code: 0, notes: [expect.stringContaining('uncommitted edits')] });
+    expect(git(top, 'diff', '--name-only')).toBe('notes.txt');
+  });
+});

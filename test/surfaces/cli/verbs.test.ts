@@ -264,7 +264,7 @@ describe('land and pr', () => {
     const { out, code } = await skein(['land', '12', 'parse'], { ...plain, world }).done;
     expect([code, asked]).toEqual([0, [['12', ['parse']]]]);
     expect(out).toContain('main  aaaaaaaaa..bbbbbbbbb (fast-forward)  1 task\n');
-    expect(out).toContain('to undo: git reset --keep aaaaaaaaaaaa');
+    expect(out).toContain('to undo: git switch --no-overwrite-ignore -C main aaaaaaaaaaaa');
     const unfinished = fleetOf({ ...stored(), land: async () => ({ ok: true, value: report }) });
     expect((await skein(['land', '12'], { ...plain, world: unfinished }).done).out).toContain(
       'not included: 2 unfinished tasks; see skein status 12\n',

@@ -10,7 +10,7 @@ import { fileBlobs } from '../../../runtime/embedded/blobs.ts';
 import { ownIdentity } from '../../../runtime/embedded/process-identity.ts';
 import { applyCommitRules } from '../../../runtime/embedded/repository/commit-rules.ts';
 import { readCommit } from '../../../runtime/embedded/repository/commits.ts';
-import { applyLand, planLand, type Rebase } from '../../../runtime/embedded/repository/onto.ts';
+import { applyLand, type LandRefusal, planLand, type Rebase } from '../../../runtime/embedded/repository/onto.ts';
 import { completionText } from '../../../protocol/completion.ts';
 import { verdictText } from '../core/landing/commit-message.ts';
 import type { Halts } from '../../../platform/halt/halts.ts';
@@ -42,7 +42,7 @@ export async function landRun(
     return refuse('refused', `run ${run} has no landed changes to put on your branch`, [], `skein runs open ${run}`);
   const rebase = view.run.spec.regenerate === undefined ? undefined : regeneratingRebase(site, view, scopes);
   const plan = await planLand(io, repository, run, tasks.length === 0 ? undefined : tasks, rebase);
-  if (!plan.ok) return refuse('refused', plan.message, plan.paths, plan.todo);
+  if (!plan.ok) return refuse('refused', plan.message, plan.paths, nextStep(view, plan));
   const report = {
     branch: plan.branch.replace('refs/heads/', ''),
     from: plan.from,
@@ -100,7 +100,21 @@ export async function landRun(
   const done = await applyLand(io, repository, final);
   if (!done.ok) return refuse('refused', done.message, done.paths, done.todo);
   const how = HOW[final.kind];
-  return { ok: true, value: { ...report, to: final.to, how, verdicts: checked.verdicts, notes: [...final.notes, ...foreign] } };
+  const kept =
+    plan.uncommitted === 0 ? [] : [`files with uncommitted edits, kept and not part of the checks: ${plan.uncommitted}`];
+  const notes = [...final.notes, ...foreign, ...kept];
+  return { ok: true, value: { ...report, to: final.to, how, verdicts: checked.verdicts, notes } };
+}
+
+/** After a conflict, the tasks that neither have one nor need a task that has one can still land. */
+function nextStep(view: RunView, { todo, tasks }: LandRefusal): string {
+  if (tasks === undefined) return todo;
+  const blocked = new Set(tasks.conflicting);
+  // A set's iterator also visits what is added meanwhile.
+  for (const id of blocked) for (const { spec } of view.tasks) if (spec.needs.includes(id)) blocked.add(spec.id);
+  const free = tasks.others.filter((id) => !blocked.has(id));
+  if (free.length === 0) return todo;
+  return `land the other tasks by name: skein land ${view.run.spec.run} ${free.join(' ')}; or ${todo}`;
 }
 
 /** True when the run itself landed work that a check could not judge: that was allowed or approved, or no task was given. */

@@ -1,7 +1,7 @@
 /**
  * `skein land`: a run's commits onto the branch that the user has checked out. In two halves, because between them the caller
  * runs the checks on exactly the tree that would become theirs. The plan writes commits but moves nothing; applying it moves
- * the branch and its working tree together, forward only, and never over work that is not committed.
+ * the branch and its working tree together, forward only, and never over a file or an edit that is not committed.
  */
 import { readCommit, writeCommit } from './commits.ts';
 import { git, type GitIo, repositoryAt } from './git.ts';
@@ -9,6 +9,7 @@ import { mergeTrees } from './compose.ts';
 import { madeFrom } from './landed.ts';
 import { landingOf, logOf } from './landing.ts';
 import { baseRef, branchOf } from './names.ts';
+import { inspectMove, overlapping } from './obstacles.ts';
 import { readRef } from './refs.ts';
 
 export interface LandPlan {
@@ -22,6 +23,8 @@ export interface LandPlan {
   readonly commits: readonly { readonly task: string; readonly was: string; readonly commit: string }[];
   /** Commits on the run's branch that no task made. They are not landed. */
   readonly foreign: number;
+  /** Tracked files with uncommitted edits. The landing does not touch them. */
+  readonly uncommitted: number;
 }
 export interface LandRefusal {
   readonly ok: false;
@@ -30,6 +33,8 @@ export interface LandRefusal {
   readonly todo: string;
   /** Paths that are dirty or in conflict; lines that a hook or the signing program printed. */
   readonly paths: readonly string[];
+  /** For a conflict: the tasks that have one, and the other tasks that were to land. */
+  readonly tasks?: { readonly conflicting: readonly string[]; readonly others: readonly string[] };
 }
 
 const PATHS_MAX = 20;
@@ -89,14 +94,6 @@ export async function planLand(
       `git switch <branch>; landing would put the commits of ${short} on it`,
     );
   }
-  if (changed.length > 0) {
-    return no(
-      'dirty',
-      `${changed.length} uncommitted changes in ${top}`,
-      'commit or stash them first: landing never overwrites them',
-      changed,
-    );
-  }
   const base = await readRef(io, repository, baseRef(run));
   const since = base === null ? [] : [`^${base}`];
   const logged = await logOf(io, repository, ['--first-parent', tip, ...since]);
@@ -112,6 +109,7 @@ export async function planLand(
   const inside = { cwd: repository.commonDir, gitDir: repository.commonDir, objects: repository.objects };
   let onto = head;
   const commits: { task: string; was: string; commit: string }[] = [];
+  const conflicts = new Map<string, readonly string[]>();
   for (const one of landings) {
     if ((tasks !== undefined && !tasks.includes(one.task)) || isHere(one)) continue;
     const was = await readCommit(io, one.commit, inside);
@@ -120,17 +118,12 @@ export async function planLand(
       const sides = { base: was.parents[0]!, onto, change: one.commit };
       const merged: Awaited<ReturnType<Rebase>> = await (rebase?.(sides) ?? mergeTrees(io, inside, sides));
       if (!merged.ok) {
-        if (merged.failure !== undefined) {
+        if (merged.failure !== undefined && conflicts.size === 0) {
           const message = `the derived files of ${one.task} cannot be regenerated on ${branch}: ${merged.failure}`;
-          return no('regeneration', message, `repair the command, or merge ${short} manually: git merge ${short}`);
+          return no('regeneration', message, `repair the command, or ${await manualMerge(io, top, head, short)}`);
         }
-        const paths = merged.conflicts;
-        return no(
-          'conflict',
-          `${one.task} conflicts with ${branch} in ${paths.slice(0, 5).join(', ')}`,
-          `merge ${short} manually: git merge ${short}`,
-          paths,
-        );
+        conflicts.set(one.task, merged.conflicts);
+        continue;
       }
       if (merged.tree === (await readCommit(io, onto, inside)).tree) continue; // the branch has this change by another commit
       commit = await writeCommit(repository.objects, { ...was, tree: merged.tree, parents: [onto] });
@@ -138,12 +131,51 @@ export async function planLand(
     commits.push({ task: one.task, was: one.commit, commit });
     onto = commit;
   }
+  const [conflict] = conflicts;
+  if (conflict !== undefined) {
+    const [task, paths] = conflict;
+    const message = `${task} conflicts with ${branch} in ${paths.slice(0, 5).join(', ')}`;
+    const others = [...new Set(commits.map((one) => one.task))].filter((other) => !conflicts.has(other));
+    const refusal = no('conflict', message, await manualMerge(io, top, head, short), paths);
+    return { ...refusal, tasks: { conflicting: [...conflicts.keys()], others } };
+  }
+  const endangered = commits.length === 0 ? null : await endangeredWork(io, top, { from: head, to: onto }, changed);
+  if (endangered !== null) return endangered;
   const { tree } = await readCommit(io, onto, inside);
   const kind = commits.length === 0 ? 'nothing' : commits.every((one) => one.was === one.commit) ? 'fastForward' : 'rebase';
-  return { ok: true, kind, branch, from: head, to: onto, tree, commits, foreign };
+  return { ok: true, kind, branch, from: head, to: onto, tree, commits, foreign, uncommitted: changed.length };
 }
 
-/** Moves the checked-out branch with its working tree. Refuses when anything changed since the plan was made. */
+/** The refusal for a move that would overwrite something that is not committed, or null. `edited`: tracked files with edits. */
+async function endangeredWork(
+  io: GitIo,
+  top: string,
+  { from, to }: Pick<LandPlan, 'from' | 'to'>,
+  edited: readonly string[],
+): Promise<LandRefusal | null> {
+  const { paths, obstacles } = await inspectMove(io, top, from, to);
+  const edits = overlapping(edited, paths);
+  if (edits.length > 0) {
+    const message = `uncommitted changes in ${top} touch files that the run changes: ${listed(edits)}`;
+    return no('dirty', message, 'commit or stash those files and run `skein land` again; other edits can stay', edits);
+  }
+  if (obstacles.length === 0) return null;
+  const message = `landing would overwrite untracked or ignored files in ${top}: ${listed(obstacles)}`;
+  return no('dirty', message, 'move those files away and run `skein land` again', obstacles);
+}
+
+/** A merge that is not a fast-forward overwrites ignored files whatever its flags are, so the advice names them. */
+async function manualMerge(io: GitIo, top: string, head: string, branch: string): Promise<string> {
+  const { obstacles } = await inspectMove(io, top, head, `refs/heads/${branch}`);
+  const first = obstacles.length === 0 ? '' : `move ${listed(obstacles)} away, which a merge would overwrite, then `;
+  return `${first}merge ${branch} manually: git merge ${branch}`;
+}
+
+function listed(paths: readonly string[]): string {
+  return `${paths.slice(0, PATHS_MAX).join(', ')}${paths.length > PATHS_MAX ? ` and ${paths.length - PATHS_MAX} more` : ''}`;
+}
+
+/** Moves the checked-out branch with its working tree. Refuses when the branch has moved, or uncommitted work is in the way. */
 export async function applyLand(
   io: GitIo,
   top: string,
@@ -154,16 +186,16 @@ export async function applyLand(
   if (branch !== plan.branch || head !== plan.from) {
     return no('moved', `${plan.branch} has moved since it was checked (${plan.from.slice(0, 12)})`, 'run `skein land` again');
   }
-  if (changed.length > 0)
-    return no('dirty', `${changed.length} uncommitted changes in ${top}`, 'commit or stash them first', changed);
-  const args = ['merge', '--ff-only', '--no-autostash', '--no-verify-signatures', '--no-stat', '--quiet', plan.to];
-  const done = await git(io, args, { cwd: top, asUser: true });
+  const endangered = await endangeredWork(io, top, plan, changed);
+  if (endangered !== null) return endangered;
+  const flags = ['--ff-only', '--no-overwrite-ignore', '--no-autostash', '--no-verify-signatures', '--no-stat', '--quiet'];
+  const done = await git(io, ['merge', ...flags, plan.to], { cwd: top, asUser: true });
   if (done.code === 0) return { ok: true, head: plan.to };
   const paths = done.err.split('\n').flatMap((line) => (line.startsWith('\t') ? [line.trim()] : []));
   return no(
     'dirty',
     `git could not update ${plan.branch}: ${done.err.trim().split('\n')[0]}`,
-    'move the named files away and run `skein land` again',
+    `${paths.length > 0 ? 'move the named files away' : 'resolve what `git status` reports'} and run \`skein land\` again`,
     paths,
   );
 }

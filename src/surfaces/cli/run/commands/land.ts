@@ -1,4 +1,5 @@
 /** `skein land`: checks the run's work again on today's HEAD and moves the checked-out branch; the only verb that does. */
+import { shellWord } from '../../../../kernel/shell-quote.ts';
 import type { Parsed } from '../../../shared/flags.ts';
 import { verdictRow } from '../report.ts';
 import { verdictOf } from '../../../shared/summary.ts';
@@ -43,7 +44,7 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
         : `${from.slice(0, 9)}..${to.slice(0, 9)} (${how})`;
     const last = dryRun
       ? `nothing has moved; to land exactly ${tasks.join(', ')}: skein land ${[run.value, ...flags.words.slice(1)].join(' ')} --plan ${plan}`
-      : `to undo: git reset --keep ${from.slice(0, 12)}`;
+      : `to undo: ${undoCommand(name, from)}`;
     return [
       `${style.paint('strong', name)}  ${move}  ${style.paint('dim', plural(tasks.length, 'task'))}`,
       ...table(
@@ -57,4 +58,9 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
     ];
   });
   return 0;
+}
+
+/** Unlike `git reset --keep`, this keeps what is staged and overwrites no ignored file. */
+export function undoCommand(branch: string, commit: string): string {
+  return `git switch --no-overwrite-ignore -C ${shellWord(branch)} ${commit.slice(0, 12)}`;
 }

@@ -1,0 +1,84 @@
+/**
+ * Finds the files that git does not track and that a move of the working tree would overwrite or delete. Git protects untracked
+ * files, but treats ignored ones as disposable. The file system is asked, so its own rules for case and Unicode apply.
+ */
+import { type BigIntStats, readdirSync } from 'node:fs';
+import { join } from 'node:path';
+import { type GitIo, gitOk } from './git.ts';
+import { statOf } from './sift.ts';
+
+export interface Move {
+  /** Every path that differs between the two commits. */
+  readonly paths: readonly string[];
+  /** Untracked or ignored files and links that are in the way. */
+  readonly obstacles: readonly string[];
+}
+
+const ABSENT = '000000';
+const SUBMODULE = '160000';
+
+/** What moving the working tree at `top` from one commit to another touches. */
+export async function inspectMove(io: GitIo, top: string, from: string, to: string): Promise<Move> {
+  const args = ['diff-tree', '-r', '-z', '--raw', '--no-renames', '--ignore-submodules=none', from, to];
+  const listing = await gitOk(io, args, { cwd: top, asUser: true });
+  const changes = [...listing.matchAll(/:(\d+) (\d+) [^\0]*\0([^\0]*)\0/g)].map(([, before, after, path]) => ({
+    path: path!,
+    before,
+    after,
+  }));
+  // By identity and not by name: where case is ignored, a file that is renamed to another case is not in its own way.
+  const removed = new Set(
+    changes.flatMap(({ path, after }) => {
+      const file = after === ABSENT ? statOf(join(top, path)) : undefined;
+      return file ? [identityOf(file)] : [];
+    }),
+  );
+  const obstacles = changes.flatMap(({ path, before, after }) => {
+    const isCreated = after !== ABSENT && before !== after && (before === ABSENT || before === SUBMODULE);
+    return isCreated ? inTheWayOf(top, path, after === SUBMODULE, removed) : [];
+  });
+  return { paths: changes.map(({ path }) => path), obstacles: [...new Set(obstacles)] };
+}
+
+/** The paths of `edited` that equal one of `moved`, lie inside one, or contain one. */
+export function overlapping(edited: readonly string[], moved: readonly string[]): string[] {
+  const exact = new Set(moved);
+  const withParents = new Set(moved.flatMap(prefixesOf));
+  return edited.filter((path) => withParents.has(path) || prefixesOf(path).some((prefix) => exact.has(prefix)));
+}
+
+const identityOf = ({ dev, ino }: BigIntStats): string => `${dev}:${ino}`;
+
+/** `a/b/c` gives `a`, `a/b` and `a/b/c`. */
+function prefixesOf(path: string): string[] {
+  return path.split('/').map((_, at, names) => names.slice(0, at + 1).join('/'));
+}
+
+function inTheWayOf(top: string, path: string, isSubmodule: boolean, removed: ReadonlySet<string>): string[] {
+  for (const prefix of prefixesOf(path)) {
+    const file = statOf(join(top, prefix));
+    if (!file) return [];
+    if (!file.isDirectory()) return removed.has(identityOf(file)) ? [] : [prefix];
+  }
+  // A directory stays where a submodule arrives, and is deleted where a file does.
+  const survivor = isSubmodule ? null : firstFileIn(top, path, removed);
+  return survivor === null ? [] : [survivor];
+}
+
+function firstFileIn(top: string, directory: string, removed: ReadonlySet<string>): string | null {
+  let names: string[];
+  try {
+    names = readdirSync(join(top, directory));
+  } catch {
+    return directory;
+  }
+  for (const name of names) {
+    const path = `${directory}/${name}`;
+    const file = statOf(join(top, path));
+    if (file?.isDirectory() === true) {
+      const found = firstFileIn(top, path, removed);
+      if (found !== null) return found;
+    } else if (!file || !removed.has(identityOf(file))) return path;
+  }
+  return null;
+}
