@@ -210,8 +210,8 @@ describe('in a sandbox (full)', () => {
     warden.exec(['sh', '-c', script], { ...place.options, sandbox: { ...place.sandbox, ...change } });
 
   it.skipIf(!full)('git and node work, as the same user', async () => {
-    const result = await run('git init -q . && echo x >a && git add a && git status --short && node -p "process.getuid()"; nice');
-    expect(result.stdout.toString()).toBe(`A  a\n${process.getuid!()}\n10\n`);
+    const result = await run('git init -q . && echo x >a && git add a && git status --short && node -p "process.getuid()"');
+    expect(result.stdout.toString()).toBe(`A  a\n${process.getuid!()}\n`);
   });
 
   it.skipIf(!full)('the network is the machine only where it is asked for', async () => {

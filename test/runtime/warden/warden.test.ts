@@ -1,5 +1,6 @@
-import { spawn } from 'node:child_process';
+import { spawn, spawnSync } from 'node:child_process';
 import { existsSync, statSync, writeFileSync } from 'node:fs';
+import { getPriority } from 'node:os';
 import { join } from 'node:path';
 import type { Writable } from 'node:stream';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
@@ -27,8 +28,19 @@ describe('a warden', () => {
     const script = 'pwd; cat; echo no >/dev/stderr; echo "$SKEIN_RUN $SKEIN_EXEC"; nice; exit 3';
     const result = await warden.exec(['sh', '-c', script], { ...place.options, stdin: 'ünï\n' });
     expect(result).toMatchObject({ ended: 'exit', exitCode: 3, signalName: null, truncated: false, error: '' });
-    expect(result.stdout.toString()).toMatch(/^\/.*wörk dir\nünï\n7 [0-9a-f]{12}-\d+\n10\n$/);
+    expect(result.stdout.toString()).toMatch(/^\/.*wörk dir\nünï\n7 [0-9a-f]{12}-\d+\n-?\d+\n$/);
     expect(result.stderr.toString()).toBe('no\n');
+  });
+
+  it.for([3, 19])('runs programs behind a host that was started with nice %i and may not raise a priority', (level) => {
+    const own = world();
+    const request = { record: own.record, sockets: own.sockets, argv: ['nice'], cwd: own.options.cwd, report: true };
+    const unprivileged = process.platform === 'linux' && process.getuid!() === 0 ? ['setpriv', '--bounding-set=-sys_nice'] : [];
+    const host = [process.execPath, join(import.meta.dirname, 'host.ts'), JSON.stringify(request)];
+    const { stdout, stderr } = spawnSync('nice', ['-n', String(level), ...unprivileged, ...host], { encoding: 'utf8' });
+    own.remove();
+    expect(stderr).toBe('');
+    expect(JSON.parse(stdout).stdout).toBe(`${Math.min(19, getPriority() + level + 10)}\n`);
   });
 
   it('starts a program from a path with spaces and letters of any alphabet', async () => {

@@ -7,13 +7,13 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { accessSync, constants, statSync } from 'node:fs';
-import { setPriority } from 'node:os';
 import { join, resolve as resolvePath } from 'node:path';
 import type { Duplex, Readable } from 'node:stream';
 import { Kept } from '../exec.ts';
 import type { AllowanceWatch, Watched } from './allowances.ts';
 import { killMarked, MARKER, marking, signalGroup, signalMembers, startOf } from './process-table.ts';
 import { closeWriters, outputPipes } from './pipes.ts';
+import { lowerPriority } from './priority.ts';
 import type { Record } from './record.ts';
 import { sandboxed } from './sandbox.ts';
 import type { Held } from './shell-pool.ts';
@@ -49,7 +49,6 @@ export interface Execution {
 // `read` takes one byte (a line end) from the warden and fails when the pipe breaks first.
 export const HELD: string = 'IFS= read -r go <&3 || exit 125; exec 3<&-; exec "$@"';
 const HELD_IN_SANDBOX = 'IFS= read -r go <&3 || exit 125; exec "$@"'; // which closes fd 3 itself
-const NICE = 10;
 const SET_UPS_MAX = 4; // a mount that comes or goes during a set-up fails it; three in a row are something else
 const COMMAND_CHARACTERS_MAX = 500; // of a line in the record that people may read; nothing is decided by it
 // After the group is dead only what was in the pipe is still to come, unless someone who escaped holds its other end.
@@ -239,11 +238,7 @@ export function begin(request: StartRequest, around: Surroundings): Execution {
       leader = 0;
       return finish(exitCode, signalName);
     });
-    try {
-      setPriority(pid, NICE);
-    } catch {
-      // gone already
-    }
+    lowerPriority(pid);
     start = (await startOf(pid)) ?? '';
     if (start === '') {
       // Never released without a record. It is gone, or `ps` has no answer.

@@ -5,12 +5,12 @@
 import { randomBytes } from 'node:crypto';
 import { chmodSync, mkdirSync, rmSync, statSync } from 'node:fs';
 import { createServer, Socket } from 'node:net';
-import { setPriority } from 'node:os';
 import { dirname } from 'node:path';
 import { withAncestors } from '../../../protocol/halt-order.ts';
 import { type HaltNotice, type HaltWatch, type HaltWatchSettings, watchHalts } from '../halt/watch.ts';
 import { begin, closeShellPool, type Execution } from './execution.ts';
 import { AllowanceWatch } from './allowances.ts';
+import { lowerPriority } from './priority.ts';
 import { killMarked, usesOf } from './process-table.ts';
 import { cleanUp, openRecord } from './record.ts';
 import { bytesFrames, FRAME, frameReader, jsonFrame, type ToHost, type ToWarden, type WardenStatus } from './wire.ts';
@@ -25,7 +25,6 @@ export interface WardenSettings {
   readonly halt?: HaltWatchSettings;
 }
 
-const NICE = 5; // behind the host, whose loop must turn while programs print; before those programs, whom it must be able to stop
 const REQUEST_BYTES_MAX = 4_096; // of one line on the control socket: two verbs exist
 const settings = JSON.parse(process.argv[2]!) as WardenSettings;
 const token = randomBytes(6).toString('hex'); // execution ids are unique across hosts, runs and restarts: a marker names one of them
@@ -40,7 +39,7 @@ const held = new Map<string, { readonly scope: string; readonly why: string }>()
 let closing = false;
 /** Of the socket that this warden made. */
 let inode: number | null = null;
-setPriority(NICE);
+lowerPriority(0); // behind the host, whose loop must turn while programs print; before those programs, which it must be able to stop
 
 const tell = (message: ToHost): void => void (host.writable && host.write(jsonFrame(message)));
 
