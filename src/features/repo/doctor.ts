@@ -13,6 +13,8 @@ import { cacheHome, cloneHome, placesOf } from '../../runtime/embedded/places.ts
 import { gitVersion } from '../../runtime/embedded/repository/open.ts';
 import { lookAtStore } from '../../runtime/embedded/store/reading.ts';
 import { detectSandbox } from '../../runtime/embedded/warden/sandbox.ts';
+import { namespaceRemedy } from '../../runtime/embedded/warden/remedy.ts';
+import { agentSandboxProblem } from '../run/workspace/agent-sandbox.ts';
 import { Halts } from '../../platform/halt/halts.ts';
 import { unavailableNote } from '../run/prepare.ts';
 import { freeAt, roomOnDisk, sizeOf } from '../run/disk-space.ts';
@@ -71,7 +73,7 @@ export async function examineMachine(cwd: string): Promise<readonly Finding[]> {
       : { about: 'git', state: 'missing', what: git.message, next: git.todo },
     sandbox,
     await cacheHere(),
-    ...agentsHere(),
+    ...(await agentsHere()),
     files,
     extras(cwd),
   ];
@@ -85,11 +87,11 @@ async function sandboxHere(): Promise<Finding> {
       ? 'agents and checks run with your permissions; changes outside their clones are detected, not prevented'
       : 'checks have no network access; changes outside the clones are detected, not prevented';
   const next =
-    process.platform !== 'linux'
-      ? 'use Linux if you need the full sandbox'
-      : why.includes('not found')
-        ? 'install util-linux, or bubblewrap'
-        : 'install bubblewrap, or allow user namespaces: sysctl kernel.apparmor_restrict_unprivileged_userns=0 on Ubuntu';
+    process.platform === 'linux'
+      ? namespaceRemedy()
+      : process.platform === 'darwin'
+        ? 'npm install @anthropic-ai/sandbox-runtime beside Skein, and run Skein outside any other sandbox'
+        : 'use Linux or macOS if you need the full sandbox';
   return less('sandbox', `${mode}: ${means} (${why})`, next);
 }
 
@@ -105,7 +107,7 @@ async function cacheHere(): Promise<Finding> {
   return fit('cache', clones === cache ? `${cache}, ${free}` : `${cache}, clones in ${clones}, ${free}`);
 }
 
-function agentsHere(): readonly Finding[] {
+async function agentsHere(): Promise<readonly Finding[]> {
   const found = agentsOnPath(userPath(process.env)).map(({ name }) => ({ name, ...loginOf(name, process.env) }));
   if (found.length === 0)
     return [
@@ -116,7 +118,10 @@ function agentsHere(): readonly Finding[] {
       ),
     ];
   const ready = found.filter(({ seen }) => seen !== null);
+  const codex = found.flatMap(({ name }) => (name === 'codex' ? { name, argv: [name, 'exec'] } : []));
+  const blocked = await agentSandboxProblem(codex, (await detectSandbox()).mode);
   return found.map(({ name, seen, next, hidden }) => {
+    if (name === 'codex' && blocked !== null) return less(name, blocked.what, blocked.next);
     if (hidden !== null)
       return fit(name, `on PATH, login: ${seen}; if its credentials are in ${hidden}, runs need --sandbox-read ${hidden}`);
     if (seen !== null) return fit(name, `on PATH, login: ${seen}`);

@@ -1,0 +1,62 @@
+/**
+ * Finds out, before anything is paid, whether an agent's own sandbox can start. Outside Skein's full sandbox Codex runs every command
+ * in bubblewrap. Where namespaces are forbidden each command fails, and the turn still ends as a success that changed nothing.
+ */
+import { basename } from 'node:path';
+import type { work } from '../../../contracts/index.ts';
+import type { Problem } from '../../../platform/types.ts';
+import { userPath } from '../../../runtime/embedded/environment/env.ts';
+import { direct } from '../../../runtime/embedded/exec.ts';
+import { namespaceRemedy, readRestrictions } from '../../../runtime/embedded/warden/remedy.ts';
+import { detectSandbox } from '../../../runtime/embedded/warden/sandbox.ts';
+
+const UNCONFINED =
+  /^(?:-s|-c|--sandbox=|--config=)?(?:sandbox_mode=)?["']?danger-full-access["']?$|^--yolo$|^--dangerously-bypass-/;
+const PROBE_MS_MAX = 30_000;
+/** Programs whose sandbox has started. A failure is not kept, because the user may repair the machine. */
+const working = new Set<string>();
+
+/** The problem of the first of these agents that could run no command under this mode of Skein's sandbox; null when all can. */
+export async function agentSandboxProblem(
+  agents: readonly Pick<work.AgentSpec, 'name' | 'argv'>[],
+  mode: work.RunSpec['sandbox'],
+): Promise<Problem | null> {
+  if (mode === 'full' || process.platform !== 'linux') return null;
+  const agent = agents.find(({ argv }) => needsNamespaces(argv));
+  if (agent === undefined || working.has(agent.argv[0]!)) return null;
+  const program = agent.argv[0]!;
+  const restrictions = readRestrictions();
+  // Root gets Skein's sandbox without a user namespace, but bubblewrap asks for one.
+  const isAllowed = (await detectSandbox()).mode === 'full' && restrictions.sysctl === null;
+  const failure = isAllowed ? undefined : await trySandbox(program);
+  if (failure === undefined) {
+    working.add(program);
+    return null;
+  }
+  return {
+    kind: 'missing',
+    what: `agent ${agent.name} could run no command here, because the sandbox of Codex does not start: ${failure}`,
+    details: [`to get a sandbox, ${namespaceRemedy(restrictions)}`],
+    next: "allow namespaces, or let Codex run commands with all your permissions: --agent 'codex --sandbox danger-full-access'",
+  };
+}
+
+function needsNamespaces(argv: readonly string[]): boolean {
+  if (basename(argv[0] ?? '') !== 'codex' || argv[1] !== 'exec') return false;
+  const flags = argv.includes('--') ? argv.slice(0, argv.indexOf('--')) : argv;
+  return !flags.some((flag) => UNCONFINED.test(flag));
+}
+
+/** Runs `true` in the sandbox of Codex, which needs no login and no model. Any failure that is not about namespaces is left to the run. */
+async function trySandbox(program: string): Promise<string | undefined> {
+  const home = ['HOME', 'CODEX_HOME'].flatMap((name) => (process.env[name] === undefined ? [] : [[name, process.env[name]]]));
+  const { exitCode, stderr } = await direct([program, 'sandbox', '-c', 'sandbox_mode=read-only', '--', 'true'], {
+    cwd: '/',
+    env: { ...(Object.fromEntries(home) as Record<string, string>), PATH: userPath(process.env) },
+    timeoutMs: PROBE_MS_MAX,
+    keepBytes: 4096,
+    outputBytesMax: 1024 * 1024,
+  });
+  const lines = exitCode === 0 ? [] : stderr.toString('utf8').split('\n');
+  return lines.findLast((line) => /bwrap|bubblewrap|namespace/i.test(line))?.trim();
+}
