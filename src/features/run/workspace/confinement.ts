@@ -7,12 +7,15 @@ import { existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } from '
 import { homedir } from 'node:os';
 import { basename, join } from 'node:path';
 import type { work } from '../../../contracts/index.ts';
+import { ActivityError } from '../../../runtime/embedded/activity.ts';
 import { warmCaches } from '../../../runtime/embedded/environment/build-caches.ts';
 import { withoutSecrets } from '../../../runtime/embedded/environment/credentials.ts';
 import type { Sandbox } from '../../../runtime/embedded/exec.ts';
 import type { ActivityIo, Places } from '../../../runtime/embedded/index.ts';
 import { realPath, within } from '../../../runtime/embedded/paths.ts';
 import { grantsOf } from './access.ts';
+import { agentSandboxProblem } from './agent-sandbox.ts';
+import { withPrivateCopies } from './dependency-copies.ts';
 import { surveyor, type Surveyed, viewOf } from '../../../platform/sandbox-paths.ts';
 
 export interface Confinement {
@@ -32,7 +35,12 @@ export function confiner({
     ...io,
     exec: async (argv, { sandbox: asked, ...options }) => {
       if (asked === undefined) return io.exec(argv, { ...options, label });
+      // A run is refused for this at its start, but it may be resumed or have workers on another machine.
+      const blocked = await agentSandboxProblem([{ name: basename(argv[0] ?? ''), argv: [...argv] }], asked.mode);
+      if (blocked !== null)
+        throw new ActivityError([blocked.what, ...blocked.details, blocked.next].join('; '), { retryable: false });
       const found = await surveyed(repository);
+      const copies = await withPrivateCopies(options, asked, { repository, prepared: places.prepared });
       const { read, ports, sockets } = grantsOf(access, repository);
       const store = join(places.prepared, 'caches');
       const warm = await warmCaches(
@@ -49,12 +57,13 @@ export function confiner({
       const sandbox: Sandbox = {
         ...asked,
         ...view,
+        writable: [...asked.writable, ...copies.writable],
         layers: [...(asked.layers ?? []), ...dependencyLayers(repository, found, places, asked), ...warm.layers],
         caches: [...(asked.caches ?? []), ...warm.caches],
         ports: [...(asked.ports ?? []), ...ports],
         sockets: [...(asked.sockets ?? []), ...sockets],
       };
-      const env = { ...(asked.mode === 'full' ? publicNpmSettings(view.hidden, store) : {}), ...options.env, ...warm.env };
+      const env = { ...(asked.mode === 'full' ? publicNpmSettings(view.hidden, store) : {}), ...copies.env, ...warm.env };
       try {
         return await io.exec(argv, { ...options, label, env, sandbox });
       } finally {

@@ -3,7 +3,7 @@
  * of its own whose entries are links to the user's packages. What a link in the user's `node_modules` says about the repository
  * itself (workspace siblings) is said about the clone instead, so that a check sees the change and not the user's files.
  * Node resolves modules from real paths: a package that itself needs a sibling would find the user's, so those few packages are
- * copied. It never writes into the user's tree; that nobody else does through a link is the sandbox's business.
+ * copied. It never writes into the user's tree; a throwaway layer or a private copy keeps others from doing so through a link.
  */
 import { createHash } from 'node:crypto';
 import { type Dirent, mkdirSync, realpathSync } from 'node:fs';
@@ -25,6 +25,7 @@ import {
 import { dirname, isAbsolute, join, relative, resolve, sep } from 'node:path';
 import { entryAt } from '../paths.ts';
 import { projectFiles } from './install/files.ts';
+import { type PrivateCopies, TOOL_CACHES } from './private-copies.ts';
 
 export interface Provided {
   /** Directories (relative to the top) that got a `node_modules`. */
@@ -36,8 +37,6 @@ export interface Provided {
   readonly notes: readonly string[];
 }
 
-/** Directories that tools write into while they run: each clone has its own, empty. */
-const PRIVATE = new Set(['.cache', '.vite', '.vite-temp', '.vitest', '.tmp', '.parcel-cache', '.turbo']);
 /** Package stores inside node_modules whose links say where siblings are. */
 const STORES = new Set(['.pnpm', '.bun', '.store']);
 /** Shared settings of ESLint give patterns relative to where they really lie: through a link every file is outside, and ignored. */
@@ -51,14 +50,17 @@ const LAUNCHER_BYTES_MAX = 64 * 1024;
  * `links` is a directory on the same disk, kept between clones (`places.prepared`): a link that was made once is hard-linked
  * from there. A symbolic link cannot be edited, so nothing is shared that could be written to; making an inode can cost a busy
  * disk fifty times what a hard link costs. `packages`: the directories to provide for; default: all that hold a package.json.
+ * With `copies`, the links lead to the clone's private copies instead of `source`.
  */
 export async function provide(
   clone: string,
   source: string,
   links: string | null = null,
   packages?: readonly string[],
+  copies?: PrivateCopies,
 ): Promise<Provided> {
-  const job = new Job(realpathSync.native(clone), realpathSync.native(source), process.platform === 'linux' ? links : null);
+  const made = process.platform === 'linux' && copies === undefined ? links : null; // no two clones share a link to a copy
+  const job = new Job(realpathSync.native(clone), realpathSync.native(source), made, copies);
   if (links !== null) mkdirSync(links, { recursive: true });
   const wanted = (packages ?? packageDirectories(await projectFiles(job.clone))).toSorted();
   // The final slash follows a link, and finds nothing but a directory.
@@ -83,8 +85,12 @@ class Job {
   /** Names that mean a package of this repository, and names of packages that need one; the top comes first, nested ones see it. */
   readonly #siblings = new Set<string>();
   readonly #near = new Set<string>();
+  readonly #copies: PrivateCopies | undefined;
+  /** The `node_modules` that is being provided, and the one that links to its packages lead into. */
+  #modules = { from: '', to: '' };
 
-  constructor(clone: string, source: string, made: string | null) {
+  constructor(clone: string, source: string, made: string | null, copies?: PrivateCopies) {
+    this.#copies = copies;
     this.clone = clone;
     this.#made = made;
     this.source = source;
@@ -95,6 +101,7 @@ class Job {
     const to = join(this.clone, directory, 'node_modules');
     await rm(to, { recursive: true, force: true });
     await mkdir(to, { recursive: true });
+    this.#modules = { from, to: (await this.#copies?.directory(from, this.source)) ?? from };
     const entries = await list(from);
     const needing = await this.needing(from, entries);
     await Promise.all(entries.map((entry) => this.entry(from, to, entry, needing)));
@@ -103,7 +110,7 @@ class Job {
   async entry(from: string, to: string, entry: Dirent, needing: ReadonlySet<string>): Promise<void> {
     const here = join(from, entry.name);
     const there = join(to, entry.name);
-    if (PRIVATE.has(entry.name)) await mkdir(there);
+    if (TOOL_CACHES.has(entry.name)) await mkdir(there);
     else if (entry.isSymbolicLink()) await this.link(here, there);
     else if (entry.name === '.bin') await this.bins(here, there);
     else if (STORES.has(entry.name) && entry.isDirectory()) await this.store(here, there);
@@ -118,7 +125,12 @@ class Job {
   async package(here: string, there: string, entry: Dirent, needing: ReadonlySet<string>): Promise<void> {
     if (entry.isSymbolicLink()) return this.link(here, there);
     if (needing.has(here)) return this.copy(here, there, needing);
-    return this.point(here, there);
+    return this.installed(here, there);
+  }
+
+  /** Links to an entry of the `node_modules` that is being provided. */
+  installed(here: string, there: string): Promise<void> {
+    return this.point(this.#modules.to + here.slice(this.#modules.from.length), there);
   }
 
   /** Re-makes a link: inside the repository it points into the clone, elsewhere to where it pointed. */
@@ -138,7 +150,7 @@ class Job {
       return;
     }
     this.notes.push(`${relative(this.source, here)} links to ${real}, outside the repository: it is used as it is there`);
-    await this.point(real, there);
+    await (this.#copies === undefined ? this.point(real, there) : this.installed(here, there));
   }
 
   async point(target: string, there: string, text: string = target): Promise<void> {
@@ -161,7 +173,7 @@ class Job {
         const from = join(here, entry.name);
         const to = join(there, entry.name);
         if (entry.isSymbolicLink()) return this.link(from, to);
-        if (!entry.isFile()) return this.point(from, to);
+        if (!entry.isFile()) return this.installed(from, to);
         const { size: bytes, mode } = await lstat(from);
         if (bytes > LAUNCHER_BYTES_MAX) return copyFile(from, to);
         const text = await readFile(from, 'utf8');
@@ -180,7 +192,7 @@ class Job {
         const from = join(here, entry.name);
         const to = join(there, entry.name);
         if (!entry.isDirectory()) return entry.isSymbolicLink() ? this.link(from, to) : copyFile(from, to);
-        if (!near.has(entry.name)) return this.point(from, to);
+        if (!near.has(entry.name)) return this.installed(from, to);
         await mkdir(join(to, 'node_modules'), { recursive: true });
         return this.members(join(from, 'node_modules'), join(to, 'node_modules'));
       }),
@@ -278,7 +290,7 @@ class Job {
       this.notes.push(
         `${name} needs a package of this repository and is too big to copy: it sees the user's version of that package`,
       );
-      await this.point(here, there);
+      await this.installed(here, there);
       return;
     }
     await cp(here, there, {

@@ -9,6 +9,7 @@ import { provideGo } from './install/go.ts';
 import { provideNode } from './install/node.ts';
 import { providePython } from './install/python.ts';
 import { type DependencyRequest, type Installer, type Installing, problem, type TreeDependencies } from './install/request.ts';
+import { freshCopies, needsCopies } from './private-copies.ts';
 
 export type { DependencyProblem, DependencyRequest, TreeDependencies } from './install/request.ts';
 
@@ -21,6 +22,7 @@ export async function provideDependencies(request: DependencyRequest): Promise<T
     online: request.online || request.setup !== null,
     env: request.env ?? process.env,
     files: await projectFiles(clone),
+    ...((await needsCopies(request.sandbox)) ? { copies: freshCopies({ clone, repository, prepared: request.prepared }) } : {}),
   };
   const parts: Partial<TreeDependencies>[] = [];
   for (const installer of [provideNode, provideGo, provideCargo, providePython, noticeOthers])

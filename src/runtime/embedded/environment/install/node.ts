@@ -29,7 +29,7 @@ interface Choice {
 const SETUP_INSTALLS = /\b(npm|pnpm|bun)\b[^;&|]*\s(ci|i|install)\b|\byarn\s*($|[;&|]|install|--)/;
 
 export const provideNode: Installer = async (request) => {
-  const { clone, repository } = request;
+  const { clone, repository, copies } = request;
   const projects = await nodeProjects(request);
   const vendored = await vendoredAmong(request, projects);
   const links = join(request.prepared, 'links');
@@ -44,12 +44,12 @@ export const provideNode: Installer = async (request) => {
     const isCopied = request.isWorkspace === true && (await wouldLockLinks(request, project));
     if (source === undefined && !isCopied) continue;
     for (const member of project.members) elsewhere.add(member);
-    if (!isCopied) notes.push(...(await provide(clone, source!, links, project.members)).notes);
-    else
-      for (const member of project.members) await copyModules(request, join(source ?? repository, member), join(clone, member));
+    if (!isCopied) notes.push(...(await provide(clone, source!, links, project.members, copies)).notes);
+    else for (const member of project.members) await copyInto(request, source ?? repository, member);
   }
   const rest = packageDirectories(request.files).filter((directory) => !elsewhere.has(directory));
-  notes.push(...(await provide(clone, repository, links, rest)).notes);
+  notes.push(...(await provide(clone, repository, links, rest, copies)).notes);
+  await copies?.dropUnusedModules();
 
   const choices = [...chosen.values()];
   for (const path of choices.flatMap(({ removed }) => removed ?? []))
@@ -60,6 +60,12 @@ export const provideNode: Installer = async (request) => {
     directories: choices.flatMap(({ source }) => source ?? []),
   };
 };
+
+async function copyInto(request: Installing, top: string, member: string): Promise<void> {
+  const modules = join(top, member, 'node_modules');
+  if (request.copies === undefined) await copyModules(request, join(top, member), join(request.clone, member));
+  else if (existsSync(modules)) await request.copies.intoCheckout(modules, top); // a plain copy would keep links to the user's files
+}
 
 async function choose(request: Installing, project: NodeProject): Promise<Choice> {
   const { clone, repository } = request;

@@ -1,5 +1,6 @@
 /** What a caller asks of the dependency step, and what the installer of each ecosystem answers. */
 import type { Exec, Sandbox } from '../../exec.ts';
+import type { PrivateCopies } from '../private-copies.ts';
 
 export interface DependencyRequest {
   /** A fresh checkout. */
@@ -49,6 +50,8 @@ export interface Installing extends DependencyRequest {
   readonly env: NonNullable<DependencyRequest['env']>;
   /** The checkout's files, relative to its top, down to the depth at which projects are looked for. */
   readonly files: readonly string[];
+  /** Set when no throwaway layer protects what the user has installed: the checkout must then link to these instead. */
+  readonly copies?: PrivateCopies;
 }
 
 export type Installer = (request: Installing) => Promise<Partial<TreeDependencies>>;

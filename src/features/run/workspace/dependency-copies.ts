@@ -1,0 +1,52 @@
+/** Points a program that gets no throwaway layers at its checkout's private copies of the dependencies. */
+import { existsSync } from 'node:fs';
+import { basename, delimiter, dirname, isAbsolute, join } from 'node:path';
+import { currentCopies, needsCopies } from '../../../runtime/embedded/environment/private-copies.ts';
+import type { ExecOptions, Sandbox } from '../../../runtime/embedded/exec.ts';
+import { namesIn, realPath, within } from '../../../runtime/embedded/paths.ts';
+
+export interface Redirected {
+  /** The program's variables, with each Python environment replaced by its copy. */
+  readonly env: Readonly<Record<string, string>>;
+  /** The copies, which the program may write to. */
+  readonly writable: readonly string[];
+}
+
+export async function withPrivateCopies(
+  { cwd, env }: Pick<ExecOptions, 'cwd' | 'env'>,
+  sandbox: Sandbox,
+  { repository, prepared }: { readonly repository: string; readonly prepared: string },
+): Promise<Redirected> {
+  const tree = sandbox.writable.find((directory) => within(cwd, directory) && existsSync(join(directory, '.git')));
+  if (tree === undefined || !(await needsCopies(sandbox.mode))) return { env, writable: [] };
+  const copies = currentCopies({ clone: realPath(tree)!, repository: realPath(repository) ?? repository, prepared });
+  const entries = (name: string): string[] =>
+    (env[name] ?? '').split(delimiter).filter((path) => isAbsolute(path) && !sandbox.writable.some((own) => within(path, own)));
+  const environments = [
+    ...entries('VIRTUAL_ENV'),
+    ...entries('PATH').flatMap((bin) => (basename(bin) === 'bin' ? dirname(bin) : [])),
+  ];
+  const installed = [
+    ...environments.filter((path) => existsSync(join(path, 'pyvenv.cfg'))),
+    ...entries('PYTHONPATH').filter((path) => namesIn(path).some((name) => name.endsWith('.dist-info'))),
+  ];
+  const moved: (readonly [from: string, to: string])[] = [];
+  // oxlint-disable-next-line no-await-in-loop -- they take turns anyway
+  for (const path of new Set(installed)) moved.push([path, await copies.directory(path)]);
+  const redirect = (path: string): string => {
+    const [from, to] = moved.find(([directory]) => within(path, directory)) ?? ['', ''];
+    const copy = to + path.slice(from.length);
+    return path !== env.HOME && from !== '' && existsSync(copy) ? copy : path;
+  };
+  // pnpm and uv hard-link new installations to their store, and so to the user's installed files.
+  const unlinked = {
+    ...(existsSync(join(tree, 'pnpm-lock.yaml'))
+      ? { npm_config_package_import_method: 'clone-or-copy', pnpm_config_package_import_method: 'clone-or-copy' }
+      : {}),
+    ...(moved.length > 0 || existsSync(join(tree, 'uv.lock')) ? { UV_LINK_MODE: 'copy' } : {}),
+  };
+  const redirected = Object.entries(env).map(
+    ([name, value]) => [name, value.split(delimiter).map(redirect).join(delimiter)] as const,
+  );
+  return { env: { ...unlinked, ...Object.fromEntries(redirected) }, writable: copies.directories };
+}
