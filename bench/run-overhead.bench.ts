@@ -37,7 +37,7 @@ const TRIVIAL: Workload = {
   },
   output: (task) => `done/${task}.txt`,
   check: 'sh check.sh',
-  ratioMax: 2.5,
+  ratioMax: 2,
 };
 
 const GO: Workload = {

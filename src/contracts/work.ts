@@ -18,4 +18,4 @@ export type { ReviewKind } from '../protocol/review-kinds.ts';
 /** The actor's name. Its table `run` has one row under the run's number, `task` one per task id, and `probe` one per probe. */
 export const WORK_ROOM = 'work';
 /** Written to the ledger when a session starts; missing = 1. Raised by a release in which the same inputs lead to other decisions. */
-export const RULES_VERSION = 2;
+export const RULES_VERSION = 3;

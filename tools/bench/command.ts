@@ -66,12 +66,17 @@ export function run(argv: readonly string[], cwd: string, env: NodeJS.ProcessEnv
         exitCode,
         stdout: text[0]!,
         stderr: text[1]!,
-        cpuSeconds: [...text[2]!.matchAll(/(\d+)m([\d.]+)s/g)].reduce((sum, [, m, s]) => sum + Number(m) * 60 + Number(s), 0),
+        cpuSeconds: cpuSecondsIn(text[2]!),
         ownCpuSeconds: seen.size === 0 ? null : own,
         peakBytes: seen.size === 0 ? null : Math.max(...Array.from(seen.values(), ({ peakBytes }) => peakBytes)),
       });
     });
   });
+}
+
+/** The sum of what the shell's `times` printed. */
+export function cpuSecondsIn(times: string): number {
+  return [...times.matchAll(/(\d+)m([\d.]+)s/g)].reduce((sum, [, m, s]) => sum + Number(m) * 60 + Number(s), 0);
 }
 
 /** CPU time and peak memory so far of the shell's child and of that child's Node children. */

@@ -3,6 +3,7 @@ import { extname } from 'node:path';
 import { type ActivityIo, agentActivity, discardActivity, landActivity, PureThread } from '../../runtime/embedded/index.ts';
 import { probeActivity, type ProbeNeeds, sharedOf, vetActivity } from './io/index.ts';
 import { transcribed } from '../../runtime/embedded/agents/transcript/recorder.ts';
+import { usingCheckout } from '../../runtime/embedded/repository/checkout-pool.ts';
 import { briefings } from './context/briefing.ts';
 import { describingChanges } from './context/landed-changes.ts';
 import { agentNeeds } from './workspace/agent-needs.ts';
@@ -74,9 +75,11 @@ export function workTable(options: WorkTableOptions): WorkTable {
     'work.agent': (payload, io) => {
       pure.start(); // what the agent leaves will be screened
       const scoped = within(agentScopes(payload.agent), io);
-      return agent(payload, withGoals(payload.task.id, payload, scoped, payload.agent.only === null ? [] : payload.agent.argv));
+      const confined = withGoals(payload.task.id, payload, scoped, payload.agent.only === null ? [] : payload.agent.argv);
+      return usingCheckout(payload.workspace, () => agent(payload, confined));
     },
-    'work.take': (payload, io) => take(payload, named(payload.task, payload.repository, io)),
+    'work.take': (payload, io) =>
+      usingCheckout(payload.workspace, () => take(payload, named(payload.task, payload.repository, io))),
     'work.vet': (payload, io) =>
       vetActivity(lookers(payload.repository))(payload, withGoals(payload.task.id, payload, io, payload.task.judge)),
     'work.probe': (payload, io) =>

@@ -2,7 +2,7 @@
  * A run alive in this process: its host, its warden, its control socket. Started once or resumed; when it is over, everything
  * it started is gone, and what it needs to go on is in its store.
  */
-import { mkdir, rm } from 'node:fs/promises';
+import { mkdir } from 'node:fs/promises';
 import { type IntervalHistogram, monitorEventLoopDelay } from 'node:perf_hooks';
 import { work } from '../../contracts/index.ts';
 import type { Contract } from '../../protocol/index.ts';
@@ -28,6 +28,8 @@ import {
   serveHost,
   type WardenClient,
 } from '../../runtime/embedded/index.ts';
+import { openCheckoutPool } from '../../runtime/embedded/repository/checkout-pool.ts';
+import { removeInBackground } from '../../runtime/embedded/repository/remove-tree.ts';
 import { Neighbours, services, type Services } from './io/index.ts';
 import { join } from 'node:path';
 import type { LiveProcess, LiveRun, RunNews, RunView } from './types.ts';
@@ -207,6 +209,7 @@ export async function openLive(options: LiveOptions): Promise<LiveRun> {
       () => warden.close(),
       async () => started?.close(),
     );
+    opened.unshift(await openCheckoutPool(places, run)); // closed last
     connected.resolve(warden);
     metrics.gauges(() => [['skein_host_loop_lag_p99_ms', lagP99(lag)]]);
     const watch = new RunWatch({ metrics, view: () => host.view(), halted: () => host.halted });
@@ -361,7 +364,7 @@ async function finish(host: WorkHost, places: Places, run: string, closeAll: () 
     const view = await host.settled;
     await closeAll();
     // Only what is finished needs its clones no more; a stopped run goes on in them.
-    if (view.run.phase === 'finished') await rm(places.workspaces(run), { recursive: true, force: true });
+    if (view.run.phase === 'finished') await removeInBackground(places.workspaces(run), places.trash);
     return view;
   } catch (error) {
     await closeAll();

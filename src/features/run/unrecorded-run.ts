@@ -20,6 +20,8 @@ import {
   removeRun,
 } from '../../runtime/embedded/index.ts';
 import { services } from './io/index.ts';
+import { openCheckoutPool } from '../../runtime/embedded/repository/checkout-pool.ts';
+import { removeInBackground } from '../../runtime/embedded/repository/remove-tree.ts';
 import { pureThread, workTable } from './activities.ts';
 import type { WorkTable, WorkTableOptions } from './activity-options.ts';
 
@@ -53,6 +55,7 @@ export async function openUnrecordedRun(top: string, run: string, options: Unrec
     record,
   };
   const warden = await connectWarden({ run, record, halt: { ...halt, answers: 'stop' } });
+  const closePool = await openCheckoutPool(places, run);
   const meter = new Meter(run, limits, {});
   const pure = pureThread();
   const exec: ActivityIo['exec'] = (argv, wish) =>
@@ -64,6 +67,7 @@ export async function openUnrecordedRun(top: string, run: string, options: Unrec
     close: async (): Promise<void> => {
       await warden.close();
       await pure.close();
+      await closePool();
     },
   };
 }
@@ -71,7 +75,7 @@ export async function openUnrecordedRun(top: string, run: string, options: Unrec
 export async function forgetRun(top: string, run: string): Promise<void> {
   const places = placesOf(top);
   await removeRun({ exec: direct }, top, run);
-  await rm(places.workspaces(run), { recursive: true, force: true });
+  await removeInBackground(places.workspaces(run), places.trash);
   await rm(places.runDirectory(run), { recursive: true, force: true });
 }
 

@@ -30,6 +30,8 @@ export interface Places {
   readonly verdicts: string;
   /** Links to dependencies, shared by all runs of this repository; on the disk of its clones. */
   readonly prepared: string;
+  /** Large checkouts while they are deleted in the background; on the same disk. */
+  readonly trash: string;
 }
 
 export function cacheHome(env: Readonly<Record<string, string | undefined>> = process.env): string {
@@ -95,6 +97,9 @@ export function placesOf(
     verdicts: join(cacheHome(env), name, 'verdicts'),
     get prepared() {
       return join(clones(), 'prepared');
+    },
+    get trash() {
+      return join(clones(), 'trash');
     },
   };
 }

@@ -4,11 +4,26 @@
  */
 import { appendFileSync, existsSync, readFileSync, unlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { setTimeout } from 'node:timers/promises';
 import { ActivityError } from '../activity.ts';
+import { registerCheckout, takeSpare } from './checkout-pool.ts';
 import { commitId, commitOf, readCommit, writeCommit } from './commits.ts';
-import { conversionsOf, filterSections, filtersOf, lacksLfsContent, namesFilter, quoted, withFilters } from './filters.ts';
+import {
+  type Conversions,
+  conversionsOf,
+  filterSections,
+  filtersOf,
+  lacksLfsContent,
+  namesFilter,
+  quoted,
+  withFilters,
+} from './filters.ts';
 import { findRepository, git, type GitIo, type GitOptions, makeGitDirectory, type Repository, repositoryAt } from './git.ts';
 import { GITLINK, isNamed, parseIndex } from './index-file.ts';
+import { removeTree } from './remove-tree.ts';
+
+/** File times advance in steps of up to this. After it, no write leaves a file with the time that the checkout gave it. */
+const CLOCK_TICK_MS = 10;
 
 export type CheckOut = (repository: string, tree: string, into: string, io: GitIo) => Promise<void>;
 
@@ -17,7 +32,7 @@ export const checkOutTree: CheckOut = async (top, tree, into, io) => {
   const repository = await repositoryAt(io, top);
   const { head, time, tags } = await historyOf(io, repository);
   const commit = commitOf({ tree, parent: head, message: 'the tree under check\n', author: 'checks', time });
-  const { index } = await checkOut(io, repository, { into, tree, head: commitId(commit) });
+  const { index } = await checkOutPooled(io, repository, { into, tree, head: commitId(commit) });
   await writeCommit(join(into, '.git', 'objects'), commit, false);
   if (tags !== '') writeFileSync(join(into, '.git', 'packed-refs'), tags);
   await checkOutSubmodules(io, repository, into, index);
@@ -67,18 +82,47 @@ export interface CheckedOut {
   readonly converts: boolean;
 }
 
+export interface CheckoutRequest {
+  readonly into: string;
+  readonly tree: string;
+  readonly head: string;
+  readonly config?: readonly string[];
+}
+
 /** Nothing here is flushed to disk: after a power cut a checkout is made again. */
-export async function checkOut(
+export async function checkOut(io: GitIo, repository: Repository, request: CheckoutRequest): Promise<CheckedOut> {
+  return writeCheckout(io, repository, await conversionsOf(io, repository), request, null);
+}
+
+/** As `checkOut`, with the same files, but starting from a spare checkout where the run has one. `releaseCheckout` returns it. */
+export async function checkOutPooled(io: GitIo, repository: Repository, request: CheckoutRequest): Promise<CheckedOut> {
+  const conversions = await conversionsOf(io, repository);
+  const spare = await takeSpare(request.into, repository);
+  let made = await writeCheckout(io, repository, conversions, request, spare?.index ?? null);
+  const conversion = conversionKey(repository, conversions, made.index);
+  if (spare !== null && spare.conversion !== conversion) {
+    // Git does not rewrite a file because its attributes changed.
+    await removeTree(request.into);
+    made = await writeCheckout(io, repository, conversions, request, null);
+  }
+  if (registerCheckout(request.into, made.index, conversion) || made.converts) await setTimeout(CLOCK_TICK_MS);
+  return made;
+}
+
+function conversionKey({ objectFormat }: Repository, { settings, attributes }: Conversions, index: Buffer): string {
+  const entries = index.includes('.gitattributes') ? parseIndex(index, objectFormat)! : [];
+  const files = entries.flatMap(({ mode, path, sha }) => (isNamed(path, '.gitattributes') ? [mode, path, sha] : []));
+  return JSON.stringify([settings, attributes, files]);
+}
+
+/** `present` is the index of the files that are already in the directory. */
+async function writeCheckout(
   io: GitIo,
   repository: Repository,
-  {
-    into,
-    tree,
-    head,
-    config = [],
-  }: { readonly into: string; readonly tree: string; readonly head: string; readonly config?: readonly string[] },
+  conversions: Conversions,
+  { into, tree, head, config = [] }: CheckoutRequest,
+  present: Buffer | null,
 ): Promise<CheckedOut> {
-  const conversions = await conversionsOf(io, repository);
   const gitDir = join(into, '.git');
   const settings = conversions.settings.map((one) =>
     one.replace(/^core\.(\w+)=(.*)$/s, (_, key: string, value: string) => `\t${key} = ${quoted(value)}`),
@@ -86,7 +130,8 @@ export async function checkOut(
   makeGitDirectory(gitDir, repository, { head, bare: false, config: ['[core]', ...settings, ...config] });
   if (conversions.attributes !== '') writeFileSync(join(gitDir, 'info', 'attributes'), conversions.attributes);
   const inTree = { cwd: into, gitDir, workTree: into, config: ['core.fsync=none', ...conversions.settings] };
-  const done = await git(io, ['read-tree', '-m', '-u', tree], inTree);
+  if (present !== null) writeFileSync(join(gitDir, 'index'), present);
+  const done = await git(io, ['read-tree', present === null ? '-m' : '--reset', '-u', tree], inTree);
   if (done.code !== 0) {
     const missing = /unable to read|missing|not a valid object|bad object|not a tree|not unpack/i.test(done.err);
     const todo = missing ? '; if this is a partial clone, fetch what is missing with `git fetch --refetch`' : '';

@@ -5,18 +5,19 @@
  */
 import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { setTimeout } from 'node:timers/promises';
 import type { work } from '../../../contracts/index.ts';
 import type { ActivityFunction, ActivityIo } from '../activity.ts';
 import type { Places } from '../places.ts';
 import { excludes } from './base.ts';
-import { checkOut } from './checkout.ts';
+import { checkOutPooled } from './checkout.ts';
+import { releaseCheckout } from './checkout-pool.ts';
 import { readCommit } from './commits.ts';
 import { mergeTrees } from './compose.ts';
 import { gitOk, repositoryAt, runtimeDirectory } from './git.ts';
 import { type Entry, parseIndex } from './index-file.ts';
 import { attemptDirectory, runtimeGitOf, taskDirectory } from './names.ts';
-import { removeTree } from './remove-tree.ts';
+import { removeInBackground, removeTree } from './remove-tree.ts';
+import { foldersOf } from './scrub.ts';
 
 export interface WorkspaceOptions {
   readonly places: Places;
@@ -25,8 +26,6 @@ export interface WorkspaceOptions {
 }
 
 const OWNER = 'fence';
-/** File times advance in steps of up to this. After it, no write leaves a file with the time that the checkout gave it. */
-const CLOCK_TICK_MS = 10;
 
 /** The index as the checkout left it, kept where the agent cannot write: `take` reads only the files that were touched since. */
 export const baseIndexOf = (attempt: string, base: string): string => join(attempt, `${base}.index`);
@@ -63,12 +62,12 @@ export function workspaceActivity(options: WorkspaceOptions): ActivityFunction<w
     const repository = await repositoryAt(io, payload.repository);
     const tree = join(attempt, 'tree');
     // A crash left half of it: the same payload gives the same clean workspace, so nothing of the first try is kept.
-    await removeTree(attempt);
+    await removeAttempt(attempt, options.places);
     mkdirSync(attempt, { recursive: true });
     writeFileSync(join(attempt, OWNER), String(payload.fence));
     const earlier = payload.from === null ? null : await earlierChange(payload, payload.from, io, options.places);
     const wanted = { into: tree, tree: earlier ?? payload.base, head: payload.base, config: CLONE_CONFIG };
-    const { inTree, index, converts } = await checkOut(io, repository, wanted);
+    const { inTree, index } = await checkOutPooled(io, repository, wanted);
     writeFileSync(join(tree, '.git', 'info', 'exclude'), excludes(repository));
     if (earlier !== null) {
       // The earlier change stays in the files, as edits on top of the base: HEAD and index are the base's.
@@ -76,7 +75,6 @@ export function workspaceActivity(options: WorkspaceOptions): ActivityFunction<w
       writeFileSync(earlierIndexOf(attempt), index);
     }
     writeFileSync(baseIndexOf(attempt, payload.base), earlier === null ? index : readFileSync(join(tree, '.git', 'index')));
-    if (converts) await setTimeout(CLOCK_TICK_MS);
     if (options.prepare !== undefined) {
       await options.prepare(payload, tree, io);
       const prepared = untracked(tree, parseIndex(index, repository.objectFormat)!);
@@ -107,11 +105,16 @@ export function discardActivity(options: { readonly places: Places }): ActivityF
   return async (payload) => {
     const attempt = taskDirectory(options.places, payload.run, payload.task);
     await inTurn(attempt, async () => {
-      if (ownerOf(attempt) <= payload.fence) await removeTree(attempt);
+      if (ownerOf(attempt) <= payload.fence) await removeAttempt(attempt, options.places);
     });
     await removeTree(attemptDirectory(options.places, payload.run, payload.task, payload.fence));
     return null;
   };
+}
+
+function removeAttempt(attempt: string, places: Places): Promise<void> {
+  releaseCheckout(join(attempt, 'tree'));
+  return removeInBackground(attempt, places.trash);
 }
 
 /** The fence of the attempt that the directory was made for; 0 when it does not say. */
@@ -139,9 +142,7 @@ async function inTurn<T>(directory: string, step: () => Promise<T>): Promise<T> 
 /** What is in the tree and not among the entries, ignored or not. A whole folder ends in `/`. */
 function untracked(tree: string, entries: readonly Entry[]): readonly string[] {
   const known = new Set(['.git', ...entries.map(({ path }) => path)]);
-  const folders = new Set(['']);
-  for (const { path } of entries)
-    for (let end = path.indexOf('/'); end > 0; end = path.indexOf('/', end + 1)) folders.add(path.slice(0, end + 1));
+  const folders = foldersOf(entries);
   const found: string[] = [];
   const visit = (folder: string): void => {
     for (const entry of readdirSync(join(tree, folder), { withFileTypes: true })) {

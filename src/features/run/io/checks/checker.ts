@@ -18,7 +18,8 @@ import {
   userPath,
 } from '../../../../runtime/embedded/index.ts';
 import type { DependencyProblem } from '../../../../runtime/embedded/environment/tree-dependencies.ts';
-import { removeTree } from '../../../../runtime/embedded/repository/remove-tree.ts';
+import { releaseCheckout } from '../../../../runtime/embedded/repository/checkout-pool.ts';
+import { removeInBackground } from '../../../../runtime/embedded/repository/remove-tree.ts';
 import { checksOfTree, isDetected, treeOnDisk } from './redetect.ts';
 import { type Checkout, runCheck, type RunCheck, start } from './run.ts';
 import { mayBuild } from './script.ts';
@@ -173,7 +174,7 @@ export class Checks {
     }));
   }
 
-  /** Runs a job in a fresh checkout that is ready for work, and removes the checkout. `inspect` sees the tracked files alone. */
+  /** Runs a job in a fresh checkout that is ready for work, and releases the checkout. `inspect` sees the tracked files alone. */
   async within<T>(
     of: TreeOfRun,
     label: string,
@@ -187,7 +188,7 @@ export class Checks {
     // Short: sockets are made in TMPDIR and their paths end at 107 bytes.
     const temp = join(realpathSync.native(tmpdir()), `skein-${name}`);
     try {
-      await clear(home, temp); // what a crash left: the same key is the same directory
+      await clear(places, home, temp); // what a crash left: the same key is the same directory
       mkdirSync(home, { recursive: true });
       mkdirSync(temp, { recursive: true, mode: 0o700 });
       const directory = join(realpathSync.native(home), 'tree');
@@ -208,7 +209,8 @@ export class Checks {
       const failed = of.setup === null ? null : await setUp(of.setup, checkout, options);
       return await job(checkout, options, { failed, notes: dependencies.notes, problem: dependencies.problem });
     } finally {
-      await clear(home, temp);
+      releaseCheckout(join(home, 'tree'));
+      await clear(places, home, temp);
     }
   }
 
@@ -296,8 +298,8 @@ async function runAll(
 }
 
 /** A directory that cannot be taken away costs disk, not a verdict: pruning of old runs meets it again. */
-async function clear(...directories: readonly string[]): Promise<void> {
-  for (const directory of directories) await removeTree(directory).catch(() => undefined);
+async function clear({ trash }: Places, ...directories: readonly string[]): Promise<void> {
+  for (const directory of directories) await removeInBackground(directory, trash).catch(() => undefined);
 }
 
 /** Runs the user's `setup:` line; null when it went well, else the verdict of every check behind it. */
