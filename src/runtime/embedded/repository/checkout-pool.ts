@@ -97,7 +97,7 @@ function canonical(path: string): string {
 }
 
 function poolOf(path: string): Pool | undefined {
-  return pools.values().find(({ root }) => path.startsWith(root + sep));
+  return [...pools].find(({ root }) => path.startsWith(root + sep));
 }
 
 function move(from: string, to: string): boolean {

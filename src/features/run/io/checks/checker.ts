@@ -38,6 +38,8 @@ export interface CheckActivities {
   readonly onVerdict?: (verdict: work.VerdictSummary) => void;
 }
 
+type OnVerdict = (summary: work.VerdictSummary, verdict: Verdict) => void;
+
 const SETUP_TIMEOUT_MS = 600_000;
 
 /** What the activities need to know about one tree. */
@@ -165,7 +167,7 @@ export class Checks {
     checks: readonly work.CheckSpec[],
     label: string,
     io: ActivityIo,
-    onVerdict?: CheckActivities['onVerdict'],
+    onVerdict?: OnVerdict,
   ): Promise<RunChecks> {
     return this.within(of, label, io, async (checkout, options, ready) => ({
       verdicts: await runAll(checks, checkout, options, ready, onVerdict),
@@ -284,14 +286,14 @@ async function runAll(
   checkout: Checkout,
   options: RunCheck,
   { failed }: Ready,
-  onVerdict?: CheckActivities['onVerdict'],
+  onVerdict?: OnVerdict,
 ): Promise<Verdict[]> {
   const verdicts: Verdict[] = [];
   for (const check of checks) {
     if (options.signal.aborted) break;
     const verdict = failed === null ? await runCheck(check, checkout, options) : { ...failed, check: check.name };
     verdicts.push(verdict);
-    onVerdict?.(summary(verdict));
+    onVerdict?.(summary(verdict), verdict);
   }
   if (options.signal.aborted) throw new ActivityError('the checks were cancelled', { retryable: true });
   return verdicts;
