@@ -3,6 +3,7 @@
  * that no limit on money is passed, and the sentence that says which limit was met, for whom, and how to go on. What is used while a
  * program runs is watched by those who run it. Pure.
  */
+import { estimateIn } from '../kernel/cost-estimate.ts';
 import type { work } from '../contracts/index.ts';
 
 /** What is read of whoever spends: a run, or the programs of a mesh. */
@@ -124,7 +125,8 @@ const NOTHING: work.Used = { cost: 0, tokens: 0 };
 
 export function sum(a: work.Used, b: work.Used): work.Used {
   const cachedTokens = (a.cachedTokens ?? 0) + (b.cachedTokens ?? 0);
-  return { cost: a.cost + b.cost, tokens: a.tokens + b.tokens, ...(cachedTokens === 0 ? {} : { cachedTokens }) };
+  const cached = cachedTokens === 0 ? {} : { cachedTokens };
+  return { cost: a.cost + b.cost, tokens: a.tokens + b.tokens, ...cached, ...estimateIn([a, b]) };
 }
 
 function over(scope: work.Over['scope'], who: string, allowed: work.Allowance | undefined, used: work.Used): work.Over | null {

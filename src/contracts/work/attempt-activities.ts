@@ -64,6 +64,7 @@ export interface AgentPayload {
 export interface AgentUsage {
   /** Micro-units, reported or estimated from tokens; null = unknown. */
   readonly cost: number | null;
+  readonly isEstimate?: true;
   readonly tokens: number | null;
   readonly session: string | null;
 }
@@ -85,6 +86,8 @@ export interface AgentResult {
   readonly durationMs: number;
   /** Micro-units; null = not reported. */
   readonly cost: number | null;
+  /** Set when `cost` was estimated from tokens and list prices. */
+  readonly isEstimate?: true;
   readonly tokens: number | null;
   readonly session: string | null;
   /** The part of `tokens` that came from the provider's cache. */

@@ -48,6 +48,7 @@ const Usage = Type.Object(
     fence: Type.Integer({ minimum: 1 }),
     reviewer: Type.Boolean(),
     cost: Unknown,
+    isEstimate: Type.Optional(Type.Literal(true)),
     tokens: Unknown,
     session: Type.Union([Type.String({ maxLength: 4096 }), Type.Null()]),
   },

@@ -24,6 +24,8 @@ export interface AlertRecord {
 
 export interface Used {
   readonly cost: number;
+  /** Set when a part of `cost` was estimated. */
+  readonly isEstimate?: true;
   readonly tokens: number;
   /** The part of `tokens` that came from a provider's cache; missing = none was reported. */
   readonly cachedTokens?: number;
@@ -140,6 +142,8 @@ export interface AttemptRecord {
   /** Micro-units reserved for it while it runs; null or missing = no budget was set. */
   readonly budget?: number | null;
   readonly cost: number | null;
+  /** Set when `cost` was estimated. */
+  readonly isEstimate?: true;
   readonly durationMs: number | null;
   readonly change: string | null;
   readonly patch: BlobRef | null;

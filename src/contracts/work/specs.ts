@@ -73,6 +73,12 @@ const allowance = {
 export const Allowance = Type.Object(allowance, closed);
 export type Allowance = Static<typeof Allowance>;
 
+/** Micro-USD per million tokens, for the models whose name contains `model`. */
+const ModelPrice = Type.Object(
+  { model: Type.String({ minLength: 1, maxLength: 200 }), input: Count, output: Count, cacheRead: Count, cacheWrite: Count },
+  closed,
+);
+
 /** A row of the preset file with the user's choices filled in. `{task}` `{files}` `{failure}` `{workspace}` are replaced as single arguments. */
 export const AgentSpec = Type.Object(
   {
@@ -97,6 +103,9 @@ export const AgentSpec = Type.Object(
       Type.Literal('skein-jsonl'),
       Type.Literal('opencode-jsonl'),
       Type.Literal('acp-jsonl'),
+      Type.Literal('copilot-jsonl'),
+      Type.Literal('qwen-stream-json'),
+      Type.Literal('pi-jsonl'),
     ]),
     /** Names of variables, otherwise withheld, that this agent needs. */
     passEnv: Type.Array(Name, { maxItems: 64 }),
@@ -108,6 +117,10 @@ export const AgentSpec = Type.Object(
     only: Type.Union([Name, Type.Null()]),
     /** A halt of one of them stops it, besides one of `agent/<name>`. */
     scopes: Type.Optional(Scopes),
+    /** Folders that stay writable in the full sandbox, besides those of its preset: absolute, or starting with `~/`. */
+    state: Type.Optional(Type.Array(Type.String({ minLength: 1, maxLength: 4096 }), { maxItems: 64 })),
+    /** The user's prices, which replace the built-in list prices in estimates. */
+    prices: Type.Optional(Type.Array(ModelPrice, { maxItems: 256 })),
     /** Missing = it declares no capabilities. */
     card: Type.Optional(AgentCard),
     /** Hash of its command or model as the user gave it. A reputation belongs to a name and a definition. */

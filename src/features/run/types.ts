@@ -104,6 +104,12 @@ export interface AgentChoice {
   readonly timeoutMs: number | null;
   /** Declared price of one attempt in millionths of a USD; null if there is none. */
   readonly attemptPrice: number | null;
+  /** Folders that it may write to in the full sandbox, and whose changes are kept: absolute, or starting with `~/`. */
+  readonly state?: readonly string[];
+  /** Replace the built-in list prices in estimates, for models whose name contains the key. In USD per million tokens. */
+  readonly prices?: Readonly<
+    Record<string, { readonly input: number; readonly output: number; readonly cacheRead?: number; readonly cacheWrite?: number }>
+  >;
   /** Halt scopes that stop it, in addition to `agent/<name>`. */
   readonly scopes?: readonly string[];
   /** What it can do, as lower-case labels such as `typescript`. */
@@ -129,6 +135,8 @@ export interface AgentChoice {
       readonly map?: number;
       readonly share?: boolean;
       readonly prune?: boolean;
+      /** The model's context window in tokens. */
+      readonly window?: number;
       readonly cache?: 'auto' | 'anthropic' | 'openai' | 'llama.cpp' | 'none';
     };
   };

@@ -3,7 +3,7 @@ import type { RunView } from '../../features/run/index.ts';
 import { costText, stopReasonText, tipVerdicts } from '../shared/summary-text.ts';
 import type { RunSummary } from '../shared/schema.ts';
 import { formatDuration } from '../../kernel/duration.ts';
-import { money, plural } from '../shared/terminal.ts';
+import { costAmount, plural } from '../shared/terminal.ts';
 import { type Attempt, wasRefused } from './data.ts';
 
 export interface Overview {
@@ -104,7 +104,7 @@ function lede(summary: RunSummary, view: RunView): string[] {
         ? `; cost ${costText(summary.cost)}`
         : summary.cost.total === 0
           ? ' at no cost'
-          : ` and cost ${money(summary.cost.total)}`;
+          : ` and cost ${costAmount(summary.cost.total, summary.cost)}`;
   sentences.push(
     `The run took ${formatDuration(summary.durationMs)}${summary.sittings > 1 ? ` in ${summary.sittings} sessions` : ''}${cost}.`,
   );

@@ -1,9 +1,10 @@
 /** The parts of the page that are lists and tables: findings, what is left, credit, checks, cost, ledger, and what is not shown. Pure. */
+import { estimateIn } from '../../kernel/cost-estimate.ts';
 import type { RunEvidence } from '../../features/run/index.ts';
 import type { work } from '../../contracts/index.ts';
 import { type Credit, creditOf } from '../../features/run/reputation/credit.ts';
 import { checkStatusText, costText, whenLeft } from '../shared/summary-text.ts';
-import { clock, money, plural } from '../shared/terminal.ts';
+import { clock, costAmount, plural } from '../shared/terminal.ts';
 import { formatDuration } from '../../kernel/duration.ts';
 import { titleBeside } from '../shared/titles.ts';
 import { anchor, command, said } from './changes.ts';
@@ -194,7 +195,8 @@ export function agents(data: ReportData): Markup | null {
     const refused = own.filter(wasRefused).length;
     const known = own.flatMap((attempt) => (attempt.cost === 'unknown' ? [] : [attempt.cost]));
     const sum = known.reduce((total, each) => total + each, 0);
-    const cost = known.length === own.length ? money(sum) : known.length === 0 ? 'unknown' : `${money(sum)} and unknown`;
+    const amount = costAmount(sum, estimateIn(own));
+    const cost = known.length === own.length ? amount : known.length === 0 ? 'unknown' : `${amount} and unknown`;
     const time = own.reduce((total, attempt) => total + (attempt.durationMs ?? 0), 0);
     const share = shares.get(name) ?? 0;
     return markup`<tr>

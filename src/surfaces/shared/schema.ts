@@ -12,6 +12,7 @@ const Count = Type.Integer({ minimum: 0 });
 const Time = Type.String({ format: 'date-time' });
 const orNull = <T extends TSchema>(schema: T) => Type.Union([schema, Type.Null()]);
 /** A figure that nobody reported is the word `unknown`, never 0. */
+const IsEstimate = described('Present when the cost is, or includes, an estimate.', Type.Optional(Type.Literal(true)));
 const Money = Type.Union([Count, Type.Literal('unknown')]);
 const Exit = Type.Integer({ minimum: 0, maximum: 4 });
 
@@ -64,6 +65,7 @@ const Attempt = Type.Object(
     endedAt: orNull(Time),
     durationMs: orNull(Count),
     cost: described('Cost in millionths of a USD.', Money),
+    isEstimate: IsEstimate,
     violations: described('The reasons why the change was rejected.', Type.Array(Violation)),
     failure: described("The agent's error message; empty if it did not fail.", Text),
     said: described("The agent's last message.", Type.Optional(Text)),
@@ -258,7 +260,8 @@ export const RunSummary = Type.Object(
     cost: Type.Object(
       {
         currency: Type.Literal('USD'),
-        spent: described('Known cost in millionths of a USD: reported, or charged at the declared price.', Count),
+        spent: described('Known cost in millionths of a USD: reported, estimated, or charged at the declared price.', Count),
+        isEstimate: IsEstimate,
         total: Money,
         unknownAttempts: Count,
         cap: orNull(Count),
@@ -268,7 +271,7 @@ export const RunSummary = Type.Object(
     used: described(
       "Usage per agent, over all sessions. `cachedTokens` is the part of a model agent's `tokens` that came from the provider's cache.",
       Type.Array(
-        Type.Object({ agent: Text, attempts: Count, cost: Money, tokens: Money, cachedTokens: Type.Optional(Count) }, closed),
+        Type.Object({ agent: Text, attempts: Count, cost: Money, isEstimate: IsEstimate, tokens: Money, cachedTokens: Type.Optional(Count) }, closed),
       ),
     ),
     alerts: described(
@@ -323,7 +326,7 @@ export const RunEvent = Type.Union(
       sandbox: Sandbox,
     }),
     event('note', { text: Text }),
-    event('phase', { phase: Text, reason: Text, landed: Count, spent: Count, unknownAttempts: Count }),
+    event('phase', { phase: Text, reason: Text, landed: Count, spent: Count, isEstimate: IsEstimate, unknownAttempts: Count }),
     event('verdict', { verdict: Verdict }),
     event('alert', { rule: Text, severity: Text, state: Text, detail: Text, runbook: Text }),
     event('finding', { probe: Text, finding: Finding }),
@@ -337,6 +340,7 @@ export const RunEvent = Type.Union(
       agent: Text,
       outcome: Text,
       cost: Money,
+      isEstimate: IsEstimate,
       violations: Type.Array(Violation),
     }),
     event('agent', { task: Text, fence: Count, role: Text, kind: Text, tool: orNull(Text), text: Text }),
@@ -459,6 +463,7 @@ const Figures = Type.Object(
     outscored: described('How many of `saidDone` were valid but lost to a better competing change.', Count),
     workMs: described('Total duration of all attempts.', Count),
     cost: Money,
+    isEstimate: IsEstimate,
   },
   closed,
 );

@@ -59,7 +59,22 @@ const Shared = {
   limits: option('Limits for all attempts of this agent together.', AgentAmounts),
   scopes: option('Scopes such as `venue/x`. Halting one of them stops this agent.', Scopes),
 };
+const TokenPrice = (cacheRead: string) =>
+  Type.Object(
+    {
+      input: described('USD per million input tokens.', Usd),
+      output: described('USD per million output tokens.', Usd),
+      cacheRead: option(`USD per million input tokens read from the cache. Default: ${cacheRead}.`, Usd),
+      cacheWrite: option('USD per million input tokens written to the cache. Default: 1.25 times `input`.', Usd),
+    },
+    closed,
+  );
+const ListPrice = TokenPrice('a tenth of `input`');
 const Program = {
+  state: option(
+    'Folders, absolute or starting with `~/`, in which the agent keeps its login and sessions. They stay writable in the full sandbox.',
+    Type.Array(Type.String({ minLength: 1, maxLength: 4096 }), { maxItems: 64 }),
+  ),
   args: option('Additional command-line arguments.', Type.Array(Type.String({ maxLength: 4096 }), { maxItems: 64 })),
   ...Shared,
   price: option('Price of one attempt in USD, charged when the agent reports no cost. Default: unknown.', Usd),
@@ -67,7 +82,7 @@ const Program = {
 /** An agent has exactly one of these keys, which determines its other keys. */
 export const AGENTS = {
   preset: Type.Object(
-    { preset: described('Built-in agent: `claude`, `codex`, `gemini`, `opencode` or `aider`.', Word), ...Program },
+    { preset: described('Built-in agent: `claude`, `codex`, `gemini`, `opencode`, `aider`, `copilot`, `qwen` or `pi`.', Word), ...Program },
     closed,
   ),
   command: Type.Object(
@@ -90,18 +105,7 @@ export const AGENTS = {
       ),
       price: option(
         'Price in USD of one attempt, or per million tokens. Default: unknown.',
-        Type.Union([
-          Usd,
-          Type.Object(
-            {
-              input: described('USD per million input tokens.', Usd),
-              output: described('USD per million output tokens.', Usd),
-              cacheRead: option('USD per million input tokens read from the cache. Default: `input`.', Usd),
-              cacheWrite: option('USD per million input tokens written to the cache. Default: 1.25 times `input`.', Usd),
-            },
-            closed,
-          ),
-        ]),
+        Type.Union([Usd, TokenPrice('`input`')]),
       ),
       steps: option('Maximum number of model calls per attempt. Default: 60.', Type.Integer({ minimum: 1, maximum: 1000 })),
       tokens: option(
@@ -121,6 +125,10 @@ export const AGENTS = {
               Type.Boolean(),
             ),
             prune: option('Drop superseded, failed and unused results from the conversation. Default: false.', Type.Boolean()),
+            window: option(
+              "The model's context window in tokens. Default: 100000, reduced when the server rejects a request as too long.",
+              Type.Integer({ minimum: 1024, maximum: 100_000_000 }),
+            ),
             cache: option(
               'Which fields request prompt caching. Default: `auto`.',
               Type.Union([
@@ -202,6 +210,15 @@ export const SkeinFile = Type.Object(
     agents: option(
       'Agent definitions by name. Defining an agent does not start it; `--agent NAME` does.',
       Type.Unsafe<Record<string, AgentEntry>>({ type: 'object', patternProperties: { [AGENT_NAME]: AgentEntry }, ...closed }),
+    ),
+    prices: option(
+      "Prices for the estimate of a Claude Code attempt that ends without reporting its cost. A key is a part of a model's name. Default: list prices.",
+      Type.Unsafe<Record<string, Static<typeof ListPrice>>>({
+        type: 'object',
+        patternProperties: { '^\\S{1,200}$': ListPrice },
+        maxProperties: 256,
+        ...closed,
+      }),
     ),
     limits: option(
       'Limits of a run. Flags and `SKEIN_MAX_*` variables take precedence.',

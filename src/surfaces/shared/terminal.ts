@@ -159,6 +159,11 @@ export function money(micros: number): string {
   return `$${usd === 0 || usd >= 0.01 ? usd.toFixed(2) : usd.toPrecision(2)}`;
 }
 
+/** A cost, labelled when it is or includes an estimate. */
+export function costAmount(micros: number, { isEstimate }: { readonly isEstimate?: boolean }): string {
+  return isEstimate === true ? `${money(micros)} (estimated)` : money(micros);
+}
+
 export function bytes(count: number | null): string {
   if (count === null) return 'unknown';
   const units = ['B', 'kB', 'MB', 'GB', 'TB'];

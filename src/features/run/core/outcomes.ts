@@ -1,4 +1,5 @@
 /** What the outcome of an activity means for a task, and how it is described. */
+import { estimateIn } from '../../../kernel/cost-estimate.ts';
 import { unreachable } from '../../../kernel/index.ts';
 import type { work } from '../../../contracts/index.ts';
 import type { Outcome } from '../../../ports/index.ts';
@@ -6,9 +7,9 @@ import { wordsOfOver } from '../../../budget/allowance.ts';
 import { clip } from './record-size.ts';
 
 /** These programs report what they cost. */
-const REPORTS_COST: readonly work.AgentSpec['usage'][] = ['claude-stream-json', 'aider-text', 'opencode-jsonl'];
+const REPORTS_COST: readonly work.AgentSpec['usage'][] = ['claude-stream-json', 'aider-text', 'opencode-jsonl', 'pi-jsonl'];
 
-export type Spending = Pick<work.AgentResult, 'cost' | 'tokens' | 'cachedTokens' | 'durationMs' | 'over' | 'machine'>;
+export type Spending = Pick<work.AgentResult, 'cost' | 'isEstimate' | 'tokens' | 'cachedTokens' | 'durationMs' | 'over' | 'machine'>;
 
 /** What an interrupted program is charged: what it reported, or its whole reservation if it used tokens that it never priced. */
 export function interruptedSpending(
@@ -18,7 +19,9 @@ export function interruptedSpending(
 ): Spending {
   const tokens = metered?.tokens ?? null;
   const unpriced = (tokens ?? 0) > 0 && agent !== undefined && agent.attemptPrice === null && REPORTS_COST.includes(agent.usage);
-  return { cost: metered?.cost ?? (unpriced ? budget : null), tokens, durationMs: 0 };
+  if ((metered?.cost ?? null) === null && unpriced && budget !== null)
+    return { cost: budget, isEstimate: true, tokens, durationMs: 0 };
+  return { cost: metered?.cost ?? null, ...estimateIn([metered]), tokens, durationMs: 0 };
 }
 
 /** A request that the provider refused before it served any token costs nothing. */

@@ -76,7 +76,7 @@ class Drafting {
       notes: valid?.notes ?? [],
       agent: this.#agent.name,
       attempts: this.#attempts,
-      cost: { spent, unknown },
+      cost: { spent, unknown, ...(this.#spending.isEstimate ? { isEstimate: true as const } : {}) },
       tokens,
     };
   }

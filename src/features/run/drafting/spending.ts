@@ -12,6 +12,8 @@ export class DraftSpending {
   tokens = 0;
   /** Attempts without a known cost. */
   unknown = 0;
+  /** Whether a part of `spent` was estimated. */
+  isEstimate = false;
   readonly #attempts: Attempted['attempts'][number][] = [];
   readonly #spec: { readonly run: string; readonly agents: work.AgentSpec[]; readonly limits: work.Limits };
   readonly #agent: work.AgentSpec;
@@ -43,7 +45,8 @@ export class DraftSpending {
     return { ok: true, value: allotted.kind === 'go' ? allotted.budget : null };
   }
 
-  charge({ cost: reported, tokens, durationMs }: Spending): void {
+  charge({ cost: reported, tokens, durationMs, isEstimate }: Spending): void {
+    this.isEstimate ||= isEstimate === true;
     const cost = reported ?? this.#agent.attemptPrice;
     this.spent += cost ?? 0;
     this.tokens += tokens ?? 0;

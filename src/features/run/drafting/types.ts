@@ -38,7 +38,7 @@ export interface PlanDraft {
   /** How often the agent was started. */
   readonly attempts: number;
   /** `spent` is in millionths of a USD, and leaves out the `unknown` attempts, which reported no cost and have no declared price. */
-  readonly cost: { readonly spent: number; readonly unknown: number };
+  readonly cost: { readonly spent: number; readonly unknown: number; readonly isEstimate?: true };
   /** The tokens that the agent reported. */
   readonly tokens: number;
 }

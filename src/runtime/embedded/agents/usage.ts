@@ -80,6 +80,9 @@ const FOLDS: Record<work.AgentSpec['usage'], (state: State) => (line: string) =>
   'skein-jsonl': ownLines,
   'opencode-jsonl': opencode,
   'acp-jsonl': ownLines,
+  'copilot-jsonl': claude,
+  'qwen-stream-json': claude,
+  'pi-jsonl': claude,
 };
 
 const CLAUDE_REFUSALS: ReadonlyMap<unknown, work.ProviderRefusal['kind']> = new Map([

@@ -2,8 +2,9 @@
  * Two runs of the same tasks side by side, or the agents of one run: what each said was done against what was verified, what it
  * took and cost. Says when the two were not asked the same question and then compares only what they have in common. Pure.
  */
+import { estimateIn } from '../../../kernel/cost-estimate.ts';
 import type { Comparison, RunSummary } from '../../shared/schema.ts';
-import { type Cell, clean, money, plural, type Style, table, wrap } from '../../shared/terminal.ts';
+import { type Cell, clean, costAmount, plural, type Style, table, wrap } from '../../shared/terminal.ts';
 import { formatDuration } from '../../../kernel/duration.ts';
 
 type Task = RunSummary['tasks'][number];
@@ -98,13 +99,15 @@ function figures(tasks: readonly Task[], mine: (attempt: Attempt) => boolean): F
     outscored: count((attempt) => attempt.outcome === 'outscored'),
     workMs: attempts.reduce((total, attempt) => total + (attempt.durationMs ?? 0), 0),
     cost: known.length === attempts.length ? known.reduce((total, each) => total + each, 0) : 'unknown',
+    ...estimateIn(attempts),
   };
 }
 
 function sum(all: readonly Figures[]): Figures {
-  const total = (key: Exclude<keyof Figures, 'cost'>): number => all.reduce((so, each) => so + each[key], 0);
+  const total = (key: Exclude<keyof Figures, 'cost' | 'isEstimate'>): number => all.reduce((so, each) => so + each[key], 0);
   const costs = all.map((each) => each.cost);
   return {
+    ...estimateIn(all),
     tasks: total('tasks'),
     landed: total('landed'),
     attempts: total('attempts'),
@@ -121,7 +124,7 @@ function sentence(sides: Comparison['sides'], totals: readonly Figures[]): strin
   if (totals.every((each) => each.attempts === 0)) return 'There are no attempts to compare.';
   const each = sides.map(({ label }, i) => {
     const { landed, tasks, saidDone, workMs, cost } = totals[i]!;
-    const price = cost === 'unknown' ? 'an unknown cost' : `a cost of ${money(cost)}`;
+    const price = cost === 'unknown' ? 'an unknown cost' : `a cost of ${costAmount(cost, totals[i]!)}`;
     const did = `${label} landed ${landed} of ${plural(tasks, 'task')}`;
     // Of two all is said; of more the table says the rest.
     return sides.length > 2
@@ -161,7 +164,7 @@ export function compareText(comparison: Comparison, style: Style): string[] {
       { text: String(verified), tone: believed },
       { text: some ? String(outscored) : '', tone: 'dim' },
       { text: formatDuration(workMs) },
-      { text: cost === 'unknown' ? 'unknown' : money(cost) },
+      { text: cost === 'unknown' ? 'unknown' : costAmount(cost, totals[i]!) },
     ];
   });
   lines.push('', ...table(style, [head, ...rows], [0], 0));
@@ -176,7 +179,7 @@ function cellOf(figure: Figures | null): Cell {
   const { landed, attempts, refused, saidDone, outscored, workMs, cost } = figure;
   const what =
     landed > 0 ? 'landed' : outscored > 0 ? 'outscored' : refused > 0 ? 'rejected' : saidDone > 0 ? 'not landed' : 'no change';
-  const price = cost === 'unknown' || cost === 0 ? '' : `, ${money(cost)}`;
+  const price = cost === 'unknown' || cost === 0 ? '' : `, ${costAmount(cost, figure)}`;
   const tries = attempts === 1 ? '' : ` after ${attempts} attempts`;
   return {
     text: `${what}${tries}, ${formatDuration(workMs)}${price}`,

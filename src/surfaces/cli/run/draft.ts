@@ -4,7 +4,7 @@ import type { PlanDraft } from '../../../features/run/index.ts';
 import { shellWord } from '../../../kernel/shell-quote.ts';
 import { type Parsed, usage } from '../../shared/flags.ts';
 import { emit, EXIT, type ExitCode, fail, skeinFile, type Surface } from '../../shared/surface.ts';
-import { clean, money, plural, type Style } from '../../shared/terminal.ts';
+import { clean, costAmount, plural, type Style } from '../../shared/terminal.ts';
 import { requestOf, settingsOf } from '../config/config.ts';
 import { limitsOfNobody } from '../../shared/limits.ts';
 
@@ -59,7 +59,8 @@ function draftLines(draft: PlanDraft, cwd: string, agentFlag: string, style: Sty
   const { problem, tasks, cost } = draft;
   const shown = (path: string): string => oneLine(shellWord(relative(cwd, path)));
   const lead = (word: string, text: string): string => `${style.paint('dim', `${word}:`.padEnd(6))} ${oneLine(text)}`;
-  const spent = cost.unknown === 0 ? money(cost.spent) : cost.spent === 0 ? 'unknown' : `at least ${money(cost.spent)}`;
+  const known = costAmount(cost.spent, cost);
+  const spent = cost.unknown === 0 ? known : cost.spent === 0 ? 'unknown' : `at least ${known}`;
   const used = [plural(draft.attempts, 'attempt'), ...(draft.tokens > 0 ? [`${draft.tokens.toLocaleString('en')} tokens`] : [])];
   const common = [...draft.notes.map((note) => lead('note', note)), lead('cost', `${spent} (${used.join(', ')})`)];
   if (problem !== null)

@@ -1,4 +1,5 @@
 /** What changed between two committed views of a run, as the lines that go to stderr when nobody watches. Pure. */
+import { estimateIn } from '../../../kernel/cost-estimate.ts';
 import type { Prepared, RunNews, RunView } from '../../../features/run/index.ts';
 import type { work } from '../../../contracts/index.ts';
 import type { AgentStep } from './agent-activity.ts';
@@ -63,7 +64,8 @@ export function eventsBetween(before: RunView | null, after: RunView): EventBody
   const phase = (): void => {
     if (was !== undefined && was.phase === is.phase && was.reason === is.reason) return;
     const { phase: name, reason, landed, spent, unknownCosts } = is;
-    events.push({ type: 'phase', phase: name, reason, landed, spent, unknownAttempts: unknownCosts });
+    const mark = estimateIn(Object.values(is.used ?? {}));
+    events.push({ type: 'phase', phase: name, reason, landed, spent, ...mark, unknownAttempts: unknownCosts });
   };
   if ((was?.baseline ?? null) === null && is.baseline !== null)
     events.push({ type: 'baseline', verdicts: is.baseline.verdicts.map(verdictOf), unstable: [...is.baseline.unstable] });
@@ -92,6 +94,7 @@ export function eventsBetween(before: RunView | null, after: RunView): EventBody
           agent,
           outcome,
           cost: attempt.cost ?? 'unknown',
+          ...estimateIn([attempt]),
           violations: attempt.violations.map(({ rule, detail }) => ({ rule, detail })),
         });
     }

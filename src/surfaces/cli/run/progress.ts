@@ -2,10 +2,11 @@
  * A run while it goes on: `frame` says what is worth seeing now, the painter keeps it in place at the bottom of a terminal.
  * Healthy lines are dim and few; a refusal or a conflict is the line that is seen.
  */
+import { estimateIn } from '../../../kernel/cost-estimate.ts';
 import type { RunNews, RunView } from '../../../features/run/index.ts';
 import type { work } from '../../../contracts/index.ts';
 import { type Activity, activityText } from './agent-activity.ts';
-import { type Cell, clean, clip, clock, money, plural, type Style, symbol, table } from '../../shared/terminal.ts';
+import { type Cell, clean, clip, clock, costAmount, money, plural, type Style, symbol, table } from '../../shared/terminal.ts';
 import { formatDuration } from '../../../kernel/duration.ts';
 import { newAlerts } from './events.ts';
 import { checkStatusText } from '../../shared/summary-text.ts';
@@ -89,7 +90,8 @@ export function stateText({ state, reviewer = null, cancelledBy }: work.TaskReco
 export function headLine(view: RunView, now: number, style: Style, label: string): string {
   const { run, tasks } = view;
   const time = `${clock((run.endedAt ?? now) - run.startedAt)} of ${clock(run.deadline - run.startedAt)}`;
-  const spent = run.unknownCosts > 0 ? `cost unknown (${money(run.spent)} known)` : money(run.spent);
+  const known = costAmount(run.spent, estimateIn(Object.values(run.used ?? {})));
+  const spent = run.unknownCosts > 0 ? `cost unknown (${known} known)` : known;
   const cost = run.spec.limits.costMax === null ? spent : `${spent} of ${money(run.spec.limits.costMax)}`;
   const open = tasks.filter((task) => task.state === 'open').length;
   const parts = [`run ${run.spec.run}`, label];

@@ -1,4 +1,5 @@
 /** The runs of the served repository, as all routes for runs read them. */
+import { estimateIn } from '../../../kernel/cost-estimate.ts';
 import type { Static } from 'typebox';
 import type { work } from '../../../contracts/index.ts';
 import { type Fleet, RunReader, type RunSnapshot } from '../../../features/repo/index.ts';
@@ -72,6 +73,7 @@ function digestOf(run: string, found: Outcome<RunSnapshot>): Digest {
     landed: record.landed,
     held: held.length,
     cost: record.unknownCosts > 0 ? ('unknown' as const) : record.spent,
+    ...estimateIn(Object.values(record.used ?? {})),
   };
   return { row, held };
 }

@@ -6,6 +6,7 @@ export const Text = Type.String();
 export const Texts = Type.Array(Text);
 export const Count = Type.Integer({ minimum: 0 });
 export const orNull = <T extends TSchema>(schema: T) => Type.Union([schema, Type.Null()]);
+const IsEstimate = Type.Optional(Type.Literal(true, { description: 'Present when the cost is, or includes, an estimate' }));
 const Cost = Type.Union([Count, Type.Literal('unknown')], { description: 'In millionths of a USD' });
 const Reasons = Type.Array(Type.Object({ kind: Text, detail: Text }));
 export const Verdicts = Type.Array(
@@ -22,6 +23,7 @@ export const RunRow = Type.Object({
   landed: Count,
   held: Count,
   cost: Cost,
+  isEstimate: IsEstimate,
 });
 
 export const Run = Type.Object({
@@ -40,7 +42,7 @@ export const Run = Type.Object({
     additionalProperties: Count,
     description: 'The number of tasks in each state',
   }),
-  cost: Type.Object({ spent: Count, unknownAttempts: Count, limit: orNull(Count) }, { description: 'In millionths of a USD' }),
+  cost: Type.Object({ spent: Count, isEstimate: IsEstimate, unknownAttempts: Count, limit: orNull(Count) }, { description: 'In millionths of a USD' }),
   tokens: Type.Object({ used: Count, limit: orNull(Count) }),
   baseline: Verdicts,
   alerts: Texts,
@@ -76,6 +78,7 @@ export const Task = Type.Object({
       startedAt: Text,
       durationMs: orNull(Count),
       cost: Cost,
+      isEstimate: IsEstimate,
       change: orNull(Text),
       filesTotal: Count,
       said: Type.String({ description: "The agent's last message" }),

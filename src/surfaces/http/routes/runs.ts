@@ -1,4 +1,5 @@
 /** Runs of coding agents and their tasks. */
+import { estimateIn } from '../../../kernel/cost-estimate.ts';
 import type { Static } from 'typebox';
 import type { work } from '../../../contracts/index.ts';
 import type { RunSnapshot } from '../../../features/repo/index.ts';
@@ -145,11 +146,11 @@ export const RUN_ROUTES: readonly Route[] = [
         cancelledBy: task.cancelledBy ?? null,
         next: summary.next ?? '',
         attempts: summary.attempts.map(
-          ({ fence, agent, outcome, startedAt, durationMs, cost, change, filesTotal, violations }, i) => {
+          ({ fence, agent, outcome, startedAt, durationMs, cost, change, filesTotal, violations, ...rest }, i) => {
             const { failure, said = '', verdicts = outcome === 'held' ? task.verdicts : [] } = task.attempts[i]!;
             const judged = { violations, failure, verdicts: (outcome === 'landed' ? task.verdicts : verdicts).map(verdictOf) };
             const ending = outcome === 'running' && !live ? 'interrupted' : outcome;
-            return { attempt: fence, agent, outcome: ending, startedAt, durationMs, cost, change, filesTotal, said, ...judged };
+            return { attempt: fence, agent, outcome: ending, startedAt, durationMs, cost, ...estimateIn([rest]), change, filesTotal, said, ...judged };
           },
         ),
       };
@@ -199,6 +200,7 @@ function runOf({ view }: RunSnapshot, summary: RunSummary): Static<typeof Run> {
     states,
     cost: {
       spent: Math.max(cost.spent, total('cost')),
+      ...estimateIn([cost, ...usages]),
       unknownAttempts: cost.unknownAttempts,
       limit: cost.cap ?? limits.all?.cost ?? null,
     },

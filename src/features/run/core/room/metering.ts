@@ -1,4 +1,5 @@
 /** Charges agents for what they use, and stops the run when its budget or a provider allows no more. */
+import { estimateIn } from '../../../../kernel/cost-estimate.ts';
 import type { work } from '../../../../contracts/index.ts';
 import { agentNamed, sum } from '../../../../budget/allowance.ts';
 import type { Spending } from '../outcomes.ts';
@@ -15,16 +16,16 @@ export class Metering {
     this.#stopping = stopping;
   }
 
-  onUsage({ task: id, fence, reviewer, cost, tokens, session }: work.Usage): void {
+  onUsage({ task: id, fence, reviewer, cost, tokens, session, ...usage }: work.Usage): void {
     const task = this.#state.tasks.get(id);
     const running = task?.fence === fence && (reviewer ? isReviewing(task) : task.state === 'working');
-    if (running) this.#state.putTask({ ...task, metered: { cost, tokens, session } });
+    if (running) this.#state.putTask({ ...task, metered: { cost, tokens, session, ...estimateIn([usage]) } });
   }
 
   /** Returns the cost that was charged. An unreported cost counts as the declared price or as unknown, never as zero. */
   charge(
     task: work.TaskRecord,
-    { cost: reported, tokens, cachedTokens = 0, durationMs, over, machine }: Spending,
+    { cost: reported, tokens, cachedTokens = 0, durationMs, over, machine, ...spending }: Spending,
     reviewer?: work.AgentSpec,
   ): number | null {
     const { fence, agent: author } = lastAttempt(task);
@@ -33,7 +34,8 @@ export class Metering {
     const declared = (reviewer ?? agentNamed(run.spec, agent))?.attemptPrice ?? null;
     const cost = reported ?? declared;
     const before = run.used?.[agent] ?? { cost: 0, tokens: 0 };
-    const used = { ...run.used, [agent]: sum(before, { cost: cost ?? 0, tokens: tokens ?? 0, cachedTokens }) };
+    const mark = estimateIn([spending]);
+    const used = { ...run.used, [agent]: sum(before, { cost: cost ?? 0, tokens: tokens ?? 0, cachedTokens, ...mark }) };
     this.#state.putRun({
       ...run,
       spent: run.spent + (cost ?? 0),
@@ -45,7 +47,7 @@ export class Metering {
     const where = machine === undefined ? {} : { machine };
     this.#state.effects.audit({
       kind: 'cost',
-      body: { ...known, ...where, ...(over === undefined ? {} : { over: { ...over } }) },
+      body: { ...known, ...mark, ...where, ...(over === undefined ? {} : { over: { ...over } }) },
     });
     const { costMax } = run.spec.limits;
     if (costMax !== null && cost === null)

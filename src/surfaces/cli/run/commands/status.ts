@@ -12,7 +12,7 @@ import { costText, goesOn, outcomeText } from '../../../shared/summary-text.ts';
 import { costOf, endOf, haltWords, iso } from '../../../shared/summary.ts';
 import { openState } from '../../../shared/home.ts';
 import { chosenRun, emit, type ExitCode, fail, type Surface, wantsJson } from '../../../shared/surface.ts';
-import { bytes, type Cell, clean, clock, money, plural, type Style, symbol, table } from '../../../shared/terminal.ts';
+import { bytes, type Cell, clean, clock, costAmount, money, plural, type Style, symbol, table } from '../../../shared/terminal.ts';
 import { formatDuration } from '../../../../kernel/duration.ts';
 import { titleBeside } from '../../../shared/titles.ts';
 
@@ -125,7 +125,7 @@ function agentsOf(repository: string, { reading: { view, state } }: Read): Activ
 /** What runs has its money reserved, where a cap was set. */
 function leaseCost(task: work.TaskRecord, attempt: work.AttemptRecord): string {
   const cost = costOf(task, attempt);
-  if (cost !== null) return money(cost);
+  if (cost !== null) return costAmount(cost, attempt);
   const { outcome, budget = null } = attempt;
   return outcome === 'running' && budget !== null ? `up to ${money(budget)}` : 'unknown';
 }
@@ -191,10 +191,10 @@ export function statusText({ reading, summary }: Read, now: number, style: Style
     ]),
   );
   lines.push('', title(style, 'cost', costText(summary.cost)), ...table(style, leases, [0]));
-  const used = summary.used.map(({ agent, attempts, cost, tokens, cachedTokens }): Cell[] => [
+  const used = summary.used.map(({ agent, attempts, cost, tokens, cachedTokens, ...usage }): Cell[] => [
     { text: clean(agent) },
     { text: plural(attempts, 'attempt'), tone: 'dim' },
-    { text: cost === 'unknown' ? 'cost unknown' : money(cost) },
+    { text: cost === 'unknown' ? 'cost unknown' : costAmount(cost, usage) },
     { text: tokens === 'unknown' ? 'tokens unknown' : `${tokens} tokens`, tone: 'dim' },
     { text: cachedTokens === undefined ? '' : `${cachedTokens} of them cached`, tone: 'dim' },
   ]);

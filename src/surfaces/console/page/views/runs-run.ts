@@ -38,7 +38,7 @@ interface Run {
   readonly tasks: number;
   readonly landed: number;
   readonly states: Readonly<Record<string, number>>;
-  readonly cost: { readonly spent: number; readonly unknownAttempts: number; readonly limit: number | null };
+  readonly cost: { readonly spent: number; readonly isEstimate?: true; readonly unknownAttempts: number; readonly limit: number | null };
   readonly tokens: { readonly used: number; readonly limit: number | null };
   readonly baseline: readonly Verdict[];
   readonly alerts: readonly string[];
@@ -134,7 +134,7 @@ function statsOf({ tasks, landed, states, cost, tokens }: Run): Stat[] {
     { label: 'Not done', value: whole(failed), ...(failed > 0 && { tone: 'bad' }) },
     {
       label: cost.unknownAttempts === 0 ? 'Cost' : `Known cost (${whole(cost.unknownAttempts)} unreported)`,
-      value: formatCost(cost.spent),
+      value: formatCost(cost.spent) + (cost.isEstimate ? ' (estimated)' : ''),
       ...against(cost.spent, cost.limit, formatCost),
     },
     { label: 'Tokens reported', value: whole(tokens.used), ...against(tokens.used, tokens.limit, whole) },

@@ -35,6 +35,7 @@ interface Attempt {
   readonly startedAt: string;
   readonly durationMs: number | null;
   readonly cost: number | 'unknown';
+  readonly isEstimate?: true;
   readonly change: string | null;
   readonly said: string;
   readonly violations: readonly { readonly rule: string; readonly detail: string }[];
@@ -67,7 +68,7 @@ const COLUMNS = [
   { title: 'Agent', kind: 'wide', cell: ({ agent }: Attempt) => agent },
   { title: 'Started', kind: 'optional', cell: ({ startedAt }: Attempt) => html`<${Time} at=${startedAt} />` },
   { title: 'Time', kind: 'number', cell: ({ durationMs }: Attempt) => (durationMs === null ? '–' : formatDuration(durationMs)) },
-  { title: 'Cost', kind: 'number', cell: ({ cost }: Attempt) => formatCost(cost) },
+  { title: 'Cost', kind: 'number', cell: ({ cost, isEstimate }: Attempt) => formatCost(cost) + (isEstimate ? ' (estimated)' : '') },
 ];
 
 export function TaskView({ params: { run, task: id }, query }: ViewProps<'run' | 'task'>): View {

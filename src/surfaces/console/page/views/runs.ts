@@ -29,6 +29,7 @@ interface Row {
   readonly landed: number;
   readonly held: number;
   readonly cost: number | 'unknown';
+  readonly isEstimate?: true;
 }
 
 export const RUNS: Area = {
@@ -56,7 +57,7 @@ function RunList(): View {
     },
     { title: 'Tasks', kind: 'wide', cell: about },
     { title: 'Landed', kind: 'number', cell: ({ landed, tasks }: Row) => `${whole(landed)} of ${whole(tasks)}` },
-    { title: 'Cost', kind: 'number', cell: ({ cost }: Row) => formatCost(cost) },
+    { title: 'Cost', kind: 'number', cell: ({ cost, isEstimate }: Row) => formatCost(cost) + (isEstimate ? ' (estimated)' : '') },
     { title: 'Started', kind: 'optional', cell: ({ startedAt }: Row) => html`<${Time} at=${startedAt} />` },
   ];
   const empty = html`<${Empty} title="No runs yet" command="skein run tasks.md --agent claude"
