@@ -220,7 +220,7 @@ export interface LandingEntry {
   readonly early?: boolean;
   readonly regeneration?: Regeneration;
   /** What its check found besides violations. */
-  readonly found?: Pick<CheckResult, 'review' | 'untested' | 'verifiedBy' | 'flaky' | 'next'>;
+  readonly found?: Pick<CheckResult, 'review' | 'untested' | 'verifiedBy' | 'newTests' | 'flaky' | 'next'>;
 }
 
 export interface TaskRecord {
@@ -258,6 +258,8 @@ export interface TaskRecord {
   readonly accepted?: readonly ReviewReason[];
   /** Of a landed task: tests or checks that failed before its change and pass with it. */
   readonly verifiedBy?: readonly string[];
+  /** Of a landed task that is not verified: tests that pass with its change, and were not shown to fail without it. */
+  readonly newTests?: readonly string[];
   /** Of a landed task: the derived files that were regenerated in its commit. */
   readonly regenerated?: Pick<Regeneration, 'files' | 'filesTotal'>;
   /** Tests that failed and then passed while its changes were checked. */

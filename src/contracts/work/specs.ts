@@ -7,6 +7,7 @@ import { AgentCard, AgentStanding, CAPABILITIES_MAX, Capability } from './reputa
 import { Routing } from './routing.ts';
 
 const Text = Type.String({ maxLength: 32_768 });
+const Directory = Type.String({ minLength: 1, maxLength: 1024 });
 /** What a halt may name: `venue/x`, `client/acme`. */
 const Scopes = Type.Array(Type.String({ pattern: '^[a-z]+/[!-~]{1,200}$' }), { maxItems: 14 });
 
@@ -44,6 +45,10 @@ export const TaskSpec = Type.Object(
     capabilities: Type.Optional(Type.Array(Capability, { maxItems: CAPABILITIES_MAX })),
     /** It is on the critical path of the run's plan. */
     critical: Type.Optional(Type.Boolean()),
+    /** Where its agent starts, relative to the top of the repository; missing = the top. `claims` and `checks` stay relative to the top. */
+    directory: Type.Optional(Directory),
+    /** The subdirectory in which the user gave a task that has no `directory`. The agent is only told of it. */
+    startedIn: Type.Optional(Directory),
   },
   closed,
 );
@@ -145,6 +150,8 @@ export const CheckSpec = Type.Object(
     timeout: Count,
     /** Where it was found: `package.json scripts.lint`, `skein.yaml checks`. */
     source: Type.String({ maxLength: 1024 }),
+    /** Detected beyond the usual scripts. Where it cannot judge on this machine it is set aside, and does not stop the run. */
+    optional: Type.Optional(Type.Boolean()),
     /** Glob of the JUnit XML reports that the check writes, relative to `directory`. */
     junit: Type.Optional(Type.String({ minLength: 1, maxLength: 1024 })),
     /** Glob of the SARIF reports that the check writes, relative to `directory`; `stdout` = it prints one. */
@@ -212,7 +219,7 @@ export const Limits = Type.Object(
     checksMax: Type.Integer({ minimum: 1, maximum: 1024 }),
     /** Agent runs per task that may fail before the task is given up. */
     attemptsMax: Type.Integer({ minimum: 1, maximum: 100 }),
-    /** Time limit of one session, ms. */
+    /** Time limit of one session, ms; `NO_TIME_LIMIT_MS` = none. */
     wallTime: Count,
     /** Budget of the whole run in micro-units; null = none. */
     costMax: Type.Union([Count, Type.Null()]),
@@ -299,6 +306,8 @@ export const RunSpec = Type.Object(
     access: Type.Optional(Access),
     /** The branch that was checked out when the run started, without `refs/heads/`; missing = a detached HEAD. */
     baseBranch: Type.Optional(Type.String({ minLength: 1, maxLength: 1024 })),
+    /** The working directory of the given tasks that name none, and of those that are added later. */
+    directory: Type.Optional(Directory),
     /** Template for the subject and body of landed commits, with `{title}`, `{text}`, `{id}`, `{run}` and `{agent}`. */
     commitMessage: Type.Optional(Type.String({ minLength: 1, maxLength: 4096 })),
   },

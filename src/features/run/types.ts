@@ -168,8 +168,12 @@ export interface CheckChoice {
 export interface RunRequest {
   /** The directory that task files and recordings are relative to. */
   readonly cwd: string;
-  /** Path of a task file, `-` for standard input, or null. */
+  /** Path of a task file or a folder of them, `-` for standard input, or null. */
   readonly tasksFile: string | null;
+  /** How to read a Markdown or text file that has several readings, like `--read-as`. Default: decided from the file, with a note. */
+  readonly readAs?: readonly ('checkboxes' | 'headings' | 'bullets' | 'lines' | 'unphased')[];
+  /** The working directory of tasks that name none, absolute or relative to `cwd`, like `--directory`. Default: the top of the repository. */
+  readonly directory?: string;
   /** Additional tasks, one per string. */
   readonly messages: readonly string[];
   /** The agents that work on the tasks. */
@@ -188,7 +192,7 @@ export interface RunRequest {
   readonly checksMax: number | null;
   /** Failed attempts after which a task is given up. Default: 3. */
   readonly attemptsMax: number | null;
-  /** Time limit of each session in milliseconds. Default: 10 minutes. */
+  /** Time limit of each session in milliseconds. Default: none for a task list, 10 minutes with goals or without tasks. */
   readonly wallTimeMs: number | null;
   /** Cost limit in millionths of a USD. Default: 20 USD of reported cost. */
   readonly costMax: number | null;
@@ -203,7 +207,7 @@ export interface RunRequest {
   /** Kinds of change that land without review. */
   readonly allow?: readonly work.ReviewKind[];
   /** Flags that hold a change for review. Default: none; they are only shown. */
-  readonly hold?: readonly ('new-dependency' | 'network-call')[];
+  readonly hold?: readonly ('new-dependency' | 'network-call' | 'special-case')[];
   /** Holds an agent's changes for review until this many of them have landed, in any run. Default: 0. */
   readonly quarantine?: number;
   /** A shell command that regenerates derived files in each landed commit, and the globs that it may write. Default time limit: 10 minutes. */

@@ -121,12 +121,20 @@ const Task = Type.Object(
       Type.Optional(Text),
     ),
     verified: described(
-      'For a landed task: true only when a test or its own check fails before the change and passes after it.',
+      'For a landed task: true only when a test or its own check ran and failed without the change, or with its new functions emptied, and passes with it.',
       Type.Optional(Type.Boolean()),
     ),
     verifiedBy: Type.Optional(Type.Array(Text)),
+    newTests: described(
+      'For a landed task that is not verified: its new tests, which pass but were not shown to fail without the change.',
+      Type.Optional(Type.Array(Text)),
+    ),
+    lastMessage: described(
+      "The agent's last message: that of the attempt that landed, or else of the latest attempt.",
+      Type.Optional(Text),
+    ),
     completion: described(
-      'For a landed task: `verified by ...`, or `no regression; completion not verified`.',
+      'For a landed task: `verified by ...`, `new tests pass; completion not verified` or `no regression; completion not verified`.',
       Type.Optional(Text),
     ),
     needsReview: described('For a held task: why its change needs review.', Type.Optional(Reasons)),
@@ -185,7 +193,7 @@ const LimitsInForce = Type.Object(
     agentsMax: Count,
     checksMax: Count,
     attemptsMax: Count,
-    wallTimeMs: Count,
+    wallTimeMs: described('Time limit of one session. 31536000000 (365 days) stands for no limit.', Count),
     costMax: described('Budget in millionths of a USD; null if none was set.', orNull(Count)),
     each: described('Limits for each attempt. Memory is in bytes.', Type.Optional(Type.Object(amounts, closed))),
     all: described('Limits for all processes of the run together.', Type.Optional(Type.Object(amounts, closed))),
@@ -271,7 +279,17 @@ export const RunSummary = Type.Object(
     used: described(
       "Usage per agent, over all sessions. `cachedTokens` is the part of a model agent's `tokens` that came from the provider's cache.",
       Type.Array(
-        Type.Object({ agent: Text, attempts: Count, cost: Money, isEstimate: IsEstimate, tokens: Money, cachedTokens: Type.Optional(Count) }, closed),
+        Type.Object(
+          {
+            agent: Text,
+            attempts: Count,
+            cost: Money,
+            isEstimate: IsEstimate,
+            tokens: Money,
+            cachedTokens: Type.Optional(Count),
+          },
+          closed,
+        ),
       ),
     ),
     alerts: described(
@@ -419,6 +437,10 @@ export const PlanDocument = Type.Object(
           startMs: Count,
           finishMs: Count,
           critical: Type.Boolean(),
+          directory: described(
+            'Its working directory. Like `claims`, it is relative to the top of the repository.',
+            Type.Optional(Text),
+          ),
           capabilities: described('What the task requires of its agent.', Type.Optional(Type.Array(Text))),
           route: described(
             'The agent that the first attempt would go to, and why.',

@@ -82,7 +82,10 @@ const Program = {
 /** An agent has exactly one of these keys, which determines its other keys. */
 export const AGENTS = {
   preset: Type.Object(
-    { preset: described('Built-in agent: `claude`, `codex`, `gemini`, `opencode`, `aider`, `copilot`, `qwen` or `pi`.', Word), ...Program },
+    {
+      preset: described('Built-in agent: `claude`, `codex`, `gemini`, `opencode`, `aider`, `copilot`, `qwen` or `pi`.', Word),
+      ...Program,
+    },
     closed,
   ),
   command: Type.Object(
@@ -159,6 +162,10 @@ export const SkeinFile = Type.Object(
       Type.Array(Type.Union([Line, CheckEntry]), { maxItems: 256 }),
     ),
     setup: option('Shell command that prepares a fresh clone, when linking the installed dependencies is not enough.', Line),
+    directory: option(
+      'Working directory of the tasks that name none, relative to the top of the repository. `--directory` takes precedence. Default: the top.',
+      Line,
+    ),
     allow: option(
       'Kinds of change that land without review. `--allow` adds to the list.',
       Type.Array(Type.Unsafe<ReviewKind>({ type: 'string', enum: [...REVIEW_KINDS] }), { maxItems: 32 }),
@@ -224,7 +231,7 @@ export const SkeinFile = Type.Object(
       'Limits of a run. Flags and `SKEIN_MAX_*` variables take precedence.',
       Type.Object(
         {
-          minutes: option('Time limit of one session in minutes. Default: 10.', Minutes),
+          minutes: option('Time limit of one session in minutes. Default: none for a task list, 10 for goals.', Minutes),
           agents: option('Maximum number of concurrent agents. Default: as many as cores and free memory allow.', Concurrency),
           checks: option('Maximum number of changes checked concurrently. Default: half the cores.', Concurrency),
           attempts: option(

@@ -9,7 +9,10 @@ import { clip } from './record-size.ts';
 /** These programs report what they cost. */
 const REPORTS_COST: readonly work.AgentSpec['usage'][] = ['claude-stream-json', 'aider-text', 'opencode-jsonl', 'pi-jsonl'];
 
-export type Spending = Pick<work.AgentResult, 'cost' | 'isEstimate' | 'tokens' | 'cachedTokens' | 'durationMs' | 'over' | 'machine'>;
+export type Spending = Pick<
+  work.AgentResult,
+  'cost' | 'isEstimate' | 'tokens' | 'cachedTokens' | 'durationMs' | 'over' | 'machine'
+>;
 
 /** What an interrupted program is charged: what it reported, or its whole reservation if it used tokens that it never priced. */
 export function interruptedSpending(

@@ -3,6 +3,7 @@
  * nothing a task, a check or a file name says can be run. Pure.
  */
 import type { work } from '../../../contracts/index.ts';
+import { directoryText } from '../task-directory.ts';
 import { resultsText } from './results-text.ts';
 import { PLACEHOLDER, shellLine } from './shell-line.ts';
 
@@ -59,7 +60,7 @@ const CONTINUES =
 
 /** From what all tasks share to what changes with each attempt. Begins with a word, never with a dash: a message may be a positional argument. */
 export function promptText(task: work.TaskSpec, failure: string, continues = false, dependencies?: work.Dependencies): string {
-  const parts = [RULE, `Task ${task.id}: ${taskText(task)}`];
+  const parts = [RULE, `Task ${task.id}: ${taskText(task)}`, ...directoryText(task)];
   if (task.claims.length > 0) parts.push(`Change only files that match one of these:\n${filesText(task)}`);
   if (task.checks.length > 0)
     parts.push(`These commands must pass afterwards:\n${clip(task.checks.join('\n'), CHECKS_BYTES_MAX)}`);

@@ -4,6 +4,7 @@ import { homedir } from 'node:os';
 import { isAbsolute, join } from 'node:path';
 import type { work } from '../../../contracts/index.ts';
 import type { Sandbox } from '../exec.ts';
+import { claimsFromStart } from '../task-directory.ts';
 import { acpJob, acpProgram, acpReadable } from './acp/agent.ts';
 import { hasProxy, settingNames } from './agent-variables.ts';
 import { commandOf, type CommandValues, failureText, filesText, promptText, taskText, variables } from './command.ts';
@@ -36,12 +37,25 @@ export async function prepareLaunch(
   const preset = presetBehind(agent) ?? presetStartedBy(agent);
   const values = valuesOf(payload, needs, scratch);
   const taskFile = join(scratch, 'task.json');
-  const { id, title, text, claims, checks, goal, input } = task;
+  const { id, title, text, claims, checks, goal, input, directory, startedIn } = task;
   const shared = needs.shared?.(payload.run) ?? null;
   writeFileSync(
     taskFile,
     JSON.stringify(
-      { id, title, text, claims, checks, goal, input, shared, failures: payload.failures, ...payload.dependencies },
+      {
+        id,
+        title,
+        text,
+        claims,
+        checks,
+        goal,
+        input,
+        directory,
+        startedIn,
+        shared,
+        failures: payload.failures,
+        ...payload.dependencies,
+      },
       null,
       2,
     ),
@@ -80,7 +94,7 @@ export async function prepareLaunch(
       isResuming,
       isRepository: existsSync(join(workspace, '.git')),
       usd: values.usd,
-      files: preset.fileFlag === undefined ? [] : claims.filter((claim) => isFileIn(workspace, claim)),
+      files: preset.fileFlag === undefined ? [] : claimsFromStart(payload).filter((_, i) => isFileIn(workspace, claims[i]!)),
       env,
     });
     return {
@@ -100,7 +114,7 @@ function valuesOf(payload: work.AgentPayload, needs: AgentNeeds, scratch: string
   const review = payload.role === 'reviewer' ? task.text : null;
   return {
     task: review ?? taskText(task),
-    files: filesText(task),
+    files: filesText({ ...task, claims: claimsFromStart(payload) }),
     failure,
     workspace: payload.workspace,
     session: payload.session ?? '',

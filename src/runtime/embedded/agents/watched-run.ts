@@ -2,6 +2,7 @@
 import type { work } from '../../../contracts/index.ts';
 import type { ActivityIo } from '../activity.ts';
 import type { ExecResult } from '../exec.ts';
+import { enterDirectory } from '../task-directory.ts';
 import { followJournal } from './journal.ts';
 import type { Launch } from './launch.ts';
 import { lineSplitter } from './lines.ts';
@@ -91,7 +92,7 @@ export async function runWatched(
           ended: ended.signal,
         }).catch(() => {}); // what stdout says of its tokens counts then
   const running = io.exec(argv, {
-    cwd: payload.workspace,
+    cwd: enterDirectory(payload),
     env,
     timeoutMs,
     keepBytes: KEEP_BYTES,

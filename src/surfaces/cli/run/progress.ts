@@ -6,8 +6,8 @@ import { estimateIn } from '../../../kernel/cost-estimate.ts';
 import type { RunNews, RunView } from '../../../features/run/index.ts';
 import type { work } from '../../../contracts/index.ts';
 import { type Activity, activityText } from './agent-activity.ts';
-import { type Cell, clean, clip, clock, costAmount, money, plural, type Style, symbol, table } from '../../shared/terminal.ts';
-import { formatDuration } from '../../../kernel/duration.ts';
+import { type Cell, clean, clip, clock, money, plural, type Style, symbol, table } from '../../shared/terminal.ts';
+import { formatDuration, NO_TIME_LIMIT_MS } from '../../../kernel/duration.ts';
 import { newAlerts } from './events.ts';
 import { checkStatusText } from '../../shared/summary-text.ts';
 import { titleBeside } from '../../shared/titles.ts';
@@ -89,7 +89,8 @@ export function stateText({ state, reviewer = null, cancelledBy }: work.TaskReco
 /** Where the run stands, in one line. */
 export function headLine(view: RunView, now: number, style: Style, label: string): string {
   const { run, tasks } = view;
-  const time = `${clock((run.endedAt ?? now) - run.startedAt)} of ${clock(run.deadline - run.startedAt)}`;
+  const limit = run.spec.limits.wallTime === NO_TIME_LIMIT_MS ? '' : ` of ${clock(run.deadline - run.startedAt)}`;
+  const time = `${clock((run.endedAt ?? now) - run.startedAt)}${limit}`;
   const known = costAmount(run.spent, estimateIn(Object.values(run.used ?? {})));
   const spent = run.unknownCosts > 0 ? `cost unknown (${known} known)` : known;
   const cost = run.spec.limits.costMax === null ? spent : `${spent} of ${money(run.spec.limits.costMax)}`;

@@ -42,7 +42,10 @@ export const Run = Type.Object({
     additionalProperties: Count,
     description: 'The number of tasks in each state',
   }),
-  cost: Type.Object({ spent: Count, isEstimate: IsEstimate, unknownAttempts: Count, limit: orNull(Count) }, { description: 'In millionths of a USD' }),
+  cost: Type.Object(
+    { spent: Count, isEstimate: IsEstimate, unknownAttempts: Count, limit: orNull(Count) },
+    { description: 'In millionths of a USD' },
+  ),
   tokens: Type.Object({ used: Count, limit: orNull(Count) }),
   baseline: Verdicts,
   alerts: Texts,

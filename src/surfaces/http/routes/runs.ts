@@ -150,7 +150,19 @@ export const RUN_ROUTES: readonly Route[] = [
             const { failure, said = '', verdicts = outcome === 'held' ? task.verdicts : [] } = task.attempts[i]!;
             const judged = { violations, failure, verdicts: (outcome === 'landed' ? task.verdicts : verdicts).map(verdictOf) };
             const ending = outcome === 'running' && !live ? 'interrupted' : outcome;
-            return { attempt: fence, agent, outcome: ending, startedAt, durationMs, cost, ...estimateIn([rest]), change, filesTotal, said, ...judged };
+            return {
+              attempt: fence,
+              agent,
+              outcome: ending,
+              startedAt,
+              durationMs,
+              cost,
+              ...estimateIn([rest]),
+              change,
+              filesTotal,
+              said,
+              ...judged,
+            };
           },
         ),
       };

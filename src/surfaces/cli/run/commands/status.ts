@@ -12,7 +12,18 @@ import { costText, goesOn, outcomeText } from '../../../shared/summary-text.ts';
 import { costOf, endOf, haltWords, iso } from '../../../shared/summary.ts';
 import { openState } from '../../../shared/home.ts';
 import { chosenRun, emit, type ExitCode, fail, type Surface, wantsJson } from '../../../shared/surface.ts';
-import { bytes, type Cell, clean, clock, costAmount, money, plural, type Style, symbol, table } from '../../../shared/terminal.ts';
+import {
+  bytes,
+  type Cell,
+  clean,
+  clock,
+  costAmount,
+  money,
+  plural,
+  type Style,
+  symbol,
+  table,
+} from '../../../shared/terminal.ts';
 import { formatDuration } from '../../../../kernel/duration.ts';
 import { titleBeside } from '../../../shared/titles.ts';
 

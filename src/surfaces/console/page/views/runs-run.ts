@@ -38,7 +38,12 @@ interface Run {
   readonly tasks: number;
   readonly landed: number;
   readonly states: Readonly<Record<string, number>>;
-  readonly cost: { readonly spent: number; readonly isEstimate?: true; readonly unknownAttempts: number; readonly limit: number | null };
+  readonly cost: {
+    readonly spent: number;
+    readonly isEstimate?: true;
+    readonly unknownAttempts: number;
+    readonly limit: number | null;
+  };
   readonly tokens: { readonly used: number; readonly limit: number | null };
   readonly baseline: readonly Verdict[];
   readonly alerts: readonly string[];

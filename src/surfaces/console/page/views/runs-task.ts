@@ -68,7 +68,11 @@ const COLUMNS = [
   { title: 'Agent', kind: 'wide', cell: ({ agent }: Attempt) => agent },
   { title: 'Started', kind: 'optional', cell: ({ startedAt }: Attempt) => html`<${Time} at=${startedAt} />` },
   { title: 'Time', kind: 'number', cell: ({ durationMs }: Attempt) => (durationMs === null ? '–' : formatDuration(durationMs)) },
-  { title: 'Cost', kind: 'number', cell: ({ cost, isEstimate }: Attempt) => formatCost(cost) + (isEstimate ? ' (estimated)' : '') },
+  {
+    title: 'Cost',
+    kind: 'number',
+    cell: ({ cost, isEstimate }: Attempt) => formatCost(cost) + (isEstimate ? ' (estimated)' : ''),
+  },
 ];
 
 export function TaskView({ params: { run, task: id }, query }: ViewProps<'run' | 'task'>): View {
