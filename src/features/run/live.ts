@@ -147,8 +147,9 @@ export async function openLive(options: LiveOptions): Promise<LiveRun> {
       return started;
     };
     const onUsage = ({ task, fence, role }: work.AgentPayload, usage: work.AgentUsage): Promise<void> => {
-      const { cost, tokens, session } = usage;
-      const reported = { run, task: task.id, fence, reviewer: role === 'reviewer', cost, tokens, session };
+      const { cost, tokens, session, isEstimate } = usage;
+      const mark = isEstimate === true ? { isEstimate } : {};
+      const reported = { run, task: task.id, fence, reviewer: role === 'reviewer', cost, tokens, session, ...mark };
       // A report that is lost leaves the previous one in force, and the agent's result has the final figures.
       return host.say(work.UsageIntent, reported).catch(() => undefined);
     };
