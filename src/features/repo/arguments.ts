@@ -30,7 +30,7 @@ const newTask = is.shape({
   capabilities: is.listOf(text),
   id: text,
 });
-const adding = is.optional(is.shape({ by: text, wait: is.boolean }));
+const adding = is.optional(is.shape({ by: text, wait: is.boolean, readAs: is.listOf(text) }));
 const choice: OptionRule = (value, name) => {
   const { name: agent, spec, args, capabilities = [], description = '' } = (value ?? {}) as Record<string, unknown>;
   const texts = is.listOf(text);

@@ -11,6 +11,7 @@ import type { RunRequest } from '../run/types.ts';
 import type { Site } from './run-records.ts';
 import { prepareRun, withinDailyBudget } from './run-start.ts';
 
+const DRAFT_TIME_MS = 10 * 60_000;
 const TASK = 'Split a specification into tasks for coding agents (id: plan)';
 
 export async function draftPlan(site: Site, request: RunRequest, options: DraftOptions): Promise<Outcome<PlanDraft>> {
@@ -26,8 +27,9 @@ export async function draftPlan(site: Site, request: RunRequest, options: DraftO
   if (!output.ok) return output;
   const spec = await readSpec(request.cwd, from);
   if (!spec.ok) return spec;
-  const { reviewer: _reviewer, senior: _senior, ...rest } = request;
-  const prepared = await prepareRun(site, { ...rest, tasksFile: null, messages: [TASK], goals: [], machines: [] });
+  const { reviewer: _reviewer, senior: _senior, directory: _directory, ...rest } = request;
+  const wallTimeMs = request.wallTimeMs ?? DRAFT_TIME_MS;
+  const prepared = await prepareRun(site, { ...rest, wallTimeMs, tasksFile: null, messages: [TASK], goals: [], machines: [] });
   if (!prepared.ok) return prepared;
   const { spec: planned, costDayMax, notes } = prepared.value;
   const problem = (await site.halts.refusal(haltScopes(planned, planned.agents))) ?? (await roomOnDisk(site.repository));

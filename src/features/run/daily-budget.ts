@@ -5,6 +5,7 @@
  */
 import { mkdirSync } from 'node:fs';
 import { dirname } from 'node:path';
+import { NO_TIME_LIMIT_MS } from '../../kernel/duration.ts';
 import type { Millis } from '../../kernel/index.ts';
 import type { work } from '../../contracts/index.ts';
 import { type Registered, RegisterError } from '../../ports/register.ts';
@@ -140,9 +141,15 @@ export function spentBy({ run, tasks }: RunView): number {
   return running.reduce((sum, { metered }) => sum + (metered?.cost ?? 0), run.spent);
 }
 
-/** A run that was killed has no end: it cannot have worked beyond its time limit. */
-function lastActive({ run }: RunView, now: Millis): Millis {
-  return run.endedAt ?? Math.min(now, run.deadline);
+/** A run that was killed has no end: it cannot have worked beyond its time limit, or long after its last recorded attempt. */
+function lastActive({ run, tasks }: RunView, now: Millis): Millis {
+  if (run.endedAt !== null) return run.endedAt;
+  const { limits, agents } = run.spec;
+  if (limits.wallTime !== NO_TIME_LIMIT_MS) return Math.min(now, run.deadline);
+  const recorded = tasks
+    .flatMap(({ attempts }) => attempts)
+    .reduce((last, { startedAt, endedAt }) => Math.max(last, endedAt ?? startedAt), run.deadline - limits.wallTime);
+  return Math.min(now, recorded + Math.max(0, ...agents.map(({ timeout }) => timeout)));
 }
 
 /** Nobody waits for money who needs none. */

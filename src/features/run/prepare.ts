@@ -4,7 +4,7 @@
  */
 import { stat } from 'node:fs/promises';
 import { availableParallelism, freemem } from 'node:os';
-import { isAbsolute, normalize, resolve } from 'node:path';
+import { isAbsolute, join, normalize, resolve } from 'node:path';
 import type { work } from '../../contracts/index.ts';
 import {
   agentsOnPath,
@@ -18,6 +18,7 @@ import {
   userPath,
 } from '../../runtime/embedded/index.ts';
 import { placeholderNotes } from '../../runtime/embedded/agents/shell-line.ts';
+import { NO_TIME_LIMIT_MS } from '../../kernel/duration.ts';
 import { shellWord } from '../../kernel/shell-quote.ts';
 import { type ChecksConfig, detectChecks } from './io/index.ts';
 import { templateProblem } from './core/landing/commit-message.ts';
@@ -32,10 +33,12 @@ import { refuse } from '../../platform/problem.ts';
 import { readTasks } from './read-tasks.ts';
 import { cardOf, definitionOf } from './reputation/card.ts';
 import { fromRuns } from './run-memory.ts';
+import { placeOfRun, placeTasks } from './task-directories.ts';
 import type { AgentChoice, CheckChoice, PlannedCommand, PlanView, Prepared, RunRequest } from './types.ts';
 import type { Outcome, Problem } from '../../platform/types.ts';
 
-const WALL_TIME: number = 10 * 60_000;
+/** Goals look for work until they are stopped. A task list ends by itself, within its attempt and cost limits. */
+const OPEN_ENDED_TIME_MS: number = 10 * 60_000;
 const ATTEMPTS = 3; // same agent twice, then another one
 export const AGENT_MEMORY_BYTES: number = 1.5 * 1024 ** 3; // what a coding agent with its tools was seen to take
 
@@ -50,7 +53,10 @@ export async function prepare(
 ): Promise<Outcome<Prepared>> {
   const { costDayMax = null } = given;
   const request = costDayMax === null ? given : { ...given, costMax: Math.min(given.costMax ?? costDayMax, costDayMax) };
-  const tasks = await readTasks(request);
+  const place = await placeOfRun(request, opened.top);
+  if (!place.ok) return place;
+  const { directory } = place.value;
+  const tasks = await readTasks(request, [], directory);
   if (!tasks.ok) return tasks;
   const path = userPath(process.env);
   const agents = resolveAgents(withSenior(request), request, path);
@@ -76,11 +82,13 @@ export async function prepare(
   if (!routing.ok) return routing;
 
   const tree = await readTree(io, opened.top, opened.head);
-  const absent = await absentProgram([...agents.value, ...reviewers.value], {
-    committed: new Set(tree.treeFiles),
-    path,
-    cwd: request.cwd,
-  });
+  const placed = placeTasks(tasks.value.list, place.value, tree.treeFiles);
+  if (!placed.ok) return placed;
+  const programs = { committed: new Set(tree.treeFiles), path, cwd: request.cwd };
+  const directoriesOf = ({ name }: work.AgentSpec): string[] =>
+    tasks.value.list.flatMap((task) => ((task.agent ?? name) === name ? (task.directory ?? '') : []));
+  const absent =
+    (await absentProgram(agents.value, programs, directoriesOf)) ?? (await absentProgram(reviewers.value, programs, () => ['']));
   if (absent !== null && tasks.value.list.length > 0) return { ok: false, problem: absent };
   const detected = await detectChecks(opened.top, tree, checksConfig(request.checks), path);
   const fatal = detected.packageManager !== null && !detected.packageManager.found ? detected.unavailable[0] : undefined;
@@ -123,12 +131,13 @@ export async function prepare(
       checks.map(({ name }) => `check: ${name}`),
       'name one of these checks after repairs:',
     );
+  const isOpenEnded = tasks.value.list.length === 0 || goals.probes.length > 0;
   const limits: work.Limits = {
     agentsMax: request.agentsMax ?? Math.max(1, Math.min(availableParallelism(), Math.floor(freemem() / AGENT_MEMORY_BYTES))),
     ...(request.agentsMax === null ? { agentsShared: true } : {}),
     checksMax: request.checksMax ?? Math.max(1, Math.floor(availableParallelism() / 2)),
     attemptsMax: request.attemptsMax ?? ATTEMPTS,
-    wallTime: request.wallTimeMs ?? WALL_TIME,
+    wallTime: request.wallTimeMs ?? (isOpenEnded ? OPEN_ENDED_TIME_MS : NO_TIME_LIMIT_MS),
     costMax: request.costMax,
     ...changedAllowances(usualAllowances(request.costMax), request.allowances ?? NOTHING_SAID, request.costMax),
   };
@@ -138,7 +147,7 @@ export async function prepare(
   const plan = makePlan(planned, { agents: agents.value, checks, limits, durations, ...routing.value });
   if (!plan.ok)
     return refuse('missing', 'the tasks cannot be scheduled', plan.problems, 'correct the task file; nothing was started');
-  const byId = new Map(markCritical(tasks.value.list, plan).map((task) => [task.id, task]));
+  const byId = new Map(markCritical(placed.value.tasks, plan).map((task) => [task.id, task]));
   const ordered = inOrderOfNeeds(plan.order.map((id) => byId.get(id)!)).map((task) => ({ ...task, ...warned(task, failures) }));
   const setup = request.setup ?? detected.setup;
   const spec: Prepared['spec'] = {
@@ -162,6 +171,7 @@ export async function prepare(
     ...(reviewers.value[0] === undefined ? {} : { reviewer: reviewers.value[0] }),
     ...(access === null ? {} : { access: access.value }),
     ...(opened.branch === null ? {} : { baseBranch: opened.branch.replace('refs/heads/', '') }),
+    ...(directory === '' ? {} : { directory }),
     ...(request.commitMessage === undefined ? {} : { commitMessage: request.commitMessage }),
   };
   const critical = new Set(plan.criticalPath);
@@ -189,6 +199,7 @@ export async function prepare(
   };
   const notes = [
     ...tasks.value.notes,
+    ...placed.value.notes,
     ...agents.value.flatMap((agent) => modelNote(agent) ?? []),
     ...spec.agents.flatMap((agent) => (agent.only === null ? placeholderNotes(agent) : [])),
     ...hiddenLoginNotes(spec, process.env),
@@ -285,8 +296,10 @@ const SHELL_WORDS = new Set(
 async function absentProgram(
   agents: readonly work.AgentSpec[],
   at: { readonly committed: ReadonlySet<string>; readonly path: string; readonly cwd: string },
+  directoriesOf: (agent: work.AgentSpec) => readonly string[],
 ): Promise<Problem | null> {
-  for (const { kind, name, argv } of agents) {
+  for (const agent of agents) {
+    const { kind, name, argv } = agent;
     if (kind !== 'shell') continue;
     const program = /^\s*(?:[A-Za-z_]\w*=[\w./:-]*\s+)*([\w./+-]+)(?=\s|;|$)/.exec(argv[2] ?? '')?.[1] ?? '';
     if (program === '' || SHELL_WORDS.has(program)) continue;
@@ -300,7 +313,14 @@ async function absentProgram(
       if ((await stat(program).catch(() => null)) === null)
         return refused(`${program} does not exist`, 'correct the path of the program');
     } else if (program.includes('/')) {
-      if (/^\.\.|node_modules\//.test(program) || at.committed.has(normalize(program))) continue;
+      if (/^\.\.|node_modules\//.test(program)) continue;
+      const lacking = directoriesOf(agent).find((directory) => !at.committed.has(join(directory, program)));
+      if (lacking === undefined) continue;
+      if (at.committed.has(normalize(program)))
+        return refused(
+          `${program} is not in ${lacking}, where the agent starts`,
+          `name it from the top of the clone: --agent 'sh:{workspace}/${normalize(program)} {task}'`,
+        );
       return refused(
         `${program} is not committed, and agents run in a clone of the last commit`,
         `git add ${program} && git commit, or use its absolute path: --agent '${resolve(at.cwd, program)} {task}'`,

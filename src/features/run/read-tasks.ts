@@ -4,6 +4,7 @@ import { readFile } from 'node:fs/promises';
 import { isAbsolute, relative, resolve } from 'node:path';
 import { buffer as readAll } from 'node:stream/consumers';
 import type { work } from '../../contracts/index.ts';
+import type { ReadOptions } from './core/task-list/draft.ts';
 import type { ParsedTasks } from './core/task-list/task-file.ts';
 import { refuse } from '../../platform/problem.ts';
 import type { Outcome } from '../../platform/types.ts';
@@ -16,10 +17,11 @@ export interface Tasks {
 
 const BYTES_MAX = 128 * 1024 * 1024; // above what the parser takes in any encoding, and below what a string can hold
 
-/** `otherIds`: tasks of a live run that those of the file may need. */
+/** `otherIds`: tasks of a live run that those of the file may need. `directory`: the run's, relative to the top of the repository. */
 export async function readTasks(
-  request: Pick<RunRequest, 'cwd' | 'tasksFile' | 'messages'>,
+  request: Pick<RunRequest, 'cwd' | 'tasksFile' | 'messages' | 'readAs'>,
   otherIds: readonly string[] = [],
+  directory = '',
 ): Promise<Outcome<Tasks>> {
   const list: work.TaskSpec[] = [];
   const notes: string[] = [];
@@ -40,7 +42,7 @@ export async function readTasks(
         "correct the path, or give the task directly: skein run -m 'fix the parser' --agent <agent>",
       );
     }
-    const parsed = await parseTaskFile(bytes, shown, otherIds);
+    const parsed = await parseTaskFile(bytes, shown, otherIds, { readAs: request.readAs, directory });
     if (!parsed.ok) {
       const details = parsed.problems.map(({ line, what, todo }) => `${shown}${line > 0 ? `:${line}` : ''}: ${what}; ${todo}`);
       return refuse('missing', `${shown} cannot be used as a task file`, details, `correct ${shown}; nothing was started`);
@@ -53,6 +55,7 @@ export async function readTasks(
     const parsed = tasksFromMessages(
       request.messages,
       list.map((task) => task.id),
+      directory,
     );
     if (!parsed.ok) {
       const todo = [...new Set(parsed.problems.map((problem) => problem.todo))].join('; ');
@@ -65,7 +68,7 @@ export async function readTasks(
 }
 
 /** A task file in any supported format and encoding. */
-export async function parseTaskFile(bytes: Buffer, fileName: string, otherIds: readonly string[] = []): Promise<ParsedTasks> {
+export async function parseTaskFile(bytes: Buffer, fileName: string, otherIds: readonly string[] = [], options: ReadOptions = {}): Promise<ParsedTasks> {
   const refused = (what: string, todo: string): ParsedTasks => ({ ok: false, problems: [{ line: 0, what, todo }] });
   if (bytes.length > BYTES_MAX)
     return refused(`the file has ${bytes.length} bytes, more than ${BYTES_MAX}`, 'split it into several runs');
@@ -73,7 +76,7 @@ export async function parseTaskFile(bytes: Buffer, fileName: string, otherIds: r
   if (decoded === null) return refused('the file is not text in UTF-8 or UTF-16', 'save it as UTF-8 text, or export it as CSV');
   const [{ parseTasks }, { readCsv }] = await Promise.all([import('./core/task-list/task-file.ts'), import('./task-csv.ts')]);
   const { text, encoding } = decoded;
-  const parsed = parseTasks(text, fileName, readCsv, otherIds);
+  const parsed = parseTasks(text, fileName, readCsv, otherIds, options);
   if (!parsed.ok || encoding !== 'windows-1252') return parsed;
   return { ...parsed, notes: [`${fileName} is not valid UTF-8 and is read as Windows-1252`, ...parsed.notes] };
 }

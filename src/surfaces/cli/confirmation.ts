@@ -7,7 +7,7 @@ import type { Problem, RaisedLimit } from '../../platform/index.ts';
 import type { Parsed } from '../shared/flags.ts';
 import type { Surface } from '../shared/surface.ts';
 import { bytes, clean } from '../shared/terminal.ts';
-import { formatDuration } from '../../kernel/duration.ts';
+import { formatTimeLimit } from '../../kernel/duration.ts';
 
 /** null = it is meant. `loosens`: in a person's words. */
 export async function refusalToLoosen(flags: Parsed, surface: Surface, loosens: readonly string[]): Promise<Problem | null> {
@@ -31,7 +31,7 @@ const NAMES: Readonly<Record<string, string>> = {
 export function raisedText({ what, from, to }: RaisedLimit): string {
   const amount = (value: number | null): string => {
     if (value === null) return 'no limit';
-    if (what.endsWith('wallTime')) return formatDuration(value);
+    if (what.endsWith('wallTime')) return formatTimeLimit(value);
     if (/cost/i.test(what)) return `${value / 1e6} USD`;
     return what.endsWith('memory') ? bytes(value) : String(value);
   };

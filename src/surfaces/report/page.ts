@@ -5,7 +5,7 @@
  */
 import { createHash } from 'node:crypto';
 import { tipVerdicts } from '../shared/summary-text.ts';
-import { formatDuration } from '../../kernel/duration.ts';
+import { formatDuration, NO_TIME_LIMIT_MS } from '../../kernel/duration.ts';
 import { money, plural } from '../shared/terminal.ts';
 import { comfort } from './browser.ts';
 import { anchor, changes, command, fullRoom, heldChanges, refusals } from './changes.ts';
@@ -190,7 +190,7 @@ function footer({ summary }: ReportData): Markup {
     ${notes.slice(0, 20).map((note) => markup`<p>Note: ${short(note, 500)}</p>`)}
     <p>
       Exit code ${exit.code}: ${short(exit.why, 500)}. Sandbox: ${sandbox}. Limits: ${plural(limits.agentsMax, 'concurrent agent')},
-      ${plural(limits.attemptsMax, 'attempt')} per task, ${formatDuration(limits.wallTimeMs)} per session.
+      ${plural(limits.attemptsMax, 'attempt')} per task, ${limits.wallTimeMs === NO_TIME_LIMIT_MS ? 'no time limit' : `${formatDuration(limits.wallTimeMs)} per session`}.
     </p>
     <p>
       Skein ${versions.skein}, Node ${versions.node}, ${versions.platform}. Plan <span class="mono">${seed.slice(0, 16)}</span>.

@@ -27,7 +27,7 @@ export const COMMON: Flags = {
 };
 
 export const LIMITS: Flags = {
-  'max-minutes': { type: 'string', value: 'N', help: 'Time limit of this session in minutes', default: '10' },
+  'max-minutes': { type: 'string', value: 'N', help: 'Time limit of this session in minutes, or `none`', default: 'none for a task list, 10 for goals and drafts' },
   'max-agents': {
     type: 'string',
     value: 'N',
@@ -91,10 +91,28 @@ export const KEY = {
   key: { type: 'string', value: 'FILE', help: 'Private key of an operator', default: 'the key of the state directory' },
 } as const satisfies Flags;
 
+export const READ_AS: Flags = {
+  'read-as': {
+    type: 'string',
+    multiple: true,
+    value: 'HOW',
+    choices: ['checkboxes', 'headings', 'bullets', 'lines', 'ordered', 'unordered'],
+    help: 'What the tasks of a Markdown or text file are (`checkboxes`, `headings`, `bullets` or `lines`), or whether tasks run in the order written (`ordered` or `unordered`)',
+    default: 'decided from the file, with a note',
+  },
+};
+
 const PRESETS = ['claude', 'codex', 'gemini', 'opencode', 'aider'];
 
 export const RUN: Flags = {
   message: { type: 'string', short: 'm', multiple: true, value: 'TEXT', help: 'Add a task' },
+  ...READ_AS,
+  directory: {
+    type: 'string',
+    value: 'DIR',
+    help: 'Working directory of the tasks that name none, such as `.` or `apps/shop`. Their claims and checks are relative to it',
+    default: 'the top of the repository',
+  },
   agent: {
     type: 'string',
     short: 'a',

@@ -185,6 +185,7 @@ function hashOf(
   const given = tasks.map((t) => {
     const row = [t.id, t.title, t.text, t.needs, t.claims, t.checks, t.agent, t.estimate, t.given];
     // A task without these keeps the hash that it had before they existed.
+    if (t.directory !== undefined) return [...row, t.allow ?? [], t.mends, t.capabilities ?? [], t.directory];
     if (t.capabilities !== undefined) return [...row, t.allow ?? [], t.mends, t.capabilities];
     return t.allow === undefined && t.mends === null ? row : [...row, t.allow ?? [], t.mends];
   });

@@ -28,7 +28,7 @@ export async function addTask(site: Site, run: string, task: NewTask, options: A
     const before = await site.read();
     if (!before.ok) return before;
     const ids = before.value.view.tasks.map(({ spec }) => spec.id);
-    const parsed = taskFromFields({ id: task.id, title, text, needs, claims, capabilities }, ids);
+    const parsed = taskFromFields({ id: task.id, title, text, needs, claims, capabilities }, ids, before.value.view.run.spec.directory);
     if (!parsed.ok) {
       const details = parsed.problems.map(({ what, todo }) => `${what}; ${todo}`);
       return refuse('usage', `the task was not added: ${parsed.problems[0]!.what}`, details, 'correct it and add it again');
@@ -53,13 +53,15 @@ export async function addTasks(site: Site, run: string, file: string, options: A
   const before = await site.read();
   if (!before.ok) return before;
   const ids = new Set(before.value.view.tasks.map(({ spec }) => spec.id));
-  const read = await readTasks({ cwd: process.cwd(), tasksFile: file, messages: [] }, [...ids]);
+  const { directory } = before.value.view.run.spec;
+  const source = { cwd: process.cwd(), tasksFile: file, messages: [], readAs: options.readAs ?? [] };
+  const read = await readTasks(source, [...ids], directory);
   if (!read.ok) return read;
   const by = await personOf(site.repository, options.by);
   const { specs, notes } = withFreeIds(inOrderOfNeeds(read.value.list), before.value.view.tasks);
   const requests = specs.map((spec) => requestOf(run, by, spec));
   const problems = specs.flatMap((spec, i) => {
-    const why = whyNotAddable(spec) ?? whyTooLarge(requests[i]!);
+    const why = whyNotAddable(spec, directory) ?? whyTooLarge(requests[i]!);
     return why === null ? [] : [`task ${spec.id} ${why}`];
   });
   if (problems.length > 0)
@@ -183,13 +185,14 @@ function isRecordOf(request: work.AddTask, record: work.TaskRecord | undefined):
 }
 
 /** What a run was started with was shown in its plan and approved, so an added task brings no command, agent or waiver of its own. */
-function whyNotAddable({ checks, agent, allow, mends, given }: work.TaskSpec): string | null {
+function whyNotAddable({ checks, agent, allow, mends, given, directory }: work.TaskSpec, runDirectory: string | undefined): string | null {
   const has = {
     checks: checks.length > 0,
     agent: agent !== null,
     allow: allow !== undefined,
     repairs: mends !== null,
     given: !given,
+    directory: directory !== runDirectory,
   };
   const names = Object.entries(has).flatMap(([name, isSet]) => (isSet ? [name] : []));
   return names.length === 0 ? null : `has ${names.join(' and ')}, which a task of a live run cannot set`;

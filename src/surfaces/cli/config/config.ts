@@ -5,6 +5,8 @@
 import type { Static } from 'typebox';
 import type { AgentChoice, CheckChoice, GoalPack, Origin, ResumeLimits, RunRequest } from '../../../features/run/index.ts';
 import type { Allowances, Outcome } from '../../../platform/index.ts';
+import { READINGS, type Reading } from '../../../features/run/core/task-list/draft.ts';
+import { NO_TIME_LIMIT_MS } from '../../../kernel/duration.ts';
 import { REVIEW_KINDS, type ReviewKind } from '../../../protocol/review-kinds.ts';
 import { ROUTING_STRATEGIES } from '../../../protocol/routing-strategies.ts';
 import { allowancesOf } from '../../shared/limits.ts';
@@ -55,6 +57,7 @@ export function settingsOf(flags: Parsed, env: Env, file: SkeinFile): Outcome<Se
     ];
     for (const [where, text, from] of places) {
       if (text === null || text === undefined) continue;
+      if (limit === LIMIT.wallTimeMs && text === 'none') return { ok: true, value: { value: NO_TIME_LIMIT_MS, from } };
       const number = /^\d+(\.\d+)?$/.test(text) ? Number(text) : Number.NaN;
       const wanted = `${limit.whole ? 'a whole number' : 'a number'} from ${limit.min} to ${limit.max}`;
       if (!(number >= limit.min && number <= limit.max) || (limit.whole && !Number.isInteger(number)))
@@ -148,6 +151,9 @@ export function requestOf(
   if (!allow.ok) return allow;
   const screening = screeningOf(flags, file);
   if (!screening.ok) return screening;
+  const readAs = readingsOf(flags);
+  if (!readAs.ok) return readAs;
+  const directory = flags.text('directory');
   const passEnv = [...flags.all('pass-env'), ...(env.SKEIN_PASS_ENV ?? '').split(',').filter((name) => name !== '')];
   const wrong = passEnv.find((name) => !/^[A-Za-z_][A-Za-z0-9_]*$/.test(name));
   if (wrong !== undefined)
@@ -161,6 +167,8 @@ export function requestOf(
       cwd,
       tasksFile: flags.words[0] ?? null,
       messages: flags.all('message'),
+      ...(readAs.value.length === 0 ? {} : { readAs: readAs.value }),
+      ...(directory === null ? {} : { directory }),
       agents,
       agentsDefined: [...defined.keys()].filter((name) => !asked.includes(name) && name !== senior),
       checks: checksOf(flags.all('check'), file),
@@ -189,6 +197,13 @@ export function requestOf(
       packs,
     },
   };
+}
+
+export function readingsOf(flags: Parsed): Outcome<readonly Reading[]> {
+  const named = flags.all('read-as').flatMap((list) => list.split(',').map((word) => word.trim()));
+  const wrong = named.find((name) => !READINGS.some((reading) => reading === name));
+  if (wrong !== undefined) return usage(`--read-as: "${wrong}" is not a reading`, `use one of ${READINGS.join(', ')}`);
+  return { ok: true, value: READINGS.filter((reading) => named.includes(reading)) };
 }
 
 function allowOf(flags: Parsed, file: SkeinFile): Outcome<readonly ReviewKind[]> {

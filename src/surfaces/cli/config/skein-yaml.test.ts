@@ -182,7 +182,7 @@ describe('the file that skein init writes', () => {
             value: {
               checks: checks.length === 0 ? null : wanted,
               setup: line,
-              wallTimeMs: minutes * 60_000,
+              wallTimeMs: null,
               attemptsMax: attempts,
               agents: [],
               agentsDefined: [],

@@ -1,6 +1,6 @@
 /** The commands that start, review, land and inspect runs. */
 import { REVIEW_KINDS } from '../../../protocol/review-kinds.ts';
-import { ACCESS, FAIL_ON, type Flags, HOME, KEY, LIMITS, LISTEN, REMOTE, RUN, YES } from '../../shared/flags.ts';
+import { ACCESS, FAIL_ON, type Flags, HOME, KEY, LIMITS, LISTEN, READ_AS, REMOTE, RUN, YES } from '../../shared/flags.ts';
 import { CLUSTER, CLUSTER_HISTORY, ON_CLUSTER, ON_CLUSTER_FLEET } from './cluster-flags.ts';
 import type { Commands } from './command.ts';
 
@@ -13,7 +13,7 @@ export const RUNNING: Commands = {
     summary: 'Run agents on tasks and land the changes that pass the checks',
     description: [
       "Gives each task to an agent in a private clone, runs the repository's checks on the result, and lands the changes that pass on the branch `skein/N`. Your files and the branch that you have checked out are not changed.",
-      'Tasks come from a file, from standard input (`-`) or from `--message`. Without tasks, Skein runs the checks and looks for work, such as type errors and lint findings. A paid agent starts only when you name it with `--agent` or `SKEIN_AGENT`.',
+      'Tasks come from a file or a Backlog.md folder, from standard input (`-`) or from `--message`. Without tasks, Skein runs the checks and looks for work, such as type errors and lint findings. A paid agent starts only when you name it with `--agent` or `SKEIN_AGENT`.',
       'An agent command may contain `{task}`, `{prompt}`, `{files}`, `{failure}`, `{workspace}`, `{scratch}`, `{session}` and `{usd}`. The values are never parsed as shell code. The command also receives them as `SKEIN_TASK`, `SKEIN_PROMPT` and so on, and as JSON in the file named by `SKEIN_TASK_FILE`.',
       'Flags take precedence over `SKEIN_*` variables, which take precedence over `skein.yaml`.',
     ],
@@ -22,6 +22,7 @@ export const RUNNING: Commands = {
       ["skein run -m 'Fix the parser' --agent claude", 'Run one task'],
       ['skein run tasks.md --agent claude --max-cost 5', 'Run a task list with a budget of 5 USD'],
       ["skein run tasks.md --agent './fix.sh {task}' --check 'make test'", 'Use your own agent and check'],
+      ["skein run -m 'Add a README' --directory apps/shop --agent claude", 'Work in one package of a monorepo'],
       ['skein run', 'Run the checks and look for work'],
     ],
     guide: 'guides/run.md',
@@ -141,6 +142,7 @@ export const RUNNING: Commands = {
         value: 'FILE',
         help: 'add: all tasks of a task file, instead of a title; `-` reads standard input',
       },
+      ...READ_AS,
       wait: { type: 'boolean', help: 'add: wait for room in the queue instead of failing when it is full' },
     },
     examples: [

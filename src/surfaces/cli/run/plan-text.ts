@@ -4,7 +4,7 @@ import type { work } from '../../../contracts/index.ts';
 import type { Settings } from '../config/config.ts';
 import { attemptsMost } from '../../shared/summary.ts';
 import { bytes, type Cell, clean, clock, money, plural, type Style, symbol, table, wrap } from '../../shared/terminal.ts';
-import { formatDuration } from '../../../kernel/duration.ts';
+import { formatDuration, formatTimeLimit, NO_TIME_LIMIT_MS } from '../../../kernel/duration.ts';
 import { titleBeside } from '../../shared/titles.ts';
 
 export function planText(prepared: Prepared, settings: Settings, style: Style): string[] {
@@ -61,7 +61,7 @@ export function planText(prepared: Prepared, settings: Settings, style: Style): 
     ...table(
       style,
       [
-        limit('time', formatDuration(limits.wallTime), settings.wallTimeMs.from),
+        limit('time', formatTimeLimit(limits.wallTime), settings.wallTimeMs.from),
         limit('concurrent agents', String(limits.agentsMax), settings.agentsMax.from),
         limit('attempts per task', String(limits.attemptsMax), settings.attemptsMax.from),
         limit('cost', moneyCap(limits) ?? 'no limit (set one with --max-cost USD)', settings.costMax.from),
@@ -132,7 +132,7 @@ export function preamble(prepared: Prepared, style: Style): string[] {
     plural(tasks.length, 'task'),
     `${plural(prepared.plan.agentsAtOnce, 'concurrent agent')} (${agents.map((agent) => agent.name).join(', ')})`,
     `at most ${plural(attemptsMost(prepared), 'attempt')}`,
-    `at most ${formatDuration(limits.wallTime)}`,
+    limits.wallTime === NO_TIME_LIMIT_MS ? 'no time limit' : `at most ${formatDuration(limits.wallTime)}`,
     cap,
     `sandbox ${prepared.spec.sandbox}`,
     ...(routing?.senior === undefined ? [] : [`escalates to ${routing.senior.agent}`]),

@@ -1,4 +1,5 @@
 /** From parsed flags to a prepared run: what `run` and `plan` do alike. Starts nothing. */
+import { resolve } from 'node:path';
 import type { Fleet } from '../../../features/repo/index.ts';
 import type { Outcome } from '../../../platform/index.ts';
 import type { Prepared } from '../../../features/run/index.ts';
@@ -30,7 +31,8 @@ export async function prepareFrom(flags: Parsed, surface: Surface, alone = false
   const packs = hasTasks && flags.all('goal').length === 0 ? [] : await surface.packs();
   const given = requestOf(surface.cwd, flags, surface.env, file, settings.value, packs);
   if (!given.ok) return given;
-  const request = await withGoalModules(given.value, { cwd: surface.cwd, repository: fleet.repository });
+  const configured = file.directory === undefined ? {} : { directory: resolve(fleet.repository, file.directory) };
+  const request = await withGoalModules({ ...configured, ...given.value }, { cwd: surface.cwd, repository: fleet.repository });
   if (!request.ok) return request;
   const prepared = await fleet.prepare(alone ? { ...request.value, agents: [] } : request.value);
   if (!prepared.ok) return prepared;

@@ -28,9 +28,10 @@ export class TaskControl {
     const { by, more = [] } = request;
     const [records, all] = [[...tasks.values()], [request, ...more]];
     if (run === null || roomForAdded(records) < all.length || whyNotAdded(run, records, all) !== null) return;
+    const place = run.spec.directory === undefined ? {} : { directory: run.spec.directory };
     for (const { task: id, title, text, needs, claims, capabilities } of all) {
       const spec = { id, title, text, needs, claims, checks: [], agent: null, estimate: 0, given: true, ...work.WITHOUT_GOAL };
-      const added = this.#state.addTasks([capabilities === undefined ? spec : { ...spec, capabilities }]);
+      const added = this.#state.addTasks([{ ...spec, ...(capabilities === undefined ? {} : { capabilities }), ...place }]);
       this.#state.putTask({ ...tasks.get(id)!, addedBy: by });
       this.#state.effects.audit({ kind: 'decision', body: { run: run.spec.run, added: title, by, ...added } });
     }

@@ -10,10 +10,20 @@ const RANGES_MAX = 12;
 export const EXAMPLE = 'write lines such as `- [ ] fix the parser (claims: src/parser/**, checks: npm test)`';
 
 /** What may stand in parentheses after a title. */
-export const ATTRIBUTES = ['id', 'needs', 'claims', 'checks', 'agent', 'estimate', 'allow', 'repairs', 'capabilities'] as const;
+export const ATTRIBUTES = ['id', 'needs', 'claims', 'checks', 'agent', 'estimate', 'allow', 'repairs', 'capabilities', 'directory'] as const;
 export type Attribute = (typeof ATTRIBUTES)[number];
 export type Key = Attribute | 'title' | 'text' | 'given';
 export type Fields = Partial<Record<Key, unknown>>;
+
+/** The choices for a file that has several readings: what its tasks are, and whether their position sets an order. */
+export const READINGS = ['checkboxes', 'headings', 'bullets', 'lines', 'ordered', 'unordered'] as const;
+export type Reading = (typeof READINGS)[number];
+
+export interface ReadOptions {
+  readonly readAs?: readonly Reading[] | undefined;
+  /** The working directory of tasks that name none, relative to the top of the repository. */
+  readonly directory?: string | undefined;
+}
 
 /** A dependency on a done or cancelled task is fulfilled. One on a postponed task leaves the dependent task out too. */
 export type State = 'open' | 'done' | 'cancelled' | 'postponed';
@@ -67,7 +77,8 @@ export class Diagnostics {
   readonly #notes = new Map<string, number[]>();
 
   problem(line: number, what: string, todo: string): void {
-    if (this.problems.length < PROBLEMS_MAX) this.problems.push({ line, what, todo });
+    if (this.problems.length >= PROBLEMS_MAX || this.problems.some((one) => one.line === line && one.what === what)) return;
+    this.problems.push({ line, what, todo });
   }
 
   /** Notes with the same text are merged. Line 0 is the file as a whole. */

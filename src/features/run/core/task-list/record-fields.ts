@@ -15,7 +15,7 @@ const NAMES = {
   doneFlag: 'closed done completed checked resolved closedat closedatutc completedat resolution',
   cancelledFlag: 'canceled cancelled canceledat archived deletedat',
   type: 'issuetype workitemtype type',
-  own: 'needs claims checks agent estimate allow repairs capabilities given',
+  own: 'needs claims checks agent estimate allow repairs capabilities directory given',
 } as const;
 
 export type Meaning = keyof typeof NAMES;

@@ -1,12 +1,13 @@
 /** Turns the drafts of one list into tasks. */
 import type { work } from '../../../../contracts/index.ts';
 import { lineage, resolveNeeds } from './dependencies.ts';
+import { directoryOf } from './directory.ts';
 import { type Diagnostics, type Draft, EXAMPLE, TASKS_MAX } from './draft.ts';
 import { assignIds } from './ids.ts';
 import { specOf } from './task-spec.ts';
 
 /** What a sub-task takes from its parent, unless it has its own. */
-const INHERITED = ['claims', 'agent', 'allow', 'capabilities'] as const;
+const INHERITED = ['claims', 'agent', 'allow', 'capabilities', 'directory'] as const;
 
 /** `outside`: ids of the run's other tasks, which these may need. `reserved`: ids that these must not reuse. */
 export function settle(
@@ -14,6 +15,7 @@ export function settle(
   outside: readonly string[],
   diagnostics: Diagnostics,
   reserved: readonly string[] = outside,
+  directory = '',
 ): work.TaskSpec[] {
   const open = drafts.filter((draft) => draft.state === 'open');
   if (open.length > TASKS_MAX) {
@@ -24,9 +26,15 @@ export function settle(
   const done = drafts.filter((draft) => draft.state === 'done').length;
   if (done > 0) diagnostics.note(0, done === drafts.length ? `all ${done} tasks are done` : `${done} done, left out`);
   for (const { state, line } of drafts) if (state === 'cancelled') diagnostics.note(line, 'cancelled; left out');
+  // Inherited claims stay relative to the directory of the task that states them.
+  const claimants = new Map(open.map((draft) => [draft, lineage(draft).find(({ fields }) => fields.claims !== undefined) ?? draft]));
   for (const draft of open)
     for (const above of lineage(draft).slice(1)) for (const key of INHERITED) draft.fields[key] ??= above.fields[key];
+  const placeOf = (draft: Draft): string => ((draft.fields.directory ?? '') === '' ? directory : directoryOf(draft, diagnostics));
   const ids = assignIds(drafts, reserved, diagnostics);
   const resolved = resolveNeeds(drafts, ids, outside, diagnostics);
-  return [...resolved].map(([draft, needs]) => specOf(draft, ids.get(draft)!, needs, diagnostics));
+  return [...resolved].map(([draft, needs]) => {
+ const place = { directory: placeOf(draft), claimsFrom: placeOf(claimants.get(draft)!) };
+ return specOf(draft, { id: ids.get(draft)!, needs, ...place }, diagnostics);
+});
 }

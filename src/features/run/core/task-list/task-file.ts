@@ -8,7 +8,7 @@
  */
 import type { work } from '../../../../contracts/index.ts';
 import { readJson, readJsonLines, readYaml } from './documents.ts';
-import { clip, Diagnostics, type Draft, EXAMPLE, type Fields, newDraft, type TaskProblem, withoutEscapes } from './draft.ts';
+import { clip, Diagnostics, type Draft, EXAMPLE, type Fields, newDraft, type ReadOptions, type TaskProblem, withoutEscapes } from './draft.ts';
 import { readMessage } from './entry.ts';
 import { readMarkdown } from './markdown.ts';
 import { settle } from './settle.ts';
@@ -48,7 +48,7 @@ const EXTENSIONS: ReadonlyMap<string, Format> = new Map([
  * The format follows the extension of `fileName`; without a known one, what the text looks like. Never throws. The tasks may need those
  * in `otherIds`, which do not change their own ids.
  */
-export function parseTasks(text: string, fileName: string, readCsv?: CsvReader, otherIds: readonly string[] = []): ParsedTasks {
+export function parseTasks(text: string, fileName: string, readCsv?: CsvReader, otherIds: readonly string[] = [], options: ReadOptions = {}): ParsedTasks {
   const diagnostics = new Diagnostics();
   const clean = unfenced(withoutEscapes(text.replace(/^\uFEFF+/, '').replace(/\r{1,2}\n|\r/g, '\n')));
   const format = formatOf(clean, fileName);
@@ -58,7 +58,7 @@ export function parseTasks(text: string, fileName: string, readCsv?: CsvReader, 
   else if (clean.trim() === '') diagnostics.problem(1, 'the file is empty', EXAMPLE);
   if (diagnostics.problems.length > 0) return { ok: false, problems: diagnostics.problems };
   try {
-    return resultOf(settle(read(clean, format, readCsv, diagnostics), otherIds, diagnostics, []), diagnostics, 'line');
+    return resultOf(settle(read(clean, format, readCsv, diagnostics), otherIds, diagnostics, [], options.directory), diagnostics, 'line');
   } catch (error) {
     if (!(error instanceof RangeError)) throw error;
     return {
@@ -77,7 +77,7 @@ export function taskFromMessage(text: string): ParsedTasks {
  * Several messages are one list: they may need each other, and the tasks in `otherIds`, by id. The line of a problem is the position
  * of the message.
  */
-export function tasksFromMessages(texts: readonly string[], otherIds: readonly string[] = []): ParsedTasks {
+export function tasksFromMessages(texts: readonly string[], otherIds: readonly string[] = [], directory = ''): ParsedTasks {
   const diagnostics = new Diagnostics();
   const drafts = texts.flatMap((text, i) => {
     const message = withoutEscapes(text).replace(/\r\n?/g, '\n').trim();
@@ -85,13 +85,13 @@ export function tasksFromMessages(texts: readonly string[], otherIds: readonly s
     diagnostics.problem(i + 1, 'the message is empty', "describe the task: -m 'fix #12'");
     return [];
   });
-  return resultOf(settle(drafts, otherIds, diagnostics), diagnostics, 'message');
+  return resultOf(settle(drafts, otherIds, diagnostics, otherIds, directory), diagnostics, 'message');
 }
 
 /** One task whose fields are taken literally: parentheses in its title name no attributes. It may need the tasks in `otherIds`. */
-export function taskFromFields(fields: Fields, otherIds: readonly string[]): ParsedTasks {
+export function taskFromFields(fields: Fields, otherIds: readonly string[], directory = ''): ParsedTasks {
   const diagnostics = new Diagnostics();
-  return resultOf(settle([newDraft(0, fields)], otherIds, diagnostics), diagnostics, 'message');
+  return resultOf(settle([newDraft(0, fields)], otherIds, diagnostics, otherIds, directory), diagnostics, 'message');
 }
 
 function resultOf(tasks: work.TaskSpec[], diagnostics: Diagnostics, unit: 'line' | 'message'): ParsedTasks {
@@ -128,7 +128,7 @@ function formatOf(text: string, fileName: string): Format {
   if (start.startsWith('[') && /^(?:[{"[]|\]\s*$)/.test(start.slice(1).trimStart())) return 'json';
   if (!start.startsWith('|') && (/^sep=.\n/.test(start) || delimiterOf(start, 1) !== null)) return 'csv';
   const isYaml =
-    /^(?:tasks:|-\s+(?:id|title|text|needs|claims|checks|agent|estimate|allow|repairs|capabilities|summary|name|description)\s*:)/m;
+    /^(?:tasks:|-\s+(?:id|title|text|needs|claims|checks|agent|estimate|allow|repairs|capabilities|directory|summary|name|description)\s*:)/m;
   return isYaml.test(text) && !/^\s{0,40}[-*+] \[[ xX]\] /m.test(text) ? 'yaml' : 'text';
 }
 

@@ -3,6 +3,7 @@ import { work } from '../../../../contracts/index.ts';
 import { REVIEW_KINDS, type ReviewKind } from '../../../../protocol/review-kinds.ts';
 import { compileGlob } from '../../../../structures/index.ts';
 import { splitAtCommas, unquote } from './attributes.ts';
+import { checkFromTop, claimFromTop } from './directory.ts';
 import { clip, type Diagnostics, type Draft, type Key, TEXT_MAX, withoutControls } from './draft.ts';
 import { suggestion } from './spelling.ts';
 
@@ -19,7 +20,15 @@ const LIST_BOUNDS = {
   capabilities: [64, 64],
 } as const;
 
-export function specOf(draft: Draft, id: string, needs: string[], diagnostics: Diagnostics): work.TaskSpec {
+interface Resolved {
+  readonly id: string;
+  readonly needs: string[];
+  readonly directory: string;
+  /** The directory that its claims are relative to. */
+  readonly claimsFrom: string;
+}
+
+export function specOf(draft: Draft, { id, needs, directory, claimsFrom }: Resolved, diagnostics: Diagnostics): work.TaskSpec {
   const { line, fields } = draft;
   const name = `task \`${id}\``;
   const title = textOf(fields.title, 'title', line, diagnostics).replace(/\s+/g, ' ').trim();
@@ -34,16 +43,17 @@ export function specOf(draft: Draft, id: string, needs: string[], diagnostics: D
   text = [wholeTitle, context, text].filter((part) => part !== '').join('\n\n');
   if (text.length > TEXT_MAX)
     diagnostics.problem(line, `${name} has ${text.length} characters of text`, `keep it below ${TEXT_MAX}, or point to a file`);
-  const claims = listOf(fields.claims, 'claims', line, diagnostics);
+  const claims = listOf(fields.claims, 'claims', line, diagnostics).map((claim) => claimFromTop(claim, claimsFrom));
   for (const claim of claims) {
     const glob = compileGlob(claim);
-    const todo = 'write paths relative to the repository root, such as src/parser/**';
+    const todo = `write paths relative to ${claimsFrom || 'the repository root'}, such as src/parser/**`;
     if (!glob.ok) diagnostics.problem(line, `the claim \`${clip(claim)}\` ${glob.why}`, todo);
     else if (/[*/]\S*\s+\S*[*/]|;/.test(claim))
       diagnostics.note(line, `\`${clip(claim)}\` is one claim; separate several with commas`);
   }
   if (fields.given !== undefined && typeof fields.given !== 'boolean')
     diagnostics.problem(line, `\`given\` of ${name} is neither true nor false`, 'leave it out');
+  const checks = listOf(fields.checks, 'checks', line, diagnostics).map((command) => checkFromTop(command, directory));
   const allow = allowOf(fields.allow, line, diagnostics);
   const capabilities = capabilitiesOf(fields.capabilities, line, diagnostics);
   return {
@@ -52,7 +62,7 @@ export function specOf(draft: Draft, id: string, needs: string[], diagnostics: D
     text,
     needs,
     claims,
-    checks: listOf(fields.checks, 'checks', line, diagnostics),
+    checks: directory === '' ? checks : listOf(checks, 'checks', line, diagnostics), // the `cd` counts towards the limit
     agent: nameOf(fields.agent, 'agent', line, diagnostics),
     estimate: estimateOf(fields.estimate, line, diagnostics),
     given: fields.given !== false,
@@ -60,6 +70,7 @@ export function specOf(draft: Draft, id: string, needs: string[], diagnostics: D
     mends: nameOf(fields.repairs, 'repairs', line, diagnostics),
     ...(allow.length === 0 ? {} : { allow }),
     ...(capabilities.length === 0 ? {} : { capabilities }),
+    ...(directory === '' ? {} : { directory }),
   };
 }
 

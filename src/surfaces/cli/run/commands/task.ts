@@ -1,4 +1,5 @@
 /** `skein task`: adds a task or a file of tasks to a live run, or cancels a task. */
+import { readingsOf } from '../../config/config.ts';
 import { resolve } from 'node:path';
 import { shellWord } from '../../../../kernel/shell-quote.ts';
 import { type Parsed, usage } from '../../../shared/flags.ts';
@@ -18,7 +19,9 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const [action, word = ''] = flags.words;
   const [file, id, wait] = [flags.text('from'), flags.text('id'), flags.on('wait')];
   if (file !== null) {
-    const added = await here.value.addTasks(run, file === '-' ? file : resolve(surface.cwd, file), { wait });
+    const readAs = readingsOf(flags);
+    if (!readAs.ok) return fail(surface, json, readAs.problem);
+    const added = await here.value.addTasks(run, file === '-' ? file : resolve(surface.cwd, file), { wait, readAs: readAs.value });
     if (!added.ok) return fail(surface, json, added.problem);
     const { tasks, skipped, notes } = added.value;
     emit(

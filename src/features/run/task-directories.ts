@@ -1,0 +1,90 @@
+/** Checks the working directories of a run and its tasks against the commit, and says where the agents will work. */
+import { realpath } from 'node:fs/promises';
+import { isAbsolute, relative, resolve } from 'node:path';
+import type { work } from '../../contracts/index.ts';
+import { refuse } from '../../platform/problem.ts';
+import type { Outcome } from '../../platform/types.ts';
+import { compileGlob } from '../../structures/index.ts';
+import type { RunRequest } from './types.ts';
+
+const DIRECTORY_MAX = 1024;
+const SHOWN_MAX = 5;
+
+/** Both are relative to the top of the repository; '' is the top. */
+export interface RunPlace {
+  /** The working directory of tasks that name none. */
+  readonly directory: string;
+  /** Where the user started the run, unless they named a directory. */
+  readonly startedIn: string;
+}
+
+export async function placeOfRun(request: Pick<RunRequest, 'cwd' | 'directory'>, top: string): Promise<Outcome<RunPlace>> {
+  const { cwd, directory } = request;
+  if (directory === undefined) return { ok: true, value: { directory: '', startedIn: (await below(top, cwd)) ?? '' } };
+  const found = typeof directory === 'string' && directory !== '' ? await below(top, resolve(cwd, directory)) : null;
+  if (found !== null) return { ok: true, value: { directory: found, startedIn: '' } };
+  return refuse(
+    'usage',
+    `the working directory "${directory}" is not inside the repository ${top}`,
+    [],
+    'name a directory of this repository, such as --directory apps/shop',
+  );
+}
+
+/** `files`: the paths of the commit that agents start from. */
+export function placeTasks(
+  tasks: readonly work.TaskSpec[],
+  { directory, startedIn }: RunPlace,
+  files: readonly string[],
+): Outcome<{ readonly tasks: work.TaskSpec[]; readonly notes: string[] }> {
+  const byDirectory = Map.groupBy(tasks, (task) => task.directory ?? '');
+  const notes: string[] = [];
+  for (const [name, own] of byDirectory) {
+    if (name === '') continue;
+    const isCommitted = files.some((file) => file.startsWith(`${name}/`));
+    const blocking = isCommitted ? undefined : files.find((file) => `${name}/`.startsWith(`${file}/`));
+    // A task that waits for another may work in a directory which that one creates.
+    const first = isCommitted ? undefined : own.find(({ needs }) => needs.length === 0 || blocking !== undefined);
+    if (first !== undefined)
+      return refuse(
+        'missing',
+        `${name}, the working directory of ${name === directory ? 'the run' : `task ${first.id}`}, is not a directory in the last commit`,
+        blocking === undefined ? [] : [`${blocking} is a file, a link or a submodule`],
+        'correct the path or commit the directory; in a task file and in skein.yaml it is relative to the top of the repository',
+      );
+    const who = own.length === tasks.length ? 'the tasks work' : own.length === 1 ? `${own[0]!.id} works` : `${own.length} tasks work`;
+    notes.push(
+      `${who} in ${name}${isCommitted ? '' : ', which does not exist yet'}; a task's claims and checks are relative to its directory`,
+    );
+  }
+  notes.splice(SHOWN_MAX, Infinity, ...(notes.length > SHOWN_MAX ? [`${notes.length - SHOWN_MAX} more working directories`] : []));
+  const atTop = byDirectory.get('') ?? [];
+  if (tasks.length === 0 && (directory || startedIn) !== '')
+    notes.push(`checks and goals cover the whole repository, not only ${directory || startedIn}`);
+  if (startedIn === '' || atTop.length === 0) return { ok: true, value: { tasks: [...tasks], notes } };
+  notes.push(
+    `started in ${startedIn}: agents are told so, but they start at the top of the repository, and claims and checks are relative to the top; to work in ${startedIn}, add --directory .`,
+    ...misplacedClaims(atTop, startedIn, files),
+  );
+  return { ok: true, value: { tasks: tasks.map((task) => (task.directory === undefined ? { ...task, startedIn } : task)), notes } };
+}
+
+/** Claims that match a file only when they are read from the directory in which the run was started. */
+function misplacedClaims(tasks: readonly work.TaskSpec[], startedIn: string, files: readonly string[]): string[] {
+  const nearby = files.flatMap((file) => (file.startsWith(`${startedIn}/`) ? file.slice(startedIn.length + 1) : []));
+  const notes: string[] = [];
+  for (const claim of new Set(tasks.flatMap(({ claims }) => claims).slice(0, 100))) {
+    const glob = compileGlob(claim);
+    if (glob.ok && nearby.some(glob.matches) && !files.some(glob.matches))
+      notes.push(`the claim ${claim} matches no file from the top of the repository; did you mean ${startedIn}/${claim}?`);
+  }
+  return notes.slice(0, SHOWN_MAX);
+}
+
+/** Null for a path outside the working tree. */
+async function below(top: string, path: string): Promise<string | null> {
+  const real = (one: string): Promise<string> => realpath(one).catch(() => one);
+  const found = relative(await real(top), await real(path));
+  const isOutside = isAbsolute(found) || found.split('/').some((name) => name === '..' || name === '.git');
+  return isOutside || found.length > DIRECTORY_MAX ? null : found;
+}
