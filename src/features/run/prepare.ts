@@ -25,6 +25,7 @@ import { templateProblem } from './core/landing/commit-message.ts';
 import { makePlan } from './core/plan.ts';
 import { inOrderOfNeeds } from './core/task-order.ts';
 import { screeningSettings } from './verification/screening-settings.ts';
+import { agentSandboxProblem } from './workspace/agent-sandbox.ts';
 import { checkedAccess, hiddenLoginNotes } from './workspace/access.ts';
 import { changedAllowances, NOTHING_SAID, usualAllowances } from '../../platform/default-limits.ts';
 import { planGoalPrograms, wantedGoals } from './plan-goals.ts';
@@ -43,7 +44,13 @@ const ATTEMPTS = 3; // same agent twice, then another one
 export const AGENT_MEMORY_BYTES: number = 1.5 * 1024 ** 3; // what a coding agent with its tools was seen to take
 
 /** Their programs report tokens or nothing. */
-const SAY_NO_COST: readonly work.AgentSpec['usage'][] = ['none', 'codex-jsonl', 'gemini-json'];
+const SAY_NO_COST: readonly work.AgentSpec['usage'][] = [
+  'none',
+  'codex-jsonl',
+  'gemini-json',
+  'copilot-jsonl',
+  'qwen-stream-json',
+];
 
 export async function prepare(
   io: GitIo,
@@ -108,6 +115,8 @@ export async function prepare(
       [],
       'run skein doctor to find the cause, or remove "sandbox: full" from "policies" in skein.yaml',
     );
+  const blocked = await agentSandboxProblem([...agents.value, ...reviewers.value], sandbox.mode);
+  if (blocked !== null) return { ok: false, problem: blocked };
   const wanted = wantedGoals(request, tasks.value.list.length > 0);
   if (!wanted.ok) return wanted;
   const goalPlan = await planGoalPrograms(wanted.value, {

@@ -1,11 +1,11 @@
-/** The tasks of a run, from its task file and its `-m` messages. */
+/** The tasks of a run, from its task file or folder and its `-m` messages. */
 import { isUtf8 } from 'node:buffer';
-import { readFile } from 'node:fs/promises';
-import { isAbsolute, relative, resolve } from 'node:path';
-import { buffer as readAll } from 'node:stream/consumers';
+import { createReadStream, readdirSync, readFileSync, statSync } from 'node:fs';
+import { stat } from 'node:fs/promises';
+import { basename, isAbsolute, join, relative, resolve } from 'node:path';
 import type { work } from '../../contracts/index.ts';
-import type { ReadOptions } from './core/task-list/draft.ts';
-import type { ParsedTasks } from './core/task-list/task-file.ts';
+import { type ReadOptions, type TaskProblem, TASKS_MAX } from './core/task-list/draft.ts';
+import type { FolderFile, ParsedTasks } from './core/task-list/task-file.ts';
 import { refuse } from '../../platform/problem.ts';
 import type { Outcome } from '../../platform/types.ts';
 import type { RunRequest } from './types.ts';
@@ -16,6 +16,8 @@ export interface Tasks {
 }
 
 const BYTES_MAX = 128 * 1024 * 1024; // above what the parser takes in any encoding, and below what a string can hold
+const FILES_MAX = 2 * TASKS_MAX;
+const FOLDER_BYTES_MAX = 32 * 1024 * 1024;
 
 /** `otherIds`: tasks of a live run that those of the file may need. `directory`: the run's, relative to the top of the repository. */
 export async function readTasks(
@@ -28,23 +30,36 @@ export async function readTasks(
   if (request.tasksFile !== null) {
     const isPiped = request.tasksFile === '-';
     const path = resolve(request.cwd, request.tasksFile);
-    const shown = isPiped ? 'standard input' : isAbsolute(request.tasksFile) ? request.tasksFile : relative(request.cwd, path);
-    let bytes: Buffer;
+    const shown = isPiped
+      ? 'standard input'
+      : isAbsolute(request.tasksFile)
+        ? request.tasksFile
+        : relative(request.cwd, path) || '.';
+    const options = { readAs: request.readAs, directory };
+    let source: Buffer | FolderFile[] | TaskProblem;
     try {
-      bytes = isPiped ? await readAll(process.stdin) : await readFile(path);
+      if (!isPiped && (await stat(path)).isDirectory()) source = readFolder(path);
+      else source = await readBounded(isPiped ? process.stdin : path);
     } catch (error) {
       return refuse(
         'missing',
-        (error as NodeJS.ErrnoException).code === 'ENOENT'
+        (error as NodeJS.ErrnoException).code === 'ENOENT' && (error as NodeJS.ErrnoException).path === path
           ? `there is no task file ${path}`
           : `the task file ${shown} cannot be read: ${(error as Error).message}`,
         [],
         "correct the path, or give the task directly: skein run -m 'fix the parser' --agent <agent>",
       );
     }
-    const parsed = await parseTaskFile(bytes, shown, otherIds, { readAs: request.readAs, directory });
+    let parsed: ParsedTasks;
+    if (Buffer.isBuffer(source)) parsed = await parseTaskFile(source, shown, otherIds, options);
+    else if (Array.isArray(source))
+      parsed = (await import('./core/task-list/task-file.ts')).parseFolder(source, otherIds, options);
+    else parsed = { ok: false, problems: [source] };
     if (!parsed.ok) {
-      const details = parsed.problems.map(({ line, what, todo }) => `${shown}${line > 0 ? `:${line}` : ''}: ${what}; ${todo}`);
+      const details = parsed.problems.map(
+        ({ file, line, what, todo }) =>
+          `${file === undefined ? shown : join(shown, file)}${line > 0 ? `:${line}` : ''}: ${what}; ${todo}`,
+      );
       return refuse('missing', `${shown} cannot be used as a task file`, details, `correct ${shown}; nothing was started`);
     }
     list.push(...parsed.tasks);
@@ -67,8 +82,60 @@ export async function readTasks(
   return { ok: true, value: { list, notes } };
 }
 
+/** Stops at the limit, so that a pipe or a device that never ends is refused too. */
+async function readBounded(source: string | AsyncIterable<Buffer | string>): Promise<Buffer | TaskProblem> {
+  const tooLarge = { line: 0, what: `the file has more than ${BYTES_MAX} bytes`, todo: 'split it into several runs' };
+  if (typeof source === 'string' && (await stat(source)).size > BYTES_MAX) return tooLarge;
+  const chunks: Buffer[] = [];
+  let size = 0;
+  const stream: AsyncIterable<Buffer | string> =
+    typeof source === 'string' ? createReadStream(source, { highWaterMark: 1 << 20 }) : source;
+  for await (const chunk of stream) {
+    chunks.push(typeof chunk === 'string' ? Buffer.from(chunk) : chunk);
+    if ((size += chunks.at(-1)!.length) > BYTES_MAX) return tooLarge;
+  }
+  return Buffer.concat(chunks);
+}
+
+/** The Markdown files of a folder. Backlog.md keeps them in `tasks`, and those that others may still depend on in `completed` beside it. */
+function readFolder(path: string): FolderFile[] | TaskProblem {
+  const isFolder = (name: string): boolean => statSync(join(path, name), { throwIfNoEntry: false })?.isDirectory() === true;
+  const tasks = isFolder('tasks') ? 'tasks' : '.';
+  const completed = tasks === 'tasks' ? 'completed' : basename(path) === 'tasks' ? '../completed' : null;
+  const namesIn = (folder: string): string[] =>
+    readdirSync(join(path, folder))
+      .filter((name) => /^[^.].*\.(?:md|markdown)$/i.test(name))
+      .toSorted(new Intl.Collator('en', { numeric: true }).compare)
+      .map((name) => join(folder, name));
+  const open = namesIn(tasks);
+  const names = [...open, ...(completed !== null && isFolder(completed) ? namesIn(completed) : [])];
+  const tooLarge = (what: string): TaskProblem => ({
+    line: 0,
+    what: `the folder has more than ${what}`,
+    todo: 'split it into several runs',
+  });
+  if (names.length > FILES_MAX) return tooLarge(`${FILES_MAX} Markdown files`);
+  const files: FolderFile[] = [];
+  let size = 0;
+  for (const [i, name] of names.entries()) {
+    const entry = statSync(join(path, name));
+    if (!entry.isFile()) continue;
+    if ((size += entry.size) > FOLDER_BYTES_MAX) return tooLarge(`${FOLDER_BYTES_MAX} bytes of Markdown`);
+    const text = decodeText(readFileSync(join(path, name)))?.text;
+    if (text === undefined)
+      return { file: name, line: 0, what: 'the file is not text in UTF-8 or UTF-16', todo: 'save it as UTF-8 text' };
+    files.push({ name, text, isCompleted: i >= open.length });
+  }
+  return files;
+}
+
 /** A task file in any supported format and encoding. */
-export async function parseTaskFile(bytes: Buffer, fileName: string, otherIds: readonly string[] = [], options: ReadOptions = {}): Promise<ParsedTasks> {
+export async function parseTaskFile(
+  bytes: Buffer,
+  fileName: string,
+  otherIds: readonly string[] = [],
+  options: ReadOptions = {},
+): Promise<ParsedTasks> {
   const refused = (what: string, todo: string): ParsedTasks => ({ ok: false, problems: [{ line: 0, what, todo }] });
   if (bytes.length > BYTES_MAX)
     return refused(`the file has ${bytes.length} bytes, more than ${BYTES_MAX}`, 'split it into several runs');

@@ -1,8 +1,11 @@
 /** Splits the CSV of a task list into rows that know their line. */
 import { CsvError, parse } from 'csv-parse/sync';
+import { RECORDS_MAX } from './core/task-list/draft.ts';
 import type { CsvReader } from './core/task-list/task-file.ts';
 
 export const readCsv: CsvReader = (text, delimiter) => {
+  if (hasTooManyRows(text, delimiter))
+    return { line: 0, what: `the file has more than ${RECORDS_MAX} rows`, todo: 'split it into several runs' };
   const rows: { line: number; cells: string[] }[] = [];
   let line = 1;
   try {
@@ -25,3 +28,19 @@ export const readCsv: CsvReader = (text, delimiter) => {
   }
   return rows;
 };
+
+/** Counts the rows that are not empty, many times faster than the parser reads them. */
+function hasTooManyRows(text: string, delimiter: string): boolean {
+  let [rows, isEmpty, startsCell] = [0, true, true];
+  for (let i = 0; i < text.length && rows <= RECORDS_MAX; i++) {
+    const char = text[i];
+    if (char === '\n' || char === delimiter) [isEmpty, startsCell] = [isEmpty || char === '\n', true];
+    else if (char !== ' ') {
+      if (isEmpty) rows++;
+      [isEmpty, startsCell] = [false, char === '"' && startsCell];
+      // After a closing quote, another one reopens the value.
+      if (startsCell && (i = text.indexOf('"', i + 1)) < 0) break;
+    }
+  }
+  return rows > RECORDS_MAX;
+}

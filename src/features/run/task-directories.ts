@@ -52,12 +52,17 @@ export function placeTasks(
         blocking === undefined ? [] : [`${blocking} is a file, a link or a submodule`],
         'correct the path or commit the directory; in a task file and in skein.yaml it is relative to the top of the repository',
       );
-    const who = own.length === tasks.length ? 'the tasks work' : own.length === 1 ? `${own[0]!.id} works` : `${own.length} tasks work`;
+    const who =
+      own.length === tasks.length ? 'the tasks work' : own.length === 1 ? `${own[0]!.id} works` : `${own.length} tasks work`;
     notes.push(
       `${who} in ${name}${isCommitted ? '' : ', which does not exist yet'}; a task's claims and checks are relative to its directory`,
     );
   }
-  notes.splice(SHOWN_MAX, Infinity, ...(notes.length > SHOWN_MAX ? [`${notes.length - SHOWN_MAX} more working directories`] : []));
+  notes.splice(
+    SHOWN_MAX,
+    Infinity,
+    ...(notes.length > SHOWN_MAX ? [`${notes.length - SHOWN_MAX} more working directories`] : []),
+  );
   const atTop = byDirectory.get('') ?? [];
   if (tasks.length === 0 && (directory || startedIn) !== '')
     notes.push(`checks and goals cover the whole repository, not only ${directory || startedIn}`);
@@ -66,7 +71,10 @@ export function placeTasks(
     `started in ${startedIn}: agents are told so, but they start at the top of the repository, and claims and checks are relative to the top; to work in ${startedIn}, add --directory .`,
     ...misplacedClaims(atTop, startedIn, files),
   );
-  return { ok: true, value: { tasks: tasks.map((task) => (task.directory === undefined ? { ...task, startedIn } : task)), notes } };
+  return {
+    ok: true,
+    value: { tasks: tasks.map((task) => (task.directory === undefined ? { ...task, startedIn } : task)), notes },
+  };
 }
 
 /** Claims that match a file only when they are read from the directory in which the run was started. */

@@ -6,7 +6,7 @@
 import { createHash } from 'node:crypto';
 import { tipVerdicts } from '../shared/summary-text.ts';
 import { formatDuration, NO_TIME_LIMIT_MS } from '../../kernel/duration.ts';
-import { money, plural } from '../shared/terminal.ts';
+import { costAmount, money, plural } from '../shared/terminal.ts';
 import { comfort } from './browser.ts';
 import { anchor, changes, command, fullRoom, heldChanges, refusals } from './changes.ts';
 import { type ReportData, wasRefused } from './data.ts';
@@ -145,7 +145,7 @@ function facts(data: ReportData, refused: number): Markup {
   const tests = (tipVerdicts(summary) ?? summary.baseline?.verdicts ?? []).reduce((sum, verdict) => sum + verdict.passed, 0);
   const { total, cap } = summary.cost;
   return markup`<dl class="facts">
-    ${fact('Duration', formatDuration(summary.durationMs))}${attempts.length > 0 && markup`${fact('Landed', String(summary.landed), `of ${summary.tasks.length}`)}${fact('Rejected', String(refused), `of ${plural(attempts.length, 'attempt')}`)}${fact('Never rejected', String(clean), `of ${summary.landed} landed`)}`}${summary.landed > 0 && fact('Verified', String(summary.tasks.filter((task) => task.verified === true).length), `of ${summary.landed} landed`)}${fact('Passing', tests === 0 ? 'no test count' : String(tests), tests === 0 ? '' : 'tests')}${measure !== null && fact('Mutation score', `${Math.round(measure.value)}`, measure.unit)}${attempts.length > 0 && fact('Cost', total === 'unknown' ? 'unknown' : money(total), cap === null ? '' : `of ${money(cap)}`)}
+    ${fact('Duration', formatDuration(summary.durationMs))}${attempts.length > 0 && markup`${fact('Landed', String(summary.landed), `of ${summary.tasks.length}`)}${fact('Rejected', String(refused), `of ${plural(attempts.length, 'attempt')}`)}${fact('Never rejected', String(clean), `of ${summary.landed} landed`)}`}${summary.landed > 0 && fact('Verified', String(summary.tasks.filter((task) => task.verified === true).length), `of ${summary.landed} landed`)}${fact('Passing', tests === 0 ? 'no test count' : String(tests), tests === 0 ? '' : 'tests')}${measure !== null && fact('Mutation score', `${Math.round(measure.value)}`, measure.unit)}${attempts.length > 0 && fact('Cost', total === 'unknown' ? 'unknown' : costAmount(total, summary.cost), cap === null ? '' : `of ${money(cap)}`)}
   </dl>`;
 }
 

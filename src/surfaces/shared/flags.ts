@@ -27,7 +27,12 @@ export const COMMON: Flags = {
 };
 
 export const LIMITS: Flags = {
-  'max-minutes': { type: 'string', value: 'N', help: 'Time limit of this session in minutes, or `none`', default: 'none for a task list, 10 for goals and drafts' },
+  'max-minutes': {
+    type: 'string',
+    value: 'N',
+    help: 'Time limit of this session in minutes, or `none`',
+    default: 'none for a task list, 10 for goals and drafts',
+  },
   'max-agents': {
     type: 'string',
     value: 'N',
@@ -102,7 +107,7 @@ export const READ_AS: Flags = {
   },
 };
 
-const PRESETS = ['claude', 'codex', 'gemini', 'opencode', 'aider'];
+const PRESETS = ['claude', 'codex', 'gemini', 'opencode', 'aider', 'copilot', 'qwen', 'pi'];
 
 export const RUN: Flags = {
   message: { type: 'string', short: 'm', multiple: true, value: 'TEXT', help: 'Add a task' },
@@ -152,7 +157,7 @@ export const RUN: Flags = {
     multiple: true,
     value: 'KIND',
     choices: FLAG_KINDS,
-    help: 'Hold a change for review if it is flagged as `new-dependency` or `network-call`',
+    help: 'Hold a change for review if it is flagged as `new-dependency`, `network-call` or `special-case`',
   },
   quarantine: {
     type: 'string',

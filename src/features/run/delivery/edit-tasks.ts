@@ -28,7 +28,11 @@ export async function addTask(site: Site, run: string, task: NewTask, options: A
     const before = await site.read();
     if (!before.ok) return before;
     const ids = before.value.view.tasks.map(({ spec }) => spec.id);
-    const parsed = taskFromFields({ id: task.id, title, text, needs, claims, capabilities }, ids, before.value.view.run.spec.directory);
+    const parsed = taskFromFields(
+      { id: task.id, title, text, needs, claims, capabilities },
+      ids,
+      before.value.view.run.spec.directory,
+    );
     if (!parsed.ok) {
       const details = parsed.problems.map(({ what, todo }) => `${what}; ${todo}`);
       return refuse('usage', `the task was not added: ${parsed.problems[0]!.what}`, details, 'correct it and add it again');
@@ -185,7 +189,10 @@ function isRecordOf(request: work.AddTask, record: work.TaskRecord | undefined):
 }
 
 /** What a run was started with was shown in its plan and approved, so an added task brings no command, agent or waiver of its own. */
-function whyNotAddable({ checks, agent, allow, mends, given, directory }: work.TaskSpec, runDirectory: string | undefined): string | null {
+function whyNotAddable(
+  { checks, agent, allow, mends, given, directory }: work.TaskSpec,
+  runDirectory: string | undefined,
+): string | null {
   const has = {
     checks: checks.length > 0,
     agent: agent !== null,

@@ -133,8 +133,10 @@ export function requestOf(
   const agents: AgentChoice[] = [];
   const price = tokenPrice(flags.text('model-price'));
   if (!price.ok) return price;
-  const choiceOf = (spec: string): AgentChoice =>
-    agentChoice(unused(nameOf(spec), agents), spec, defined.get(spec), env, price.value);
+  const choiceOf = (spec: string): AgentChoice => ({
+    ...agentChoice(unused(nameOf(spec), agents), spec, defined.get(spec), env, price.value),
+    ...(file.prices === undefined ? {} : { prices: file.prices }),
+  });
   for (const spec of asked.filter((text) => text !== '')) agents.push(choiceOf(spec));
   const reviewer = flags.text('reviewer');
   const senior = flags.text('senior');
@@ -263,6 +265,7 @@ function agentChoice(
     attemptPrice: typeof entry?.price === 'number' ? micros(entry.price) : null,
     model: modelOf(entry, env, flagPrice),
     scopes: entry?.scopes ?? [],
+    ...(entry !== undefined && 'state' in entry && entry.state !== undefined ? { state: entry.state } : {}),
     ...(entry?.capabilities === undefined ? {} : { capabilities: entry.capabilities }),
     ...(entry?.description === undefined ? {} : { description: entry.description }),
   };

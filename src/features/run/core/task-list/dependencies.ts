@@ -1,11 +1,9 @@
 /** Resolves what each open task waits for: `needs`, a tracker's links, parents and sub-tasks, and the order of the list. */
 import { dagOfNeeds } from '../../../../structures/index.ts';
-import { clip, type Diagnostics, type Draft, type Reference } from './draft.ts';
+import { clip, type Diagnostics, type Draft, NEEDS_MAX, type Reference } from './draft.ts';
 import { slugOf } from './ids.ts';
 import { closest } from './spelling.ts';
 import { listOf } from './task-spec.ts';
-
-const NEEDS_MAX = 256; // as many as a TaskSpec holds
 
 /** The drafts that become tasks, in order, each with the ids that it needs. `outside`: ids of the run's other tasks. */
 export function resolveNeeds(
@@ -53,7 +51,8 @@ export function resolveNeeds(
   for (const cycle of cyclesOf(graph, ids)) {
     const { path, lines } = cycle;
     const shown = path.length > 12 ? [...path.slice(0, 6), '...', ...path.slice(-5)] : path;
-    const what = `tasks have a circular dependency: ${shown.join(' -> ')} (lines ${lines.slice(0, 12).join(', ')})`;
+    const where = diagnostics.sources.length > 0 ? diagnostics.places(lines) : `lines ${lines.slice(0, 12).join(', ')}`;
+    const what = `tasks have a circular dependency: ${shown.join(' -> ')} (${where})`;
     diagnostics.problem(cycle.line, what, 'remove one of these `needs`');
   }
   const resolved = new Map<Draft, string[]>();

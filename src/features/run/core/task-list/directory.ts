@@ -9,7 +9,8 @@ export function directoryOf({ fields: { directory }, line }: Draft, diagnostics:
   if (directory === undefined || directory === null) return '';
   const given = typeof directory === 'string' || typeof directory === 'number' ? withoutControls(String(directory)).trim() : null;
   const names = (given ?? '').split('/').filter((name) => name !== '' && name !== '.');
-  const isInside = !/^(?:[/\\]|~(?:\/|$)|[A-Za-z]:[/\\])/.test(given ?? '') && !names.some((name) => /^\.(?:\.|git)$/i.test(name));
+  const isInside =
+    !/^(?:[/\\]|~(?:\/|$)|[A-Za-z]:[/\\])/.test(given ?? '') && !names.some((name) => /^\.(?:\.|git)$/i.test(name));
   if (given !== null && isInside && given.length <= DIRECTORY_MAX) return names.join('/');
   diagnostics.problem(
     line,

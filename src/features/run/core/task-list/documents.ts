@@ -1,63 +1,114 @@
 /** YAML, JSON and JSON lines: finds the list of tasks in the document, and the line of each entry. */
-import { isMap, isScalar, isSeq, LineCounter, parseDocument, type ParsedNode, visit, type YAMLMap } from 'yaml';
-import { ATTRIBUTES, clip, type Diagnostics, type Draft, isRecord, TASKS_MAX } from './draft.ts';
+import { type Document, isMap, isScalar, isSeq, LineCounter, parseDocument, type ParsedNode, visit, type YAMLMap } from 'yaml';
+import { ATTRIBUTES, clip, type Diagnostics, type Draft, isRecord, RECORDS_MAX, type TaskProblem } from './draft.ts';
+import { entryLines, jsonError, jsonExcess, lineAt } from './json-text.ts';
+import { orderInSequence } from './phases.ts';
 import { meaningOf } from './record-fields.ts';
 import { RecordReader } from './records.ts';
 import { resembles } from './spelling.ts';
+import { yamlError, yamlExcess } from './yaml-text.ts';
 
 const ALIASES_MAX = 100; // in YAML; a billion laughs need more
-/** Finished tasks count here, and a tracker's export is mostly those. */
-const RECORDS_MAX = 10 * TASKS_MAX;
-const LIST_KEYS = ['tasks', 'issues', 'items'];
+const RALPH_KEY = 'userStories';
+const LIST_KEYS = ['tasks', 'issues', 'items', RALPH_KEY];
+
+interface Yaml {
+  readonly document: Document.Parsed;
+  readonly lineOf: (node: ParsedNode | null | undefined) => number;
+}
 
 export function readYaml(text: string, diagnostics: Diagnostics): Draft[] {
-  const reader = new RecordReader(diagnostics);
-  try {
-    const counter = new LineCounter();
-    const lineOf = (node: ParsedNode | null | undefined): number => (node?.range ? counter.linePos(node.range[0]).line : 1);
-    const document = parseDocument(text, { lineCounter: counter, prettyErrors: false, logLevel: 'error', uniqueKeys: false });
-    for (const error of document.errors)
-      diagnostics.problem(
-        counter.linePos(error.pos[0]).line,
-        `not valid YAML: ${clip(error.message)}`,
-        'fix the syntax on that line',
-      );
-    if (diagnostics.problems.length > 0) return [];
-    // The parser's own search for repeated keys is quadratic.
-    const keysOf = (map: YAMLMap<ParsedNode, ParsedNode | null>): string[] => {
-      const seen = new Set<string>();
-      for (const { key } of map.items) {
-        const name = isScalar(key) ? String(key.value) : '?';
-        if (seen.has(name)) diagnostics.problem(lineOf(key), `\`${clip(name)}\` is given twice`, 'keep one of them');
-        seen.add(name);
-      }
-      return [...seen];
-    };
-    let list: unknown = document.contents;
-    if (isMap<ParsedNode, ParsedNode>(list)) {
-      const top = list;
-      const key = listKey(keysOf(top), (name) => isSeq(top.get(name, true)), diagnostics);
-      list = key === null ? null : top.get(key, true);
+  const lines = new Map<unknown, number[]>();
+  const reader = new RecordReader(diagnostics, lines);
+  const yaml = parseYaml(text, 0, diagnostics);
+  if (yaml === null) return [];
+  const { document, lineOf } = yaml;
+  let list: unknown = document.contents;
+  if (isMap<ParsedNode, ParsedNode>(list)) {
+    const top = list;
+    const keys = keysOf(top, yaml, diagnostics);
+    const key = listKey(
+      [...keys.keys()],
+      (name) => isSeq(top.get(name, true)),
+      (name) => keys.get(name)!,
+      diagnostics,
+    );
+    list = key === null ? null : top.get(key, true);
+  }
+  if (!isSeq<ParsedNode>(list)) return noList('write `- title: fix the parser`, one entry per task', diagnostics);
+  const noteLines = (node: unknown, value: unknown): void => {
+    if (!isMap(node) || !isRecord(value)) return;
+    for (const [key, entries] of Object.entries(value)) {
+      const inner = Array.isArray(entries) && meaningOf(key)?.meaning === 'subtasks' ? node.get(key, true) : null;
+      if (!isSeq<ParsedNode>(inner)) continue;
+      lines.set(entries, inner.items.map(lineOf));
+      inner.items.forEach((item, i) => noteLines(item, (entries as unknown[])[i]));
     }
-    if (!isSeq<ParsedNode>(list)) return noList('write `- title: fix the parser`, one entry per task', diagnostics);
-    visit(list, {
-      Scalar(_key, { type, range }) {
-        const comment = type === 'PLAIN' && range ? /^[ \t]+(#[^\s#].*)/.exec(text.slice(range[1], range[1] + 200)) : null;
-        if (comment === null) return;
-        const note = `YAML reads \`${clip(comment[1]!)}\` as a comment; put the value in quotes to keep it`;
-        diagnostics.note(counter.linePos(range![1]).line, note);
-      },
-    });
-    for (const node of bounded(list.items, diagnostics)) {
-      if (isMap<ParsedNode, ParsedNode>(node)) keysOf(node);
-      reader.addValue(node.toJS(document, { maxAliasCount: ALIASES_MAX }), lineOf(node));
-    }
-  } catch (error) {
-    // The parser recurses: depth and alias bombs end here.
-    const cause = clip(error instanceof Error ? error.message : String(error));
-    diagnostics.problem(1, `not readable as YAML: ${cause}`, 'use plain lists and keys');
+  };
+  for (const node of bounded(list.items, diagnostics)) {
+    if (reader.isFull) break;
+    const entry = valueOf(node, yaml, diagnostics);
+    if (entry === null) break;
+    noteLines(node, entry.value);
+    reader.addValue(entry.value, lineOf(node));
   }
   return reader.finish();
+}
+
+/** The keys and values of front matter. `offset`: how many lines come before the text. */
+export function readYamlRecord(text: string, offset: number, diagnostics: Diagnostics): Record<string, unknown> | null {
+  const yaml = parseYaml(text, offset, diagnostics);
+  const value = yaml?.document.contents ? valueOf(yaml.document.contents, yaml, diagnostics)?.value : null;
+  return isRecord(value) ? value : null;
+}
+
+function parseYaml(text: string, offset: number, diagnostics: Diagnostics): Yaml | null {
+  const refused = ({ line, what, todo }: TaskProblem): null => {
+    diagnostics.problem(offset + line, what, todo);
+    return null;
+  };
+  const excess = yamlExcess(text);
+  if (excess !== null) return refused(excess);
+  const counter = new LineCounter();
+  const document = parseDocument(text, { lineCounter: counter, prettyErrors: false, logLevel: 'error', uniqueKeys: false });
+  const [error] = document.errors;
+  if (error !== undefined) return refused(yamlError(text, error, counter.linePos(error.pos[0]).line));
+  visit(document, {
+    Scalar(_key, { type, range }) {
+      const comment = type === 'PLAIN' && range ? /^[ \t]+(#[^\s#].*)/.exec(text.slice(range[1], range[1] + 200)) : null;
+      if (comment === null) return;
+      const note = `YAML reads \`${clip(comment[1]!)}\` as a comment; put the value in quotes to keep it`;
+      diagnostics.note(offset + counter.linePos(range![1]).line, note);
+    },
+  });
+  return { document, lineOf: (node) => offset + (node?.range ? counter.linePos(node.range[0]).line : 1) };
+}
+
+function valueOf(node: ParsedNode, yaml: Yaml, diagnostics: Diagnostics): { value: unknown } | null {
+  if (isMap<ParsedNode, ParsedNode>(node)) keysOf(node, yaml, diagnostics);
+  try {
+    return { value: node.toJS(yaml.document, { maxAliasCount: ALIASES_MAX }) as unknown };
+  } catch (error) {
+    // Unknown aliases and alias bombs end here.
+    const cause = clip(error instanceof Error ? error.message : String(error));
+    diagnostics.problem(
+      yaml.lineOf(node),
+      `not readable as YAML: ${cause}`,
+      'use plain lists and keys, and quote a value that starts with *',
+    );
+    return null;
+  }
+}
+
+/** The line of each key. The parser's own search for repeated keys is quadratic. */
+function keysOf(map: YAMLMap<ParsedNode, ParsedNode | null>, { lineOf }: Yaml, diagnostics: Diagnostics): Map<string, number> {
+  const seen = new Map<string, number>();
+  for (const { key } of map.items) {
+    const name = isScalar(key) ? String(key.value) : '?';
+    if (seen.has(name)) diagnostics.problem(lineOf(key), `\`${clip(name)}\` is given twice`, 'keep one of them');
+    seen.set(name, lineOf(key));
+  }
+  return seen;
 }
 
 export function readJson(text: string, diagnostics: Diagnostics): Draft[] {
@@ -65,32 +116,68 @@ export function readJson(text: string, diagnostics: Diagnostics): Draft[] {
   const parsed = parseJson(text, 0, diagnostics);
   if (parsed === null) return [];
   let list = parsed.value;
-  const path: string[] = [];
+  let story: string | null = null;
   if (isRecord(list) && !holdsList(list)) {
     if (Object.keys(list).some((key) => meaningOf(key)?.meaning === 'title')) list = [list]; // as `gh issue view --json` prints it
     else {
       const tag = taskMasterTag(list, diagnostics);
-      if (tag !== null) [list, path[0]] = [list[tag], tag];
+      if (tag !== null) list = list[tag];
     }
   }
   if (isRecord(list)) {
     const top = list;
-    const key = listKey(Object.keys(top), (name) => Array.isArray(top[name]), diagnostics);
+    const isRalph = Array.isArray(top[RALPH_KEY]);
+    const keys = Object.keys(top).filter((name) => !isRalph || (name !== 'project' && name !== 'description'));
+    const lineOf = (name: string): number => lineAt(text, text.lastIndexOf(JSON.stringify(name)));
+    const key = listKey(keys, (name) => Array.isArray(top[name]), lineOf, diagnostics);
     list = key === null ? null : top[key];
-    path.push(key ?? '');
+    if (key === RALPH_KEY) story = [top['project'], top['description']].filter((part) => typeof part === 'string').join(': ');
   }
   if (!Array.isArray(list)) return noList('write [{"title": "fix the parser"}]', diagnostics);
-  const lines = elementLines(text, path);
-  const reader = new RecordReader(diagnostics);
-  bounded(list as unknown[], diagnostics).forEach((value, i) => reader.addValue(value, lines[i] ?? 1));
+  const entries = bounded(list as unknown[], diagnostics);
+  const lines = entries.length === 0 ? new Map<unknown, number[]>() : entryLines(text, parsed.value);
+  const reader = new RecordReader(diagnostics, lines);
+  const lineOf = (i: number): number => lines.get(entries)?.[i] ?? 1;
+  if (story !== null) return readStories(entries, story, reader, lineOf, diagnostics);
+  entries.forEach((value, i) => reader.addValue(value, lineOf(i)));
   return reader.finish();
+}
+
+/** Ralph works on one story at a time, the lowest `priority` first, so a story may build on those before it. */
+function readStories(
+  stories: readonly unknown[],
+  feature: string,
+  reader: RecordReader,
+  lineOf: (index: number) => number,
+  diagnostics: Diagnostics,
+): Draft[] {
+  const ranked = stories.map((story, i) => {
+    if (!isRecord(story)) return { story, line: lineOf(i), rank: Number.MAX_VALUE };
+    const { priority, ...rest } = story;
+    const rank = Number(
+      /^P?(-?\d+(?:\.\d+)?)$/i.exec(JSON.stringify(priority ?? '').replaceAll('"', ''))?.[1] ?? Number.MAX_VALUE,
+    );
+    return { story: rank === Number.MAX_VALUE ? story : rest, line: lineOf(i), rank };
+  });
+  for (const { story, line } of ranked.toSorted((a, b) => a.rank - b.rank)) {
+    const draft = reader.addValue(story, line);
+    if (draft !== null && feature !== '') draft.context = `Part of: ${feature}`;
+  }
+  const drafts = reader.finish();
+  if (drafts.some(({ fields }) => fields.needs !== undefined)) return drafts;
+  orderInSequence(drafts);
+  diagnostics.note(
+    0,
+    'read as a Ralph prd.json: stories run one after another, by priority, unless --read-as sets another order',
+  );
+  return drafts;
 }
 
 export function readJsonLines(text: string, diagnostics: Diagnostics): Draft[] {
   if (text.trimStart().startsWith('[')) return readJson(text, diagnostics);
   const reader = new RecordReader(diagnostics);
   bounded(text.split('\n'), diagnostics).forEach((line, i) => {
-    const parsed = line.trim() === '' ? null : parseJson(line, i + 1, diagnostics);
+    const parsed = line.trim() === '' || reader.isFull ? null : parseJson(line, i + 1, diagnostics);
     if (parsed === null) return;
     const kind = isRecord(parsed.value) ? parsed.value['_type'] : undefined; // Beads also exports records that are not issues
     if (typeof kind === 'string' && kind !== 'issue') diagnostics.note(i + 1, `a \`${clip(kind)}\` record is not a task`);
@@ -127,14 +214,18 @@ function taskMasterTag(top: Record<string, unknown>, diagnostics: Diagnostics): 
 }
 
 /** The key that holds the list. An attribute beside it would apply to no task, so it is refused. */
-function listKey(keys: readonly string[], isList: (key: string) => boolean, diagnostics: Diagnostics): string | null {
+function listKey(
+  keys: readonly string[],
+  isList: (key: string) => boolean,
+  lineOf: (key: string) => number,
+  diagnostics: Diagnostics,
+): string | null {
   if (diagnostics.problems.length > 0) return null;
   const found = LIST_KEYS.find((key) => keys.includes(key) && isList(key)) ?? null;
   const others = keys.filter((key) => key !== (found ?? 'tasks'));
-  for (const key of others) {
-    if (found === null || resembles(key.toLowerCase(), ATTRIBUTES))
-      diagnostics.problem(1, `unknown key \`${clip(key)}\``, 'write a list of tasks, or a `tasks` key with such a list');
-  }
+  const unknown = others.filter((key) => found === null || resembles(key.toLowerCase(), ATTRIBUTES));
+  for (const key of unknown.slice(0, 20))
+    diagnostics.problem(lineOf(key), `unknown key \`${clip(key)}\``, 'write a list of tasks, or a `tasks` key with such a list');
   if (others.length > 0) diagnostics.note(0, `top-level keys not used: ${clip(others.join(', '))}`);
   return found;
 }
@@ -150,41 +241,14 @@ function bounded<T>(entries: readonly T[], diagnostics: Diagnostics): readonly T
   return [];
 }
 
-/** Lines on which the elements begin of the array that the keys in `path` lead to. `text` is valid JSON. */
-function elementLines(text: string, path: readonly string[]): number[] {
-  const found: number[] = [];
-  const keys: string[] = []; // of the open objects and arrays; the first is that of the document
-  const isInList = (): boolean => keys.length === path.length + 1 && path.every((key, i) => keys[i + 1] === JSON.stringify(key));
-  let line = 1;
-  let lastString = '';
-  let expecting = false;
-  for (let i = 0; i < text.length; i++) {
-    const char = text[i]!;
-    if (char === '\n') line++;
-    if (char <= ' ') continue;
-    if (expecting && char !== ']') found.push(line);
-    if (char === '"') {
-      const start = i;
-      while (++i < text.length && text[i] !== '"') if (text[i] === '\\') i++;
-      lastString = text.slice(start, i + 1);
-    } else if (char === '{' || char === '[') keys.push(lastString);
-    else if (char === '}' || char === ']') keys.pop();
-    expecting = (char === '[' || char === ',') && isInList();
-  }
-  return found;
-}
-
+/** `line`: that of a text which is one line of its file, otherwise 0. */
 function parseJson(text: string, line: number, diagnostics: Diagnostics): { value: unknown } | null {
+  let problem = jsonExcess(text);
   try {
-    return { value: JSON.parse(text) as unknown };
-  } catch (error) {
-    const message = error instanceof Error ? error.message : String(error);
-    const at = Number(/position (\d{1,9})/.exec(message)?.[1] ?? 0);
-    diagnostics.problem(
-      line > 0 ? line : text.slice(0, at).split('\n').length,
-      `not valid JSON: ${clip(message)}`,
-      'fix the syntax on that line; JSON allows no comments and no trailing comma',
-    );
-    return null;
+    if (problem === null) return { value: JSON.parse(text) as unknown };
+  } catch {
+    problem = jsonError(text);
   }
+  diagnostics.problem(line || problem.line, problem.what, problem.todo);
+  return null;
 }

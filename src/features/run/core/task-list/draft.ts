@@ -1,16 +1,32 @@
 /** What every reader of a task list produces: drafts, which `settle.ts` turns into tasks, and diagnostics. */
 
 export const TASKS_MAX = 10_000; // as many as a RunSpec holds
+/** Finished tasks count here, and a tracker's export is mostly those. */
+export const RECORDS_MAX: number = 10 * TASKS_MAX;
+export const NEEDS_MAX = 256; // as many as a TaskSpec holds
+export const NESTING_MAX = 100; // of a file's syntax; parsers recurse, or take quadratic time
 export const TEXT_MAX = 32_768;
 export const DEPTH_MAX = 32; // of nested lists and sub-tasks; readers recurse
 const PROBLEMS_MAX = 20; // whoever has fixed twenty runs it again
 const NOTES_MAX = 40;
 const RANGES_MAX = 12;
+const FILES_SHOWN = 3;
 
 export const EXAMPLE = 'write lines such as `- [ ] fix the parser (claims: src/parser/**, checks: npm test)`';
 
 /** What may stand in parentheses after a title. */
-export const ATTRIBUTES = ['id', 'needs', 'claims', 'checks', 'agent', 'estimate', 'allow', 'repairs', 'capabilities', 'directory'] as const;
+export const ATTRIBUTES = [
+  'id',
+  'needs',
+  'claims',
+  'checks',
+  'agent',
+  'estimate',
+  'allow',
+  'repairs',
+  'capabilities',
+  'directory',
+] as const;
 export type Attribute = (typeof ATTRIBUTES)[number];
 export type Key = Attribute | 'title' | 'text' | 'given';
 export type Fields = Partial<Record<Key, unknown>>;
@@ -56,6 +72,8 @@ export interface Draft {
   hasOwnWork: boolean;
   /** Headings and introductions, placed before its text. */
   context: string;
+  /** How many characters of its text are in the paragraph of its title. Nothing is placed between them and the title. */
+  leadLength?: number;
 }
 
 export function newDraft(line: number, fields: Fields, state: State = 'open'): Draft {
@@ -64,10 +82,18 @@ export function newDraft(line: number, fields: Fields, state: State = 'open'): D
 }
 
 export interface TaskProblem {
+  /** Within a folder of task files. */
+  readonly file?: string;
   /** From 1; 0 = the file as a whole. */
   readonly line: number;
   readonly what: string;
   readonly todo: string;
+}
+
+/** A file of a folder. The lines of all files are numbered in one sequence, and `offset` of them come before this file. */
+export interface Source {
+  readonly name: string;
+  readonly offset: number;
 }
 
 /** Problems refuse the list. Notes say what was left out or could have been meant otherwise. */
@@ -75,6 +101,8 @@ export class Diagnostics {
   readonly problems: TaskProblem[] = [];
   /** By text: the lines that it applies to. */
   readonly #notes = new Map<string, number[]>();
+  /** Empty for a single file. */
+  readonly sources: Source[] = [];
 
   problem(line: number, what: string, todo: string): void {
     if (this.problems.length >= PROBLEMS_MAX || this.problems.some((one) => one.line === line && one.what === what)) return;
@@ -88,14 +116,29 @@ export class Diagnostics {
     for (let at = line; at > 0 && at <= lastLine; at++) lines.push(at);
   }
 
+  /** The file and its own line. */
+  locate(line: number): Pick<TaskProblem, 'file' | 'line'> {
+    const source = this.sources.findLast(({ offset }) => offset < line);
+    return source === undefined ? { line } : { file: source.name, line: line - source.offset };
+  }
+
+  /** `lines 3-5, 9`, or the names of the files. */
+  places(lines: readonly number[], unit = 'line'): string {
+    if (this.sources.length === 0) return ranges(lines, unit);
+    const shown = new Set(lines.slice(0, FILES_SHOWN).map((line) => clip(this.locate(line).file ?? '')));
+    return `${[...shown].join(', ')}${lines.length > FILES_SHOWN ? ` and ${lines.length - FILES_SHOWN} more` : ''}`;
+  }
+
   /** `unit` is what a position is called. */
   notes(unit: 'line' | 'message' = 'line'): string[] {
     const all = [...this.#notes];
-    const shown = all.slice(0, NOTES_MAX).map(([text, lines]) => (lines.length === 0 ? text : `${ranges(lines, unit)}: ${text}`));
+    const shown = all
+      .slice(0, NOTES_MAX)
+      .map(([text, lines]) => (lines.length === 0 ? text : `${this.places(lines, unit)}: ${text}`));
     const rest = all.slice(NOTES_MAX);
     const restLines = rest.flatMap(([, lines]) => lines);
     const general = rest.filter(([, lines]) => lines.length === 0).map(([text]) => text);
-    const more = restLines.length === 0 ? [] : [`${ranges(restLines, unit)}: ${rest.length - general.length} more notes`];
+    const more = restLines.length === 0 ? [] : [`${this.places(restLines, unit)}: ${rest.length - general.length} more notes`];
     return [...shown, ...more, ...general];
   }
 }

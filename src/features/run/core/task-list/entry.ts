@@ -1,6 +1,6 @@
 /** One task written as text: a title line with attributes, and the lines below it. */
 import { hasOpenAttributes, mentionsAttribute, takeAttributes, UNREAD_ATTRIBUTE } from './attributes.ts';
-import { Diagnostics, type Draft, type Fields, newDraft, type State } from './draft.ts';
+import { Diagnostics, type Draft, type Fields, newDraft, type State, withoutControls } from './draft.ts';
 import { outdent } from './outline.ts';
 import { referencesIn } from './references.ts';
 
@@ -13,8 +13,21 @@ export interface Line {
 const WRAPPED_LINES_MAX = 40; // attributes that are still open after so many lines lack their parenthesis
 const BULLET = /^\s*(?:[-*+]|\d{1,9}[.)])\s/;
 
-/** `joinsTitle`: whether an unindented line in lower case directly below the title continues it. */
-export function readEntry(head: Line, body: readonly Line[], state: State, shared: Diagnostics, joinsTitle = false): Draft {
+export const WRAP_COLUMN_MIN = 60; // a shorter line was not wrapped by an editor
+const TITLE_LINE_MAX = 200; // a longer one was not wrapped either
+const MARKER_WIDTH = '- [ ] '.length;
+const UNFINISHED = /(?:,|\b(?:an|the|and|or|but|of|to|in|on|for|with|from|by|that|which|except|unless|not))$/;
+/** In a task with steps, "after step 2" means one of those. */
+const DEPENDENCY_LINE = /^[\s*_>+-]{0,40}(?:depends|dependencies|blocked by|prerequisites?)\b|\b(?:depends on|blocked by) task/i;
+
+/** `form`: the lines directly below the title of an `item` may continue it. A `section` has steps. */
+export function readEntry(
+  head: Line,
+  body: readonly Line[],
+  state: State,
+  shared: Diagnostics,
+  form: 'item' | 'section' | 'text' = 'text',
+): Draft {
   const diagnostics = state === 'open' ? shared : new Diagnostics(); // of a finished task only the id counts
   const fields: Fields = {};
   const lines = [head, ...body];
@@ -46,14 +59,42 @@ export function readEntry(head: Line, body: readonly Line[], state: State, share
   for (const line of prose) if (mentionsAttribute(line.text)) diagnostics.note(line.number, UNREAD_ATTRIBUTE);
   const firstLine = kept[0]?.text.trim() ?? '';
   let titleLines = 1;
-  if (joinsTitle) while (/^\p{Ll}/u.test(kept[titleLines]?.text ?? '')) titleLines++;
+  let paragraph = 1;
+  const isProse = (line: Line | undefined): boolean =>
+    line?.isCode === false && line.text.trim() !== '' && !BULLET.test(line.text);
+  if (form === 'item') while (isProse(kept[paragraph])) paragraph++;
+  const above = (i: number): string => lines.find(({ number }) => number === kept[i]!.number - 1)?.text ?? '';
+  while (titleLines < Math.min(paragraph, WRAPPED_LINES_MAX) && continues(above(titleLines), kept[titleLines]!.text))
+    titleLines++;
+  const endsInAttributes =
+    paragraph > titleLines && /\)\W?$/.test(above(titleLines).slice(-2)) && above(titleLines) !== kept[titleLines - 1]!.text;
   const texts = kept.map((line) => line.text);
-  fields.title = texts.slice(0, titleLines).join(' ').trim();
+  fields.title = texts
+    .slice(0, titleLines)
+    .map((text) => text.trim())
+    .join(' ')
+    .trim();
   fields.text = outdent(texts.slice(titleLines));
   const draft = newDraft(head.number, fields, state);
   draft.slugSource = firstLine;
-  for (const reference of referencesIn(prose.map((line) => line.text).join('\n'))) draft.dependsOn.push(reference);
+  if (paragraph > titleLines && !endsInAttributes)
+    draft.leadLength = withoutControls(
+      String(fields.text)
+        .split('\n', paragraph - titleLines)
+        .join('\n'),
+    ).length;
+  const stated = form === 'section' ? prose.filter((line, i) => i === 0 || DEPENDENCY_LINE.test(line.text)) : prose;
+  for (const reference of referencesIn(stated.map((line) => line.text).join('\n'))) draft.dependsOn.push(reference);
   return draft;
+}
+
+/** Whether `line` goes on with the sentence of the line above it. */
+function continues(above: string, line: string): boolean {
+  if (/^\p{Ll}/u.test(line)) return true;
+  if (line.length > TITLE_LINE_MAX) return false;
+  const end = above.trimEnd().slice(-40);
+  if (/[.!?:。]\W{0,2}$|\*\*$/.test(end) || hasAttributes(above) || /^\s*[*_]{0,2}[\w ]{1,30}[*_]{0,2}:/.test(line)) return false;
+  return UNFINISHED.test(end) || (above.trim().length >= WRAP_COLUMN_MIN - MARKER_WIDTH && /^\s*[\p{Ll}\d`(]/u.test(line));
 }
 
 /** A task given as one string: the first line is its title. */

@@ -1,5 +1,5 @@
 /** Task ids: validates those that were given and derives the others from titles. */
-import { clip, type Diagnostics, type Draft } from './draft.ts';
+import { clip, Diagnostics, type Draft } from './draft.ts';
 
 /** `reserved`: ids of tasks that the run already has. */
 export function assignIds(drafts: readonly Draft[], reserved: readonly string[], diagnostics: Diagnostics): Map<Draft, string> {
@@ -8,9 +8,17 @@ export function assignIds(drafts: readonly Draft[], reserved: readonly string[],
   const ids = new Map<Draft, string>();
   const isListed = (draft: Draft): boolean => draft.state !== 'postponed';
   const ordered = [...drafts.filter(isListed), ...drafts.filter((draft) => !isListed(draft))];
-  for (const draft of ordered) {
+  for (const draft of drafts.filter(({ state }) => state === 'open')) {
     const id = givenId(draft, taken, diagnostics);
     if (id !== null) ids.set(draft, id);
+  }
+  // A task that does not run only lends its id to dependencies. Where that is invalid or taken, it gets another.
+  for (const draft of ordered.filter(({ state }) => state !== 'open')) {
+    const own = new Diagnostics();
+    const id = givenId(draft, taken, own);
+    if (own.problems.length > 0)
+      diagnostics.note(draft.line, 'its id is repeated or invalid, which is ignored because the task is not open');
+    else if (id !== null) ids.set(draft, id);
   }
   const others = new Set(reserved.map((id) => id.toLowerCase()));
   const next = new Map<string, number>();
@@ -63,7 +71,11 @@ function givenId(draft: Draft, taken: Map<string, number>, diagnostics: Diagnost
   }
   const first = taken.get(id.toLowerCase());
   if (first !== undefined)
-    diagnostics.problem(draft.line, `the id \`${id}\` is used twice, first on line ${first}`, 'change one of the two ids');
+    diagnostics.problem(
+      draft.line,
+      `the id \`${id}\` is used twice, first ${diagnostics.sources.length > 0 ? 'in' : 'on'} ${diagnostics.places([first])}`,
+      'change one of the two ids',
+    );
   else taken.set(id.toLowerCase(), draft.line);
   return id;
 }

@@ -123,7 +123,7 @@ describe('a checklist', () => {
     'Prose\n2. [ ] a\n3. [ ] b',
     '-[ ] a\n[ ] b',
     '•\u00a0[\u00a0] a\n☐ b\n☑ c',
-    '---\ntitle: x\n---\n- [ ] a\n - [ ] b\n- [ ] ~~c~~',
+    '---\ndescription: x\n---\n- [ ] a\n - [ ] b\n- [ ] ~~c~~',
   ])('is found in %j', (text) => {
     expect(titles(text)).toEqual(['a', 'b']);
   });

@@ -1,18 +1,23 @@
 /**
- * Markdown and plain text. Decides what the tasks of a document are: its checklist items if it has any, otherwise the rows of a
- * table, its headings, its list items or its lines. Surrounding prose becomes context, and whatever is left is named in a note.
+ * Markdown and plain text. Decides what the tasks of a document are: the document itself if its front matter has a title, its
+ * labelled headings, its checklist items, the rows of a table, its other headings, its list items or its lines. Surrounding prose
+ * becomes context, and whatever is left is named in a note.
  */
 import { mentionsAttribute, UNREAD_ATTRIBUTE } from './attributes.ts';
-import { type Diagnostics, type Draft, EXAMPLE } from './draft.ts';
+import { type Diagnostics, type Draft, EXAMPLE, type Reading, TASKS_MAX } from './draft.ts';
 import { hasAttributes, type Line, readEntry } from './entry.ts';
+import { addFileTask, isOneTask } from './front-matter.ts';
 import { marksOf, sectionKind } from './markers.ts';
 import { applyNumbering, isSubNumber, type Placed } from './numbering.ts';
 import { type Block, outdent, type Outline, outlineOf } from './outline.ts';
-import { headingTasks, lineTasks } from './plain-forms.ts';
+import { orderPhases, phasesByLine } from './phases.ts';
+import { areLinesTasks, headingTasks, lineTasks } from './plain-forms.ts';
+import { RecordReader } from './records.ts';
 import { markdownTable, readTable } from './table.ts';
+import { taskSections } from './task-sections.ts';
 
 /** Of introductory prose, which is repeated in every task below it. */
-const CONTEXT_MAX = 8_000;
+const CONTEXT_MAX = 16_000;
 const CONTEXT_TOTAL_MAX = 4_000_000;
 const LEADING_BOX = /^\s*(?:[-*+]|\d{1,9}[.)])\s+\[ \]/;
 const OPEN_BOX = /(?<!\w)[[［]\s\\?[\]］]|☐/;
@@ -30,23 +35,57 @@ interface Surroundings {
   readonly isDone: boolean;
 }
 
-export function readMarkdown(text: string, isMarkdownFile: boolean, diagnostics: Diagnostics): Draft[] {
+export function readMarkdown(
+  text: string,
+  isMarkdownFile: boolean,
+  readAs: readonly Reading[],
+  diagnostics: Diagnostics,
+): Draft[] {
   const outline = outlineOf(text, diagnostics);
-  const isChecklist = outline.blocks.some(holdsCheckbox);
-  let { blocks } = outline;
-  if (!isChecklist) {
-    const table = markdownTable(outline, diagnostics);
-    if (table !== null) return readTable(table, diagnostics);
-    const headings = headingTasks(outline, diagnostics);
-    if (headings !== null) blocks = headings;
-    else if (!blocks.some((block) => block.kind === 'item')) blocks = lineTasks(outline, isMarkdownFile, diagnostics);
-    else if (blocks.some((block) => block.kind === 'heading' && block.level > 1))
-      diagnostics.note(0, 'list items are read as tasks and headings as their sections; write `## Task 1: ...` for the reverse');
+  if (diagnostics.problems.length > 0) return [];
+  const form = readAs.find((reading) => reading !== 'ordered' && reading !== 'unordered');
+  if (form === undefined && isOneTask(outline)) {
+    const reader = new RecordReader(diagnostics);
+    addFileTask(outline, 0, false, reader, diagnostics);
+    const other = outline.blocks.some(holdsCheckbox) ? 'checkboxes' : 'bullets or --read-as headings';
+    diagnostics.note(0, `the front matter has a title, so the file is one task; to read a list from it, use --read-as ${other}`);
+    return reader.finish();
   }
+  if (outline.frontMatter !== '') diagnostics.note(1, 'front matter is not read', outline.frontMatter.split('\n').length + 1);
+  const setsOrder = !readAs.includes('ordered') && !readAs.includes('unordered');
+  let isChecklist = form !== 'bullets' && form !== 'lines' && outline.blocks.some(holdsCheckbox);
+  let blocks = isChecklist && form !== 'checkboxes' ? taskSections(outline, form === 'headings', diagnostics) : null;
+  if (blocks === null && form === 'headings') isChecklist = false;
+  const table = isChecklist || (form ?? 'checkboxes') !== 'checkboxes' ? null : markdownTable(outline, diagnostics);
+  if (table !== null) {
+    const rows = readTable(table, diagnostics);
+    if (setsOrder) orderPhases(rows, phasesByLine(outline.blocks, outline.lines), diagnostics);
+    return rows;
+  }
+  blocks ??= isChecklist ? [...outline.blocks] : plainTasks(outline, form, isMarkdownFile, diagnostics);
   const placed = new ListReader(outline, isChecklist, diagnostics).read(blocks);
   if (placed.length === 0 && diagnostics.problems.length === 0)
     diagnostics.problem(1, 'the file has no task outside comments, code blocks and notes', EXAMPLE);
-  return applyNumbering(placed, isChecklist, diagnostics);
+  return applyNumbering(placed, { isChecklist, phases: phasesByLine(blocks, outline.lines), setsOrder }, diagnostics);
+}
+
+/** The blocks of a document without checkboxes, with each task as an item. */
+function plainTasks(outline: Outline, form: Reading | undefined, isMarkdownFile: boolean, diagnostics: Diagnostics): Block[] {
+  const { blocks } = outline;
+  const headings = form === 'bullets' || form === 'lines' ? null : headingTasks(outline, form === 'headings', diagnostics);
+  if (headings !== null) return headings;
+  const hasList = blocks.some((block) => block.kind === 'item');
+  if (form === 'headings' || (form === 'bullets' && !hasList)) {
+    diagnostics.problem(0, `the file has no ${form} that could be tasks`, `leave out --read-as ${form}`);
+    return [];
+  }
+  const lines = form === 'lines' || !hasList ? 'yes' : form === undefined ? areLinesTasks(outline) : 'no';
+  if (lines === 'yes') return lineTasks(outline, isMarkdownFile, diagnostics);
+  if (form === undefined && blocks.some((block) => block.kind === 'heading' && block.level > 1))
+    diagnostics.note(0, 'list items are read as tasks and headings as their sections; for the reverse, use --read-as headings');
+  else if (lines === 'perhaps')
+    diagnostics.note(0, 'list items are read as tasks, and the other lines are not; for the reverse, use --read-as lines');
+  return [...blocks];
 }
 
 function holdsCheckbox(block: Block): boolean {
@@ -61,6 +100,7 @@ class ListReader {
   /** Prose that reached a task, with its text. */
   readonly #used = new Map<Block, string>();
   #contextMax = CONTEXT_MAX;
+  #open = 0;
 
   constructor(outline: Outline, isChecklist: boolean, diagnostics: Diagnostics) {
     this.#outline = outline;
@@ -112,6 +152,7 @@ class ListReader {
   }
 
   #item(block: Block, above: Surroundings, parent: Draft | null): void {
+    if (this.#open > 2 * TASKS_MAX) return; // refused later, even if half of them turn out not to run
     const marks = marksOf(block.title);
     const nested = block.children.filter((child) => child.kind === 'item');
     const isLabel = this.#isChecklist ? marks.box === null : block.level === 0 && nested.length > 0 && /:\**$/.test(marks.title);
@@ -147,14 +188,26 @@ class ListReader {
     else if (state !== 'open' && this.#isChecklist) subtasks = candidates.filter(holdsOpenBox);
     const head = { number: block.line, text: marks.title, isCode: false };
     const body = this.#body(block, subtasks);
-    if (this.#isChecklist) this.#noteStrayBoxes(head, body);
-    const draft = readEntry(head, body, state, this.#diagnostics, block.level === 0);
+    if (this.#isChecklist && block.level === 0) this.#noteStrayBoxes(head, body);
+    const draft = readEntry(
+      head,
+      body,
+      state,
+      this.#diagnostics,
+      block.level === 0 ? 'item' : this.#isChecklist ? 'section' : 'text',
+    );
+    if (state === 'open') this.#open++;
     draft.parent = parent;
     draft.hasOwnWork ||= draft.fields.text !== '';
     if (state === 'open') draft.context = this.#context(above);
     if (block.number !== null && parent === null) draft.aliases.push(block.number);
     if (marks.isOptional) draft.fields.given = false;
-    this.#placed.push({ draft, section: above.heading?.line ?? 0, isNumbered: block.number !== null });
+    this.#placed.push({
+      draft,
+      section: above.heading?.line ?? 0,
+      isNumbered: block.number !== null,
+      isHeading: block.level > 0,
+    });
     const inner = { ...above, path: [...above.path, String(draft.fields.title).slice(0, 500)] };
     const isDone = above.isDone || (state !== 'open' && !this.#isChecklist);
     for (const child of subtasks) this.#item(child, { ...inner, isDone }, state === 'open' ? draft : null);
@@ -229,7 +282,8 @@ class ListReader {
     if (!this.#used.has(block)) return this.#diagnostics.note(block.line, 'not part of any open task; left out', block.end);
     for (let line = block.line; line <= block.end; line++) {
       const text = this.#lineAt(line);
-      if (/\[ \]/.test(text)) this.#diagnostics.note(line, 'a checkbox in a quote, table or code block is not a task');
+      if (/\[ \]/.test(block.kind === 'code' ? text : text.replace(/`[^`]*`/g, '')))
+        this.#diagnostics.note(line, 'a checkbox in a quote, table or code block is not a task');
       else if (block.kind !== 'code' && mentionsAttribute(text)) this.#diagnostics.note(line, UNREAD_ATTRIBUTE);
     }
   }

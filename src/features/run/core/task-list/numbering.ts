@@ -1,5 +1,6 @@
 /** The order that task numbers imply: Spec Kit (`T001 [P] ...`, in phases) and Kiro (`2.1 ...`, one after another). */
 import type { Diagnostics, Draft } from './draft.ts';
+import { orderInSequence, orderPhases, type Phase } from './phases.ts';
 
 /** A draft with its place in a Markdown document. */
 export interface Placed {
@@ -8,21 +9,39 @@ export interface Placed {
   readonly section: number;
   /** Whether it is an item of a numbered list. */
   readonly isNumbered: boolean;
+  readonly isHeading: boolean;
 }
 
 const SPEC_KIT = /^[*[]{0,2}(T\d{3,4}[a-z]?)\b/;
 const KIRO = /^\*{0,2}(\d{1,3}(?:\.\d{1,3})+|\d{1,3}(?=\.))\.?\*{0,2}\s/;
 const LABEL = /^\W{0,4}(?:(?:task|step|issue|ticket) #?(\d+(?:\.\d+)*)|(T-?\d+|[A-Z][A-Z0-9]+-\d+)\b|(\d+(?:\.\d+)*)[.):]\s)/i;
+const SEQUENCE = /^\W{0,6}(?:task|step|任务)[ -]?#?(?:\d|[A-Z]\d*\b)/i;
 
 const titleOf = (draft: Draft): string => String(draft.fields.title);
 const numberOf = (title: string): string | null => KIRO.exec(title)?.[1]!.replace(/\.0$/, '') ?? null;
+
+export function isSpecKit(title: string): boolean {
+  return SPEC_KIT.test(title);
+}
 
 /** Whether a nested item is numbered as a task of its own: `2.1` below `2.`, or `T005`. */
 export function isSubNumber(title: string, parentTitle: string): boolean {
   return SPEC_KIT.test(title) || (numberOf(title)?.startsWith(`${numberOf(parentTitle)}.`) ?? false);
 }
 
-export function applyNumbering(placed: readonly Placed[], isChecklist: boolean, diagnostics: Diagnostics): Draft[] {
+export interface Layout {
+  readonly isChecklist: boolean;
+  /** By line. */
+  readonly phases: ReadonlyMap<number, Phase>;
+  /** False if the user has chosen the order. */
+  readonly setsOrder: boolean;
+}
+
+export function applyNumbering(
+  placed: readonly Placed[],
+  { isChecklist, phases, setsOrder }: Layout,
+  diagnostics: Diagnostics,
+): Draft[] {
   const drafts = placed.map(({ draft }) => draft);
   for (const draft of drafts) {
     const label = numberOf(titleOf(draft)) ?? LABEL.exec(titleOf(draft))?.slice(1).find(Boolean);
@@ -32,17 +51,30 @@ export function applyNumbering(placed: readonly Placed[], isChecklist: boolean, 
   }
   const share = (pattern: RegExp): number => drafts.filter((draft) => pattern.test(titleOf(draft))).length / drafts.length;
   const statesOrder = drafts.some((draft) => draft.fields.needs !== undefined);
-  if (share(SPEC_KIT) >= 0.5) orderSpecKit(placed, diagnostics);
-  else if (isChecklist && drafts.length > 1 && share(KIRO) > 0.5) orderKiro(drafts, statesOrder, diagnostics);
-  else if (!statesOrder && drafts.every(({ dependsOn }) => dependsOn.length === 0)) {
-    if (placed.filter(({ draft, isNumbered }) => isNumbered && draft.state === 'open').length > 1)
-      diagnostics.note(0, 'numbered items run in parallel; to make one wait for item 1, add `(needs: 1)`');
+  const open = placed.filter(({ draft }) => draft.state === 'open');
+  const sequence = open.filter(({ draft, isHeading }) => isHeading && SEQUENCE.test(titleOf(draft)));
+  const hasSteps = isChecklist || sequence.some(({ draft }) => /^\W{0,8}step 1\b/im.test(String(draft.fields.text)));
+  let order: string | null = null;
+  if (share(SPEC_KIT) >= 0.5) order = orderSpecKit(placed, diagnostics);
+  else if (isChecklist && drafts.length > 1 && share(KIRO) > 0.5) order = orderKiro(drafts, statesOrder, diagnostics);
+  else if (hasSteps && !statesOrder && sequence.length > 1) {
+    orderInSequence(drafts);
+    order = 'numbered tasks with steps run one after another; use `needs` or --read-as unordered to set another order';
   }
+  if (!setsOrder) return drafts;
+  if (order !== null) diagnostics.note(0, order);
+  if (drafts.some(({ after }) => after.length > 0) || orderPhases(drafts, phases, diagnostics)) return drafts;
+  const isNumbered = sequence.length > 1 || open.filter((one) => one.isNumbered).length > 1;
+  if (order === null && isNumbered && !statesOrder && drafts.every(({ dependsOn }) => dependsOn.length === 0))
+    diagnostics.note(
+      0,
+      'numbered items run in parallel; to make one wait for item 1, add `(needs: 1)`, or use --read-as ordered',
+    );
   return drafts;
 }
 
-/** Each task waits for those before it. Neighbours under one heading that are marked `[P]` do not wait for each other. */
-function orderSpecKit(placed: readonly Placed[], diagnostics: Diagnostics): void {
+/** Each task waits for those before it. Neighbours under one heading that are marked `[P]` do not wait for each other. Returns a note. */
+function orderSpecKit(placed: readonly Placed[], diagnostics: Diagnostics): string {
   const phases = new Set(placed.filter(({ draft }) => SPEC_KIT.test(titleOf(draft))).map(({ section }) => section));
   const parents = new Set(placed.map(({ draft }) => draft.parent));
   let previous: Draft[] = [];
@@ -63,10 +95,10 @@ function orderSpecKit(placed: readonly Placed[], diagnostics: Diagnostics): void
     draft.after = previous;
     current.push(draft);
   }
-  diagnostics.note(0, 'read as a Spec Kit list: tasks run in the order written, and neighbours marked [P] in parallel');
+  return 'read as a Spec Kit list: tasks run in the order written, and neighbours marked [P] in parallel';
 }
 
-function orderKiro(drafts: readonly Draft[], statesOrder: boolean, diagnostics: Diagnostics): void {
+function orderKiro(drafts: readonly Draft[], statesOrder: boolean, diagnostics: Diagnostics): string {
   // Sub-tasks are nested in some files and follow their parent at the same level in others.
   const byNumber = new Map<string, Draft>();
   const children = new Map<Draft, Draft[]>();
@@ -81,19 +113,19 @@ function orderKiro(drafts: readonly Draft[], statesOrder: boolean, diagnostics: 
     children.get(parent)!.push(draft);
   }
   for (const [parent, own] of children) {
-    const hasSteps =
+    const hasOwnSteps =
       String(parent.fields.text)
         .replace(/^.*Requirements:.*$/gm, '')
         .trim() !== '';
     if (parent.fields.checks !== undefined || parent.fields.repairs !== undefined) continue; // stays a task, after its sub-tasks
     parent.hasOwnWork = false;
-    if (!hasSteps && own.some((child) => child.fields.given !== false)) continue;
+    if (!hasOwnSteps && own.some((child) => child.fields.given !== false)) continue;
     // Its own steps come first: the sub-tasks, mostly tests, build on them.
     for (const child of own) child.parent = parent.parent;
     parent.fields.text = `${String(parent.fields.text)}\n\nSeparate tasks follow for: ${own.map(titleOf).join('; ')}`.trim();
     children.delete(parent);
   }
-  if (statesOrder) return diagnostics.note(0, 'the file uses `needs`, so task numbers do not set the order');
+  if (statesOrder) return 'the file uses `needs`, so task numbers do not set the order';
   let previous: Draft[] = [];
   for (const draft of drafts) {
     if (draft.state !== 'open' || children.has(draft)) continue;
@@ -105,5 +137,5 @@ function orderKiro(drafts: readonly Draft[], statesOrder: boolean, diagnostics: 
     draft.after = previous;
     if (draft.fields.given !== false) previous = [draft];
   }
-  diagnostics.note(0, 'read as a Kiro list: numbered tasks run one after another; use `needs` to set another order');
+  return 'read as a Kiro list: numbered tasks run one after another; use `needs` to set another order';
 }

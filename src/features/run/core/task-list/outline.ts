@@ -3,7 +3,7 @@
  * as it was written. Where CommonMark would hide a checklist (indented too far, directly below an HTML tag), it is recovered.
  */
 import { type Node, Parser } from 'commonmark';
-import { DEPTH_MAX, type Diagnostics } from './draft.ts';
+import { DEPTH_MAX, type Diagnostics, NESTING_MAX, RECORDS_MAX } from './draft.ts';
 
 export interface Block {
   readonly kind: 'heading' | 'item' | 'text' | 'code';
@@ -26,24 +26,45 @@ export interface Outline {
   readonly blocks: readonly Block[];
   /** Numbers of the lines in fenced code. */
   readonly code: ReadonlySet<number>;
+  /** The YAML between the `---` lines at the start, on the lines that it has in the file; '' if there is none. */
+  readonly frontMatter: string;
 }
 
+const LINES_MAX = 2 * RECORDS_MAX;
 const CHECKLIST_LINE = /^[ \t]*(?:[-*+]|\d{1,9}[.)])[ \t]+\[.?\]/;
+const ITEM_START = /^[ \t]*(?=(?:[-*+]|\d{1,9}[.)])[ \t])/;
 /** The parser's time grows with the square of the nesting depth. */
 const TOO_DEEP = /^(?:[ \t]{0,8}(?:>|[-*+][ \t]|\d{1,9}[.)][ \t])){100}/;
 /** Without the tab, and without the joiner and tags of emoji. */
 const INVISIBLE = /(?!\t|\u200d|[\u{e0020}-\u{e007f}])[\p{Cc}\p{Cf}\u2028\u2029]/gu;
 
 export function outlineOf(text: string, diagnostics: Diagnostics): Outline {
-  const source = withoutFrontMatter(text, diagnostics).split('\n').map(withVisibleStart);
-  const deep = source.findIndex((line) => TOO_DEEP.test(line));
-  if (deep >= 0) {
-    diagnostics.problem(deep + 1, 'lists or quotes are nested 100 levels deep', 'flatten them');
-    return { lines: [], blocks: [], code: new Set() };
-  }
+  const { frontMatter, body } = splitFrontMatter(text);
+  const refused = (line: number, what: string, todo: string): Outline => {
+    diagnostics.problem(line, what, todo);
+    return { lines: [], blocks: [], code: new Set(), frontMatter };
+  };
+  const given = body.split('\n');
+  if (given.length > LINES_MAX) return refused(0, `the file has more than ${LINES_MAX} lines`, 'split it into several runs');
+  const source = given.map(withVisibleStart);
+  const deep = deepLine(source, ITEM_START);
+  if (deep > 0) return refused(deep, `lists or quotes are nested ${NESTING_MAX} levels deep`, 'flatten them');
+  lengthenOuterFences(source);
   const code = /```|~~~/.test(text) ? fencedLines(source) : new Set<number>();
   const lines = withoutComments(source, code, diagnostics).map((line, i) => (code.has(i + 1) ? line : withStandardMarker(line)));
-  return { lines, blocks: parse(lines, 0, 0), code };
+  return { lines, blocks: parse(lines, 0, 0), code, frontMatter };
+}
+
+/** The first line that is nested too deeply, by its markers or below ever less indented lines; 0 if none is. */
+export function deepLine(lines: readonly string[], indentation: RegExp): number {
+  const indents: number[] = [];
+  const isDeep = (line: string): boolean => {
+    const indent = indentation.exec(line)?.[0].length;
+    if (indent === undefined) return TOO_DEEP.test(line);
+    while ((indents.at(-1) ?? -1) >= indent) indents.pop();
+    return indents.push(indent) > NESTING_MAX || TOO_DEEP.test(line.slice(indent));
+  };
+  return lines.findIndex(isDeep) + 1;
 }
 
 export function indentOf(line: string): number {
@@ -59,17 +80,38 @@ export function outdent(lines: readonly string[]): string {
     .trim();
 }
 
-function withoutFrontMatter(text: string, diagnostics: Diagnostics): string {
-  const end = /^---[ \t]*\n[\w-]+:/.test(text) ? text.indexOf('\n---', 3) : -1;
+/** In `body`, the lines of the front matter are blank. */
+export function splitFrontMatter(text: string): { frontMatter: string; body: string } {
+  const start = /^\n{0,8}---[ \t]*\n(?=(?:#.*\n|\n){0,8}[\w-]+:)/.exec(text)?.[0].length ?? 0;
+  const end = start > 0 ? text.indexOf('\n---', start) : -1;
   const lines = text.slice(0, end + 4).split('\n');
-  if (end < 0 || lines.some((line) => CHECKLIST_LINE.test(line))) return text;
-  diagnostics.note(1, 'front matter is not read', lines.length);
-  return '\n'.repeat(lines.length - 1) + text.slice(end + 4);
+  if (end < 0 || lines.some((line) => CHECKLIST_LINE.test(line) && !line.startsWith(' '))) return { frontMatter: '', body: text };
+  return { frontMatter: text.slice(0, end).replace(/---[ \t]*/, ''), body: '\n'.repeat(lines.length - 1) + text.slice(end + 4) };
 }
 
 function documentOf(lines: readonly string[]): Node {
   // Only blocks are needed. Inline parsing takes most of the time, and quadratic time on some texts.
   return Object.assign(new Parser(), { processInlines: () => {} }).parse(lines.join('\n'));
+}
+
+/** A plan that quotes a Markdown file often nests fences of one length, which CommonMark would end at the first inner one. */
+function lengthenOuterFences(lines: string[]): void {
+  let [start, depth, isNested] = [0, 0, false];
+  const isIntroduced = (i: number): boolean =>
+    /^$|:\**$/.test(lines[i - 1]!.trim().slice(-3)) && (lines[i + 1] ?? '').trim() !== '';
+  let longer = ''; // a fence that is long enough already
+  lines.forEach((line, i) => {
+    const long = /^[ \t]{0,40}(`{4,20}|~{3,20})/.exec(line)?.[1];
+    if (long !== undefined && depth === 0) longer = longer === '' ? long : long.startsWith(longer) ? '' : longer;
+    if (longer !== '') return;
+    const info = /^[ \t]{0,40}```([^`]*)$/.exec(line)?.[1]!.trim();
+    if (info === undefined) return;
+    if (depth === 0) [start, depth, isNested] = [i, 1, false];
+    else if (/```\s*(?:markdown|md)\s*$/.test(lines[start]!) && (info !== '' || (depth === 1 && isIntroduced(i))))
+      [depth, isNested] = [depth + 1, true];
+    else if (info === '') depth--;
+    if (depth === 0 && isNested) for (const at of [start, i]) lines[at] = lines[at]!.replace('```', '````');
+  });
 }
 
 function fencedLines(lines: readonly string[]): Set<number> {

@@ -1,15 +1,14 @@
 /** Documents whose tasks are headings or plain lines. Both are rewritten as list items, so that one reader handles every form. */
 import { type Diagnostics, EXAMPLE } from './draft.ts';
 import { hasOpenAttributes } from './attributes.ts';
-import { hasAttributes } from './entry.ts';
+import { hasAttributes, WRAP_COLUMN_MIN } from './entry.ts';
 import { marksOf, sectionKind } from './markers.ts';
 import { type Block, indentOf, type Outline } from './outline.ts';
 
 const TASK_LABEL = /^\W{0,4}(?:(?:task|step|issue|ticket) #?\d|T-?\d+\b)/i;
-const WRAP_COLUMN_MIN = 60; // a shorter line was not wrapped by an editor
 
 /** The blocks with each task heading and its section as one item, or null when the headings are not the tasks. */
-export function headingTasks({ blocks, lines }: Outline, diagnostics: Diagnostics): Block[] | null {
+export function headingTasks({ blocks, lines }: Outline, isForced: boolean, diagnostics: Diagnostics): Block[] | null {
   const headings = blocks.filter((block) => block.kind === 'heading');
   const marked = headings.filter(({ title }) => TASK_LABEL.test(title) || hasAttributes(title) || marksOf(title).box !== null);
   const named = headings.filter(({ title }) => title !== '' && sectionKind(title) === null);
@@ -33,7 +32,7 @@ export function headingTasks({ blocks, lines }: Outline, diagnostics: Diagnostic
     }
   }
   const hasList = blocks.some((block) => block.kind === 'item');
-  if (marked.length === 0) {
+  if (marked.length === 0 && !isForced) {
     const isDescribed = ([first]: Block[]): boolean =>
       first?.kind !== 'item' && !/:\W*$/.test(lines[(first?.end ?? 0) - 1] ?? '');
     const hasItemAttributes = blocks.some((block) => block.kind === 'item' && hasAttributes(block.title));
@@ -43,7 +42,7 @@ export function headingTasks({ blocks, lines }: Outline, diagnostics: Diagnostic
     for (const heading of chosen)
       diagnostics.note(
         heading.line,
-        'headings are read as tasks, with their sections as text; write `- [ ]` items to override this',
+        'headings are read as tasks, with their sections as text; write `- [ ]` items or use --read-as bullets to override this',
       );
   }
   // Beside task headings a list is never a task.
@@ -63,17 +62,39 @@ function taskLevel(blocks: readonly Block[], named: readonly Block[]): number {
   return named.at(-1)?.level ?? 0;
 }
 
+/** Whether the lines of a document that has both lines and lists seem to be its tasks, `perhaps` are, or only introduce the lists. */
+export function areLinesTasks({ blocks, lines }: Outline): 'yes' | 'perhaps' | 'no' {
+  const items = blocks.filter(({ kind }) => kind === 'item');
+  const plain = blocks.flatMap(({ kind, line, end }) => {
+    const own = lines.slice(line - 1, end);
+    // CommonMark joins a line directly below a list to its last item.
+    return kind === 'text' ? own : kind === 'item' ? own.slice(1).filter((text) => /^\p{Lu}/u.test(text)) : [];
+  });
+  const isWrapped = (i: number): boolean => (plain[i - 1]?.length ?? 0) >= WRAP_COLUMN_MIN && /^\p{Ll}/u.test(plain[i] ?? '');
+  const entries = plain.filter(
+    (text, i) => /^\p{L}/u.test(text) && !/:\W{0,2}$/.test(text.slice(-3)) && !isWrapped(i) && !isWrapped(i + 1),
+  );
+  if (entries.length < 3 || items.some(({ title }) => hasAttributes(title))) return 'no';
+  const bare = entries.filter((text) => !/[.!?]$/.test(text.trimEnd())).length;
+  const words = items.filter(({ title }) => title.split(/\s+/, 2).length === 1).length;
+  const hasTaskList = blocks.some(
+    (block) => block.kind !== 'item' && block.level !== 1 && sectionKind(lines[block.end - 1]!.slice(0, 100)) === 'tasks',
+  );
+  return !hasTaskList && (words * 2 > items.length || bare > Math.max(2, items.length)) ? 'yes' : 'perhaps';
+}
+
 /** Several short lines that are not sentences. */
 function isLineList(section: readonly Block[], lines: readonly string[]): boolean {
   const own = section.flatMap((block) => lines.slice(block.line - 1, block.end));
   return own.length > 1 && section.every((block) => block.kind === 'text') && own.every((line) => !/[.:]\s*$/.test(line));
 }
 
-/** The blocks with every line of text as an item. Indented lines and code belong to the line above. */
+/** The blocks with every line of text as an item. Indented lines, lists and code belong to the line above. */
 export function lineTasks({ blocks, lines }: Outline, isMarkdownFile: boolean, diagnostics: Diagnostics): Block[] {
   const result: Block[] = [];
+  let lastBullet: Block | undefined;
   for (const block of blocks) {
-    if (block.kind !== 'text') {
+    if (block.kind !== 'text' && block.kind !== 'item') {
       const last = result.at(-1);
       if (block.kind === 'code' && last?.kind === 'item') last.end = block.end;
       else result.push(block);
@@ -83,6 +104,15 @@ export function lineTasks({ blocks, lines }: Outline, isMarkdownFile: boolean, d
       const text = lines[line - 1]!;
       if (text.trim() === '') continue;
       const last = result.at(-1);
+      if (block.kind === 'item' && (line === block.line || /^\s/.test(text))) {
+        // A list belongs to the line that introduces it.
+        if (last === undefined || last.kind === 'heading' || last.kind === 'code' || last === lastBullet) {
+          result.push((lastBullet = block));
+          break;
+        }
+        result[result.length - 1] = { ...last, kind: 'item', end: line };
+        continue;
+      }
       const above = lines[line - 2] ?? '';
       const isWrapped = above.length >= WRAP_COLUMN_MIN && /^\p{Ll}/u.test(text) && /^\p{Lu}/u.test(last?.title ?? '');
       const isIndented = last !== undefined && indentOf(text) > indentOf(lines[last.line - 1]!) + 1;
@@ -92,13 +122,18 @@ export function lineTasks({ blocks, lines }: Outline, isMarkdownFile: boolean, d
         last.end = line;
       } else {
         const kind = /:\s*$|^\s*(?:>|<\/?\w+>\s*$|\/\/)/.test(text) ? 'text' : 'item';
-        result.push({ ...block, kind, line, end: line, title: text.trim(), children: [] });
+        result.push({ ...block, kind, line, end: line, title: text.trim(), number: null, children: [] });
       }
     }
   }
   const items = result.filter((block) => block.kind === 'item');
   if (isMarkdownFile && items.length === 1 && /[.!?]$/.test(lines[items[0]!.end - 1]!.trim()) && !hasAttributes(items[0]!.title))
     diagnostics.problem(items[0]!.line, 'the file has one sentence and no list', `${EXAMPLE}, or give one task with -m`);
+  else if (blocks.some(({ kind }) => kind === 'item'))
+    diagnostics.note(
+      0,
+      'each line is read as a task, and a list as the text of the line above it; for the reverse, use --read-as bullets',
+    );
   else if (items.length > 1) diagnostics.note(0, 'the file has no list, so each line is read as a task');
   return result;
 }

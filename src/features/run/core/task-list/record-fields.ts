@@ -8,7 +8,7 @@ const NAMES = {
   url: 'htmlurl weburl url',
   dependsOn: 'dependencies dependson deps blockedby blockedbydependencies inwardissuelinkblocks after predecessors',
   blocks: 'blocks blocking blockingdependencies outwardissuelinkblocks',
-  parent: 'parentkey parent parentid parentissue parenttask customfieldepiclink epiclink',
+  parent: 'parentkey parent parentid parentissue parenttask parenttaskid customfieldepiclink epiclink',
   subtasks: 'subtasks children',
   subIssues: 'subissues',
   status: 'statuscategory status state',

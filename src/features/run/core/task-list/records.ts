@@ -12,6 +12,7 @@ import {
   newDraft,
   type Reference,
   type State,
+  TASKS_MAX,
 } from './draft.ts';
 import { readMessage } from './entry.ts';
 import { type Meaning, meaningOf, normalised } from './record-fields.ts';
@@ -36,7 +37,7 @@ const GUARDED: readonly string[] = [
   'capabilities',
 ];
 const UNUSED_SHOWN = 30;
-const PARENT_TEXT_MAX = 8_000;
+const PARENT_TEXT_MAX = 16_000;
 
 /** Collects the records of one list. Parents are linked at the end, because they may come after their sub-tasks. */
 export class RecordReader {
@@ -47,17 +48,28 @@ export class RecordReader {
   readonly #links: (readonly [Draft | string, Draft | string])[] = [];
   readonly #epics = new Set<Draft>();
 
-  constructor(diagnostics: Diagnostics) {
+  /** For a list of sub-tasks, the lines of its entries. */
+  readonly #entryLines: ReadonlyMap<unknown, readonly number[]>;
+  #open = 0;
+
+  constructor(diagnostics: Diagnostics, entryLines: ReadonlyMap<unknown, readonly number[]> = new Map()) {
     this.#diagnostics = diagnostics;
+    this.#entryLines = entryLines;
   }
 
-  addValue(value: unknown, line: number): void {
-    if (typeof value === 'string') this.#drafts.push(readMessage(value.trim(), line, this.#diagnostics));
-    else if (isRecord(value)) this.addFields(fieldsOf(value), line);
-    else {
-      const shown = Array.isArray(value) ? 'a list' : String(value);
-      this.#diagnostics.problem(line, `a task is ${shown}`, 'write text, or keys such as `title:`');
-    }
+  /** Whether the list will be refused for its length, so that reading on would only take time. */
+  get isFull(): boolean {
+    return this.#open > TASKS_MAX;
+  }
+
+  /** Returns null for a value that is no task. */
+  addValue(value: unknown, line: number): Draft | null {
+    if (this.isFull) return null;
+    if (typeof value === 'string') return this.#add(readMessage(value.trim(), line, this.#diagnostics));
+    if (isRecord(value)) return this.addFields(fieldsOf(value), line);
+    const shown = Array.isArray(value) ? 'a list' : String(value);
+    this.#diagnostics.problem(line, `a task is ${shown}`, 'write text, or keys such as `title:`');
+    return null;
   }
 
   addFields(given: readonly Field[], line: number, parent: Draft | null = null, depth = 0): Draft {
@@ -84,7 +96,6 @@ export class RecordReader {
     if (prefix !== null && /^\d+$/.test(scalarText(fields.id))) fields.id = `${prefix}${scalarText(fields.id)}`;
 
     const draft = newDraft(line, fields);
-    this.#drafts.push(draft);
     for (const id of ids.slice(1)) draft.aliases.push(scalarText(id));
     for (const [, value] of of('dependsOn')) this.#addDependencies(draft, value);
     for (const [, value] of of('blocks')) for (const one of referencesOf(value)) draft.blocks.push(one);
@@ -92,6 +103,7 @@ export class RecordReader {
     for (const [, value] of of('subIssues')) for (const { name } of referencesOf(value)) this.#links.push([name, draft]);
     if (of('type').some(([, value]) => nameOf(value).toLowerCase() === 'epic')) this.#epics.add(draft);
     draft.state = parent === null || parent.state === 'open' ? this.#stateOf(of, draft) : parent.state;
+    this.#add(draft);
     if (parent !== null) this.#links.push([draft, parent]);
 
     const prose = [fields.title, fields.text].filter((value) => typeof value === 'string').join('\n');
@@ -137,6 +149,12 @@ export class RecordReader {
     return this.#drafts;
   }
 
+  #add(draft: Draft): Draft {
+    this.#drafts.push(draft);
+    if (draft.state === 'open') this.#open++;
+    return draft;
+  }
+
   #adopt(child: Draft, parent: Draft): void {
     const text = scalarText(parent.fields.text).trim();
     const fits = text.length <= PARENT_TEXT_MAX;
@@ -178,21 +196,33 @@ export class RecordReader {
     // In a table the column only repeats what the sub-tasks' own rows say.
     if (!Array.isArray(value)) return this.skip(name);
     const siblings: Draft[] = [];
-    for (const one of value as unknown[]) {
-      if (isRecord(one)) siblings.push(this.addFields(fieldsOf(one), parent.line, parent, depth + 1));
+    for (const [i, one] of (value as unknown[]).entries()) {
+      if (this.isFull) return;
+      const line = this.#entryLines.get(value)?.[i] ?? parent.line;
+      if (isRecord(one)) siblings.push(this.addFields(fieldsOf(one), line, parent, depth + 1));
       else {
-        const step = readMessage(scalarText(one).trim(), parent.line, this.#diagnostics);
+        const step = readMessage(scalarText(one).trim(), line, this.#diagnostics);
         step.state = parent.state;
-        this.#drafts.push(step);
-        this.#links.push([step, parent]);
+        this.#links.push([this.#add(step), parent]);
       }
     }
+    this.#renumber(parent, siblings);
     const ids = new Set(siblings.map((draft) => draft.fields.id));
     for (const { dependsOn } of siblings)
       dependsOn.forEach((reference, i) => {
         const sibling = `${scalarText(parent.fields.id)}.${reference.name}`;
         if (ids.has(sibling)) dependsOn[i] = { ...reference, name: sibling };
       });
+  }
+
+  /** Some versions of Task Master gave every sub-task the same id. Their positions tell them apart. */
+  #renumber(parent: Draft, siblings: readonly Draft[]): void {
+    const prefix = `${scalarText(parent.fields.id)}.`;
+    const id = scalarText(siblings[0]?.fields.id);
+    if (siblings.length < 2 || !id.startsWith(prefix) || siblings.some(({ fields }) => fields.id !== id)) return;
+    siblings.forEach(({ fields }, i) => (fields.id = `${prefix}${i + 1}`));
+    if (parent.state === 'open')
+      this.#diagnostics.note(parent.line, `all its sub-tasks have the id \`${clip(id)}\`, so they are numbered by position`);
   }
 
   #stateOf(of: (meaning: Meaning) => Field[], draft: Draft): State {
@@ -216,10 +246,12 @@ export class RecordReader {
   }
 }
 
-/** Jira's API keeps everything but the key in `fields`. */
+/** Jira's API keeps everything but the key in `fields`. Ralph sets `passes` when a story is done. */
 function fieldsOf(record: Record<string, unknown>): Field[] {
   return Object.entries(record).flatMap(([name, value]): Field[] =>
-    name === 'fields' && isRecord(value) ? Object.entries(value) : [[name, value]],
+    name === 'fields' && isRecord(value)
+      ? Object.entries(value)
+      : [[name === 'passes' && typeof value === 'boolean' ? 'done' : name, value]],
   );
 }
 

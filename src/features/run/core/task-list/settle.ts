@@ -27,14 +27,16 @@ export function settle(
   if (done > 0) diagnostics.note(0, done === drafts.length ? `all ${done} tasks are done` : `${done} done, left out`);
   for (const { state, line } of drafts) if (state === 'cancelled') diagnostics.note(line, 'cancelled; left out');
   // Inherited claims stay relative to the directory of the task that states them.
-  const claimants = new Map(open.map((draft) => [draft, lineage(draft).find(({ fields }) => fields.claims !== undefined) ?? draft]));
+  const claimants = new Map(
+    open.map((draft) => [draft, lineage(draft).find(({ fields }) => fields.claims !== undefined) ?? draft]),
+  );
   for (const draft of open)
     for (const above of lineage(draft).slice(1)) for (const key of INHERITED) draft.fields[key] ??= above.fields[key];
   const placeOf = (draft: Draft): string => ((draft.fields.directory ?? '') === '' ? directory : directoryOf(draft, diagnostics));
   const ids = assignIds(drafts, reserved, diagnostics);
   const resolved = resolveNeeds(drafts, ids, outside, diagnostics);
   return [...resolved].map(([draft, needs]) => {
- const place = { directory: placeOf(draft), claimsFrom: placeOf(claimants.get(draft)!) };
- return specOf(draft, { id: ids.get(draft)!, needs, ...place }, diagnostics);
-});
+    const place = { directory: placeOf(draft), claimsFrom: placeOf(claimants.get(draft)!) };
+    return specOf(draft, { id: ids.get(draft)!, needs, ...place }, diagnostics);
+  });
 }

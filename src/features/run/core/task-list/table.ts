@@ -35,6 +35,7 @@ export function readTable(all: readonly Row[], diagnostics: Diagnostics): Draft[
   for (const { line } of rows.slice(0, at)) diagnostics.note(line, 'above the header row; left out');
   const reader = new RecordReader(diagnostics);
   for (const { line, cells } of rows.slice(at + 1)) {
+    if (reader.isFull) break;
     if (cells.every((cell, i) => cell.trim() === (header[i] ?? ''))) {
       diagnostics.note(line, 'repeats the header row; left out');
       continue;

@@ -8,10 +8,28 @@
  */
 import type { work } from '../../../../contracts/index.ts';
 import { readJson, readJsonLines, readYaml } from './documents.ts';
-import { clip, Diagnostics, type Draft, EXAMPLE, type Fields, newDraft, type ReadOptions, type TaskProblem, withoutEscapes } from './draft.ts';
+import {
+  clip,
+  Diagnostics,
+  type Draft,
+  EXAMPLE,
+  type Fields,
+  newDraft,
+  type Reading,
+  READINGS,
+  type ReadOptions,
+  type TaskProblem,
+  withoutEscapes,
+} from './draft.ts';
 import { readMessage } from './entry.ts';
+import { addFileTask, hasTitle } from './front-matter.ts';
+import { lineAt } from './json-text.ts';
 import { readMarkdown } from './markdown.ts';
+import { outlineOf, splitFrontMatter } from './outline.ts';
+import { orderInSequence } from './phases.ts';
+import { RecordReader } from './records.ts';
 import { settle } from './settle.ts';
+import { stateNamed } from './status.ts';
 import { isHeader, readTable, type Row } from './table.ts';
 
 export type { TaskProblem };
@@ -31,6 +49,8 @@ const FILE_MAX = 4 * 1024 * 1024;
 const EXPORT_MAX = 32 * 1024 * 1024;
 const DELIMITERS = [',', ';', '\t', '|'];
 const HEADER_LINES_MAX = 20;
+const FORMS: readonly Reading[] = ['checkboxes', 'headings', 'bullets', 'lines'];
+const ORDERS: readonly Reading[] = ['ordered', 'unordered'];
 
 const EXTENSIONS: ReadonlyMap<string, Format> = new Map([
   ['md', 'markdown'],
@@ -48,24 +68,105 @@ const EXTENSIONS: ReadonlyMap<string, Format> = new Map([
  * The format follows the extension of `fileName`; without a known one, what the text looks like. Never throws. The tasks may need those
  * in `otherIds`, which do not change their own ids.
  */
-export function parseTasks(text: string, fileName: string, readCsv?: CsvReader, otherIds: readonly string[] = [], options: ReadOptions = {}): ParsedTasks {
+export function parseTasks(
+  text: string,
+  fileName: string,
+  readCsv?: CsvReader,
+  otherIds: readonly string[] = [],
+  options: ReadOptions = {},
+): ParsedTasks {
   const diagnostics = new Diagnostics();
-  const clean = unfenced(withoutEscapes(text.replace(/^\uFEFF+/, '').replace(/\r{1,2}\n|\r/g, '\n')));
+  const tooLong = (max: number): ParsedTasks =>
+    refused(0, `the file has ${text.length} characters, more than ${max}`, 'split it into several runs');
+  if (text.length > EXPORT_MAX) return tooLong(EXPORT_MAX);
+  const clean = unfenced(cleaned(text));
   const format = formatOf(clean, fileName);
-  const max = format === 'json' || format === 'jsonl' || format === 'csv' ? EXPORT_MAX : FILE_MAX;
-  if (text.length > max)
-    diagnostics.problem(0, `the file has ${text.length} characters, more than ${max}`, 'split it into several runs');
-  else if (clean.trim() === '') diagnostics.problem(1, 'the file is empty', EXAMPLE);
-  if (diagnostics.problems.length > 0) return { ok: false, problems: diagnostics.problems };
+  if (text.length > FILE_MAX && format !== 'json' && format !== 'jsonl' && format !== 'csv') return tooLong(FILE_MAX);
+  if (clean.trim() === '') return refused(1, 'the file is empty', EXAMPLE);
+  const forms = FORMS.filter((form) => options.readAs?.includes(form));
+  if (forms.length > 0 && format !== 'markdown' && format !== 'text')
+    return refused(0, `--read-as ${forms[0]} applies only to Markdown and plain text`, 'leave it out');
+  return settled(() => read(clean, format, readCsv, options.readAs ?? [], diagnostics), otherIds, options, diagnostics);
+}
+
+/** A Markdown file of a folder. One among the completed tasks is done, whatever its status. */
+export interface FolderFile {
+  readonly name: string;
+  readonly text: string;
+  readonly isCompleted: boolean;
+}
+
+/** A folder with one task in each file, as Backlog.md keeps it. */
+export function parseFolder(
+  files: readonly FolderFile[],
+  otherIds: readonly string[] = [],
+  options: ReadOptions = {},
+): ParsedTasks {
+  const form = FORMS.find((one) => options.readAs?.includes(one));
+  if (form !== undefined)
+    return refused(0, `--read-as ${form} does not apply to a folder, whose files are one task each`, 'name one file');
+  const diagnostics = new Diagnostics();
+  const readAll = (): Draft[] => {
+    const reader = new RecordReader(diagnostics);
+    let offset = 0;
+    for (const { name, text, isCompleted } of files) {
+      if (reader.isFull) break;
+      diagnostics.sources.push({ name, offset });
+      const clean = cleaned(text);
+      // Backlog.md marks its sections with comments, which need no note. A fault in a finished task stops nothing.
+      const own = new Diagnostics();
+      const { frontMatter } = splitFrontMatter(clean);
+      const isDone = isCompleted || stateNamed(/^status:(.*)/m.exec(frontMatter)?.[1] ?? '') === 'done';
+      const outline = isDone ? { frontMatter, lines: [], blocks: [], code: new Set<number>() } : outlineOf(clean, own);
+      if (!isDone) for (const { line, what, todo } of own.problems) diagnostics.problem(offset + (line || 1), what, todo);
+      if (hasTitle(outline)) addFileTask(outline, offset, isDone, reader, isDone ? own : diagnostics);
+      else if (!isDone) diagnostics.note(offset + 1, 'no front matter with a `title`; left out');
+      offset += lineAt(clean, clean.length);
+    }
+    const drafts = reader.finish();
+    // A parent has criteria of its own, which remain when its sub-tasks are finished.
+    const groups = new Set(drafts.flatMap(({ state, parent }) => (state === 'open' ? parent : [])));
+    for (const draft of drafts) draft.hasOwnWork ||= !groups.has(draft);
+    const names = clip(files.map(({ name }) => name).join(', '));
+    if (drafts.length === 0 && diagnostics.problems.length === 0)
+      diagnostics.problem(
+        0,
+        'no Markdown file in the folder has front matter with a `title`',
+        `name a task file instead${names === '' ? '' : `; it has ${names}`}`,
+      );
+    return drafts;
+  };
+  return settled(readAll, otherIds, options, diagnostics);
+}
+
+function settled(
+  drafted: () => Draft[],
+  otherIds: readonly string[],
+  options: ReadOptions,
+  diagnostics: Diagnostics,
+): ParsedTasks {
+  const { readAs = [], directory } = options;
+  const unknown = readAs.find((one) => !READINGS.includes(one));
+  if (unknown !== undefined) return refused(0, `\`${clip(unknown)}\` is not a reading`, `use one of ${READINGS.join(', ')}`);
+  const rivals = [FORMS, ORDERS].map((kind) => kind.filter((one) => readAs.includes(one))).find(({ length }) => length > 1);
+  if (rivals !== undefined) return refused(0, `--read-as names both ${rivals[0]} and ${rivals[1]}`, 'keep one of them');
   try {
-    return resultOf(settle(read(clean, format, readCsv, diagnostics), otherIds, diagnostics, [], options.directory), diagnostics, 'line');
+    const drafts = drafted();
+    if (readAs.includes('ordered')) orderInSequence(drafts);
+    if (readAs.includes('unordered')) for (const draft of drafts) draft.after = [];
+    return resultOf(settle(drafts, otherIds, diagnostics, [], directory), diagnostics, 'line');
   } catch (error) {
     if (!(error instanceof RangeError)) throw error;
-    return {
-      ok: false,
-      problems: [{ line: 0, what: `the file is nested too deeply: ${clip(error.message)}`, todo: 'flatten it' }],
-    };
+    return refused(0, `the file is nested too deeply: ${clip(error.message)}`, 'flatten it');
   }
+}
+
+function refused(line: number, what: string, todo: string): ParsedTasks {
+  return { ok: false, problems: [{ line, what, todo }] };
+}
+
+function cleaned(text: string): string {
+  return withoutEscapes(text.replace(/^\uFEFF+/, '').replace(/\r{1,2}\n|\r/g, '\n'));
 }
 
 /** One task from the command line: `fix #12`, with the same attributes in parentheses as in a checklist. */
@@ -95,15 +196,21 @@ export function taskFromFields(fields: Fields, otherIds: readonly string[], dire
 }
 
 function resultOf(tasks: work.TaskSpec[], diagnostics: Diagnostics, unit: 'line' | 'message'): ParsedTasks {
-  const { problems } = diagnostics;
+  const problems = diagnostics.problems.map((problem) => ({ ...problem, ...diagnostics.locate(problem.line) }));
   return problems.length > 0 ? { ok: false, problems } : { ok: true, tasks, notes: diagnostics.notes(unit) };
 }
 
-function read(text: string, format: Format, readCsv: CsvReader | undefined, diagnostics: Diagnostics): Draft[] {
+function read(
+  text: string,
+  format: Format,
+  readCsv: CsvReader | undefined,
+  readAs: readonly Reading[],
+  diagnostics: Diagnostics,
+): Draft[] {
   if (format === 'yaml') return readYaml(text, diagnostics);
   if (format === 'json') return readJson(text, diagnostics);
   if (format === 'jsonl') return readJsonLines(text, diagnostics);
-  if (format !== 'csv') return readMarkdown(text, format === 'markdown', diagnostics);
+  if (format !== 'csv') return readMarkdown(text, format === 'markdown', readAs, diagnostics);
   const rows = readCsv?.(text, delimiterOf(text, HEADER_LINES_MAX) ?? ',');
   if (Array.isArray(rows)) return readTable(rows, diagnostics);
   const { line, what, todo } = rows ?? { line: 0, what: 'no CSV reader was given', todo: 'pass one to parseTasks' };

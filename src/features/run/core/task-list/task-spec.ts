@@ -40,7 +40,9 @@ export function specOf(draft: Draft, { id, needs, directory, claimsFrom }: Resol
     diagnostics.note(line, 'its text is too long to add the headings and introduction above it');
     context = '';
   }
-  text = [wholeTitle, context, text].filter((part) => part !== '').join('\n\n');
+  const lead = context === '' ? 0 : (draft.leadLength ?? 0);
+  const rest = lead === 0 ? text : text.slice(lead).replace(/^\n+/, '');
+  text = [wholeTitle, text.slice(0, lead), context, rest].filter((part) => part !== '').join('\n\n');
   if (text.length > TEXT_MAX)
     diagnostics.problem(line, `${name} has ${text.length} characters of text`, `keep it below ${TEXT_MAX}, or point to a file`);
   const claims = listOf(fields.claims, 'claims', line, diagnostics).map((claim) => claimFromTop(claim, claimsFrom));

@@ -21,7 +21,10 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
   if (file !== null) {
     const readAs = readingsOf(flags);
     if (!readAs.ok) return fail(surface, json, readAs.problem);
-    const added = await here.value.addTasks(run, file === '-' ? file : resolve(surface.cwd, file), { wait, readAs: readAs.value });
+    const added = await here.value.addTasks(run, file === '-' ? file : resolve(surface.cwd, file), {
+      wait,
+      readAs: readAs.value,
+    });
     if (!added.ok) return fail(surface, json, added.problem);
     const { tasks, skipped, notes } = added.value;
     emit(

@@ -1,0 +1,53 @@
+/** Markdown files that are one task each, as Backlog.md writes them: the front matter has the fields, and the body is the text. */
+import { readYamlRecord } from './documents.ts';
+import type { Diagnostics } from './draft.ts';
+import { marksOf } from './markers.ts';
+import type { Outline } from './outline.ts';
+import { phaseIn } from './phases.ts';
+import type { Field, RecordReader } from './records.ts';
+import { boxesIn, isStatedTask, isTaskHeading } from './task-sections.ts';
+
+/** Lists that the agent needs to see, though they set nothing. */
+const SHOWN = ['references', 'documentation'];
+
+export function hasTitle({ frontMatter }: Outline): boolean {
+  return /^title:[ \t]*\S/im.test(frontMatter);
+}
+
+/** A plan may have a title too. Its body then marks its tasks, and no tracker has given it an id and a status. */
+export function isOneTask(outline: Outline): boolean {
+  if (!hasTitle(outline)) return false;
+  const { frontMatter, blocks } = outline;
+  if (/^id:/m.test(frontMatter) && /^status:/m.test(frontMatter)) return true;
+  const marksTasks = blocks.some((block) => isTaskHeading(block) || (block.kind === 'heading' && phaseIn(block.title) !== null));
+  return (
+    !marksTasks && !boxesIn(blocks).some(isStatedTask) && !blocks.some((block) => block.kind !== 'text' && isStatedTask(block))
+  );
+}
+
+/** `offset`: how many lines of other files come before this one. */
+export function addFileTask(
+  outline: Outline,
+  offset: number,
+  isDone: boolean,
+  reader: RecordReader,
+  diagnostics: Diagnostics,
+): void {
+  // Backlog.md accepts `assignee: @name`, which YAML does not.
+  const source = outline.frontMatter.replace(/^((?:assignee|reporter):[ \t]*)\[?(@[^\]'\n]*)\]?$/gm, "$1'$2'");
+  const record = readYamlRecord(source, offset, diagnostics);
+  if (record === null) return;
+  const lists = SHOWN.flatMap((name) => {
+    const entries = [record[name]].flat().filter((entry) => typeof entry === 'string');
+    return entries.length === 0 ? [] : `## ${name[0]!.toUpperCase()}${name.slice(1)}\n\n- ${entries.join('\n- ')}`;
+  });
+  const body = outline.lines.join('\n').trim();
+  const fields: Field[] = Object.entries(record).filter(([name]) => !SHOWN.includes(name));
+  const steps = boxesIn(outline.blocks).map(({ title }) => marksOf(title).state);
+  const isTicked = record['status'] === undefined && steps.length > 0 && steps.every((state) => state === 'done');
+  const draft = reader.addFields([...fields, ['text', [body, ...lists].join('\n\n').trim()]], offset + 1);
+  if (isDone || isTicked) draft.state = 'done';
+  // Links keep the prefix `task` when a project changes its own.
+  const number = typeof record['id'] === 'string' ? /^[A-Za-z]+-([\d.]+)$/.exec(record['id'])?.[1] : undefined;
+  if (number !== undefined) draft.aliases.push(`task-${number}`, number);
+}

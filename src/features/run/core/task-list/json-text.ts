@@ -1,0 +1,135 @@
+/** What `JSON.parse` does not tell: the size of a text before it is parsed, the place of a syntax error, and the lines of entries. */
+import { isRecord, NESTING_MAX, type TaskProblem } from './draft.ts';
+
+/** Objects and arrays. Parsing more takes seconds. */
+const CONTAINERS_MAX = 1_000_000;
+const SCALAR = /-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?|true|false|null/y;
+
+/** Null if the text is small and flat enough to be parsed. */
+export function jsonExcess(text: string): TaskProblem | null {
+  let [depth, containers] = [0, 0];
+  for (let i = 0; i < text.length; i++) {
+    const char = text[i];
+    if (char === '"') i = stringEnd(text, i);
+    else if (char === '}' || char === ']') depth--;
+    else if (char !== '{' && char !== '[') continue;
+    else if (++depth > NESTING_MAX)
+      return { line: lineAt(text, i), what: `JSON is nested too deeply: more than ${NESTING_MAX} levels`, todo: 'flatten it' };
+    else if (++containers > CONTAINERS_MAX)
+      return { line: 0, what: `the file has more than ${CONTAINERS_MAX} objects and lists`, todo: 'split it into several runs' };
+  }
+  return null;
+}
+
+/** The first syntax error of a text that `JSON.parse` has refused. Its messages often have no position. */
+export function jsonError(text: string): TaskProblem {
+  const closers: string[] = [];
+  let expected: 'value' | 'key' | 'colon' | 'comma' = 'value';
+  let previous = 0; // where the last token starts
+  const error = (at: number, what: string, todo: string): TaskProblem => ({
+    line: lineAt(text, at),
+    what: `not valid JSON: ${what}`,
+    todo,
+  });
+  for (let i = 0; i < text.length; i++) {
+    const char = text[i]!;
+    if (' \t\n\r'.includes(char)) continue;
+    const start = i;
+    SCALAR.lastIndex = i;
+    if (char === closers.at(-1) && text[previous] === ',')
+      return error(previous, `a comma before \`${char}\``, 'remove the trailing comma');
+    if (char === closers.at(-1) && (expected === 'comma' || '[{'.includes(text[previous]!))) {
+      closers.pop();
+      expected = 'comma';
+    } else if (expected === 'comma' && char === ',' && closers.length > 0) expected = closers.at(-1) === '}' ? 'key' : 'value';
+    else if (expected === 'colon' && char === ':') expected = 'value';
+    else if (char === '"' && (expected === 'key' || expected === 'value')) {
+      i = stringEnd(text, i);
+      if (!isJson(text.slice(start, i + 1)))
+        return error(
+          start,
+          'a string is not closed, or has a line break, a tab or an unknown escape',
+          String.raw`close it, and write \n, \t and \\`,
+        );
+      expected = expected === 'key' ? 'colon' : 'comma';
+    } else if (expected === 'value' && (char === '[' || char === '{')) {
+      closers.push(char === '[' ? ']' : '}');
+      expected = char === '[' ? 'value' : 'key';
+    } else if (expected === 'value' && SCALAR.test(text)) [i, expected] = [SCALAR.lastIndex - 1, 'comma'];
+    else if (char === '/' || char === '#') return error(i, 'a comment', 'remove it; JSON allows no comments');
+    else {
+      const after = closers.length === 0 ? 'the end of the file' : `a comma or \`${closers.at(-1)}\``;
+      const wanted = { value: 'a value', key: 'a key in double quotes', colon: 'a colon', comma: after }[expected];
+      return error(
+        i,
+        `${nameOf(char)} where ${wanted} is expected`,
+        `fix the syntax on that line${expected === 'comma' ? ' or at the end of the line above' : ''}`,
+      );
+    }
+    previous = start;
+  }
+  return error(
+    previous,
+    'the text ends too early',
+    `complete it${closers.length === 0 ? '' : `, and close it with \`${closers.toReversed().join('')}\``}`,
+  );
+}
+
+/** For each array within `root`, which is parsed from `text`, the lines on which its entries begin. */
+export function entryLines(text: string, root: unknown): Map<unknown, number[]> {
+  const found = new Map<unknown, number[]>();
+  const open: { readonly value: unknown; readonly lines: number[] | null }[] = [];
+  let [line, keyStart, keyEnd, startsEntry] = [1, 0, 0, false];
+  for (let i = 0; i < text.length; i++) {
+    const char = text[i]!;
+    if (char === '\n') line++;
+    if (char <= ' ') continue;
+    const inner = open.at(-1);
+    if (startsEntry && char !== ']') inner?.lines?.push(line);
+    if (char === '"') [keyStart, keyEnd] = [i, (i = stringEnd(text, i))];
+    else if (char === '}' || char === ']') open.pop();
+    else if (char === '{' || char === '[') {
+      let value = inner === undefined ? root : undefined;
+      if (Array.isArray(inner?.value)) value = inner.value[(inner.lines?.length ?? 0) - 1];
+      else if (isRecord(inner?.value)) value = inner.value[text.slice(keyStart + 1, keyEnd)];
+      open.push({ value, lines: char === '[' ? [] : null });
+      if (char === '[' && Array.isArray(value) && value.length > 0) found.set(value, open.at(-1)!.lines!);
+    }
+    startsEntry = char === '[' || char === ',';
+  }
+  return found;
+}
+
+export function lineAt(text: string, offset: number): number {
+  let line = 1;
+  for (let at = text.indexOf('\n'); at >= 0 && at < offset; at = text.indexOf('\n', at + 1)) line++;
+  return line;
+}
+
+/** The offset of the closing quote, or the length of the text. */
+function stringEnd(text: string, start: number): number {
+  for (let at = text.indexOf('"', start + 1); at >= 0; at = text.indexOf('"', at + 1)) {
+    let before = at - 1;
+    while (text[before] === '\\') before--;
+    if ((at - before) % 2 === 1) return at;
+  }
+  return text.length;
+}
+
+function isJson(text: string): boolean {
+  try {
+    JSON.parse(text);
+    return true;
+  } catch {
+    return false;
+  }
+}
+
+function nameOf(char: string): string {
+  if (char === '\u00a0') return 'a no-break space';
+  if (/[“”„‘’]/.test(char)) return `the typographic quote ${char}`;
+  if (char === '`') return 'a backtick';
+  return /[!-~\p{L}]/u.test(char)
+    ? `\`${char}\``
+    : `the character U+${char.charCodeAt(0).toString(16).toUpperCase().padStart(4, '0')}`;
+}

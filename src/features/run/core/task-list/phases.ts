@@ -1,0 +1,105 @@
+/** The order that phases set: a task under "Phase 2" waits for those under "Phase 1". */
+import { type Diagnostics, type Draft, NEEDS_MAX } from './draft.ts';
+import { marksOf } from './markers.ts';
+import type { Block } from './outline.ts';
+
+/** `Phase 2.1` is [2, 1], and so is `Week 1` within `Phase 2`. */
+export type Phase = readonly number[];
+
+const NUMBER_WORDS = 'zero one two three four five six seven eight nine ten'.split(' ');
+const ROMAN = 'I II III IV V VI VII VIII IX X XI XII'.split(' ');
+const PHASE = new RegExp(
+  String.raw`^[^\p{L}]{0,12}(?:(?:phase|fase|stage|milestone|sprint|wave|iteration|week|阶段)[ #-]{0,2}(?:(\d{1,4}(?:\.\d{1,3}){0,3})([a-z])?|(?<=[ #-])(${[...NUMBER_WORDS, ...ROMAN].join('|')}|[a-h]))(?![\p{L}\d])|第 ?(\d{1,3}|[一二三四五六七八九十]) ?阶段)`,
+  'iu',
+);
+/** In a sentence or a task title, "Phase 2" names a phase only if it stands apart. */
+const SEPARATED = /^[*_]{0,2}\s{0,3}(?:$|[:：.(–—-])/;
+
+/** The phase that a heading or label names, or null. */
+export function phaseIn(title: string, mustStandApart = false): Phase | null {
+  const found = PHASE.exec(title);
+  if (found === null || (mustStandApart && !SEPARATED.test(title.slice(found[0].length)))) return null;
+  const [, digits, suffix, word, chinese] = found;
+  const letter = (one: string): number => Number.parseInt(one, 36) - 9;
+  if (digits !== undefined) return [...digits.split('.').map(Number), ...(suffix === undefined ? [] : [letter(suffix)])];
+  if (chinese !== undefined) return [Number(chinese) || '一二三四五六七八九十'.indexOf(chinese) + 1];
+  if (NUMBER_WORDS.includes(word!.toLowerCase())) return [NUMBER_WORDS.indexOf(word!.toLowerCase())];
+  if (word !== word!.toUpperCase()) return null; // "Stage a release"
+  return [ROMAN.indexOf(word) + 1 || letter(word)];
+}
+
+/** The phase of each line that is in one, from headings, from labels above a list, and from parent bullets. */
+export function phasesByLine(blocks: readonly Block[], lines: readonly string[]): Map<number, Phase> {
+  const phases = new Map<number, Phase>();
+  const mark = (block: Block, above: Phase): void => {
+    const own = block.kind === 'item' ? phaseIn(marksOf(block.title).title, block.level === 0) : null;
+    const phase = own === null ? above : [...above, ...own];
+    if (phase.length > 0) for (let line = block.line; line <= block.end; line++) phases.set(line, phase);
+    if (own === null) for (const child of block.children) mark(child, phase);
+  };
+  const headings: { readonly level: number; readonly phase: Phase }[] = [];
+  let label: Phase = [];
+  for (const block of blocks) {
+    if (block.level > 0) {
+      while ((headings.at(-1)?.level ?? 0) >= block.level) headings.pop();
+      label = [];
+    }
+    const above = headings.at(-1)?.phase ?? [];
+    if (block.kind === 'heading') headings.push({ level: block.level, phase: [...above, ...(phaseIn(block.title) ?? [])] });
+    else if (block.kind === 'text') label = phaseIn(lines[block.line - 1]!, true) ?? label;
+    mark(block, [...above, ...label]);
+  }
+  return phases;
+}
+
+/** Phases run in the order of their numbers, wherever they stand in the file. Returns whether they set any order. */
+export function orderPhases(drafts: readonly Draft[], phases: ReadonlyMap<number, Phase>, diagnostics: Diagnostics): boolean {
+  const runs = runnable(drafts);
+  const groups = [...Map.groupBy(runs, ({ line }) => phases.get(line)?.join('.') ?? '')];
+  const ordered = groups.flatMap(([name, own]) => (name === '' ? [] : { phase: phases.get(own[0]!.line)!, own }));
+  if (ordered.length < 2) return false;
+  let previous: readonly Draft[] = [];
+  for (const { own } of ordered.toSorted((a, b) => compare(a.phase, b.phase))) {
+    if (previous.length > NEEDS_MAX) {
+      const what = `a phase has ${previous.length} open tasks, and a task can wait for at most ${NEEDS_MAX}`;
+      diagnostics.problem(previous[0]!.line, what, 'split the phase, or use --read-as unordered');
+      return true;
+    }
+    for (const draft of own) draft.after = previous;
+    const required = own.filter(({ fields }) => fields.given !== false);
+    if (required.length > 0) previous = required;
+  }
+  diagnostics.note(
+    0,
+    `${ordered.length} phases run one after another, and the tasks of one phase in parallel; --read-as ordered runs one task at a time, and --read-as unordered ignores the phases`,
+  );
+  for (const { line } of runs) if (!phases.has(line)) diagnostics.note(line, 'in no phase, so it waits for none');
+  return true;
+}
+
+/** Each task waits for the one above it. */
+export function orderInSequence(drafts: readonly Draft[]): void {
+  const runs = runnable(drafts);
+  const subtasks = Map.groupBy(runs, ({ parent }) => parent);
+  const placed = new Set<Draft>();
+  let previous: Draft[] = [];
+  const place = (draft: Draft): void => {
+    if (placed.has(draft)) return;
+    placed.add(draft);
+    for (const child of subtasks.get(draft) ?? []) place(child); // a parent runs after its sub-tasks
+    draft.after = previous;
+    if (draft.fields.given !== false) previous = [draft];
+  };
+  for (const draft of runs) place(draft);
+}
+
+/** Without those that are finished or only group their sub-tasks. */
+function runnable(drafts: readonly Draft[]): Draft[] {
+  const parents = new Set(drafts.map(({ parent }) => parent));
+  return drafts.filter((draft) => draft.state === 'open' && (draft.hasOwnWork || !parents.has(draft)));
+}
+
+function compare(a: Phase, b: Phase): number {
+  const at = a.findIndex((number, i) => number !== b[i]);
+  return at < 0 || at >= b.length ? a.length - b.length : a[at]! - b[at]!;
+}

@@ -1,0 +1,170 @@
+/**
+ * Checklists whose tasks are headings: `### Task 1: ...` with its steps below it, or a feature with its acceptance criteria. Each
+ * such section is rewritten as one checklist item, so that one reader handles every form.
+ */
+import type { Diagnostics, State } from './draft.ts';
+import { hasAttributes } from './entry.ts';
+import { marksOf, sectionKind } from './markers.ts';
+import { isSpecKit } from './numbering.ts';
+import type { Block, Outline } from './outline.ts';
+import { phaseIn } from './phases.ts';
+import { stateNamed } from './status.ts';
+
+const LABEL =
+  /^[^\p{L}\d]{0,6}(?:(?:[Tt]ask|TASK|[Ss]tep|STEP) [A-Z](?=\d|[:.)])|(?:[Tt]ask|TASK|[Ss]tep|STEP|[Ii]ssue|[Tt]icket|(?:[Uu]ser )?[Ss]tory|[Ff]eature|[Bb]ug|任务)[ -]?#?(?=\d)|T-?(?=\d+\b)|[A-Z][A-Z\d]{1,9}-(?=\d+\]?(?::| [-–—] )))([\d.]*)/u;
+const CRITERIA =
+  /^[^\p{L}]{0,8}(?:(?:acceptance|success|exit|done|completion) criteria|acceptance|definition of done|done when)\b[^\p{L}]*$/iu;
+/** Sections whose checkboxes are for the reader to tick. */
+const ASIDE =
+  /criteria|acceptance|definition of done|verif|validation|checklist|prerequisite|review|sign-?off|before (?:you|merg|start)/i;
+const STATUS = /^[\s*_>-]{0,8}status[*_]{0,2}:[*_\s]{0,4}([^(,;]{1,40})/i;
+const BOXES: Readonly<Record<State, string>> = { open: ' ', done: 'x', cancelled: 'x', postponed: '-' };
+
+interface Section {
+  readonly heading: Block;
+  /** Everything up to the next heading of the same or a higher level. */
+  readonly blocks: Block[];
+}
+
+export function isTaskHeading({ kind, title }: Block): boolean {
+  return kind === 'heading' && LABEL.test(marksOf(title).title);
+}
+
+/** The checkbox items among these blocks, at any depth. */
+export function boxesIn(blocks: readonly Block[]): Block[] {
+  return blocks.flatMap((block) =>
+    block.kind !== 'item' ? [] : [...(marksOf(block.title).box === null ? [] : [block]), ...boxesIn(block.children)],
+  );
+}
+
+/** Attributes or a Spec Kit number make a checkbox a task wherever it stands. */
+export function isStatedTask({ title }: Block): boolean {
+  return hasAttributes(title) || isSpecKit(marksOf(title).title);
+}
+
+/** The blocks with each task section as one item, or null when the checkboxes are the tasks. */
+export function taskSections(outline: Outline, isForced: boolean, diagnostics: Diagnostics): Block[] | null {
+  // Beside tasks, a heading such as "Step 1" is part of one or groups several.
+  const tasks = sectionsOf(outline.blocks, (heading) => isTaskHeading(heading) && !/^\W{0,8}step/i.test(heading.title));
+  const labelled = tasks.some(({ blocks }) => boxesIn(blocks).length > 0) ? tasks : sectionsOf(outline.blocks, isTaskHeading);
+  const sections = labelled.length > 0 ? labelled : withCriteria(outline);
+  const inside = new Set(sections.flatMap(({ blocks }) => blocks));
+  const steps = boxesIn([...inside]);
+  const asides = asidesOf(outline, inside, sections);
+  const others = outline.blocks.filter((block) => !inside.has(block) && !asides.has(block) && boxesIn([block]).length > 0);
+  if (sections.length === 0 || (!isForced && (steps.some(isStatedTask) || (steps.length === 0 && others.length > 0)))) {
+    const hint = 'the checkboxes are read as tasks, not the headings; for the reverse, use --read-as headings';
+    for (const { heading } of sections) diagnostics.note(heading.line, hint);
+    if (sections.length === 0 && !isForced) noteCriteria(outline, diagnostics);
+    return null;
+  }
+
+  const items = new Map(sections.map((section) => [section.heading, itemOf(section, outline.lines)]));
+  const first = outline.blocks.findIndex((block) => items.has(block) || block === others[0]);
+  const ancestors = ancestorsOf(outline.blocks, first);
+  const reading =
+    'the heading is read as one task, and its checkboxes as steps; to run each checkbox as a task, use --read-as checkboxes';
+  for (const { line } of items.keys()) diagnostics.note(line, reading);
+  for (const { line, end } of asides)
+    diagnostics.note(line, 'checkboxes outside the task headings that are not read as tasks', end);
+  for (const { line } of others) diagnostics.note(line, 'a checkbox outside the task headings is a task of its own');
+  return outline.blocks.flatMap((block, i): Block | Block[] => {
+    if (inside.has(block) || asides.has(block)) return [];
+    // Sections above the first task, such as "Architecture", introduce all tasks.
+    if (i < first && !ancestors.has(block)) return { ...block, kind: 'text', level: 0 };
+    return items.get(block) ?? block;
+  });
+}
+
+/** The outermost headings that `isChosen` accepts, with what they contain. */
+function sectionsOf(blocks: readonly Block[], isChosen: (heading: Block) => boolean): Section[] {
+  const sections: Section[] = [];
+  let open: Section | null = null;
+  for (const block of blocks) {
+    if (open !== null && (block.kind !== 'heading' || block.level > open.heading.level)) open.blocks.push(block);
+    else if (block.kind !== 'heading' || !isChosen(block)) open = null;
+    else sections.push((open = { heading: block, blocks: [] }));
+  }
+  return sections;
+}
+
+/** Each checklist of acceptance criteria, with the heading whose criteria they are. */
+function criteriaOf({ blocks, lines }: Outline): Map<Block, Block | undefined> {
+  const found = new Map<Block, Block | undefined>();
+  const above: Block[] = [];
+  let isCriteria = false;
+  for (const block of blocks) {
+    if (block.kind === 'heading') {
+      while ((above.at(-1)?.level ?? 0) >= block.level) above.pop();
+      isCriteria = CRITERIA.test(block.title);
+      if (!isCriteria) above.push(block);
+    } else if (block.kind !== 'item') isCriteria = CRITERIA.test(lines[block.end - 1]!.slice(0, 100));
+    else if ((isCriteria || CRITERIA.test(block.title.slice(0, 100))) && boxesIn([block]).length > 0)
+      found.set(block, above.at(-1));
+  }
+  return found;
+}
+
+/** Headings that have acceptance criteria. A phase or a whole plan may have some too, and is no task. */
+function withCriteria(outline: Outline): Section[] {
+  const criteria = criteriaOf(outline);
+  if (criteria.size === 0) return [];
+  const owners = new Set(criteria.values());
+  for (const heading of owners)
+    if (heading === undefined || phaseIn(heading.title) !== null || sectionKind(heading.title) !== null) owners.delete(heading);
+  for (const { heading, blocks } of sectionsOf(outline.blocks, (one) => owners.has(one)))
+    if (blocks.some((block) => block.kind === 'heading' && (owners.has(block) || phaseIn(block.title) !== null)))
+      owners.delete(heading);
+  const sections = sectionsOf(outline.blocks, (heading) => owners.has(heading));
+  const hasOnlyCriteria = outline.blocks.every((block) => criteria.has(block) || boxesIn([block]).length === 0);
+  return sections.length > 1 || hasOnlyCriteria ? sections : [];
+}
+
+function noteCriteria(outline: Outline, diagnostics: Diagnostics): void {
+  const note =
+    'acceptance criteria are read as tasks; remove their checkboxes, or label the heading of their task: `## Task 1: ...`';
+  for (const block of criteriaOf(outline).keys()) if (marksOf(block.title).state === 'open') diagnostics.note(block.line, note);
+}
+
+/** Checkboxes beside the task sections that are no work: a table of contents, or a checklist for the reviewer. */
+function asidesOf({ blocks, lines }: Outline, inside: ReadonlySet<Block>, sections: readonly Section[]): Set<Block> {
+  const labelOf = (title: string): string | undefined => LABEL.exec(marksOf(title).title)?.[0].replace(/[^\p{L}\d]/gu, '');
+  const labels = new Set(sections.map(({ heading }) => labelOf(heading.title) ?? ''));
+  const asides = new Set<Block>();
+  let [heading, label] = ['', ''];
+  for (const block of sections.length === 0 ? [] : blocks) {
+    if (block.kind === 'heading') [heading, label] = [block.level > 1 && phaseIn(block.title) === null ? block.title : '', ''];
+    else if (block.kind === 'text') label = lines[block.end - 1]!.slice(0, 100);
+    const boxes = inside.has(block) ? [] : boxesIn([block]);
+    if (boxes.length === 0 || boxes.some(isStatedTask)) continue;
+    if (ASIDE.test(heading) || CRITERIA.test(label) || boxes.every(({ title }) => labels.has(labelOf(title) ?? '?')))
+      asides.add(block);
+  }
+  return asides;
+}
+
+function itemOf({ heading, blocks }: Section, lines: readonly string[]): Block {
+  const end = blocks.at(-1)?.end ?? heading.end;
+  const marks = marksOf(heading.title);
+  const status = lines.slice(heading.end, Math.min(end, heading.end + 8)).flatMap((line) => STATUS.exec(line)?.[1] ?? []);
+  const named = stateNamed(status[0] ?? /(?:[([]| [-–—] )(\w{4,12})[)\]]?\W{0,4}$/.exec(heading.title.slice(-40))?.[1] ?? '');
+  const steps = boxesIn(blocks).map(({ title }) => marksOf(title).state);
+  let state = marks.state;
+  if (state === 'open' && (named === 'done' || (named === 'cancelled' && status.length > 0))) state = named;
+  else if (state === 'open' && status.length > 0 && named === 'postponed') state = named;
+  else if (marks.box === null && steps.includes('done') && steps.every((one) => one === 'done' || one === 'cancelled'))
+    state = 'done';
+  return { ...heading, kind: 'item', title: `[${BOXES[state]}] ${marks.title}`, end, children: [] };
+}
+
+/** The headings whose sections contain the block at `index`. */
+function ancestorsOf(blocks: readonly Block[], index: number): Set<Block> {
+  const found = new Set<Block>();
+  let level = blocks[index]!.level || Infinity;
+  for (const block of blocks.slice(0, index).toReversed()) {
+    if (block.kind !== 'heading' || block.level >= level) continue;
+    found.add(block);
+    level = block.level;
+  }
+  return found;
+}

@@ -1,0 +1,72 @@
+/** What the YAML parser does not tell: that a text is too deep or long before it is parsed, and the usual causes of its errors. */
+import { Lexer, type YAMLError } from 'yaml';
+import { clip, NESTING_MAX, RECORDS_MAX, type TaskProblem, TASKS_MAX } from './draft.ts';
+import { deepLine } from './outline.ts';
+import { meaningOf } from './record-fields.ts';
+
+/** Null if the text may be parsed. The parser recurses, and takes seconds for a megabyte. */
+export function yamlExcess(text: string): TaskProblem | null {
+  const lines = text.split('\n');
+  const deep = deepLine(lines, /^[ \t]*(?=\S)/) || deepFlowLine(text);
+  if (deep > 0) return { line: deep, what: `YAML is nested too deeply: more than ${NESTING_MAX} levels`, todo: 'flatten it' };
+  if (lines.length <= TASKS_MAX) return null;
+  // Only where one list fills the file: other keys may hold lists that are no tasks.
+  const marker = /^(?:(?:#.*|---|\w+:[ \t]*|[ \t]*)\n){0,100}( *- )/.exec(text.slice(0, 10_000))?.[1];
+  const keys = new Set(lines.map((line) => /^[ -]{0,40}["']?([\w -]{1,40})["']?:/.exec(line)?.[1] ?? ''));
+  if (marker === undefined || lines.filter((line) => /^\w/.test(line)).length > 1) return null;
+  const entries = lines.flatMap((line, i) => (line.startsWith(marker) ? i + 1 : []));
+  const hasStates =
+    /- \{/.test(text) || [...keys].some((key) => /^status$|Flag$/.test(meaningOf(key)?.meaning ?? '') || key === 'passes');
+  const max = hasStates ? RECORDS_MAX : TASKS_MAX;
+  if (entries.length <= max) return null;
+  return {
+    line: entries[max]!,
+    what: `more than ${max} ${hasStates ? 'entries' : 'tasks'}`,
+    todo: 'split the file into several runs',
+  };
+}
+
+/** The first error, since the later ones mostly follow from it. `line` is where the parser noticed it. */
+export function yamlError(text: string, { code, message }: YAMLError, line: number): TaskProblem {
+  const lines = text.split('\n');
+  const problem = (at: number, what: string, todo: string): TaskProblem => ({ line: at, what: `not valid YAML: ${what}`, todo });
+  const lineWith = (pattern: RegExp): number => lines.slice(0, line + 1).findIndex((one) => pattern.test(one)) + 1;
+  const fence = lineWith(/^```/);
+  if (fence > 0) return problem(fence, 'a Markdown code fence', 'remove the fence lines and the text around them');
+  const space = lineWith(/^[ -]*(?:[\w-]+:)?\u00a0/);
+  if (space > 0)
+    return problem(space, 'a no-break space in the indentation or after a colon', 'replace it with an ordinary space');
+  if (code === 'TAB_AS_INDENT') return problem(line, 'the line is indented with a tab', 'indent with spaces');
+  if (code === 'MULTIPLE_DOCS')
+    return problem(line, 'a second document starts here', 'remove the `---` line, so that the file is one list');
+  if (code === 'BLOCK_AS_IMPLICIT_KEY' && /:\s.*:(?:\s|$)/.test(lines[line - 1] ?? ''))
+    return problem(line, 'a value contains a colon', 'put the value in quotes');
+  if (code === 'BAD_SCALAR_START')
+    return problem(line, 'a value starts with a character that YAML reserves', 'put the value in quotes');
+  const quote = /closing .?quote/.test(message)
+    ? lines
+        .slice(0, line)
+        .findLastIndex(
+          (one) => /(?:^|[:,[-]) *(?:"[^"]*|'[^']*)$/.test(one.slice(0, 2000)) && /^[^"']*(?:"[^"]*|'[^']*)$/.test(one),
+        ) + 1
+    : 0;
+  if (quote > 0) return problem(quote, 'a quote is never closed', 'close it');
+  return problem(line, clip(message), 'fix the indentation or syntax on that line or the one above');
+}
+
+/** The line on which `[` and `{` are nested too deeply, or 0. */
+function deepFlowLine(text: string): number {
+  let [depth, deepest] = [0, 0];
+  for (const [char] of text.matchAll(/[[\]{}]/g))
+    deepest = Math.max(deepest, (depth = Math.max(0, depth + ('[{'.includes(char) ? 1 : -1))));
+  if (deepest <= NESTING_MAX) return 0;
+  // The brackets may be text, which only the lexer knows.
+  let line = 1;
+  depth = 0;
+  for (const token of new Lexer().lex(text)) {
+    if ((token === '[' || token === '{') && ++depth > NESTING_MAX) return line;
+    if (token === ']' || token === '}') depth--;
+    line += token.split('\n').length - 1;
+  }
+  return 0;
+}
