@@ -18,6 +18,12 @@ export const REVIEW_KINDS = [
   'new-dependency',
   'network-call',
   'regeneration',
+  'test-specific',
+  'loosened-test',
+  'stub',
+  'stray-file',
+  'special-case',
+  'incomplete',
 ] as const;
 export type ReviewKind = (typeof REVIEW_KINDS)[number];
 

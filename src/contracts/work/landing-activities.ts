@@ -111,6 +111,8 @@ export interface CheckPayload {
     readonly claims: readonly string[];
     /** `TakeResult.altersChecks`: the previous version of its tests and checks is run against the new code. */
     readonly altersChecks: boolean;
+    /** What the user asked for. Set when tests fail before the change, since it may name some of them. */
+    readonly asked?: { readonly title: string; readonly text: string };
   };
   /** True when installing changed dependencies may use the network. */
   readonly installOnline?: boolean;
@@ -127,8 +129,10 @@ export interface CheckResult {
   readonly review?: readonly ReviewReason[];
   /** Set when the checks could not run because changed dependencies could not be installed offline: says why. */
   readonly untested?: string;
-  /** Tests or task checks that fail without the change and pass with it, at most 10. Only with `single`. */
+  /** Tests or task checks that run and fail without the change, and pass with it; at most 10. Only with `single`. */
   readonly verifiedBy?: readonly string[];
+  /** When nothing verifies the change: its new tests, and those that could not load without it; at most 10. */
+  readonly newTests?: readonly string[];
   /** Tests (`check: test`) or checks that failed and then passed on the same tree, at most 20. */
   readonly flaky?: readonly string[];
   /**

@@ -26,6 +26,12 @@ const RULE_OF_KIND: Readonly<Record<work.ReviewKind, work.Violation['rule']>> = 
   'new-dependency': 'forbidden',
   'network-call': 'forbidden',
   regeneration: 'regeneration-failed',
+  'test-specific': 'forbidden',
+  'loosened-test': 'test-failed',
+  stub: 'forbidden',
+  'stray-file': 'forbidden',
+  'special-case': 'forbidden',
+  incomplete: 'not-mended',
 };
 /** A change has at most one reason of these kinds, and its wording may differ from one check to the next. */
 const SINGLE_KINDS: ReadonlySet<work.ReviewKind> = new Set(['regeneration']);
