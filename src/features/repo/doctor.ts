@@ -5,6 +5,7 @@
 import { join } from 'node:path';
 import { StoreError } from '../../ports/store.ts';
 import { isInstalled } from '../../runtime/embedded/agents/model/choice.ts';
+import { PRESETS } from '../../runtime/embedded/agents/presets/preset-table.ts';
 import { agentsOnPath, loginOf } from '../../runtime/embedded/agents/presets/presets.ts';
 import { NO_CHECKS } from '../run/index.ts';
 import { userPath } from '../../runtime/embedded/environment/env.ts';
@@ -90,7 +91,9 @@ async function sandboxHere(): Promise<Finding> {
     process.platform === 'linux'
       ? namespaceRemedy()
       : process.platform === 'darwin'
-        ? 'npm install @anthropic-ai/sandbox-runtime beside Skein, and run Skein outside any other sandbox'
+        ? why.includes('not installed')
+          ? 'npm install @anthropic-ai/sandbox-runtime'
+          : 'run Skein outside any other sandbox: macOS does not nest them'
         : 'use Linux or macOS if you need the full sandbox';
   return less('sandbox', `${mode}: ${means} (${why})`, next);
 }
@@ -114,7 +117,7 @@ async function agentsHere(): Promise<readonly Finding[]> {
       less(
         'agents',
         'none on PATH: Skein can find work and apply automatic fixes, but your own tasks need an agent',
-        "install claude, codex, gemini, opencode or aider, or use any command: --agent './fix.sh {task}'",
+        `install one of ${PRESETS.map(({ name }) => name).join(', ')}, or use any command: --agent './fix.sh {task}'`,
       ),
     ];
   const ready = found.filter(({ seen }) => seen !== null);

@@ -47,7 +47,7 @@ const STAGE = '/dev/shm';
 // Runs as pid 1 without any capability. A line on fd 3 says that the sandbox stands and the program is next: whoever ends without it
 // was never run. The shell's own words about a killed child are not the program's output. It outlives a request to stop, so
 // that the program has its grace period.
-const INIT = 'trap : INT TERM; exec 9>&2 2>/dev/null; echo >&3; exec 3>&-; (exec "$@" 2>&9 9>&-); exit $?';
+export const INIT: string = 'trap : INT TERM; exec 9>&2 2>/dev/null; echo >&3; exec 3>&-; (exec "$@" 2>&9 9>&-); exit $?';
 
 /** The words to put before a program's own. */
 export function launcher(backend: Backend, launch: Launch): string[] {

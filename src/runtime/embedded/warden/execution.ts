@@ -62,7 +62,9 @@ export async function closeShellPool(): Promise<void> {
   await (await pool)?.closeShells();
 }
 
-const inNamespace = (request: StartRequest): boolean => request.sandbox !== undefined && request.sandbox.mode !== 'none';
+const isSandboxed = (request: StartRequest): boolean => request.sandbox !== undefined && request.sandbox.mode !== 'none';
+/** The sandbox of macOS has no process namespace: there the warden has to find and end a program's descendants itself. */
+const inNamespace = (request: StartRequest): boolean => isSandboxed(request) && process.platform === 'linux';
 
 function isExecutable(path: string): boolean {
   try {
@@ -109,7 +111,7 @@ export function begin(request: StartRequest, around: Surroundings): Execution {
   let over: Ending['over'];
   let watched: Watched | null = null;
   let credit = CREDIT_BYTES;
-  let ran = !inNamespace(request); // a sandbox says so itself
+  let ran = !isSandboxed(request); // a sandbox says so itself
   let finished = false;
   /** Undoes what the sandbox keeps outside of its namespaces, and returns what went wrong in doing so. */
   let release: (() => string) | undefined;

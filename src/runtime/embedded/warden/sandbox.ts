@@ -1,20 +1,9 @@
 /**
  * Finds out which sandbox this machine can give and wraps a program's command line in it: Linux namespaces through util-linux or
- * bubblewrap, nothing elsewhere. What the program sees is decided in mount-plan.ts; docs/guides/sandbox.md lists the limits.
+ * bubblewrap (mount-plan.ts), and Seatbelt on macOS (sandbox-runtime.ts). docs/guides/sandbox.md lists the limits.
  * A program that a signal ended is reported by its shell as exit code 128 + signal.
  */
-import { execFile } from 'node:child_process';
-import {
-  accessSync,
-  constants,
-  existsSync,
-  mkdirSync,
-  readFileSync,
-  realpathSync,
-  statfsSync,
-  symlinkSync,
-  writeFileSync,
-} from 'node:fs';
+import { existsSync, mkdirSync, readFileSync, realpathSync, statfsSync, symlinkSync, writeFileSync } from 'node:fs';
 import { release as kernelRelease, tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import type { Sandbox } from '../exec.ts';
@@ -25,6 +14,9 @@ import { mountPlan } from './mount-plan.ts';
 import { mountsOf } from './mount-table.ts';
 import type { PortRelay } from './port-relay.ts';
 import type { Preservation } from './preserved.ts';
+import { type Probe, probe } from './probe.ts';
+import type { RuntimeBackend } from './sandbox-runtime.ts';
+import { findTool } from './tools.ts';
 
 export interface SandboxFound {
   readonly mode: Sandbox['mode'];
@@ -37,7 +29,8 @@ export type Wrapped =
   | { readonly ok: true; readonly argv: readonly string[]; readonly release?: () => string }
   | { readonly ok: false; readonly why: string };
 
-const PROBE_MS_MAX = 5_000;
+type Found = SandboxFound & { readonly backend?: Backend | RuntimeBackend };
+
 const RANK = { none: 0, 'network only': 1, full: 2 } as const;
 /** File systems that can hold the writable half of an overlay, as statfs names them: ext4, XFS, Btrfs, tmpfs, F2FS. */
 const UPPER_FILE_SYSTEMS: ReadonlySet<number> = new Set([0xef53, 0x5846_5342, 0x9123_683e, 0x0102_1994, 0xf2f5_2010]);
@@ -73,14 +66,20 @@ export async function sandboxed(
     return { ok: false, why: `sandbox '${sandbox.mode}' is not available here (${mode}): ${why}` };
   let relay: PortRelay | undefined;
   let preservation: Preservation | undefined;
+  let isWrapped = false;
   const release = (): string => {
+    if (isWrapped && backend.kind === 'sandbox-runtime') backend.release();
     relay?.close();
     return preservation?.close() ?? '';
   };
   try {
     const { ports = [], preserved = [], caches = [] } = sandbox;
-    if (!sandbox.network && ports.length > 0) relay = await (await import('./port-relay.ts')).relayPorts(ports, socketHome());
-    if (sandbox.mode === 'full' && preserved.length > 0)
+    // On macOS a program shares the machine's loopback interface.
+    if (!sandbox.network && ports.length > 0 && process.platform === 'linux')
+      relay = await (await import('./port-relay.ts')).relayPorts(ports, socketHome());
+    // The package forbids writes to names such as .git/hooks and .vscode anywhere below this process's working directory.
+    if (backend.kind === 'sandbox-runtime') process.chdir(join(fixtures(), 'dev', 'shm'));
+    else if (sandbox.mode === 'full' && preserved.length > 0)
       preservation = (await import('./preserved.ts')).preserve(sandbox, join(fixtures(), 'views'), backend.layers && layers);
     for (const path of caches.flatMap(({ scratch }) => [join(scratch, 'upper'), join(scratch, 'work')])) {
       removeAll(path); // an overlay refuses what an earlier try left
@@ -89,25 +88,31 @@ export async function sandboxed(
     // A program that lies in /tmp is shown with what lies beside it.
     const program = within(argv[0]!, '/tmp') && dirname(argv[0]!) !== '/tmp' ? dirname(argv[0]!) : argv[0]!;
     const readable = [...(sandbox.readable ?? []), program, ...(relay?.readable ?? [])];
-    const chosen = { ...backend, layers: backend.layers && layers };
-    return {
-      ok: true,
-      argv: [...wrap(chosen, realpathSync(cwd), { ...sandbox, readable }, preservation, relay), ...argv],
-      release,
-    };
+    const chosen = backend.kind === 'sandbox-runtime' ? backend : { ...backend, layers: backend.layers && layers };
+    const words = await wrap(chosen, realpathSync(cwd), { ...sandbox, readable }, preservation, relay);
+    isWrapped = true;
+    return { ok: true, argv: [...words, ...argv], release };
   } catch (cause) {
     release();
     return { ok: false, why: `sandbox: ${(cause as Error).message}` }; // a writable directory that is not there
   }
 }
 
-function wrap(backend: Backend, cwd: string, sandbox: Sandbox, preservation?: Preservation, relay?: PortRelay): string[] {
+async function wrap(
+  backend: Backend | RuntimeBackend,
+  cwd: string,
+  sandbox: Sandbox,
+  preservation?: Preservation,
+  relay?: PortRelay,
+): Promise<string[]> {
   const full = sandbox.mode === 'full';
   const own = fixtures();
-  const mounts = full ? mountsOf(readFileSync('/proc/self/mountinfo', 'utf8')) : [];
+  const prelude = relay?.prelude ?? '';
   const hidden = [...(sandbox.hidden ?? []), join(own, 'views'), socketHome(), process.env.XDG_RUNTIME_DIR ?? ''];
+  if (backend.kind === 'sandbox-runtime') return backend.launcher({ ...sandbox, hidden }, prelude);
+  const mounts = full ? mountsOf(readFileSync('/proc/self/mountinfo', 'utf8')) : [];
   const plan = full ? mountPlan({ ...sandbox, hidden }, preservation?.mounts ?? [], mounts, backend.layers) : [];
-  return launcher(backend, { cwd, sandbox, plan, mounts, fixtures: own, prelude: relay?.prelude ?? '' });
+  return launcher(backend, { cwd, sandbox, plan, mounts, fixtures: own, prelude });
 }
 
 let made = '';
@@ -118,12 +123,12 @@ function fixtures(): string {
   for (const home of [cacheHome(), join(tmpdir(), `skein-probe-${process.getuid!()}`)]) {
     const directory = join(home, 'sandbox');
     try {
-      for (const name of ['in', 'out', 'home', 'views', 'dev/pts', 'dev/shm'])
+      for (const name of ['probes', 'views', 'dev/pts', 'dev/shm'])
         mkdirSync(join(directory, name), { recursive: true, mode: 0o700 });
       for (const [name, target] of Object.entries(DEVICE_LINKS)) link(target, join(directory, 'dev', name));
       for (const name of [...DEVICES.map((device) => `dev/${device}`), 'empty'])
         writeFileSync(join(directory, name), '', { flag: 'a' });
-      removeAbandoned(join(directory, 'views'));
+      if (process.platform === 'linux') for (const name of ['views', 'probes']) removeAbandoned(join(directory, name));
       return (made = realpathSync(directory));
     } catch {
       // a home that cannot be written to
@@ -140,78 +145,44 @@ function link(target: string, path: string): void {
   }
 }
 
-function tool(name: string): string | null {
-  for (const directory of ['/usr/bin', '/bin', '/usr/sbin', '/sbin', '/usr/local/bin', ...(process.env.PATH ?? '').split(':')]) {
-    const path = join(directory, name);
-    try {
-      accessSync(path, constants.X_OK);
-      return path;
-    } catch {
-      // not here
-    }
+function tryBackend(backend: Backend | RuntimeBackend, mode: Probe['mode']): Promise<string> {
+  let parent: string;
+  try {
+    parent = join(fixtures(), 'probes');
+  } catch (cause) {
+    return Promise.resolve((cause as Error).message);
   }
-  return null;
+  return probe({ mode, layers: backend.layers, parent, launcher: (sandbox, cwd) => wrap(backend, cwd, sandbox) });
 }
 
-/** What the probe must see inside before a way counts. `$1` is writable, `$2` is not, `$3` is a home or empty. */
-const FULL_PROBE = `
-true >"$1/in" || { echo "the workspace is not writable"; exit 1; }
-(true >"$2/out") 2>/dev/null && { rm -f "$2/out"; echo "paths outside the workspace are writable"; exit 1; }
-[ -z "$3" ] || true >"$3/written" || { echo "cannot write to its home"; exit 1; }
-mount -o remount,bind,rw / 2>/dev/null && { echo "can remount"; exit 1; }
-while read -r key value; do case $key in CapEff:|CapPrm:) [ "$value" = 0000000000000000 ] || { echo "keeps capabilities"; exit 1; };; esac; done </proc/self/status
-(cat /proc/sys/vm/swappiness | tee /proc/sys/vm/swappiness) >/dev/null 2>&1 && { echo "can change the kernel"; exit 1; }
-echo x >/dev/null || { echo "no /dev/null"; exit 1; }
-echo held`;
-
-/** Returns why the back end does not hold, or ''. */
-async function tryBackend(backend: Backend, mode: 'full' | 'network only'): Promise<string> {
-  try {
-    const [inside, outside, home] = ['in', 'out', 'home'].map((name) => join(fixtures(), name)) as [string, string, string];
-    const script = [
-      '/bin/sh',
-      '-c',
-      mode === 'full' ? FULL_PROBE : 'echo held',
-      'probe',
-      inside,
-      outside,
-      backend.layers ? home : '',
-    ];
-    const argv = [...wrap(backend, inside, { mode, writable: [inside], readable: [outside], network: false, home }), ...script];
-    const failure = await new Promise<string>((resolve) => {
-      execFile(
-        argv[0]!,
-        argv.slice(1),
-        { cwd: inside, env: { PATH: process.env.PATH ?? '' }, timeout: PROBE_MS_MAX },
-        (error, stdout, stderr) =>
-          resolve(
-            stdout.trim() === 'held' ? '' : ((stdout.trim() || stderr.trim().split('\n')[0] || error?.message) ?? 'no output'),
-          ),
-      );
-    });
-    return failure === '' && existsSync(join(home, 'written'))
-      ? 'writes to HOME in the sandbox reach the real home directory'
-      : failure;
-  } catch (cause) {
-    return (cause as Error).message;
-  }
+async function lookAtSandboxRuntime(): Promise<Found> {
+  const { loadSandboxRuntime } = await import('./sandbox-runtime.ts');
+  const backend = await loadSandboxRuntime().catch((cause: unknown) => (cause as Error).message);
+  const absent = (why: string): Found => ({ mode: 'none', why: `sandbox-runtime: ${why}` });
+  if (typeof backend === 'string') return absent(backend);
+  const failure = await tryBackend(backend, 'full');
+  backend.release();
+  return failure === '' ? { mode: 'full', why: RUNTIME_LIMITS, backend } : absent(failure);
 }
 
 const NO_LOOPBACK = 'no `ip`, `ifconfig` or `busybox` here: without network, local servers cannot be reached either';
 const NO_LAYERS =
-  'no overlay mounts here (they need Linux 5.11, and version 0.11 of bubblewrap): checks cannot write to HOME or to installed dependencies, and your own build caches are not used';
+  'no overlay mounts here (they need Linux 5.11, and version 0.11 of bubblewrap): HOME is read-only, dependencies are copied, and your own build caches are not used';
+const RUNTIME_LIMITS =
+  'through sandbox-runtime: HOME and /tmp are read-only, dependencies are copied, and your own build caches are not used';
 
-async function look(): Promise<SandboxFound & { readonly backend?: Backend }> {
-  if (process.platform !== 'linux') return { mode: 'none', why: `no namespaces on ${process.platform}` };
+async function look(): Promise<Found> {
   const only = process.env.SKEIN_SANDBOX_BACKEND ?? '';
+  if (process.platform === 'darwin' || only === 'sandbox-runtime') return lookAtSandboxRuntime();
+  if (process.platform !== 'linux') return { mode: 'none', why: `no sandbox on ${process.platform}` };
   const needed = ['setpriv', 'unshare', 'mount', 'mkdir', 'grep'];
   const tools = Object.fromEntries(
-    [...needed, 'bwrap'].flatMap((name) => [[name, tool(name)]].filter((pair): pair is [string, string] => pair[1] !== null)),
+    [...needed, 'bwrap'].flatMap((name) => [[name, findTool(name)]].filter((pair): pair is [string, string] => pair[1] !== null)),
   );
   const lo = [
-    [tool('ip'), 'link set lo up'],
-    [tool('ifconfig'), 'lo up'],
-    [tool('busybox'), 'ip link set lo up'],
+    [findTool('ip'), 'link set lo up'],
+    [findTool('ifconfig'), 'lo up'],
+    [findTool('busybox'), 'ip link set lo up'],
   ].find(([path]) => path !== null);
   const loopback = lo === undefined ? '' : lo.join(' ');
   const missing = (only === 'bwrap' ? ['bwrap'] : needed).filter((name) => tools[name] === undefined);
@@ -219,13 +190,16 @@ async function look(): Promise<SandboxFound & { readonly backend?: Backend }> {
   const unshares: Backend['kind'][] =
     missing.length > 0 || only === 'bwrap' ? [] : process.getuid!() === 0 ? ['plain', 'user'] : ['user'];
   const kinds = tools.bwrap === undefined || only === 'unshare' ? unshares : [...unshares, 'bwrap' as const];
-  const ignored = ['', 'bwrap', 'unshare'].includes(only) ? '' : `SKEIN_SANDBOX_BACKEND=${only} is ignored: use unshare or bwrap`;
+  const ignored = ['', 'bwrap', 'unshare'].includes(only)
+    ? ''
+    : `SKEIN_SANDBOX_BACKEND=${only} is ignored: use unshare, bwrap or sandbox-runtime`;
   for (const backend of kinds.flatMap((kind) => [true, false].map((layers): Backend => ({ kind, tools, loopback, layers })))) {
     // oxlint-disable-next-line no-await-in-loop -- the first that holds is taken
     const failure = await tryBackend(backend, 'full');
     const lacks = [backend.kind === 'bwrap' || loopback !== '' ? '' : NO_LOOPBACK, backend.layers ? '' : NO_LAYERS, ignored];
     if (failure === '') return { mode: 'full', why: lacks.filter((text) => text !== '').join('; '), backend };
-    if (!backend.layers) failures.push(`${backend.kind === 'bwrap' ? 'bwrap' : 'unshare'}: ${failure}`);
+    const name = backend.kind === 'bwrap' ? 'bwrap' : 'unshare';
+    if (!backend.layers) failures.push(failure.startsWith(`${name}: `) ? failure : `${name}: ${failure}`);
   }
   for (const kind of unshares) {
     const backend: Backend = { kind, tools, loopback, layers: false };

@@ -1,0 +1,42 @@
+import { execFileSync } from 'node:child_process';
+import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { describe, it } from 'vitest';
+import { hasBwrap } from '../runtime/warden/confined-machine.ts';
+import { hasRealAgents, isolatedMachine, NOBODY } from './isolated-machine.ts';
+import { inOrder } from './scripted-model.ts';
+
+const FILES = { 'a.txt': 'old\n', '.gitignore': 'node_modules\n', 'tasks.md': '- [ ] Change a (id: a)\n' };
+const RUN = ['skein', 'run', 'tasks.md', '--check', 'true', '--max-attempts', '1', '--agent'];
+/** A user namespace in which no further one can be made, without capabilities. */
+const FORBID = 'echo 0 >/proc/sys/user/max_user_namespaces && exec setpriv --bounding-set=-all --inh-caps=-all "$@"';
+const WITHOUT_NAMESPACES = ['unshare', '-U', '-r', 'sh', '-c', FORBID, 'sh'];
+
+describe.skipIf(!hasRealAgents || !hasBwrap)('real agent programs (needs root and the agent programs) in other sandboxes', () => {
+  it('without namespaces Codex is refused before any request, and the remedy lands the task', async ({ expect }) => {
+    await using machine = await isolatedMachine({ files: FILES });
+    machine.model.script = inOrder({ run: 'echo new >a.txt' });
+    const refused = await machine.run([...WITHOUT_NAMESPACES, ...RUN, 'codex']);
+    expect([refused.code, machine.model.requests.length]).toEqual([4, 0]);
+    const { what, next } = JSON.parse(refused.stdout);
+    expect(what).toMatch(/sandbox of Codex does not start: bwrap: /);
+    const landed = await machine.run([...WITHOUT_NAMESPACES, ...RUN, /--agent '(.*)'/.exec(next)![1]!]);
+    expect(landed.code, landed.stdout).toBe(0);
+    expect((await machine.run(['git', 'show', 'skein/1:a.txt'])).stdout).toBe('new\n');
+  });
+
+  it.for(['claude', 'codex'])('through sandbox-runtime %s runs commands, which stay confined', async (name, { expect }) => {
+    await using machine = await isolatedMachine({ uid: NOBODY, files: FILES });
+    machine.env.SKEIN_SANDBOX_BACKEND = 'sandbox-runtime';
+    const installed = join(machine.repository, 'node_modules/p/data');
+    mkdirSync(join(installed, '..'), { recursive: true });
+    writeFileSync(installed, 'old\n');
+    execFileSync('chown', ['-R', `${NOBODY}`, machine.repository]);
+    const attempt = `echo new >node_modules/p/data; echo escaped >${installed}; cat node_modules/p/data >a.txt`;
+    machine.model.script = inOrder({ run: `sh -c '${attempt}'` });
+    const { code, stdout } = await machine.run([...RUN, name]);
+    expect([code, JSON.parse(stdout).sandbox], stdout).toEqual([0, 'full']);
+    expect((await machine.run(['git', 'show', 'skein/1:a.txt'])).stdout).toBe('new\n');
+    expect(readFileSync(installed, 'utf8')).toBe('old\n');
+  });
+});
