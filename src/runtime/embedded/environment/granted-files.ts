@@ -1,4 +1,4 @@
-/** Copies the git-ignored files that the user names under `sandbox.files` into checkouts and workspaces. */
+/** Copies the git-ignored files that the user names under `sandbox.files`, and generated version files, into checkouts and workspaces. */
 import { createHash } from 'node:crypto';
 import { constants, createReadStream } from 'node:fs';
 import { copyFile, mkdir, stat } from 'node:fs/promises';
@@ -6,7 +6,7 @@ import { dirname, join, posix } from 'node:path';
 import type { work } from '../../../contracts/index.ts';
 import { ActivityError } from '../activity.ts';
 import { entryAt } from '../paths.ts';
-import { listFiles } from './ignored.ts';
+import { listFiles, versionFiles } from './ignored.ts';
 
 /** The ignored files that a glob, a file name or a directory name matches, relative to the repository. Never Skein's own. */
 export async function ignoredMatching(repository: string, pattern: string): Promise<string[]> {
@@ -46,7 +46,8 @@ export function grantedFiles(repository: string, access: work.Access | undefined
 
 /** Call it before any program runs in `tree`. A file that the tree already has is left as it is. */
 export async function copyGrantedFiles(repository: string, tree: string, access: work.Access | undefined): Promise<void> {
-  for (const path of await grantedFiles(repository, access)) {
+  const generated = (await presentVersionFiles(repository)).filter((path) => entryAt(dirname(join(tree, path))) !== null);
+  for (const path of [...(await grantedFiles(repository, access)), ...generated]) {
     if (entryAt(join(tree, path)) !== null || !hasPlainParents(tree, path)) continue;
     await mkdir(dirname(join(tree, path)), { recursive: true });
     await copyFile(join(repository, path), join(tree, path), constants.COPYFILE_EXCL | constants.COPYFILE_FICLONE).catch(
@@ -57,7 +58,7 @@ export async function copyGrantedFiles(repository: string, tree: string, access:
 
 /** Changes when a granted file does; '' without any. Part of a verdict's key. */
 export async function grantedFilesStamp(repository: string, access: work.Access | undefined): Promise<string> {
-  const paths = await grantedFiles(repository, access);
+  const paths = [...(await grantedFiles(repository, access)), ...(await presentVersionFiles(repository))];
   if (paths.length === 0) return '';
   const all = createHash('sha256');
   for (const path of paths) {
@@ -68,6 +69,10 @@ export async function grantedFilesStamp(repository: string, access: work.Access 
     all.update(`${path}\0`).update(hash.digest());
   }
   return all.digest('hex').slice(0, 32);
+}
+
+async function presentVersionFiles(repository: string): Promise<string[]> {
+  return (await versionFiles(repository)).filter((path) => entryAt(join(repository, path))?.isFile() === true);
 }
 
 /** A change may have replaced a directory with a link, and a copy must not follow it out of the tree. */

@@ -22,6 +22,8 @@ export interface LanguageEnv {
   /** Directories to put before PATH. */
   readonly bins: readonly string[];
   readonly extra: Readonly<Record<string, string>>;
+  /** True when the user's Python has an editable install of their working tree; see languages-editable.ts. */
+  readonly isEditable: boolean;
 }
 
 /** For commands started in `directory` (relative to the top) of `clone`, with what is installed in `source` or for the user of `env`. */
@@ -41,7 +43,7 @@ export async function languageEnv(
     extra.VIRTUAL_ENV = venv;
   }
   const own = await ownPython(clone, source, directory, env);
-  const paths = new Set([...own.map((path) => join(clone, path)), ...(await usersPythonPath(clone, source, env))]);
+  const paths = new Set([...own.paths.map((path) => join(clone, path)), ...(await usersPythonPath(clone, source, env))]);
   if (paths.size > 0) extra.PYTHONPATH = [...paths].join(delimiter);
   if (existsSync(join(clone, directory, 'Cargo.toml')))
     Object.assign(extra, { CARGO_TARGET_DIR: join(temp, 'target'), CARGO_NET_OFFLINE: 'true', CARGO_TERM_COLOR: 'never' });
@@ -50,7 +52,7 @@ export async function languageEnv(
     Object.assign(extra, { npm_config_manage_package_manager_versions: 'false', pnpm_config_pm_on_fail: 'ignore' });
   // Additive: what a project's own settings ask for stays; names are read from `path::name PASSED` lines.
   extra.PYTEST_ADDOPTS = '-v -rpfEsxX --color=no';
-  return { bins, extra };
+  return { bins, extra, isEditable: own.isEditable };
 }
 
 /** `a/b` -> a/b, a, top. */
@@ -72,14 +74,20 @@ async function virtualEnv(source: string, directory: string): Promise<string | n
  * Where Python finds the packages of this repository: PYTHONPATH comes before what is installed, so the clone's code is what its
  * tests import, and not the user's working tree (an editable install) or a release of the same package.
  */
-async function ownPython(clone: string, source: string, directory: string, env: Env): Promise<readonly string[]> {
+async function ownPython(
+  clone: string,
+  source: string,
+  directory: string,
+  env: Env,
+): Promise<{ readonly paths: readonly string[]; readonly isEditable: boolean }> {
   const venv = await virtualEnv(source, directory);
   const tops: string[] = [];
   for (const level of levels(directory)) if (namesIn(join(clone, level)).some((name) => PROJECT.test(name))) tops.push(level);
-  if (venv === null && tops.length === 0 && !hasPythonTests(clone)) return []; // no Python project
+  if (venv === null && tops.length === 0 && !hasPythonTests(clone)) return { paths: [], isEditable: false }; // no Python project
   const [top = ''] = tops;
   const sites = await sitePackages(venv, env);
   const found = new Set(await editablePaths(sites, await realpath(source)));
+  const isEditable = found.size > 0;
   for (const base of ['src', '']) {
     const at = base === '' ? top : join(top, base);
     const packages = await packagesIn(join(clone, at));
@@ -99,7 +107,8 @@ async function ownPython(clone: string, source: string, directory: string, env: 
       : packages.length > 0 || names.some((name) => MODULE.test(name));
     if (isRoot && !isCompiled) found.add(at);
   }
-  return [...found].toSorted();
+  // A package that is the repository itself has no directory above it in the clone: the hook finds it.
+  return { paths: [...found].filter((path) => !/^\.\.(?:\/|$)/.test(path)).toSorted(), isEditable };
 }
 
 function hasPythonTests(clone: string): boolean {
@@ -153,13 +162,13 @@ async function editablePaths(sites: readonly string[], source: string): Promise<
   const found = new Set<string>();
   for (const packages of sites)
     for (const name of await readdir(packages).catch(() => [])) {
-      const finder = /^__editable__.*\.py$/.test(name);
+      const finder = /editable.*\.py$/.test(name);
       if (!finder && !/\.(?:pth|egg-link)$/.test(name)) continue;
       const text = await readFile(join(packages, name), 'utf8').catch(() => '');
       for (const line of finder ? (text.match(/'[^'\n]+'/g) ?? []).map((quoted) => quoted.slice(1, -1)) : text.split('\n')) {
         const path = line.trim();
         if (path !== source && !path.startsWith(`${source}/`)) continue;
-        found.add(relative(source, finder ? dirname(path) : path));
+        found.add(relative(source, finder ? dirname(path.replace(/\/__init__\.py$/, '')) : path));
       }
     }
   return [...found].toSorted();

@@ -64,6 +64,12 @@ describe.skipIf(spawnSync('make', ['--version']).status !== 0)('a make target wh
     expect(outcome(await change({ a: null }))[0]).toMatch(/^green-turned-red make test/);
   });
 
+  it('is reported when the Makefile names it by a path', async () => {
+    const { baseline } = await project({ Makefile: 'lint:\n\t$(GOPATH)/bin/no-such-linter run\ntest:\n\ttrue\n' });
+    expect(baseline.unusable).toBeUndefined();
+    expect(baseline.notes.join()).toMatch(/make lint does not judge changes in this run: \S*\/bin\/no-such-linter is not/);
+  });
+
   it.each([
     ['nothing else runs tests', lint, undefined, 'make lint'],
     ['it runs the tests', 'lint:\n\ttrue\ntest:\n\tno-such-linter\n', undefined, 'make test'],

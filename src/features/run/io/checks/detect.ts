@@ -1,11 +1,15 @@
 /**
- * Which checks a repository has, read from its files alone: package scripts, pytest, go, cargo, make, just, or what
- * `checks:` in skein.yaml says instead. It runs nothing; every command it answers is shown to people before it is run.
+ * Which checks a repository has, read from its files alone: package scripts, pytest, go, cargo, Maven, make, just and CI
+ * workflows, or what `checks:` in skein.yaml says instead. It runs none of them; each is shown to people before it is run.
  */
+import { existsSync } from 'node:fs';
 import { access, constants, stat } from 'node:fs/promises';
+import { homedir } from 'node:os';
 import { delimiter, isAbsolute, join } from 'node:path';
 import type { work } from '../../../../contracts/index.ts';
+import { versionFiles } from '../../../../runtime/embedded/environment/ignored.ts';
 import { type Buildable, entryPoints, packagesToBuild } from './built-packages.ts';
+import { addFurtherChecks, NotRun } from './further-checks.ts';
 import { type Part, ending, expand, kindOf, program, splitChain, WRITER } from './script.ts';
 import type { Tree } from './tree.ts';
 
@@ -74,6 +78,7 @@ const INSTALL: Readonly<Record<string, string>> = {
   bun: 'npm install --global bun',
   go: 'install Go: https://go.dev/doc/install',
   cargo: 'install Rust: https://rustup.rs',
+  mvn: 'install Maven: https://maven.apache.org/install.html',
   make: 'install make with your system packages, for example: apt-get install make',
   just: 'install just: https://just.systems/man/en/packages.html',
   pytest: 'python3 -m pip install pytest',
@@ -120,6 +125,7 @@ export async function detectChecks(
   const notes: string[] = [];
   const unavailable: Unavailable[] = [];
   const checks: work.CheckSpec[] = [];
+  const notRun = new NotRun();
   const add = (check: Omit<work.CheckSpec, 'timeout'> & { timeout?: number }): void => {
     if (check.command.length > COMMAND_MAX) {
       unavailable.push({
@@ -182,10 +188,19 @@ export async function detectChecks(
       });
     }
   } else {
-    if (packageManager !== null) {
-      const built = await packagesToBuild(top, tree, packages);
-      scriptChecks(packages, built, packageManager, files, !(await hasReporters(tree)), add, unavailable, notes);
-    }
+    const scripts =
+      packageManager === null
+        ? null
+        : scriptChecks(
+            packages,
+            await packagesToBuild(top, tree, packages),
+            packageManager,
+            files,
+            !(await hasReporters(tree)),
+            add,
+            unavailable,
+            notes,
+          );
     for (const directory of projects(files, [
       'pytest.ini',
       'pyproject.toml',
@@ -219,10 +234,53 @@ export async function detectChecks(
           kind: 'tests',
           source: at(directory, 'Cargo.toml'),
         });
+    await javaChecks();
     await targetChecks();
+    await addFurtherChecks({
+      tree,
+      packages,
+      checks,
+      notes,
+      notRun,
+      add,
+      addScript: (one, script) => scripts?.add(one, script, true),
+      runs: (one, script) => scripts?.runs(one, script) ?? false,
+      nameOf: (one, script) => label(one.directory, `${packageManager?.name} run ${script}`),
+      isInstalled: (tool, directory) => onPath(tool, pathIn(directory, ['node_modules/.bin', '.venv/bin', 'venv/bin'])),
+    });
+    notes.push(...notRun.notes());
   }
+  const generated = await versionFiles(top);
+  if (generated.length > 0) notes.push(`git ignores these version files, so every checkout gets a copy: ${generated.join(', ')}`);
   if (checks.length === 0 && unavailable.length === 0) notes.push(NO_CHECKS);
   return { checks, packageManager, setup: config.setup ?? null, unavailable, notes };
+
+  function pathIn(directory: string, bins: readonly string[]): string {
+    return [...bins.flatMap((bin) => [join(top, directory, bin), join(top, bin)]), path].join(delimiter);
+  }
+
+  async function javaChecks(): Promise<void> {
+    const maven = projects(files, ['pom.xml']);
+    for (const directory of maven) {
+      // The wrapper downloads Maven when it is first used.
+      const isWrapped = files.has(at(directory, 'mvnw')) && existsSync(join(homedir(), '.m2', 'wrapper', 'dists'));
+      const name = label(directory, 'mvn test');
+      if (isWrapped || (await need('mvn', name)))
+        add({
+          name,
+          command: `${isWrapped ? './mvnw' : 'mvn'} --batch-mode --offline --fail-at-end test`,
+          directory,
+          kind: 'tests',
+          source: at(directory, 'pom.xml'),
+        });
+    }
+    for (const directory of projects(files, ['build.gradle', 'build.gradle.kts']))
+      if (!maven.includes(directory))
+        notRun.add(
+          label(directory, `${files.has(at(directory, 'gradlew')) ? './gradlew' : 'gradle'} --offline test`),
+          'Gradle is not detected',
+        );
+  }
 
   async function pythonChecks(directory: string): Promise<void> {
     const below = [...files].filter((file) => directory === '' || file.startsWith(`${directory}/`));
@@ -233,8 +291,7 @@ export async function detectChecks(
       /^\[tool:pytest\]/m.test((await tree.readFile(at(directory, 'setup.cfg'))) ?? '') ||
       /^\[pytest\]/m.test((await tree.readFile(at(directory, 'tox.ini'))) ?? '');
     if (!hasTests && !asked) return;
-    const bins = ['.venv', 'venv'].flatMap((name) => [join(top, directory, name, 'bin'), join(top, name, 'bin')]);
-    if (!(await onPath('pytest', [...bins, path].join(delimiter)))) {
+    if (!(await onPath('pytest', pathIn(directory, ['.venv/bin', 'venv/bin'])))) {
       await need('pytest', label(directory, 'pytest'));
       return;
     }
@@ -267,8 +324,7 @@ export async function detectChecks(
       for (const target of targets) {
         const kind = target === 'lint' ? 'findings' : 'tests';
         const covered = checks.filter((check) => check.kind === kind && check.directory === '' && check.source !== file);
-        if (covered.length > 0)
-          notes.push(`${file} has ${target} too: not run, since ${covered[0]!.name} is; name it under checks: to run both`);
+        if (covered.length > 0) notRun.add(`${tool} ${target}`, `another check ${kind === 'tests' ? 'runs the tests' : 'lints'}`);
         else if (await need(tool, `${tool} ${target}`))
           add({ name: `${tool} ${target}`, command: `${tool} ${target}`, directory: '', kind, source: file });
       }
@@ -421,7 +477,8 @@ function scriptChecks(
   add: (check: Omit<work.CheckSpec, 'timeout'>) => void,
   unavailable: Unavailable[],
   notes: string[],
-): void {
+): { add(one: Package, script: string, optional: boolean): void; runs(one: Package, script: string): boolean } {
+  const taken = new Set<string>();
   const root = packages.find((one) => one.directory === '');
   const rootTest = root?.scripts.test === undefined ? [] : expand('test', root.scripts, '').parts;
   // A type check needs the build as much as the tests do. Turborepo and Nx build what a task needs themselves.
@@ -441,7 +498,17 @@ function scriptChecks(
     if (/^(?:tsc|vue-tsc)$/.test(program(build)[0] ?? '') && scriptIn(one, SCRIPTS[0]!) === undefined) addScript(one, 'build');
   }
 
-  function addScript(one: Package, script: string): void {
+  return {
+    add: addScript,
+    runs(one, script) {
+      const { parts } = expand(script, one.scripts, one.directory);
+      const isTaken = ({ directory, command }: Part): boolean => taken.has(`${directory}\0${command}`);
+      return taken.has(at(one.directory, script)) || (parts.length > 0 && parts.every(isTaken));
+    },
+  };
+
+  function addScript(one: Package, script: string, optional = false): void {
+    taken.add(at(one.directory, script));
     const line = one.scripts[script]!;
     const full = label(one.directory, script === 'test' ? `${manager.name} test` : `${manager.name} run ${script}`);
     if (placeholder(line)) {
@@ -450,13 +517,21 @@ function scriptChecks(
     }
     const source = `${at(one.directory, 'package.json')} scripts.${script}`;
     if (files.has('.pnp.cjs')) {
-      add({ name: full, command: `yarn run ${script}`, directory: one.directory, kind: kindOf(line, script), source });
+      add({
+        name: full,
+        command: `yarn run ${script}`,
+        directory: one.directory,
+        kind: kindOf(line, script),
+        source,
+        ...(optional ? { optional } : {}),
+      });
       return;
     }
     const expansion = expand(script, one.scripts, one.directory);
     for (const note of expansion.notes) notes.push(`${full}: ${note}`);
     for (const part of expansion.parts) {
       if (WRITER.test(part.script) && part.script !== script) continue;
+      taken.add(`${part.directory}\0${part.command}`);
       const ends = ending(part.command, nameTests);
       if (ends === null) {
         unavailable.push({
@@ -475,6 +550,8 @@ function scriptChecks(
         directory: part.directory,
         kind: kindOf(part.command, part.script),
         source,
+        // What follows the tests often reports to a service.
+        ...(optional || part.script === 'posttest' ? { optional: true } : {}),
       });
     }
   }

@@ -5,14 +5,15 @@ import type { work } from '../../../../contracts/index.ts';
 import { userPath } from '../../../../runtime/embedded/environment/index.ts';
 import { detectChecks } from './detect.ts';
 import type { Tree } from './tree.ts';
+import { WORKFLOW } from './workflows.ts';
 
 const SCRIPT = /(?:^|\/)package\.json scripts\./;
-const OTHER = /(?:^|\/)(?:go\.mod|Cargo\.toml)$|^(?:pytest settings|test_\*\.py|(?:GNUm|[Mm])akefile|\.?[Jj]ustfile)$/;
+const OTHER = /(?:^|\/)(?:go\.mod|Cargo\.toml|pom\.xml)$|^(?:pytest settings|test_\*\.py|(?:GNUm|[Mm])akefile|\.?[Jj]ustfile)$/;
 const TEXT_BYTES_MAX = 4 * 1024 * 1024; // as for a tree that is read from git
 
 /** False for a check that the user, a task or a goal names: its command is the same on every tree. */
 export function isDetected({ source }: work.CheckSpec): boolean {
-  return SCRIPT.test(source) || OTHER.test(source);
+  return SCRIPT.test(source) || OTHER.test(source) || WORKFLOW.test(source);
 }
 
 /** The checks that `tree` defines, then those of `checks` that were not detected. */

@@ -3,12 +3,13 @@
  * output. Whether that verdict lets a change land is decided elsewhere.
  */
 import { readdir } from 'node:fs/promises';
-import { join } from 'node:path';
+import { delimiter, join } from 'node:path';
 import type { work } from '../../../../contracts/index.ts';
 import type { Blobs } from '../../../../runtime/embedded/blobs.ts';
 import type { Exec, ExecResult, Sandbox } from '../../../../runtime/embedded/exec.ts';
 import { registryConfiguration } from '../../../../runtime/embedded/environment/credentials.ts';
 import { childEnv, freePort, languageEnv } from '../../../../runtime/embedded/environment/index.ts';
+import { editableHook } from '../../../../runtime/embedded/environment/languages-editable.ts';
 import { watchReports } from './junit-reports.ts';
 import { compileError } from './parse/crashes.ts';
 import { readFailures } from './parse/failures.ts';
@@ -54,7 +55,7 @@ const NOT_FOUND = ': not found; install it or the dependencies that provide it';
 /** The name of the program whose absence kept a check from running; null for any other verdict. */
 export function missingProgram({ status, cause }: work.CheckVerdict): string | null {
   const name = status === 'unavailable' && cause.endsWith(NOT_FOUND) ? cause.slice(0, -NOT_FOUND.length) : '';
-  return /^[\w.+-]+$/.test(name) ? name : null;
+  return /^\S+$/.test(name) ? name : null;
 }
 
 export async function runCheck(spec: work.CheckSpec, checkout: Checkout, options: RunCheck): Promise<Verdict> {
@@ -101,6 +102,10 @@ export async function start(
     bins: language.bins,
     extra: { ...language.extra, ...checkout.dependencies?.env },
   });
+  if (language.isEditable)
+    env.PYTHONPATH = [await editableHook(checkout.directory, checkout.source, checkout.temp), env.PYTHONPATH ?? []]
+      .flat()
+      .join(delimiter);
   const layers = checkout.dependencies?.directories ?? [];
   // A setup line may have to log in to a registry.
   const readable = [...layers, ...(options.network === true ? registryConfiguration(options.env) : [])];
@@ -213,6 +218,11 @@ async function cannotRun(
   }
   if (/^\S+\.go:\d+:\d+: .*(?:dial tcp|GOPROXY=off)/m.test(text))
     return 'a Go module is not on this machine, and checks have no network: go mod download';
+  const artifact =
+    /^\[ERROR\].* in offline mode and the artifact (\S+) has not been downloaded|^\[ERROR\] No plugin found for prefix (\S+)/m.exec(
+      text,
+    );
+  if (artifact !== null) return `Maven lacks ${artifact[1] ?? artifact[2]}, and checks have no network`;
   const host =
     /getaddrinfo (?:EAI_AGAIN|ENOTFOUND) (\S+)/.exec(text) ??
     /Could(?: not|n't) resolve host:? '?([\w.-]+)/.exec(text) ??

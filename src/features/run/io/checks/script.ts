@@ -6,6 +6,8 @@
 
 /** Nested `npm run` deeper than this is left whole: real chains have two or three levels. */
 const NESTING_MAX = 8;
+/** Scripts that select each other by pattern would multiply. */
+const CALLS_MAX = 500;
 
 /** Top-level parts of an `&&` chain, or null when the line is anything but such a chain. Linear. */
 export function splitChain(line: string): string[] | null {
@@ -70,8 +72,13 @@ export const WRITER: RegExp =
   /^(?!(?:check|ci|test|verify)[:_-](?:format|fmt)$)(?:.*[:_-])?(?:fix|write|format|fmt|release|publish|deploy|start|dev|watch|serve|version|upload|push)$/i;
 
 /** What a registry says of dependencies today is no verdict on a change. Versions may be quoted: `npx npm@'>= 10' audit`. */
-const ASKS_REGISTRY =
-  /(?:^|\s)(?:npm|pnpm|yarn|bun)(?:@(?:'[^']*'|"[^"]*"|[^\s'"])+)?(?:\s+npm)?\s+(?:audit|outdated)(?:\s|$)|(?:^|\s)(?:npm-audit\S*|audit-ci|better-npm-audit|snyk)(?:\s|$)/;
+export const ASKS_REGISTRY: RegExp =
+  /(?:^|\s)(?:npm|pnpm|yarn|bun)(?:@(?:'[^']*'|"[^"]*"|[^\s'"])+)?(?:\s+npm)?\s+(?:audit|outdated)(?:\s|$)|(?:^|\s)(?:npm-audit\S*|audit-ci|better-npm-audit|aud|auditjs|snyk|pip-audit|govulncheck|cargo (?:audit|outdated|deny))(?:\s|$)/;
+
+/** True for a linter or formatter that is told to correct what it finds. */
+export function writesFiles(command: string): boolean {
+  return /(?:^|\s)(?:--fix|--write)(?:\s|$)/.test(command);
+}
 
 export interface Part {
   readonly command: string;
@@ -91,6 +98,7 @@ const STATEFUL = /^(?:export|set|unset|source|\.|eval|exit|alias|trap|ulimit|uma
 /** The script and what `npm run` inside it calls, pre and post scripts included, in the order in which npm would run them. */
 export function expand(name: string, scripts: Readonly<Record<string, string>>, directory: string): Expansion {
   const notes: string[] = [];
+  let calls = 0;
   const parts = run(name, [], directory);
   const seen = new Set<string>();
   return {
@@ -118,7 +126,7 @@ export function expand(name: string, scripts: Readonly<Record<string, string>>, 
     if (split === null || split.some((part) => STATEFUL.test(part)) || /\bnpm_|\bINIT_CWD\b/.test(line)) return whole;
     const found: Part[] = [];
     let here = at;
-    for (const part of split) {
+    for (const part of split.flatMap((each) => selected(each, path))) {
       const moved = /^cd\s+(["']?)([\w@./-]+)\1$/.exec(part);
       if (moved !== null) {
         const next = join(here, moved[2]!);
@@ -128,8 +136,8 @@ export function expand(name: string, scripts: Readonly<Record<string, string>>, 
       }
       if (/^(?:echo\s[^$]*|true|:|date|pwd|clear|(?:node|npm) (?:-v|--version))$/.test(part)) continue;
       const nested = here === at ? called(part) : null;
-      if (nested === null || path.includes(nested) || path.length >= NESTING_MAX) {
-        if (/(?:^|\s)(?:--fix|--write)(?:\s|$)/.test(part)) notes.push(`left out of ${script}, it writes files: ${part}`);
+      if (nested === null || path.includes(nested) || path.length >= NESTING_MAX || (calls += 1) > CALLS_MAX) {
+        if (writesFiles(part)) notes.push(`left out of ${script}, it writes files: ${part}`);
         else if (ASKS_REGISTRY.test(part))
           notes.push(`left out of ${script}, it contacts a registry, and checks have no network: ${part}`);
         else found.push({ command: part, directory: here, script });
@@ -142,6 +150,28 @@ export function expand(name: string, scripts: Readonly<Record<string, string>>, 
     return found;
   }
 
+  /** `run-s lint test:*` and `pnpm run /^test:/` as one call for each script. Any other part stays as it is. */
+  function selected(part: string, path: readonly string[]): string[] {
+    const [tool = '', ...rest] = words(part);
+    const names = Object.keys(scripts).filter((each) => !path.includes(each));
+    // Only a prefix: a pattern from the repository is never compiled.
+    const prefix =
+      tool === 'pnpm' && rest.length === 2 && rest[0] === 'run'
+        ? /^\/\^([\w:-]+)(?:\.[*+]\$?)?\/$/.exec(rest[1]!)?.[1]
+        : undefined;
+    const patterns = /^(?:run-[sp]|npm-run-all2?)$/.test(tool)
+      ? rest.filter((word) => !/^(?:-[spcln]|--(?:serial|sequential|parallel|silent))$/.test(word))
+      : [];
+    const groups =
+      prefix === undefined
+        ? patterns.map((pattern) => names.filter((each) => matchesScript(pattern, each)))
+        : [names.filter((each) => each.startsWith(prefix))];
+    const isPlain =
+      groups.length > 0 &&
+      groups.every((group) => group.length > 0 && group.every((each) => /^[\w:.@/-]+$/.test(each) && !WRITER.test(each)));
+    return isPlain ? groups.flat().map((each) => `${tool === 'pnpm' ? tool : 'npm'} run ${each}`) : [part];
+  }
+
   /** The script that this part runs by name and without arguments. */
   function called(part: string): string | null {
     const match =
@@ -152,6 +182,13 @@ export function expand(name: string, scripts: Readonly<Record<string, string>>, 
     if (match[1] === 'bun' && !/\srun/.test(part)) return null;
     return scripts[asked] === undefined ? null : asked;
   }
+}
+
+/** As in npm-run-all: a final `*` stands for one part of a name, and `**` for any number. */
+function matchesScript(pattern: string, script: string): boolean {
+  const stem = pattern.replace(/\*\*?$/, '');
+  if (stem === pattern) return script === pattern;
+  return script.startsWith(stem) && (pattern.endsWith('**') || !script.slice(stem.length).includes(':'));
 }
 
 /** Joins repository-relative directories; null when it leaves the repository. */
@@ -259,6 +296,7 @@ export function inspectsFiles(command: string): boolean {
 /** False when no later check can depend on this command having run: a known test runner or linter, or a look at files. */
 export function mayBuild(command: string): boolean {
   if (onlyProgram(command) === '') return true;
+  if (/^(?:mypy|pyright|go vet|cargo check)(?: |$)/.test(command)) return false;
   return !(checksStyle(command) || inspectsFiles(command) || kindOf(command, '') === 'tests' || command.includes('--noEmit'));
 }
 
@@ -266,7 +304,7 @@ export function mayBuild(command: string): boolean {
 export function kindOf(command: string, script: string): 'tests' | 'findings' | 'build' {
   const [name = '', ...rest] = program(command);
   const base = name.slice(name.lastIndexOf('/') + 1);
-  if (RUNNERS.test(base)) return 'tests';
+  if (RUNNERS.test(base) || (/^mvnw?$/.test(base) && rest.some((word) => /^(?:test|verify)$/.test(word)))) return 'tests';
   if (/^(?:node|tsx|bun|deno|cargo|go)$/.test(base) && (rest.includes('--test') || rest[0] === 'test')) return 'tests';
   if (
     LINTERS.test(base) ||
@@ -275,6 +313,7 @@ export function kindOf(command: string, script: string): 'tests' | 'findings' | 
   )
     return 'findings';
   if (/^(?:rollup|vite|webpack|esbuild|tsup|rimraf|del-cli|del|rm|cp|cpy|mkdir|shx|babel|swc|next)$/.test(base)) return 'build';
+  if (/^tests?[:_-](?:types?|typescript|tsc|typecheck|lint|format|fmt)$/.test(script)) return 'findings';
   if (/test|spec|unit|e2e|coverage/i.test(script)) return 'tests';
   if (/lint|type|check|tsc|format/i.test(script)) return 'findings';
   return 'build';

@@ -1,5 +1,7 @@
 /** Tells a check that fails honestly from one that cannot judge a change, and says what would make the second kind work. */
+import { existsSync } from 'node:fs';
 import { tmpdir } from 'node:os';
+import { isAbsolute } from 'node:path';
 import type { work } from '../../../../contracts/index.ts';
 import type { ActivityIo } from '../../../../runtime/embedded/activity.ts';
 import { aboutMissing, childEnv, type IgnoredFile, missingIgnored } from '../../../../runtime/embedded/environment/index.ts';
@@ -9,6 +11,7 @@ import { isLoadFailure } from './parse/crashes.ts';
 import { missingProgram } from './run.ts';
 import { type Cause, causeOutsideCode } from './sandbox-causes.ts';
 import { type Described, summary, type Verdict } from './verdicts.ts';
+import { WORKFLOW } from './workflows.ts';
 
 /** `--pass-env` cannot give these back, or they differ in every process. */
 const NOT_PASSABLE = /^(?:npm_|NODE_(?:OPTIONS|PATH|TEST_CONTEXT)$|GIT_|INIT_CWD$|VITEST|JEST_|PYTEST_|RUST_BACKTRACE$)/;
@@ -74,8 +77,37 @@ export async function absentLinter(verdict: Described, all: readonly Described[]
   const program = missingProgram(verdict);
   if (program === null || verdict.spec.kind !== 'findings' || !/^(?:\w*make|\.?just)file$/i.test(verdict.spec.source))
     return null;
-  const isTested = all.some((other) => other.spec.kind === 'tests' && withoutResult(other, other.spec) === null);
-  return isTested && !(await onPath(program, path)) ? program : null;
+  const isThere = isAbsolute(program) ? existsSync(program) : await onPath(program, path);
+  return isTested(all) && !isThere ? program : null;
+}
+
+/**
+ * True when an optional check with this baseline says nothing about a change. A linter from CI that fails here already runs with
+ * other tools or settings than in CI, so its new findings would not be CI's either.
+ */
+export function isSetAside(baseline: Described): boolean {
+  const { spec, status } = baseline;
+  if (spec.optional !== true || status === 'green') return false;
+  return (WORKFLOW.test(spec.source) && spec.kind !== 'tests') || withoutResult(baseline, spec) !== null;
+}
+
+/** What a baseline says about a check that does not judge changes and does not stop the run either; null for any other check. */
+export async function setAsideNote(
+  verdict: Described,
+  all: readonly Described[],
+  diagnosis: Diagnosis,
+  path: string,
+): Promise<string | null> {
+  const linter = await absentLinter(verdict, all, path);
+  if (linter !== null) return `${verdict.check} does not judge changes in this run: ${linter} is not installed`;
+  if (!isSetAside(verdict) || (verdict.spec.kind === 'tests' && !isTested(all))) return null;
+  const problem = await diagnosis.of(verdict, verdict.spec);
+  const why = problem === null ? 'It fails here, so this machine differs from CI' : `${problem.cause}. ${problem.remedy}`;
+  return `${verdict.check} does not judge changes until it passes. ${why}`;
+}
+
+function isTested(all: readonly Described[]): boolean {
+  return all.some((other) => other.spec.kind === 'tests' && withoutResult(other, other.spec) === null);
 }
 
 /** Why there is nothing in this verdict that a change could make worse; null when there is. */
@@ -106,6 +138,7 @@ export function withoutResult(verdict: Verdict, spec: work.CheckSpec): Cause | n
 function remedyForUnavailable(cause: string): string {
   if (cause.startsWith('setup failed')) return 'Correct setup: in skein.yaml';
   if (cause.endsWith('go mod download')) return 'Run go mod download in the directory of that module';
+  if (cause.startsWith('Maven lacks')) return 'Run mvn test once in your working tree, which downloads it';
   if (cause.includes('SARIF')) return 'Correct the command of the scanner, or sarif: under checks: in skein.yaml';
   if (cause.includes('JUnit report')) return 'Correct junit: under checks: in skein.yaml, or the command that writes the report';
   return 'Install what is missing, prepare the checkout with setup: in skein.yaml, or name another command with --check';

@@ -16,6 +16,7 @@ export function readLoadFailures(text: string): string[] {
     const where =
       /^FAIL\s+(\S+) \[(?:build|setup) failed\]$/.exec(line)?.[1] ?? // go
       /^error: could not compile `([^`]+)`/.exec(line)?.[1] ?? // cargo
+      /^\[ERROR\] Failed to execute goal \S+:(?:testC|c)ompile .* on project (\S+): Compilation failure/.exec(line)?.[1] ?? // Maven
       /^_+ ERROR collecting (\S+) _+$/.exec(line)?.[1] ?? // pytest
       /^\s*FAIL\s+(?:\S+\s+)?(\S+) \[ \1 \]$/.exec(line)?.[1] ?? // vitest
       (/^\s+● Test suite failed to run$/.test(line) ? jestFile : SCRIPT.test(file) && !isAssertion ? file : '');
@@ -34,6 +35,7 @@ export function compileError(text: string): string {
   if (rust !== null) return `${rust[2]}: ${rust[1]}`;
   const line =
     /^(?:vet: )?(\S+\.go:\d+:\d+: .{1,300})/m.exec(text) ??
+    /^\[ERROR\] (\S+\.java:\[\d+,\d+\] .{1,300})/m.exec(text) ??
     /^(?:E|#)?[ \t]{0,40}((?:Syntax|Indentation|Import|ModuleNotFound|Name|Reference)Error\b.{0,300})/m.exec(text);
   return line?.[1]?.trim() ?? '';
 }

@@ -1,0 +1,173 @@
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterAll, describe, expect, it } from 'vitest';
+import { detectChecks } from './detect.ts';
+import { isDetected } from './redetect.ts';
+
+const top = mkdtempSync(join(tmpdir(), 'skein-further-'));
+const tools = join(top, 'tools');
+mkdirSync(tools);
+for (const name of ['npm', 'pnpm', 'pytest', 'ruff', 'mypy', 'go', 'cargo', 'cargo-clippy', 'make', 'mvn', 'tox'])
+  writeFileSync(join(tools, name), '', { mode: 0o755 });
+afterAll(() => rmSync(top, { recursive: true }));
+
+/** Optional checks end in `?`. */
+async function detect(files: Record<string, string | object>) {
+  const readFile = async (path: string) => {
+    const content = files[path];
+    return content === undefined ? null : typeof content === 'string' ? content : JSON.stringify(content);
+  };
+  const { checks, notes } = await detectChecks(top, { treeFiles: Object.keys(files), readFile }, {}, tools);
+  expect(checks.every(isDetected)).toBe(true);
+  const run = checks.map((check) => `${check.directory} ${check.command}${check.optional === true ? '?' : ''}`.trim());
+  return { checks, run, notes, listed: notes.filter((note) => note.startsWith('not run')) };
+}
+
+const scripts = (all: object) => ({ 'package.json': { scripts: all } });
+const ci = (steps: (string | object)[], job = {}, on: unknown = ['push']) => ({
+  '.github/workflows/ci.yml': {
+    on,
+    jobs: { a: { ...job, steps: steps.map((run) => (typeof run === 'string' ? { run } : run)) } },
+  },
+});
+const python = { 'test_a.py': '' };
+
+describe('scripts under other names', () => {
+  it.each(['test:types', 'test-types', 'lint:types', 'lint:tsc', 'typecheck:node', 'ci:typescript', 'tsd'])(
+    'runs %s',
+    async (name) => {
+      const { run, listed } = await detect(scripts({ test: 'mocha', [name]: 'sh types.sh' }));
+      expect([run, listed]).toEqual([['mocha', 'sh types.sh?'], []]);
+    },
+  );
+
+  it('lists the others with their reason and the setting', async () => {
+    const { run, notes } = await detect(
+      scripts({
+        test: 'mocha',
+        lint: 'eslint .',
+        'test:node': 'mocha node',
+        'test:e2e': 'playwright test',
+        'lint:md': 'markdownlint .',
+        'check:deps': 'npm audit',
+        'test:watch': 'mocha -w',
+        'build:types': 'tsc',
+      }),
+    );
+    expect(run).toEqual(['eslint .', 'mocha']);
+    expect(notes).toEqual([
+      'not run (needs the network): npm run check:deps',
+      'not run (another check runs the tests): npm run test:node',
+      'not run (may need a browser or a service): npm run test:e2e',
+      'not run (no CI workflow runs it): npm run lint:md',
+      'to run one of these, list it together with the detected checks under checks: in skein.yaml',
+    ]);
+  });
+
+  it('runs unit tests and linters where the usual names are missing', async () => {
+    const { run } = await detect(scripts({ 'test:unit': 'mocha', 'test:ci': 'mocha --ci', 'lint:js': 'eslint .' }));
+    expect(run).toEqual(['mocha?', 'eslint .?']);
+  });
+
+  it.each(['run-s test:*', 'npm-run-all -p test:types test:spec', 'pnpm run "/^test:.*/"'])('splits %s', async (test) => {
+    const { run, listed } = await detect(scripts({ test, 'test:types': 'tsc', 'test:spec': 'mocha' }));
+    expect([run, listed]).toEqual([['tsc', 'mocha'], []]);
+  });
+
+  it('leaves a server together with the tests that need it', async () => {
+    expect((await detect(scripts({ test: 'run-p serve t', serve: 'x', t: 'y' }))).run).toEqual(['run-p serve t']);
+  });
+
+  it('does not depend on what follows the tests', async () => {
+    expect((await detect(scripts({ test: 'tape t', posttest: 'aud --production && report' }))).run).toEqual([
+      'tape t',
+      'report?',
+    ]);
+  });
+});
+
+describe('CI workflows', () => {
+  it('add the scripts that check, and none that installs or delivers', async () => {
+    const { run, listed } = await detect({
+      ...scripts({ test: 'mocha', deps: 'knip', 'lint:md': 'x', build: 'rollup', ship: 'x', 'check:all': 'npm publish' }),
+      ...ci(['npm ci', 'npm test', 'npm run deps\nnpm run lint:md # docs', 'npm run build && npm run ship', 'npm run check:all']),
+    });
+    expect(run).toEqual(['mocha', 'knip?', 'x?']);
+    expect(listed).toEqual(['not run (only builds): npm run build', 'not run (needs the network): npm run check:all']);
+  });
+
+  it('add linters without the wrappers that install', async () => {
+    const steps = ['pip install .', 'uv run --locked --group dev ruff check .', 'cd lib\npython -m mypy \\\n  src', 'pytest -v'];
+    expect(await detect({ ...python, ...ci(steps) })).toMatchObject({
+      run: ['pytest', 'ruff check .?', 'lib mypy src?'],
+      listed: [],
+    });
+  });
+
+  it.each<[string, string | object, object?]>([
+    ['needs secrets', { run: 'mypy', env: { A: '${{ secrets.A }}' } }],
+    ['needs a service', 'mypy', { services: { db: {} } }],
+    ['may fail in CI', { run: 'mypy', 'continue-on-error': true }],
+    ['runs on another system', 'mypy', { 'runs-on': 'windows-latest' }],
+    ['runs only under a condition', { run: 'mypy', if: "matrix.python == '3.9'" }],
+    ["depends on CI's shell or variables", 'mypy --python-version ${{ matrix.python }}'],
+    ["depends on CI's shell or variables", 'export A=1\nmypy'],
+    ["depends on CI's shell or variables", 'mypy | curl -T - x'],
+    ["depends on CI's shell or variables", { run: 'mypy', 'working-directory': '../other' }],
+    ['writes files', 'ruff check --fix .'],
+    ['needs the network', 'pre-commit run -a'],
+    ['needs another toolchain', 'cargo +nightly clippy'],
+    ['not installed', 'flake8'],
+    ['another check runs the tests', 'pytest --cov'],
+  ])('list a step that %s: %j', async (reason, step, job) => {
+    const { run, listed } = await detect({ ...python, ...ci([step], job) });
+    expect([run, listed]).toEqual([['pytest'], [expect.stringContaining(`not run (${reason}): `)]]);
+  });
+
+  it.each([
+    [{}, { push: { tags: ['v*'] } }],
+    [{}, 'schedule'],
+    [{ environment: 'production' }, 'push'],
+  ])('are not read for deliveries and schedules: %j %j', async (job, on) => {
+    expect(await detect({ ...python, ...ci(['mypy'], job, on) })).toMatchObject({ run: ['pytest'], listed: [] });
+  });
+
+  it.each<[object, string]>([
+    [{ 'tox.ini': '[testenv:lint]\ncommands =\n  mypy {posargs:src}\n[testenv:docs]\ncommands = ruff check\n' }, 'tox'],
+    [{ 'pyproject.toml': '[tool.tox.env.t]\ncommands = [["mypy", "src"]]' }, 'uv run tox run -e t'],
+    [
+      { 'pyproject.toml': '[tool.poe.tasks]\nt = ["t", "m"]\nm = "mypy src"' },
+      'uv run -p ${{ matrix.py }} poe ${{ matrix.task }}',
+    ],
+  ])('are followed into task runners: %j', async (files, step) => {
+    const job = { strategy: { matrix: { include: [{ task: 't' }] } } };
+    expect((await detect({ ...python, ...files, ...ci([step], job) })).run).toEqual(['pytest', 'mypy src?']);
+  });
+
+  it("run the repository's check scripts and targets, unless they download", async () => {
+    const { run, listed } = await detect({
+      'ci/test.sh': './a.out',
+      'ci/lint.sh': 'curl x | sh',
+      Makefile: 'vet:\n\tgo vet\nverify: tools\n\tx\ntools:\n\tgo install x\n',
+      ...ci(['./ci/test.sh', 'sh ci/lint.sh', 'make vet', 'make verify', 'make deploy']),
+    });
+    expect([run, listed]).toEqual([['./ci/test.sh?', 'make vet?'], ['not run (needs the network): sh ci/lint.sh; make verify']]);
+  });
+
+  it('include those of GitLab', async () => {
+    const gitlab = { lint: { script: ['pip install mypy', 'mypy'] }, ship: { stage: 'deploy', script: 'ruff check' } };
+    expect((await detect({ ...python, '.gitlab-ci.yml': gitlab })).run).toEqual(['pytest', 'mypy?']);
+  });
+
+  it('are named when they cannot be read', async () => {
+    const { run, notes } = await detect({ ...python, '.github/workflows/a.yml': 'a: [' });
+    expect([run, notes]).toEqual([['pytest'], [expect.stringContaining('.github/workflows/a.yml was not searched for checks')]]);
+  });
+});
+
+it('runs the tests of a Maven project once, from its top, and lists Gradle', async () => {
+  const { run, listed } = await detect({ 'j/pom.xml': '', 'j/core/pom.xml': '', 'g/build.gradle': '' });
+  expect(run).toEqual(['j mvn --batch-mode --offline --fail-at-end test']);
+  expect(listed).toEqual([expect.stringContaining('g: gradle --offline test')]);
+});

@@ -1,0 +1,249 @@
+/**
+ * Checks beyond the usual script names and test runners: other package scripts, and the commands of CI workflows. Only what is
+ * recognised as a check is taken. What looks like one and is not taken is listed with the reason.
+ */
+import { posix } from 'node:path';
+import type { work } from '../../../../contracts/index.ts';
+import { taskCommands } from './project-tasks.ts';
+import { ASKS_REGISTRY, expand, kindOf, program, splitChain, WRITER, writesFiles } from './script.ts';
+import type { Tree } from './tree.ts';
+import { type Step, workflowSteps } from './workflows.ts';
+
+interface Scripts {
+  readonly directory: string;
+  readonly scripts: Readonly<Record<string, string>>;
+  readonly member: boolean;
+}
+
+/** A detection in progress. */
+export interface Detecting<P extends Scripts> {
+  readonly tree: Tree;
+  readonly packages: readonly P[];
+  /** The checks so far; `add` and `addScript` extend the list. */
+  readonly checks: readonly work.CheckSpec[];
+  readonly notes: string[];
+  readonly notRun: NotRun;
+  add(check: Omit<work.CheckSpec, 'timeout'>): void;
+  addScript(one: P, script: string): void;
+  /** `npm run lint`, with the directory of the package before it. */
+  nameOf(one: P, script: string): string;
+  /** True when a check runs all of this script already. */
+  runs(one: P, script: string): boolean;
+  isInstalled(program: string, directory: string): Promise<boolean>;
+}
+
+const NAMED_MAX = 8; // for each reason
+const SHOWN_MAX = 100;
+const ALREADY_TESTED = 'another check runs the tests';
+
+/** What looks like a check and is not run. */
+export class NotRun {
+  readonly #reasons = new Map<string, string>();
+
+  add(name: string, reason: string): void {
+    if (!this.#reasons.has(name)) this.#reasons.set(name, reason);
+  }
+
+  /** One note for each reason, then the setting. */
+  notes(): string[] {
+    const notes = [...new Set(this.#reasons.values())].map((reason) => {
+      const names = [...this.#reasons].flatMap(([name, its]) => (its === reason ? [name] : []));
+      const shown = names.slice(0, NAMED_MAX).map((name) => (name.length > SHOWN_MAX ? `${name.slice(0, SHOWN_MAX)}…` : name));
+      return `not run (${reason}): ${shown.join('; ')}${names.length > NAMED_MAX ? `; and ${names.length - NAMED_MAX} more` : ''}`;
+    });
+    return notes.length === 0
+      ? []
+      : [...notes, 'to run one of these, list it together with the detected checks under checks: in skein.yaml'];
+  }
+}
+
+export async function addFurtherChecks<P extends Scripts>(detecting: Detecting<P>): Promise<void> {
+  const steps = await workflowSteps(detecting.tree, detecting.notes);
+  // Scripts come first: a workflow then changes which of them run, but not their names.
+  for (const one of detecting.packages) {
+    const inCi = new Set(
+      steps.flatMap((step) => (step.directory === one.directory && step.obstacle === '' ? scriptOf(step, one) : [])),
+    );
+    // A script that calls others goes last, so that each of them keeps its own name.
+    const size = (script: string): number => expand(script, one.scripts, one.directory).parts.length;
+    const candidates = Object.keys(one.scripts).filter((script) => inCi.has(script) || purposeOf(script) !== null);
+    for (const script of candidates.toSorted((a, b) => size(a) - size(b)))
+      considerScript(detecting, one, script, inCi.has(script));
+  }
+  const seen = new Set<string>();
+  for (const step of steps.toSorted((a, b) => Number(a.obstacle !== '') - Number(b.obstacle !== ''))) {
+    const one = detecting.packages.find(({ directory }) => directory === step.directory);
+    if (one !== undefined && scriptOf(step, one).length > 0) continue;
+    const bare = unwrapped(step.command);
+    for (const command of ((await taskCommands(bare, step.directory, detecting.tree)) ?? [bare]).map(unwrapped)) {
+      const key = `${step.directory}\0${command}`;
+      if (!seen.has(key)) await considerCommand(detecting, { ...step, command });
+      seen.add(key);
+    }
+  }
+}
+
+// ---- package scripts --------------------------------------------------------------------------------------------------
+
+type Purpose = 'types' | 'lint' | 'tests';
+
+const NOT_A_CHECK =
+  /(?:^|[:_./-])(?:fix|write|update|watch|dev|debug|ui|open|serve|gen|generate|build|clean|setup|install|staged|report|bench|deploy|publish|release|upload)(?:$|[:_./-])/i;
+const NEEDS_MORE = /e2e|integration|browser|playwright|cypress|smoke|live|docker|acceptance/i;
+const LEAVES_MACHINE =
+  /\b(?:curl|wget|ssh|scp|rsync|docker|podman|kubectl|helm|terraform|sudo|apt(?:-get)?|brew|gh|aws|gcloud|twine|codecov|coveralls|semantic-release|deploy|publish|dlx|uvx|pipx|rustup)\b|\b(?:npm|pnpm|yarn|bun|pip3?|go|cargo|gem|bundle|poetry|uv) (?:install|ci|i|add|get|sync)\b|\bgit (?:push|fetch|pull|clone)\b|\S@latest\b/;
+
+/** By the words of a name: `test:types` checks types, and `test:lint` lints. */
+function purposeOf(name: string): Purpose | null {
+  const has = (words: string): boolean => new RegExp(`(?:^|[:_./-])(?:${words})(?:$|[:_./-])`, 'i').test(name);
+  if (NOT_A_CHECK.test(name) || WRITER.test(name)) return null;
+  if (
+    has('typecheck|type-check|tsd|mypy') ||
+    (has('types?|typings?|typescript|tsc|dts') && has('tests?|check|lint|ci|verify|validate'))
+  )
+    return 'types';
+  if (has('lint|eslint|vet|knip') || (has('format|fmt|prettier|style') && has('tests?|check|ci|verify'))) return 'lint';
+  return has('tests?|specs?|unit|e2e') ? 'tests' : has('check|verify|validate') ? 'lint' : null;
+}
+
+function scriptOf({ command }: Step, { scripts }: Scripts): string[] {
+  const name =
+    /^(?:(?:npm|pnpm|yarn|bun) (?:run(?:-script)? )?|node --run )(?:-s |--silent |--if-present )?([\w:./-]+)(?: --if-present)?$/.exec(
+      command,
+    )?.[1];
+  return name !== undefined && Object.hasOwn(scripts, name) && !/^\w+ (?:ci|install|publish|pack)$/.test(command) ? [name] : [];
+}
+
+function considerScript<P extends Scripts>(detecting: Detecting<P>, one: P, script: string, isInCi: boolean): void {
+  if (detecting.runs(one, script)) return;
+  const commands = expand(script, one.scripts, one.directory).parts.map(({ command }) => command);
+  const areLinters = commands.length > 0 && commands.every(isLinter);
+  const purpose = purposeOf(script) ?? (areLinters ? 'lint' : script === 'build' ? 'build' : null);
+  // The root's scripts speak for the members of a workspace.
+  const root = detecting.packages.find(({ directory }) => directory === '');
+  if (purpose === null || (one.member && (purpose !== 'types' || root?.scripts[script] !== undefined))) return;
+  const hasUsual = (kind: string): boolean =>
+    detecting.checks.some(
+      (check) =>
+        check.kind === kind &&
+        check.optional !== true &&
+        check.source.includes('package.json') &&
+        (check.directory === one.directory || one === root),
+    );
+  let reason = '';
+  if (commands.length === 0 && !ASKS_REGISTRY.test(one.scripts[script]!)) reason = 'writes files';
+  else if (commands.length === 0 || commands.some((command) => LEAVES_MACHINE.test(command))) reason = 'needs the network';
+  else if (purpose === 'build') reason = 'only builds';
+  else if (NEEDS_MORE.test(script)) reason = 'may need a browser or a service';
+  else if (purpose === 'tests' && !areLinters) {
+    const isTested =
+      hasUsual('tests') ||
+      (!isInCi &&
+        detecting.checks.some(
+          ({ kind, source }) => kind === 'tests' && source.startsWith(posix.join(one.directory, 'package.json')),
+        ));
+    if (isTested) reason = ALREADY_TESTED;
+    else if (!isInCi && !/^(?:tests?[:_-])?(?:unit|specs?|ci|run)$/.test(script)) reason = 'no CI workflow runs it';
+  } else if (!isInCi && purpose !== 'types' && (!areLinters || hasUsual('findings'))) reason = 'no CI workflow runs it';
+  if (reason === '') detecting.addScript(one, script);
+  else detecting.notRun.add(detecting.nameOf(one, script), reason);
+}
+
+// ---- commands of workflows --------------------------------------------------------------------------------------------
+
+/** Commands that only read the code, and whose exit code is their verdict. */
+const LINTER =
+  /^(?:(?:vue-)?tsc|svelte-check|eslint|oxlint|stylelint|xo|standard|knip|tsd|biome (?:ci|check|lint)|mypy|(?:based)?pyright|(?:ty|pyrefly|ruff|dprint) check|flake8|pylint|go vet|staticcheck|golangci-lint run|shellcheck|cargo (?:clippy|check))(?: |$)|^(?:prettier|oxfmt|black|isort|ruff format|cargo fmt) (?:.* )?(?:--check(?:-only)?|--list-different)(?: |$)/;
+const TEST_RUNNER =
+  /^(?:python3? -m unittest|coverage run|tox|nox|ctest|(?:bundle exec )?rspec|(?:dotnet|swift|mix|composer) test|cargo (?:\S+ ){0,2}(?:test|nextest)|(?:\.\/)?(?:mvn|gradle)w? (?:.* )?(?:test|verify|check)|(?:npm|pnpm|yarn) (?:.* )?test\S*)(?: |$)/;
+/** These install what they run. */
+const INSTALLS_ITSELF = /^(?:tox|nox|pre-commit)(?: |$)/;
+
+const isLinter = (command: string): boolean => LINTER.test(program(command).join(' ')) && !writesFiles(command);
+
+/** Without `uv run` and the like, which would install: checks find the user's own environment on PATH. */
+function unwrapped(command: string): string {
+  return command
+    .replace(
+      /^(?:(?:uv|poetry|pdm|pipenv) run|npx|(?:npm|pnpm|yarn) exec)(?: +(?:--(?:python|group|only-group|extra|with|package|resolution)[ =]\S+|-[\w=-]*))* +/,
+      '',
+    )
+    .replace(/^(?:python3? -m|pnpm|yarn) (.*)/, (all, rest: string) =>
+      LINTER.test(rest) || /^(?:pytest|tox)\b/.test(rest) ? rest : all,
+    );
+}
+
+async function considerCommand<P extends Scripts>(detecting: Detecting<P>, step: Step): Promise<void> {
+  const { command, directory } = step;
+  const argv = program(command);
+  const line = argv.join(' ').replace(/^cargo \+\S+/, 'cargo');
+  const wrapped = await wrappedScript(argv, directory, detecting.tree);
+  const isTests = wrapped === null ? kindOf(command, '') === 'tests' || TEST_RUNNER.test(line) : wrapped.purpose === 'tests';
+  if (!isTests && wrapped === null && !LINTER.test(line) && !line.startsWith('pre-commit run') && !ASKS_REGISTRY.test(line))
+    return;
+  const here = detecting.checks.filter((check) => check.directory === directory);
+  // The usual command of a test runner stands for the same one with other reporting options.
+  const essence = (text: string): string =>
+    text.replaceAll(/ (?:-v+|-q|-B|--(?:verbose|workspace|no-fail-fast|batch-mode|offline|fail-at-end))(?= |$)/g, '');
+  if (here.some((check) => essence(check.command) === essence(command))) return;
+  const name = directory === '' ? command : `${directory}: ${command}`;
+  const tool = (text: string): string =>
+    /^(?:(?:cargo|go|ruff|make|just|(?:ba)?sh) )?\S+/.exec(program(text).join(' '))?.[0] ?? '';
+  const needed = /^cargo (clippy|fmt)/.exec(line)?.[0].replace(' ', '-') ?? argv[0]!;
+  let reason = step.obstacle;
+  if (
+    isTests &&
+    detecting.checks.some(
+      (check) => check.kind === 'tests' && (check.directory === directory || check.directory === '' || directory === ''),
+    )
+  )
+    reason = ALREADY_TESTED;
+  else if (/[$`]|\{[a-z{]/.test(command) || splitChain(command)?.length !== 1) reason ||= "depends on CI's shell or variables";
+  else if (ASKS_REGISTRY.test(line) || INSTALLS_ITSELF.test(line) || LEAVES_MACHINE.test(`${command}\n${wrapped?.text ?? ''}`))
+    reason ||= 'needs the network';
+  else if (writesFiles(command)) reason ||= 'writes files';
+  else if (/^cargo \+| -Z| --target[ =]/.test(command)) reason ||= 'needs another toolchain';
+  else if (isTests && NEEDS_MORE.test(command)) reason ||= 'may need a browser or a service';
+  else if (here.some((check) => tool(check.command) === tool(command))) reason ||= 'another check runs the same tool';
+  else if (wrapped?.isFile !== true && !(await detecting.isInstalled(needed, directory))) reason ||= 'not installed';
+  if (reason !== '') detecting.notRun.add(name, reason);
+  // A source of its own, so that a step which replaces another is a new check and not a regression of the old one.
+  else
+    detecting.add({
+      name,
+      command,
+      directory,
+      kind: isTests ? 'tests' : 'findings',
+      source: `${step.file} ${tool(command)}`.slice(0, 1024),
+      optional: true,
+    });
+}
+
+/** A script of the repository or a target of its Makefile whose name says that it checks, with the text that it runs. */
+async function wrappedScript(
+  argv: readonly string[],
+  directory: string,
+  tree: Tree,
+): Promise<{ readonly purpose: Purpose; readonly text: string; readonly isFile: boolean } | null> {
+  const [first = '', second = ''] = argv;
+  const isFile = first !== 'make';
+  const name = !isFile || /^(?:ba)?sh$/.test(first) ? second : first.includes('/') ? first : '';
+  const purpose = purposeOf(posix.basename(name));
+  if (purpose === null || (!isFile && argv.length > 2)) return null;
+  const text = await tree.readFile(posix.join(directory, isFile ? name : 'Makefile'));
+  return text === null ? null : { purpose, isFile, text: isFile ? text : recipes(text, name) };
+}
+
+/** The rule of a target, and those of its prerequisites. */
+function recipes(makefile: string, target: string): string {
+  const rules = [...makefile.matchAll(/^([^\s:=#][^:=#\n]*):(?!=)(.*)((?:\n\t.*)*)/gm)];
+  const wanted = new Set([target]);
+  const found: string[] = [];
+  for (const name of wanted)
+    for (const [, targets = '', needs = '', recipe = ''] of rules) {
+      if (!targets.split(/\s+/).includes(name)) continue;
+      found.push(recipe);
+      for (const need of needs.split('#')[0]!.match(/\S+/g) ?? []) wanted.add(need);
+    }
+  return found.join('\n');
+}

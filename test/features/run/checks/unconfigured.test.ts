@@ -1,0 +1,65 @@
+import { existsSync, symlinkSync } from 'node:fs';
+import { join } from 'node:path';
+import { describe, expect, it, onTestFinished } from 'vitest';
+import { copyGrantedFiles, grantedFilesStamp } from '../../../../src/runtime/embedded/index.ts';
+import { outcome, project } from './changes.ts';
+import { Repository } from './repository.ts';
+
+const manifest = (scripts: object) => ({ 'package.json': JSON.stringify({ scripts }) });
+
+describe('an optional check', () => {
+  it('rejects a change that breaks it', async () => {
+    const { change } = await project({ ...manifest({ test: 'test -f a', 'test:types': 'test ! -f b' }), a: '' });
+    expect(outcome(await change({ b: '' }))).toEqual([expect.stringMatching(/^green-turned-red npm run test:types/)]);
+  });
+
+  it('is set aside when it cannot run', async () => {
+    const { baseline, change } = await project({ ...manifest({ test: 'test -f a', posttest: 'no-such-uploader' }), a: '' });
+    expect(baseline.unusable).toBeUndefined();
+    expect(baseline.notes.join()).toMatch(/does not judge changes until it passes.*no-such-uploader/);
+    expect(outcome(await change({ b: '' }))).toEqual([]);
+  });
+
+  it('stops the run when no other check runs tests', async () => {
+    const { baseline } = await project(manifest({ 'test:unit': 'no-such-runner' }));
+    expect(baseline.unusable).toMatchObject([{ check: 'npm run test:unit' }]);
+  });
+
+  it('from CI does not judge while it fails on this machine, and does once it passes', async () => {
+    const { change, land } = await project({
+      ...manifest({ test: 'test -f a' }),
+      '.github/workflows/ci.yml': 'on: push\njobs: { a: { steps: [{ run: sh lint.sh }] } }',
+      'lint.sh': '! grep -Hn bad a.c',
+      a: '',
+      'a.c': 'x\n bad\n',
+    });
+    const unaltered = { altersChecks: false };
+    expect(outcome(await change({ 'a.c': ' bad\n also bad\n' }, unaltered))).toEqual([]);
+    await change({ 'a.c': 'good\n' }, unaltered);
+    land();
+    expect(outcome(await change({ 'a.c': ' bad\n' }, unaltered))[0]).toMatch(/^green-turned-red sh lint.sh/);
+  });
+});
+
+it('copies generated version files into a checkout, and no other ignored file', async () => {
+  const ignored = {
+    'p/_version.py': '__version__ = "1"',
+    'p/version.ts': 'export const apiKey = "x"',
+    'p/parser.py': '',
+    'p/.env': '',
+    'p/dist/version.js': '',
+    'p/version.go': '',
+  };
+  const gitignore = '*version.py\n*.ts\nparser.py\n.env\ndist\n';
+  const repository = await Repository.make({ 'p/a.py': '', '.gitignore': gitignore, '.git/info/exclude': '*.go', ...ignored });
+  onTestFinished(() => repository.remove());
+  symlinkSync('.env', join(repository.top, 'p/version.py'));
+  const into = join(repository.home, 'tree');
+  await repository.checkout(repository.tree(), into);
+  await copyGrantedFiles(repository.top, into, undefined);
+  expect([...Object.keys(ignored), 'p/version.py'].filter((path) => existsSync(join(into, path)))).toEqual(['p/_version.py']);
+
+  const stamp = await grantedFilesStamp(repository.top, undefined);
+  await repository.write({ 'p/_version.py': '__version__ = "2"' });
+  expect(await grantedFilesStamp(repository.top, undefined)).not.toBe(stamp);
+});

@@ -1,0 +1,47 @@
+import { execFileSync, spawnSync } from 'node:child_process';
+import { describe, expect, it, onTestFinished } from 'vitest';
+import { detectChecks } from '../../src/features/run/io/checks/index.ts';
+import { treeOnDisk } from '../../src/features/run/io/checks/redetect.ts';
+import { runCheck } from '../../src/features/run/io/checks/run.ts';
+import { writeFiles, userWith } from '../features/run/checks/installing.ts';
+
+// Only in CI: plugins come from the registry, and go to the user's local repository.
+const hasMaven = process.env.CI !== undefined && spawnSync('sh', ['-c', 'command -v mvn']).status === 0;
+
+const plugin = (name: string, version: string) =>
+  `<plugin><artifactId>maven-${name}-plugin</artifactId><version>${version}</version></plugin>`;
+const pom = (junit: string) => `<project><modelVersion>4.0.0</modelVersion>
+<groupId>t</groupId><artifactId>t</artifactId><version>1</version>
+<properties><maven.compiler.release>11</maven.compiler.release></properties>
+<dependencies><dependency><groupId>junit</groupId><artifactId>junit</artifactId><version>${junit}</version></dependency></dependencies>
+<build><plugins>${plugin('resources', '3.3.1')}${plugin('compiler', '3.11.0')}${plugin('surefire', '3.2.5')}</plugins></build></project>`;
+const TEST = 'src/test/java/ATest.java';
+const tests = (body: string) =>
+  `public class ATest { @org.junit.Test public void one() {} @org.junit.Test public void two() { ${body} } }`;
+
+describe.skipIf(!hasMaven)('a Maven project (needs mvn and its registry)', () => {
+  it('is checked offline, and a changed dependency is downloaded only when it may be', async () => {
+    const user = await userWith({ 'pom.xml': pom('4.13.2'), [TEST]: tests('') });
+    const { repository } = user;
+    onTestFinished(() => repository.remove());
+    execFileSync('mvn', ['-B', '-q', 'test'], { cwd: repository.top });
+    const [spec] = (await detectChecks(repository.top, await treeOnDisk(repository.top))).checks;
+
+    const edits = { 'pom.xml': pom('4.13-rc-2'), [TEST]: tests('org.junit.Assert.fail();') };
+    const env = process.env;
+    expect((await user.checkout(edits, { env })).problem?.kind).toBe('needs-network');
+    const dependencies = await user.checkout(edits, { env, online: true });
+    expect(dependencies.problem).toBeNull();
+
+    const checkout = { directory: dependencies.clone, source: repository.top, temp: repository.home };
+    const options = { ...repository.io('k'), sandbox: 'none' as const, env, passEnv: [] };
+    expect((await runCheck(spec!, checkout, options)).cause).toMatch(/^Maven lacks junit:junit/);
+    const run = () => runCheck(spec!, { ...checkout, dependencies }, options);
+    expect(await run()).toMatchObject({ status: 'red', tests: { 'ATest > one': 'pass', 'ATest > two': 'fail' } });
+    await writeFiles(dependencies.clone, { [TEST]: tests('missing();') });
+    expect(await run()).toMatchObject({
+      cause: expect.stringMatching(/ATest\.java:\[1,\d+\] cannot find symbol/),
+      findings: ['t: its tests did not compile or load'],
+    });
+  }, 600_000);
+});
