@@ -27,6 +27,7 @@ export {
   type Unavailable,
 } from './detect.ts';
 export type { Tree } from './tree.ts';
+export { isSetAside } from './unusable.ts';
 export { readFindings, readTests } from './parse/index.ts';
 export { type Checkout, runCheck, type RunCheck } from './run.ts';
 export { textCache, type TextCache, verdictCache, type VerdictCache, verdictKey } from './verdict-cache.ts';
