@@ -2,10 +2,18 @@
 
 const NAMES_MAX = 3;
 
-/** `verifiedBy`: tests or checks that failed before the change and pass with it. */
-export function completionText(verdicts: readonly { readonly status: string }[], verifiedBy: readonly string[]): string {
+/**
+ * `verifiedBy`: tests or checks that ran and failed without the change, and pass with it. `newTests`: tests that pass with the change
+ * and were not shown to fail without it.
+ */
+export function completionText(
+  verdicts: readonly { readonly status: string }[],
+  verifiedBy: readonly string[],
+  newTests: readonly string[] = [],
+): string {
   const more = verifiedBy.length > NAMES_MAX ? ' and others' : '';
   if (verifiedBy.length > 0) return `verified by ${verifiedBy.slice(0, NAMES_MAX).join(', ')}${more}`;
+  if (newTests.length > 0) return 'new tests pass; completion not verified';
   const ran = verdicts.some(({ status }) => status === 'green' || status === 'red');
   return `${ran ? 'no regression' : 'no check ran'}; completion not verified`;
 }

@@ -28,5 +28,5 @@ export const REVIEW_KINDS = [
 export type ReviewKind = (typeof REVIEW_KINDS)[number];
 
 /** The kinds that are only shown with a change, unless `hold:` names them. */
-export const FLAG_KINDS = ['new-dependency', 'network-call'] as const;
+export const FLAG_KINDS = ['new-dependency', 'network-call', 'special-case'] as const;
 export type FlagKind = (typeof FLAG_KINDS)[number];

@@ -105,12 +105,16 @@ function activityOf(task: Task, attempt: Attempt | null, { summary, activity }: 
   if (attempt === null) return null;
   const events = activity?.(task.id, attempt.fence) ?? [];
   const steps = events.filter(({ type }) => STEP_TYPES.has(type)).slice(-STEPS_SHOWN);
-  if (steps.length === 0 && attempt.said === undefined) return null;
+  const message =
+    attempt.said === undefined
+      ? null
+      : markup`<p class="meta">The agent's last message:</p><pre class="diag plain">${short(attempt.said, 2000)}</pre>`;
+  if (steps.length === 0 && message === null) return null;
   const denials = events.filter(({ type }) => type === 'denial').length;
   const lines = steps.map(({ type, tool, text }) =>
     short(`${type === 'tool-call' ? '' : `${type}: `}${tool ?? ''} ${text.replaceAll(/\s+/g, ' ')}`.trim(), 160),
   );
-  return markup`<details><summary>Agent's last steps${denials > 0 && ` (${plural(denials, 'denied tool call')})`}</summary><pre class="diag plain">${[...lines, short(attempt.said ?? '', 1000)].join('\n').trim()}</pre>${command(`skein logs ${summary.run} ${shellWord(task.id)}`)}</details>`;
+  return markup`${message}<details><summary>Agent's last steps${denials > 0 && ` (${plural(denials, 'denied tool call')})`}</summary>${lines.length > 0 && markup`<pre class="diag plain">${lines.join('\n')}</pre>`}${command(`skein logs ${summary.run} ${shellWord(task.id)}`)}</details>`;
 }
 
 function diffOf(commit: string | null, attempt: Attempt | null, data: ReportData, room: Room): Markup | null {

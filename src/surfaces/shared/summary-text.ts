@@ -1,6 +1,6 @@
 /** Phrases about a run summary that the terminal and the HTML report share. */
 import type { RunSummary } from './schema.ts';
-import { money, plural } from './terminal.ts';
+import { costAmount, money, plural } from './terminal.ts';
 
 export type Task = RunSummary['tasks'][number];
 export type Verdict = Task['verdicts'][number];
@@ -69,6 +69,6 @@ export function tipVerdicts(summary: RunSummary): readonly Verdict[] | null {
 
 export function costText(cost: RunSummary['cost']): string {
   const cap = cost.cap === null ? '' : ` of ${money(cost.cap)}`;
-  if (cost.total !== 'unknown') return `${money(cost.total)}${cap}`;
-  return `unknown${cap}: ${plural(cost.unknownAttempts, 'attempt')} reported no cost (known: ${money(cost.spent)})`;
+  if (cost.total !== 'unknown') return `${costAmount(cost.total, cost)}${cap}`;
+  return `unknown${cap}: ${plural(cost.unknownAttempts, 'attempt')} reported no cost (known: ${costAmount(cost.spent, cost)})`;
 }

@@ -3,6 +3,7 @@ import { shellWord } from '../../kernel/shell-quote.ts';
 import type { HaltRow } from '../../platform/index.ts';
 import type { Prepared, RunView, SwarmView } from '../../features/run/index.ts';
 import type { work } from '../../contracts/index.ts';
+import { estimateIn } from '../../kernel/cost-estimate.ts';
 import { completionText } from '../../protocol/completion.ts';
 import { nextStep } from './next-steps.ts';
 import { stopReasonText } from './summary-text.ts';
@@ -67,6 +68,7 @@ export function summarise(view: RunView, context: Context): RunSummary {
     cost: {
       currency: 'USD',
       spent: run.spent,
+      ...estimateIn(Object.values(run.used ?? {})),
       total: run.unknownCosts > 0 ? 'unknown' : run.spent,
       unknownAttempts: run.unknownCosts,
       cap: spec.limits.costMax,
@@ -99,7 +101,8 @@ export function exitOf(view: RunView, context: Pick<Context, 'failOnOpen' | 'int
   if (context.interrupted) return { code: 1, why: `the run's process died; continue with skein resume ${run.spec.run}` };
   if (run.phase === 'stopped' && (run.reason === 'budget' || run.reason === 'time'))
     return { code: 3, why: run.reason === 'budget' ? moneyEnded(run) : timeEnded(run) };
-  if (run.phase === 'stopped' && run.reason === 'limit') return { code: 3, why: because(run, 'stopped by a limit') };
+  if (run.phase === 'stopped' && run.reason === 'limit')
+    return { code: 3, why: because(run, `stopped by a limit${run.baseline === null ? ' during the baseline checks' : ''}`) };
   if (run.phase === 'stopped' && run.reason === 'agent-failing')
     return { code: 4, why: `${because(run, 'stopped')}; fix the agent, then run skein resume ${run.spec.run}` };
   if (run.phase === 'stopped' && run.reason === 'quota')
@@ -166,8 +169,11 @@ function moneyEnded(run: work.RunRecord): string {
 }
 
 function timeEnded(run: work.RunRecord): string {
-  const minutes = Math.max(1, Math.ceil((2 * run.spec.limits.wallTime) / 60_000));
-  return `stopped by the time limit of ${formatDuration(run.spec.limits.wallTime)}; continue with skein resume ${run.spec.run} --max-minutes ${minutes} --yes`;
+  const { limits, run: id } = run.spec;
+  const minutes = run.baseline === null ? 'none' : Math.max(1, Math.ceil((2 * limits.wallTime) / 60_000));
+  const during =
+    run.baseline === null ? ' while the baseline checks were running on the starting commit, so no agent was started' : '';
+  return `stopped by the time limit of ${formatDuration(limits.wallTime)}${during}; continue with skein resume ${id} --max-minutes ${minutes} --yes`;
 }
 
 function because(run: work.RunRecord, otherwise: string): string {
@@ -178,6 +184,7 @@ export function planDocument(prepared: Prepared, repository: string, versions: R
   const { spec, plan } = prepared;
   const allowed = new Map(spec.tasks.map(({ id, allow }) => [id, allow]));
   const required = new Map(spec.tasks.map(({ id, capabilities }) => [id, capabilities]));
+  const directories = new Map(spec.tasks.map(({ id, directory }) => [id, directory]));
   const { routing } = spec;
   return {
     schema: 'skein.plan.v1',
@@ -203,6 +210,7 @@ export function planDocument(prepared: Prepared, repository: string, versions: R
       claims: [...task.claims],
       checks: [...task.checks],
       ...listed('allow', allowed.get(task.id)),
+      ...(directories.get(task.id) === undefined ? {} : { directory: directories.get(task.id)! }),
       startMs: Math.round(task.start),
       finishMs: Math.round(task.finish),
       critical: task.critical,
@@ -340,6 +348,7 @@ export function costOf({ state }: work.TaskRecord, { cost, endedAt }: work.Attem
 export function taskOf(run: string, task: work.TaskRecord): RunSummary['tasks'][number] {
   const { spec } = task;
   const next = nextStep(run, task);
+  const { said = '' } = task.attempts.findLast(({ outcome }) => outcome === task.state) ?? task.attempts.at(-1) ?? {};
   return {
     id: spec.id,
     title: spec.title,
@@ -365,6 +374,7 @@ export function taskOf(run: string, task: work.TaskRecord): RunSummary['tasks'][
       endedAt: attempt.endedAt === null ? null : iso(attempt.endedAt),
       durationMs: attempt.durationMs,
       cost: costOf(task, attempt) ?? 'unknown',
+      ...estimateIn([attempt]),
       violations: attempt.violations.map(({ rule, detail }) => ({ rule, detail })),
       failure: attempt.outcome === 'agent-failed' ? attempt.failure.trim().slice(0, FAILURE_MAX) : '',
       ...((attempt.said ?? '') === '' ? {} : { said: attempt.said! }),
@@ -378,6 +388,7 @@ export function taskOf(run: string, task: work.TaskRecord): RunSummary['tasks'][
     })),
     verdicts: task.verdicts.map(verdictOf),
     ...(task.state === 'landed' ? landingOf(task) : {}),
+    ...(said === '' ? {} : { lastMessage: said }),
     ...listed('needsReview', task.needsReview),
     ...listed('flagged', task.attempts.findLast(({ outcome }) => outcome === task.state)?.flagged),
     ...(task.regenerated === undefined ? {} : { regenerated: { ...task.regenerated, files: [...task.regenerated.files] } }),
@@ -392,6 +403,7 @@ export function taskOf(run: string, task: work.TaskRecord): RunSummary['tasks'][
 function landingOf({
   verdicts,
   verifiedBy = [],
+  newTests,
   accepted,
   attempts,
   checkedAs,
@@ -401,7 +413,8 @@ function landingOf({
     ...(checkedAs == null ? {} : { checkedAs }),
     verified: verifiedBy.length > 0,
     verifiedBy: [...verifiedBy],
-    completion: completionText(verdicts, verifiedBy),
+    ...listed('newTests', newTests),
+    completion: completionText(verdicts, verifiedBy, newTests),
     ...listed('accepted', accepted),
     ...(approvedBy === undefined ? {} : { approvedBy }),
   };

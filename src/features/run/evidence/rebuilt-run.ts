@@ -47,6 +47,7 @@ type Body = Readonly<{
   landed: string;
   checkedAs: string | null;
   verifiedBy?: readonly string[];
+  newTests?: readonly string[];
   accepted?: readonly work.ReviewReason[];
 }>;
 
@@ -105,8 +106,8 @@ class Rebuilt {
       const violations = body.refused.map((rule) => ({ rule, detail: `see run ${this.#view.run.spec.run}` }));
       this.#amend(task, fence, { outcome: violations.length > 0 ? 'refused' : 'agent-failed', violations });
     } else if (kind === 'effect') {
-      const { landed: commit, checkedAs, verifiedBy = [], accepted = [] } = body;
-      this.#amend({ ...task, state: 'landed', commit, checkedAs, verifiedBy, accepted }, fence, { outcome: 'landed' });
+      const { landed: commit, checkedAs, verifiedBy = [], newTests = [], accepted = [] } = body;
+      this.#amend({ ...task, state: 'landed', commit, checkedAs, verifiedBy, newTests, accepted }, fence, { outcome: 'landed' });
       this.#owners.set(commit, task.spec.id);
       this.#tip = commit;
     }

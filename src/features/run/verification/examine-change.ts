@@ -16,18 +16,18 @@ import {
 import type { CheckUse } from '../core/screening/check-scripts.ts';
 import { compileClaims } from '../core/screening/claims.ts';
 import { mayBeCode } from '../core/screening/doubtful-files.ts';
-import { baseName, isLockFile, isManifest } from '../core/screening/file-roles.ts';
-import { type CheckHistory, lostTests, missesCoverageOnly, previousFailures, proofOf } from '../core/landing/test-review.ts';
+import { baseName } from '../core/screening/file-roles.ts';
+import { type CheckHistory, lostTests, missesCoverageOnly, previousFailures } from '../core/landing/test-review.ts';
 import { newSuppressions } from '../core/landing/scanner-results.ts';
+import { stillFailing } from '../core/landing/task-wording.ts';
+import { titleOf } from '../core/landing/test-names.ts';
 import { runEarlierTests, withReplacedTests } from './earlier-tests.ts';
 import { judgingFiles } from './judging-files.ts';
+import { Proof } from './prove-change.ts';
 import { reachedExits } from './reached-exits.ts';
 import { type Change, type Swapped, swapTests } from './test-swap.ts';
 import { NOT_INSTALLED, TrialRuns } from './trial-runs.ts';
 
-/** A test of a bug may hang on the old code. It gets this many times what it takes on the new code, and at least the minimum. */
-const OLD_CODE_TIME_FACTOR = 10;
-const OLD_CODE_TIMEOUT_MS_MIN = 120_000;
 const FILES_NAMED = 3;
 
 export async function examineChange(checks: Checks, accepted: Accepted, io: ActivityIo): Promise<Examined> {
@@ -42,7 +42,7 @@ export async function examineChange(checks: Checks, accepted: Accepted, io: Acti
     before === null ? [] : lostTests({ before, after, previous: null }, () => false),
   );
   const { review, earlier } = await runEarlierTests(runs);
-  return { review: [...suppressed, ...lost, ...review], verifiedBy: [], flaky: runs.flaky, earlier };
+  return { review: [...suppressed, ...lost, ...review], verifiedBy: [], newTests: [], flaky: runs.flaky, earlier };
 }
 
 function editedTests(failures: readonly string[], files: readonly ChangedFile[]): work.ReviewReason[] {
@@ -103,9 +103,14 @@ class Examination {
       const operands = change.files.flatMap(({ path, before }) => (before !== null && use.operands.has(path) ? [path] : []));
       earlier = await withReplacedTests(this.#runs, earlier, { change, checks: specs, restored: restored!.tree, operands });
     }
-    const repaired = previous === null ? [] : histories.flatMap((history) => this.#repaired(history));
-    const verifiedBy = repaired.length > 0 ? repaired : await this.#verifyOnOldCode((restored?.tests.length ?? 0) > 0);
-    return { review, verifiedBy, flaky: this.#runs.flaky, earlier };
+    const proof = new Proof(this.#runs, () => this.#readChange());
+    const evidence = await proof.find(previous === null ? [] : histories, (restored?.tests.length ?? 0) > 0);
+    const { asked } = this.#single;
+    const tests = compared.flatMap(({ before, after }) =>
+      before !== null && after?.spec.kind === 'tests' ? [{ before, after }] : [],
+    );
+    if (asked !== undefined) review.push(...stillFailing(asked, tests, this.#unstable));
+    return { review, ...evidence, flaky: this.#runs.flaky, earlier };
   }
 
   get #unstable(): readonly string[] {
@@ -205,82 +210,6 @@ class Examination {
     return editedTests(failures, [...restored.tests, ...restored.settings]);
   }
 
-  /** Tests that failed at the baseline and pass now, in their previous version too. */
-  #repaired({ before, after, previous }: CheckHistory): string[] {
-    if (after === null) return [];
-    const { tests, unloadable, whole } = proofOf(before, previous ?? after, this.#unstable);
-    const passing = [...tests, ...unloadable].filter((test) => after.tests?.[test] === 'pass');
-    if (passing.length > 0) return passing.map((test) => `${after.check}: ${test}`);
-    const isOwn = this.#accepted.payload.mends.includes(after.check);
-    const isTests = this.#accepted.compared.some((one) => one.after === after && one.after.spec.kind === 'tests');
-    return whole && after.status === 'green' && (isOwn || isTests) ? [after.check] : [];
-  }
-
-  async #verifyOnOldCode(changesTests: boolean): Promise<string[]> {
-    const { compared, payload } = this.#accepted;
-    const taskChecks = this.#accepted.taskChecks.map(({ spec }) => spec);
-    if (!changesTests && taskChecks.length === 0) return [];
-    const afters = compared.flatMap(({ after }) => after ?? []);
-    const shared = afters.map(({ spec, durationMs }) => {
-      const timeout = Math.max(OLD_CODE_TIMEOUT_MS_MIN, OLD_CODE_TIME_FACTOR * durationMs);
-      return { ...spec, timeout: Math.min(spec.timeout, timeout) };
-    });
-    const looking = taskChecks.filter(({ command }) => inspectsFiles(command));
-    const running = taskChecks.filter(({ command }) => !inspectsFiles(command));
-    if (changesTests || running.length > 0) {
-      // With the new tests and scripts in place, nothing fails merely because its file is new.
-      const all = [...shared, ...running];
-      const swapped = await this.#swap(payload.tree, all, 'before');
-      if (swapped.tree !== payload.tree) {
-        const found = [...(await this.#failingChecks(swapped.tree, all, running))];
-        if (found.length === 0 && swapped.tests.length > 0) found.push(...(await this.#failingTests(swapped.tree, shared)));
-        if (found.length > 0) return found;
-      }
-    }
-    if (looking.length === 0) return [];
-    const { oldTree, files } = await this.#readChange();
-    // A check that names no changed file may look at what the run's checks build.
-    const needsBuild = looking.some(({ command }) => !files.some(({ path }) => command.includes(path)));
-    const builders = needsBuild ? compared.flatMap(({ before }) => before?.spec ?? []) : [];
-    return this.#failingChecks(oldTree, [...builders, ...looking], looking);
-  }
-
-  async #failingChecks(tree: string, all: readonly work.CheckSpec[], own: readonly work.CheckSpec[]): Promise<string[]> {
-    const steady = own.filter(({ name }) => !this.#unstable.some((test) => test.startsWith(name)));
-    if (steady.length === 0) return [];
-    const verdicts = await this.#runs.verdicts(tree, all, { wants: (spec) => steady.includes(spec), blames: () => false });
-    // Without an exit code it was killed, timed out or never started.
-    return [...(verdicts?.values() ?? [])].flatMap(({ check, exitCode }) => (exitCode === null || exitCode === 0 ? [] : [check]));
-  }
-
-  /** New or edited tests that fail on the old code. */
-  async #failingTests(tree: string, specs: readonly work.CheckSpec[]): Promise<string[]> {
-    const { files } = await this.#readChange();
-    const sameDependencies = !files.some(({ path }) => isManifest(path) || isLockFile(path));
-    const pairs = new Map(
-      this.#accepted.compared.flatMap(({ before, after }) => (after === null ? [] : [[after.check, { before, after }]])),
-    );
-    const proved = (old: Verdict): readonly string[] => {
-      const { before, after } = pairs.get(old.check)!;
-      const { tests, unloadable, whole } = proofOf(old, after, [...this.#unstable, ...(old.flaky ?? [])]);
-      if (tests.length > 0) return tests;
-      // A test that cannot load a new package shows nothing about the code.
-      if (!sameDependencies) return [];
-      return whole ? [''] : unloadable.filter((test) => before?.tests?.[test] === undefined);
-    };
-    const verdicts = await this.#runs.verdicts(tree, specs, {
-      wants: ({ kind }) => kind === 'tests',
-      // A test that passed at the baseline was either edited or failed by chance.
-      blames: (old) => {
-        const tests = proved(old);
-        return tests.length > 0 && tests.every((test) => pairs.get(old.check)!.before?.tests?.[test] === 'pass');
-      },
-    });
-    return [...(verdicts?.values() ?? [])].flatMap((old) =>
-      proved(old).map((test) => (test === '' ? old.check : `${old.check}: ${test}`)),
-    );
-  }
-
   /** Says whether the task claims by name the file that held a test; where that file is unknown, every file that was restored. */
   async #claimTest(restored: Swapped | null): Promise<(test: string | null) => boolean> {
     const claims = compileClaims(this.#single.claims);
@@ -289,10 +218,7 @@ class Examination {
     const { trees } = await this.#readChange();
     await trees.load(files.map(({ before }) => before));
     return (test) => {
-      const title = test
-        ?.split(/ > |::/)
-        .at(-1)!
-        .replace(/^\S+ (?=Test)|\[.*\]$| \(\d+\)$/g, '');
+      const title = test === null ? undefined : titleOf(test);
       const byPath = files.filter(({ path }) => test?.includes(baseName(path)) === true);
       const byText = files.filter(({ before }) => title !== undefined && trees.text(before)?.includes(title) === true);
       return ([byPath, byText].find((found) => found.length > 0) ?? files).every(({ path }) => claims.names(path));

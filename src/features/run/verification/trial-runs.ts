@@ -14,6 +14,8 @@ export interface Trial {
   readonly blames: (verdict: Verdict) => boolean;
   /** What it is compared with: an unstable test that passed there is repeated when it fails. */
   readonly before?: (check: string) => Verdict | undefined;
+  /** True: cached verdicts are not used. */
+  readonly again?: boolean;
 }
 
 export class TrialRuns {

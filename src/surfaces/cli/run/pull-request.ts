@@ -7,6 +7,8 @@ import { titleBeside } from '../../shared/titles.ts';
 
 const VIOLATIONS_SHOWN = 3; // per attempt
 const LISTED_MAX = 50;
+/** GitHub refuses a body of more than 65,536 characters. */
+const MESSAGES_CHARS_MAX = 24_000;
 
 /** Title and body of a pull request: what changed, what the checks said, what was refused, what it cost. */
 export function pullRequestText(summary: RunSummary): { title: string; body: string } {
@@ -25,6 +27,7 @@ export function pullRequestText(summary: RunSummary): { title: string; body: str
       `| ${cell([task.id, titleBeside(task.id, task.title)].filter((text) => text !== '').join(': '))} | ${cell(winner?.agent ?? '')} | ${winner?.filesTotal ?? 0} | +${added} -${removed} | ${(task.commit ?? '').slice(0, 9)} | ${cell(standingOf(task))} |`,
     );
   }
+  body.push(...lastMessages(landed, summary.run));
   const verdicts = tipVerdicts(summary) ?? [];
   body.push('', '## Checks', '');
   for (const verdict of verdicts)
@@ -62,6 +65,24 @@ export function pullRequestText(summary: RunSummary): { title: string; body: str
   if (open.length > 0) body.push('', `Not included: ${open.map((task) => cell(task.id)).join(', ')}`);
   body.push('', `Cost: ${costText(summary.cost)}. Sandbox: ${summary.sandbox}. Only the checks listed above were run.`);
   return { title: heading.length > 100 ? `${heading.slice(0, 97)}...` : heading, body: `${body.join('\n')}\n` };
+}
+
+/** In code blocks, where an agent's words link to nothing, mention nobody and close no issue. */
+function lastMessages(tasks: RunSummary['tasks'], run: string): string[] {
+  const blocks: string[] = [];
+  let chars = 0;
+  let omitted = 0;
+  for (const { id, lastMessage } of tasks) {
+    if (lastMessage === undefined) continue;
+    const text = lastMessage.split(/\r?\n/).map(clean).join('\n').trim();
+    const fence = '`'.repeat(Math.max(2, ...(text.match(/`+/g) ?? []).map(({ length }) => length)) + 1);
+    const block = `\n${cell(id)}:\n\n${fence}text\n${text}\n${fence}`;
+    chars += block.length;
+    if (chars <= MESSAGES_CHARS_MAX) blocks.push(block);
+    else omitted += 1;
+  }
+  if (omitted > 0) blocks.push('', `${plural(omitted, 'more message')}: \`skein runs show ${run}\``);
+  return blocks.length === 0 ? [] : ['', '## Last messages of the agents', ...blocks];
 }
 
 /** User text inside a Markdown table or list: it forms no markup, HTML or link, and mentions nobody. */

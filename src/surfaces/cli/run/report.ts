@@ -34,6 +34,7 @@ const WITHOUT_RULE: Record<Attempt['outcome'], string> = {
 const VIOLATIONS_SHOWN = 3; // per attempt; the rest is in the JSON
 const FINDINGS_SHOWN = 5; // of one kind; the page and the JSON have all
 const NOTES_SHOWN = 3;
+const MESSAGE_END_LINES = 2;
 const DETAIL_LINES = 3; // a failing assertion can be pages long
 
 export function report(summary: RunSummary, style: Style): string[] {
@@ -104,12 +105,23 @@ function landedPart(tasks: readonly Task[], style: Style): string[] {
   const lines = table(style, rows, [2, 1]).flatMap((line, i) => [
     line,
     ...[standingOf(landed[i]!), ...changeNotes(landed[i]!)].flatMap((text) => quiet(style, text)),
+    ...messageLines(landed[i]!.lastMessage, style),
   ]);
   return ['', title(style, 'landed', `${landed.length} of ${plural(tasks.length, 'task')}`), ...lines];
 }
 
 function quiet(style: Style, text: string): string[] {
   return text === '' ? [] : wrap(style, clean(text), 6).map((line) => style.paint('dim', line));
+}
+
+/** An agent's last message. A long one keeps its beginning and its end, where a refusal or a question stands. */
+function messageLines(message: string | undefined, style: Style): string[] {
+  const text = clean(message ?? '').trim();
+  if (text === '') return [];
+  const lines = beside(style, `      ${style.paint('dim', 'agent output')}  `, 20, text, Infinity);
+  if (lines.length <= 2 * MESSAGE_END_LINES + 1) return lines;
+  const gap = `${symbol(style, 'ellipsis')} ${lines.length - 2 * MESSAGE_END_LINES} more lines: --json`;
+  return [...lines.slice(0, MESSAGE_END_LINES), style.paint('dim', ' '.repeat(20) + gap), ...lines.slice(-MESSAGE_END_LINES)];
 }
 
 function heldPart({ tasks }: RunSummary, style: Style): string[] {
@@ -132,6 +144,7 @@ export function heldLines(task: Task, style: Style, max = Infinity): string[] {
       ),
     ...(more > 0 ? quiet(style, `and ${more} more`) : []),
     ...changeNotes(task).flatMap((text) => quiet(style, text)),
+    ...messageLines(task.lastMessage, style),
   ];
 }
 
@@ -183,10 +196,8 @@ function rejectionsOf({ attempts }: Task, style: Style): Rejection[] {
   const rejections: Rejection[] = [];
   for (const [index, attempt] of attempts.entries()) {
     if (!isRejected(attempt)) continue;
-    const { agent, said, filesTotal } = attempt;
-    const why = reasons(attempt, style);
-    if (said !== undefined && filesTotal === 0)
-      why.push(...beside(style, `      ${style.paint('dim', 'agent output')}  `, 20, clean(said), DETAIL_LINES));
+    const { agent, said } = attempt;
+    const why = [...reasons(attempt, style), ...messageLines(said, style)];
     const previous = rejections.at(-1);
     if (previous?.last === index && previous.agent === agent && previous.why.join('\n') === why.join('\n')) previous.last += 1;
     else rejections.push({ first: index + 1, last: index + 1, agent, why });
@@ -244,6 +255,8 @@ function openPart(summary: RunSummary, style: Style): string[] {
     ...table(style, rows, [2, 1]).flatMap((line, i) => [
       line,
       ...(isUntried(left[i]!) ? whyUntried(left[i]!, style) : []),
+      // That of a rejected attempt is listed with it.
+      ...(left[i]!.attempts.slice(-1).some(isRejected) ? [] : messageLines(left[i]!.lastMessage, style)),
       ...nextLine(left[i]!, style),
     ]),
   ];
@@ -439,7 +452,7 @@ export function openTasks(summary: RunSummary, style: Style): string[] {
         ...reasons(attempt, style),
       );
     }
-    lines.push(...nextLine(task, style));
+    lines.push(...messageLines(task.lastMessage, style), ...nextLine(task, style));
     const last = task.attempts.findLast((attempt) => attempt.change !== null && attempt.filesTotal > 0);
     if (last?.change != null) {
       const change = last.change.slice(0, 12);

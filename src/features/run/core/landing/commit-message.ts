@@ -1,6 +1,7 @@
 /** The message of a landed commit: the task in words, then trailers by which recovery, people and tools find it again. */
 import type { work } from '../../../../contracts/index.ts';
 import { completionText } from '../../../../protocol/completion.ts';
+import type { Completion } from './completion.ts';
 
 const SUBJECT_MAX = 72; // what git's own tools show without cutting
 const BODY_MAX = 4000;
@@ -14,11 +15,10 @@ export interface CommitFacts {
 }
 
 /** What the checks said. It is known only after the commit was composed, so the commit that lands is a copy with this added. */
-export interface CommitVerdict {
+export interface CommitVerdict extends Completion {
   readonly verdicts: readonly work.VerdictSummary[];
   /** How many later commits the checked tree holds: 0 = the verdicts are about this commit's own tree. */
   readonly later: number;
-  readonly verifiedBy: readonly string[];
   readonly accepted: readonly work.ReviewReason[];
 }
 
@@ -64,12 +64,15 @@ export function templateProblem(template: string): string | null {
   return unknown === undefined ? null : `${unknown[0]} is not one of ${PLACEHOLDERS.map((name) => `{${name}}`).join(', ')}`;
 }
 
-function verdictTrailers({ verdicts, later, verifiedBy, accepted }: CommitVerdict, approver: string | undefined): string[] {
+function verdictTrailers(
+  { verdicts, later, verifiedBy, newTests, accepted }: CommitVerdict,
+  approver: string | undefined,
+): string[] {
   const kinds = [...new Set(accepted.map(({ kind }) => kind))].join(', ');
   const review = approver === undefined ? 'allowed in advance' : `approved by ${oneLine(approver)}`;
   return [
     `Skein-Verdict: ${verdictText(verdicts, later)}`,
-    `Skein-Completion: ${oneLine(completionText(verdicts, verifiedBy))}`,
+    `Skein-Completion: ${oneLine(completionText(verdicts, verifiedBy, newTests))}`,
     ...(approver === undefined && kinds === '' ? [] : [`Skein-Review: ${review}${kinds === '' ? '' : ` (${kinds})`}`]),
   ];
 }

@@ -2,9 +2,14 @@
 import type { work } from '../../../../contracts/index.ts';
 import type { Link } from './batches.ts';
 import { commitMessage } from './commit-message.ts';
+import { completionOf } from './completion.ts';
+import { clip } from '../record-size.ts';
 import { attemptOf } from '../records.ts';
 import { mayInstallOnline, pendingReasons, reasonsOf } from './review.ts';
 import { checksToMend, tipBaselineOf } from './tip-baseline.ts';
+
+/** Of a task's text, this much is searched for the names of failing tests; a payload is stored as a record. */
+const ASKED_CHARS_MAX = 16 * 1024;
 
 /** Tasks that have a landing entry, by position. */
 type Queue = readonly work.TaskRecord[];
@@ -79,7 +84,9 @@ export function checkPayload(
 ): work.CheckPayload {
   const { spec, baseline } = run;
   const entry = task.landing!;
-  const { blob, unusable } = tipBaselineOf(run);
+  const { blob, unusable, failing } = tipBaselineOf(run);
+  const { given, title, text } = task.spec;
+  const asked = given && failing.length > 0 ? { asked: { title, text: clip(text, ASKED_CHARS_MAX) } } : {};
   const earlier = [...tasks.filter(({ state }) => state === 'landed'), ...queue.slice(0, queue.indexOf(task))];
   const claims = task.addedBy === undefined ? task.spec.claims : []; // a check uses claims only to waive a review
   const guards = guardsOf(earlier).filter(({ command }) => !task.spec.checks.includes(command));
@@ -102,7 +109,7 @@ export function checkPayload(
     // A run that only looks for work has no agent to pay and nobody to ask.
     ...(tasks.some((each) => each.spec.given) ? { unusable: unusable.map(({ check }) => check) } : {}),
     installOnline: installsOnline(run, tasks, queue, task),
-    ...(isAlone(run, task) ? { single: { parent: entry.onto, claims, altersChecks: altersChecks(task) } } : {}),
+    ...(isAlone(run, task) ? { single: { parent: entry.onto, claims, altersChecks: altersChecks(task), ...asked } } : {}),
   };
 }
 
@@ -135,7 +142,7 @@ export function chainOf(run: work.RunRecord, batch: Queue): work.LandPayload['ch
   return batch.map((task, at) => {
     const entry = task.landing!;
     const later = batch.length - 1 - at;
-    const own = later === 0 ? { verifiedBy: entry.found?.verifiedBy ?? [], accepted: acceptedOf(task) } : NOTHING_OWN;
+    const own = later === 0 ? { ...completionOf(attemptOf(task, entry), entry.found), accepted: acceptedOf(task) } : NOTHING_OWN;
     const message = commitMessage(
       { run: run.spec, task: task.spec, attempt: attemptOf(task, entry) },
       { verdicts, later, ...own },

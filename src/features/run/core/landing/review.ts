@@ -3,6 +3,7 @@ import type { Json } from '../../../../kernel/index.ts';
 import type { work } from '../../../../contracts/index.ts';
 import { hashOfRecords } from '../record-hash.ts';
 import { clip } from '../record-size.ts';
+import { isDisproved } from './completion.ts';
 
 const REASONS_MAX = 30; // listed from one source; a record holds those of several attempts
 const DETAIL_MAX = 500;
@@ -45,7 +46,7 @@ export function isAllowed(run: work.RunRecord, task: work.TaskSpec | null, kind:
 
 /** Every reason for review of a change, allowed or not: those of its diff, its reviewer and its check. */
 export function reasonsOf(attempt: work.AttemptRecord, found: work.LandingEntry['found']): readonly work.ReviewReason[] {
-  const all = [...(attempt.review ?? []), ...(found?.review ?? [])];
+  const all = [...(attempt.review ?? []).filter((reason) => !isDisproved(reason, found)), ...(found?.review ?? [])];
   return all.filter((reason, at) => all.findIndex((other) => isSame(reason, other)) === at);
 }
 

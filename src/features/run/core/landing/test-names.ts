@@ -44,6 +44,14 @@ export function pairTests(before: Tests, after: Tests): TestPair[] {
   ];
 }
 
+/** The name of a test as its source has it: without its file, package, class, suites and parameters. */
+export function titleOf(name: string): string {
+  return name
+    .split(/ > | › |::/)
+    .at(-1)!
+    .replaceAll(/^\S+ (?=Test)|^(?:[\w$]+\.)+[A-Z][\w$]*[.#](?=\w)|(?:\(\))?\[.*\]$|\(\)$| \(\d+\)$/g, '');
+}
+
 /** From strict to loose. Among similar names, tests in the same state are paired first. */
 const KEYS: readonly ((test: NamedTest) => string)[] = [
   ({ name }) => name,

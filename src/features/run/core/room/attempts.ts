@@ -4,6 +4,7 @@
 import type { work } from '../../../../contracts/index.ts';
 import type { Outcome } from '../../../../ports/index.ts';
 import { agentNamed, wordsOfOver } from '../../../../budget/allowance.ts';
+import { estimateIn } from '../../../../kernel/cost-estimate.ts';
 import { failureText } from '../landing/failure-text.ts';
 import { interruptedSpending, isFinal, spendingOf, wordsOf, wordsOfEnding } from '../outcomes.ts';
 import { agentPayload, takePayload, vetPayload, workspacePayload } from '../payloads.ts';
@@ -98,7 +99,7 @@ export class Attempts {
   onAgent(task: work.TaskRecord, outcome: Outcome<work.AgentResult>): void {
     if (outcome.status !== 'done') return this.#abandon(task, outcome);
     const { value } = outcome;
-    const attempt = lastAttempt(task);
+    const attempt = { ...lastAttempt(task), ...estimateIn([value]) };
     const cost = this.#metering.charge(task, spendingOf(value));
     const said =
       value.said === undefined ? {} : { said: value.said.slice(-share(task.spec, SAID_MAX)).replace(/^[\uDC00-\uDFFF]/, '') };
@@ -254,6 +255,8 @@ export class Attempts {
     const { spec } = this.#state.active;
     const spending = interruptedSpending(agentNamed(spec, last.agent), task.metered, last.budget ?? null);
     const cost = charged !== undefined ? charged : began ? this.#metering.charge(task, spending) : ended ? last.cost : 0;
+    if (began && (charged === undefined ? spending : task.metered)?.isEstimate === true)
+      task = withAttempt(task, { ...last, isEstimate: true });
     const stopped = outcome.status === 'cancelled' || outcome.status === 'unknown';
     const session = task.metered?.session ?? null;
     if (began && stopped && charged === undefined) {
@@ -262,7 +265,7 @@ export class Attempts {
       if (session !== null && task.interruptions + 1 < INTERRUPTIONS_MAX)
         return this.#interrupt({ ...task, session, interruptions: task.interruptions + 1 }, cost, wordsOf(outcome));
     }
-    const attempt = { ...last, outcome: 'interrupted' as const, endedAt: this.#state.now, failure: '', cost };
+    const attempt = { ...lastAttempt(task), outcome: 'interrupted' as const, endedAt: this.#state.now, failure: '', cost };
     this.#retries.discardWorkspace(task);
     // An attempt whose agent never started is dropped, except that a rival keeps it as the record of its turn.
     const next =

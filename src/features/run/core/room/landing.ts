@@ -6,6 +6,7 @@
 import type { work } from '../../../../contracts/index.ts';
 import type { Outcome } from '../../../../ports/index.ts';
 import { nextCheck, riskOf } from '../landing/batches.ts';
+import { completionOf } from '../landing/completion.ts';
 import { failureText } from '../landing/failure-text.ts';
 import {
   acceptedOf,
@@ -333,7 +334,7 @@ export class Landing {
     const attempt = { ...attemptOf(task, entry), outcome: 'landed' as const, endedAt: this.#state.now };
     const own = commit === checkedAs;
     const accepted = own ? acceptedOf(task) : [];
-    const verifiedBy = own ? (entry.found?.verifiedBy ?? []) : [];
+    const completion = completionOf(attempt, own ? entry.found : undefined);
     const installOnline = altersChecks(task) && mayInstallOnline(run, task.spec, attempt);
     const { files = [], filesTotal = 0 } = entry.regeneration ?? {};
     const follow = followUp(task, attempt, (id) => this.#state.tasks.has(id));
@@ -347,7 +348,7 @@ export class Landing {
       round: null,
       commit,
       accepted,
-      verifiedBy,
+      ...completion,
       installOnline,
       ...(filesTotal === 0 ? {} : { regenerated: { files, filesTotal } }),
     };
@@ -361,7 +362,7 @@ export class Landing {
       fence,
       agent,
       landed: commit,
-      verifiedBy,
+      ...completion,
       accepted: reasonsAsJson(accepted),
       approvedBy: attempt.approval?.by ?? null,
       tree: entry.tree,

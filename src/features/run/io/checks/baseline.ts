@@ -4,9 +4,11 @@ import type { ActivityFunction } from '../../../../runtime/embedded/activity.ts'
 import { seedingCaches } from '../../../../runtime/embedded/environment/build-caches.ts';
 import { userPath } from '../../../../runtime/embedded/environment/index.ts';
 import { readTree } from '../../../../runtime/embedded/repository/read-tree.ts';
+import { BaselineRuns } from './baseline-runs.ts';
 import type { Checks } from './checker.ts';
 import { isLoadFailure } from './parse/crashes.ts';
 import { checksOfTree, isDetected } from './redetect.ts';
+import { mayBuild } from './script.ts';
 import { absentLinter, Diagnosis } from './unusable.ts';
 import { differences, summary, testsIn, type Verdict } from './verdicts.ts';
 
@@ -46,53 +48,89 @@ export function baselineActivity(checks: Checks): ActivityFunction<work.Baseline
       };
     };
     const keys = await checks.keys(payload, specs, io);
-    const kept = (await checks.kept(keys, specs)).filter((verdict) => verdict !== null);
+    // A failure may have had a passing cause, and a test that is taken to be failing guards nothing.
+    const kept = (await checks.kept(keys, specs)).flatMap((verdict) => (verdict !== null && isClean(verdict) ? [verdict] : []));
     if (kept.length === specs.length) return answer(kept, [], false, []);
 
     const began = performance.now();
-    const [first, second] = await together([
-      checks.fresh(payload, specs, 'first', io, checks.options.onVerdict),
-      checks.fresh(payload, specs, 'second', io),
-    ]);
-    let verdicts = first.verdicts;
-    let unstable: readonly string[] = [];
-    let serial = false;
-    const notes = [...new Set([...first.notes, ...second.notes])];
-    const disagreed = differences(first.verdicts, second.verdicts);
-    if (disagreed.length > 0) {
-      // Side by side they may have met at a port or a database: one after the other tells that from a test that is unstable.
-      serial = true;
-      const both = first.verdicts.map((verdict, index) => merged(verdict, second.verdicts[index]!));
-      const again = specs.filter(
-        (check, index) => check.kind === 'build' || differences([first.verdicts[index]!], [second.verdicts[index]!]).length > 0,
-      );
-      const names = new Set(again.map((check) => check.name));
-      const took = first.verdicts.filter(({ check }) => names.has(check)).reduce((sum, verdict) => sum + verdict.durationMs, 0);
-      if (2 * took > (payload.budget - (performance.now() - began)) * BASELINE_SHARE) {
-        // Half a night of baselines helps nobody: what came and went counts as unstable, and is said to be.
-        unstable = disagreed;
-        verdicts = both;
-        const many = disagreed.length === 1 ? 'one result' : `${disagreed.length} results`;
-        notes.push(
-          `the time limit is too short to rerun the checks one at a time: ${many} that differed between two runs will not count against a change`,
-        );
-      } else {
-        const third = await checks.fresh(payload, again, 'third', io);
-        const fourth = await checks.fresh(payload, again, 'fourth', io);
-        unstable = differences(third.verdicts, fourth.verdicts);
-        const alone = new Map(third.verdicts.map((verdict, index) => [verdict.check, merged(verdict, fourth.verdicts[index]!)]));
-        verdicts = both.map((verdict) => alone.get(verdict.check) ?? verdict);
-        const last =
-          unstable.length === 0 ? 'one at a time they agree' : `one at a time ${unstable.length} of them still disagree`;
-        notes.push(`two runs of the same tree disagreed (${few(disagreed)}); ${last}: checks run one at a time`);
-      }
-    }
+    const hasTimeFor = (ms: number): boolean => ms <= (payload.budget - (performance.now() - began)) * BASELINE_SHARE;
+    const runs = new BaselineRuns(checks, payload, io);
+    const { verdicts, unstable, serial, notes, isOwn } = await measure(runs, specs, hasTimeFor);
     // A verdict that was not reproduced is not remembered.
-    const isOwn = first.problem === null && second.problem === null;
-    if (!serial && isOwn) await checks.keep(keys, verdicts);
+    if (!serial && isOwn)
+      await checks.keep(
+        keys.filter((_, index) => isClean(verdicts[index]!)),
+        verdicts.filter(isClean),
+      );
     await checks.prune();
-    return answer(verdicts, unstable, serial, notes);
+    const result = await answer(verdicts, unstable, serial, notes);
+    if (!io.signal.aborted) await runs.discard();
+    return result;
   };
+}
+
+interface Measurement {
+  readonly verdicts: readonly Verdict[];
+  readonly unstable: readonly string[];
+  readonly serial: boolean;
+  readonly notes: readonly string[];
+  /** False when the tree's own dependencies could not be installed. */
+  readonly isOwn: boolean;
+}
+
+/** Two runs side by side. They may meet at a port or slow each other down, so what fails or differs is repeated alone. */
+async function measure(
+  runs: BaselineRuns,
+  specs: readonly work.CheckSpec[],
+  hasTimeFor: (ms: number) => boolean,
+): Promise<Measurement> {
+  const [first, second] = await together([runs.pass('first', specs, true), runs.pass('second', specs)]);
+  const notes = [...new Set([...first.notes, ...second.notes])];
+  const isOwn = first.problem === null && second.problem === null;
+  const agreed = { verdicts: first.verdicts, unstable: [], serial: false, notes, isOwn };
+  const disagreed = differences(first.verdicts, second.verdicts);
+  const doubtful = specs.filter(
+    (spec, index) =>
+      mayBeLoad(spec, first.verdicts[index]!) || differences([first.verdicts[index]!], [second.verdicts[index]!]).length > 0,
+  );
+  if (doubtful.length === 0) return agreed;
+
+  const last = specs.indexOf(doubtful.at(-1)!);
+  const again = specs.filter((spec, index) => doubtful.includes(spec) || (index < last && mayBuild(spec.command)));
+  const before = again.map((spec) => first.verdicts[specs.indexOf(spec)]!);
+  const took = before.reduce((sum, verdict) => sum + verdict.durationMs, 0);
+  const both = first.verdicts.map((verdict, index) => merged(verdict, second.verdicts[index]!));
+  if (!hasTimeFor(disagreed.length === 0 ? took : 2 * took)) {
+    if (disagreed.length === 0)
+      return { ...agreed, notes: [...notes, 'the time limit is too short to rerun the failing checks alone'] };
+    // Half a night of baselines helps nobody: what came and went counts as unstable, and is said to be.
+    const many = disagreed.length === 1 ? 'one result' : `${disagreed.length} results`;
+    const note = `the time limit is too short to rerun the checks one at a time: ${many} that differed between two runs will not count against a change`;
+    return { verdicts: both, unstable: disagreed, serial: true, notes: [...notes, note], isOwn };
+  }
+  const third = await runs.pass('third', again);
+  const changed = disagreed.length > 0 ? disagreed : differences(before, third.verdicts);
+  if (changed.length === 0) return agreed;
+  const fourth = await runs.pass('fourth', again);
+  const unstable = differences(third.verdicts, fourth.verdicts);
+  const alone = new Map(third.verdicts.map((verdict, index) => [verdict.check, merged(verdict, fourth.verdicts[index]!)]));
+  const found =
+    disagreed.length > 0
+      ? `two runs of the same tree disagreed (${few(changed)})`
+      : `checks that failed side by side gave other results alone (${few(changed)})`;
+  const then = unstable.length === 0 ? 'one at a time they agree' : `one at a time ${unstable.length} of them still disagree`;
+  const verdicts = both.map((verdict) => alone.get(verdict.check) ?? verdict);
+  return { verdicts, unstable, serial: true, notes: [...notes, `${found}; ${then}: checks run one at a time`], isOwn };
+}
+
+/** Findings are the same on a busy machine, and so is a program that is missing. */
+function mayBeLoad({ kind }: work.CheckSpec, verdict: Verdict): boolean {
+  if (verdict.status === 'unavailable') return verdict.exitCode === null && verdict.cause.includes('killed');
+  return !isClean(verdict) && (kind === 'tests' || verdict.findings.length === 0);
+}
+
+function isClean(verdict: Verdict): boolean {
+  return verdict.status === 'green' && testsIn(verdict, 'fail').length === 0;
 }
 
 const RED_LINES = 20; // of each check: enough to begin with, and 256 checks still fit into a record

@@ -33,6 +33,7 @@ export interface Accepted {
 export interface Examined {
   readonly review: readonly work.ReviewReason[];
   readonly verifiedBy: readonly string[];
+  readonly newTests: readonly string[];
   readonly flaky: readonly string[];
   /** For later changes, if this one lands. */
   readonly earlier: readonly EarlierTests[];
@@ -109,6 +110,7 @@ export function checkActivity(checks: Checks, rules: CheckRules): ActivityFuncti
       ...(await resultOf([])),
       ...(review.length === 0 ? {} : { review }),
       ...listed('verifiedBy', examined?.verifiedBy ?? [], VERIFIED_MAX),
+      ...listed('newTests', examined?.newTests ?? [], VERIFIED_MAX),
       ...listed('flaky', [...flaky, ...(examined?.flaky ?? [])], FLAKY_MAX),
       ...(isSame ? {} : { next: { blob: await io.blobs.put(JSON.stringify(next)), unusable: outcome.unusable } }),
     };

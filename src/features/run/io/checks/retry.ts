@@ -20,7 +20,7 @@ export const UNSTABLE_RUNS_MAX = 5;
 
 /** A verdict's `flaky` names what failed in one run and passed in another, and `persistent` what is unstable and never passed. */
 export async function runChecks(checks: Checks, of: TreeOfRun, request: SteadyRequest, io: ActivityIo): Promise<Measured> {
-  const first = await checks.measure(of, request, io);
+  const first = await measureForRun(checks, of, request, io);
   const runs = new Map(first.results.map(({ spec, verdict }) => [spec, [verdict]]));
   const persistentIn = (verdicts: readonly Verdict[]): string[] =>
     neverPassed(verdicts, request.before?.(verdicts[0]!.check, first.checks), request.unstable);
@@ -49,9 +49,33 @@ export async function runChecks(checks: Checks, of: TreeOfRun, request: SteadyRe
   const steady = results.filter(({ verdict }) => verdict.status === 'green' || !hasUnstableFailure(verdict, request.unstable));
   await checks.keep(
     steady.map(({ key }) => key),
-    steady.map(({ verdict }) => verdict),
+    steady.map(({ verdict }) =>
+      verdict.status === 'green' ? verdict : { ...verdict, origin: { run: of.run, output: verdict.output } },
+    ),
   );
   return { ...first, results };
+}
+
+/** A failure that another run left in the cache may have had a passing cause, so that check runs again. */
+async function measureForRun(checks: Checks, of: TreeOfRun, request: Request, io: ActivityIo): Promise<Measured> {
+  const found = await checks.measure(of, request, io);
+  const isCachedFailure = ({ cached, status }: Verdict): boolean => cached && status !== 'green';
+  const stale = found.results.flatMap(({ spec, verdict }) =>
+    isCachedFailure(verdict) && verdict.origin?.run !== of.run ? [spec] : [],
+  );
+  const again = {
+    checks: found.checks,
+    wants: (spec: work.CheckSpec) => stale.includes(spec),
+    serial: request.serial,
+    again: true,
+  };
+  const fresh = stale.length === 0 ? null : await checks.measure(of, again, io);
+  if (fresh?.problem != null) return fresh;
+  const results = found.results.map((result) => {
+    const { verdict } = fresh?.results.find(({ spec }) => spec === result.spec) ?? result;
+    return { ...result, verdict: isCachedFailure(verdict) ? { ...verdict, output: verdict.origin!.output } : verdict };
+  });
+  return { ...found, results };
 }
 
 /** Findings and compile errors are the same every time, and a time-out would take as long again. */

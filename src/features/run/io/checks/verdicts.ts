@@ -16,6 +16,8 @@ export interface Verdict extends work.CheckVerdict {
   readonly failing?: readonly string[];
   /** Tests (`check: test`), or the check, that were unstable at the baseline and failed in every run on this tree. */
   readonly persistent?: readonly string[];
+  /** Of a failure in the cache: the run that saw it, which alone may reuse it, and its output among that run's blobs. */
+  readonly origin?: { readonly run: string; readonly output: BlobRef | null };
   /** In the first verdict of a baseline: tests that landed changes have edited, which later changes must still pass. */
   readonly earlier?: readonly EarlierTests[];
 }

@@ -1,0 +1,100 @@
+/** What a change adds to the code and to the tests: new names, assertions, and its tree with the new functions emptied. */
+import type { ChangedFile, FileVersion } from '../io/checks/mixed-trees.ts';
+import { isCode, isTestFile } from '../core/screening/file-roles.ts';
+import { isCommentChange } from './comments-only.ts';
+import { type Emptied, emptyNewFunctions, type SourceChange } from './emptying/new-functions.ts';
+import { missesFile, missingNames } from './load-errors.ts';
+import type { Change } from './test-swap.ts';
+
+const WORD = /[\p{L}_$][\p{L}\p{N}_$]*/gu;
+const TOP_LEVEL_NAME =
+  /^(?:export\s+(?:default\s+)?)?(?:abstract\s+)?(?:class|const|let|var|enum)\s+([\w$]+)|^(?:(?:module\.)?exports\.)?([\w$]+)\s*(?::[^=\n]+)?=(?!=)/gm;
+const ASSERTION =
+  /assert|expect|should|verify|snapshot|raises|>>> |\b(?:t|c|is|require|test)\.\w+\(|\b(?:throw|raise|panic|exit|fail)\b/i;
+
+type Source = SourceChange & { readonly file: ChangedFile };
+
+export class AddedCode {
+  readonly #change: Change;
+  readonly #code: readonly Source[];
+  readonly #tests: readonly Source[];
+  #emptied: Promise<Emptied> | null = null;
+
+  private constructor(change: Change, sources: readonly Source[]) {
+    this.#change = change;
+    this.#code = sources.filter(({ path }) => !isTestFile(path));
+    this.#tests = sources.filter(
+      ({ path, after }) => isTestFile(path) || /#\[test\]|\/\/\/ ```|>>> |import\.meta\.vitest/.test(after),
+    );
+  }
+
+  static async read(change: Change): Promise<AddedCode> {
+    const { trees } = change;
+    const files = change.files.filter(({ path }) => isCode(path));
+    await trees.load(files.flatMap(({ before, after }) => [before, after]));
+    const sources = files.map((file) => ({
+      file,
+      path: file.path,
+      before: trees.text(file.before) ?? '',
+      after: trees.text(file.after) ?? '',
+    }));
+    return new AddedCode(change, sources);
+  }
+
+  /** False when the change leaves all source files as they are, apart from comments. */
+  get changesCode(): boolean {
+    return this.#code.some((source) => !isCommentChange(source));
+  }
+
+  /**
+   * True when tests may have failed on the previous code only because something that the change adds did not exist yet: their output
+   * says so, or, with `byNewTests`, the new lines of the tests use a new name. A test that asks whether a name exists fails by running.
+   */
+  async explains(output: string, byNewTests: boolean): Promise<boolean> {
+    const newFiles = this.#code.flatMap(({ path, file }) => (file.before === null ? [path] : []));
+    if (missesFile(output, newFiles)) return true;
+    const added = wordsIn(this.#code.map(addedLines));
+    const existing = wordsIn(this.#code.map(({ before }) => before));
+    const missing = missingNames(output).filter((name) => added.has(name));
+    if (missing.some((name) => !existing.has(name))) return true;
+    const used = byNewTests ? [...wordsIn(this.#tests.map(addedLines))].filter((name) => added.has(name)) : [];
+    const declared = new Set(this.#code.flatMap(({ after }) => [...after.matchAll(TOP_LEVEL_NAME)].map((it) => it[1] ?? it[2])));
+    if (used.some((name) => declared.has(name) && !existing.has(name))) return true;
+    const suspects = [...missing, ...used];
+    return suspects.length > 0 && (await this.#empty()).names.some((name) => suspects.includes(name));
+  }
+
+  /** True when the new lines of the tests hold this text. */
+  addsToTests(text: string): boolean {
+    return this.#tests.some((source) => addedLines(source).includes(text));
+  }
+
+  /** null when nothing can be emptied, or when the changed tests assert nothing, so that they could fail only by crashing. */
+  async emptiedTree(): Promise<string | null> {
+    const { files, panics } = await this.#empty();
+    // A new row of a table has no assertion of its own. But a panic fails every caller, so then the new lines must have one.
+    const tests = this.#tests.map((source) => (panics ? addedLines(source) : source.after)).filter((text) => text !== '');
+    if (files.size === 0 || (tests.length > 0 && !tests.some((text) => ASSERTION.test(text)))) return null;
+    const { trees, newTree } = this.#change;
+    const versions = new Map<string, FileVersion>();
+    for (const { path, file } of this.#code)
+      if (files.has(path)) versions.set(path, await trees.store(files.get(path)!, file.after!.mode));
+    return trees.edited(newTree, versions);
+  }
+
+  #empty(): Promise<Emptied> {
+    return (this.#emptied ??= emptyNewFunctions(this.#code));
+  }
+}
+
+/** The lines of `after` that `before` does not have as often. */
+function addedLines({ before, after }: SourceChange): string {
+  const left = new Map<string, number>();
+  for (const line of before.split('\n')) left.set(line, (left.get(line) ?? 0) + 1);
+  const isAdded = (line: string): boolean => left.set(line, (left.get(line) ?? 0) - 1).get(line)! < 0;
+  return after.split('\n').filter(isAdded).join('\n');
+}
+
+function wordsIn(texts: readonly string[]): Set<string> {
+  return new Set(texts.flatMap((text) => text.match(WORD) ?? []));
+}

@@ -1,0 +1,57 @@
+/** The named functions of a JavaScript or TypeScript file. This module loads the TypeScript parser, so it is imported on demand. */
+import ts from 'typescript-classic';
+import { sourceViews } from '../../core/screening/source-views.ts';
+import { type Edit, insertion, type SourceFunction } from './functions.ts';
+
+type Callable = ts.FunctionLikeDeclaration & { readonly body: ts.ConciseBody };
+
+/** True, but not to a type checker, which would stop narrowing types in code that it knows to be unreachable. */
+const ALWAYS = '0 < 1';
+
+/** A function inside a named one is part of its body, and is not listed. */
+export function javascriptFunctions(source: string, path: string): SourceFunction[] {
+  const file = ts.createSourceFile(path, source, ts.ScriptTarget.Latest, true);
+  const { text } = sourceViews(source, 'javascript');
+  const found: { node: Callable; name: string; key: string }[] = [];
+  const calledOnLoad = new Set<string>();
+  const visit = (node: ts.Node, owner: string): void => {
+    const name = isCallable(node) ? nameOf(node) : null;
+    if (name !== null) return void found.push({ node: node as Callable, name, key: `${owner}.${name}` });
+    if (ts.isCallExpression(node) || ts.isNewExpression(node) || ts.isDecorator(node))
+      if (!ts.findAncestor(node, isCallable)) calledOnLoad.add(node.expression.getText());
+    ts.forEachChild(node, (child) => visit(child, ts.isClassLike(node) ? (node.name?.text ?? owner) : owner));
+  };
+  visit(file, '');
+  const nothing = /\.[cm]?tsx?$/.test(path) ? 'undefined as never' : 'undefined';
+  return found.map(({ node, name, key }) => ({
+    name,
+    key,
+    body: ts.isBlock(node.body)
+      ? text.slice(node.body.getStart() + 1, node.body.end - 1)
+      : `return ${text.slice(node.body.getStart(), node.body.end)}`,
+    parameters: source.slice(node.parameters.pos, node.parameters.end),
+    edits: ts.isConstructorDeclaration(node) || calledOnLoad.has(name) ? [] : emptying(node, nothing),
+  }));
+}
+
+function isCallable(node: ts.Node): node is Callable {
+  return ts.isFunctionLike(node) && 'body' in node && node.body !== undefined;
+}
+
+/** null for a callback or another function that nothing names. */
+function nameOf(node: Callable): string | null {
+  if (ts.isConstructorDeclaration(node)) return 'constructor';
+  const { parent } = node;
+  if (ts.isVariableDeclaration(parent) || ts.isPropertyAssignment(parent) || ts.isPropertyDeclaration(parent))
+    return parent.name.getText();
+  if (node.name !== undefined) return node.name.getText();
+  if (ts.isBinaryExpression(parent) && parent.operatorToken.kind === ts.SyntaxKind.EqualsToken)
+    return parent.left.getText().split('.').at(-1)!;
+  return ts.isExportAssignment(parent) || ts.isFunctionDeclaration(node) ? 'default' : null;
+}
+
+function emptying(node: Callable, nothing: string): Edit[] {
+  const { body } = node;
+  if (!ts.isBlock(body)) return [insertion(body.getStart(), `${ALWAYS} ? (${nothing}) : (`), insertion(body.end, ')')];
+  return [insertion(body.getStart() + 1, ` if (${ALWAYS}) return${ts.isSetAccessor(node) ? '' : ` ${nothing}`};`)];
+}

@@ -1,0 +1,101 @@
+/**
+ * Empties the functions that a change adds: each one returns an empty value at once, and the code still compiles and loads. Throwing
+ * instead would also fail a test that calls the function and asserts nothing.
+ */
+import type { Edit, SourceFunction } from './functions.ts';
+import { goFunctions } from './go.ts';
+import { javaFunctions } from './java.ts';
+import { pythonFunctions } from './python.ts';
+import { rustFunctions } from './rust.ts';
+
+/** A version is '' where the file does not exist. */
+export interface SourceChange {
+  readonly path: string;
+  readonly before: string;
+  readonly after: string;
+}
+
+export interface Emptied {
+  /** The names of all new functions. */
+  readonly names: readonly string[];
+  /** The new text of each file in which something was emptied. */
+  readonly files: ReadonlyMap<string, string>;
+  /** True when no new function has an empty value to return, so that they panic. */
+  readonly panics: boolean;
+}
+
+type Reader = (source: string, path: string) => SourceFunction[];
+
+export async function emptyNewFunctions(changes: readonly SourceChange[]): Promise<Emptied> {
+  const read = [];
+  for (const { path, before, after } of changes) {
+    const reader = await readerOf(path);
+    if (reader !== null) read.push({ path, after, old: reader(before, path), now: reader(after, path) });
+  }
+  // A function that was moved or renamed is not new code.
+  const oldBodies = new Set(read.flatMap(({ old }) => old.map(({ body }) => compact(body))));
+  const added = read.map(({ path, after, old, now }) => {
+    const known = new Set(old.map(({ key }) => key));
+    const functions = now.filter(({ key }) => !known.has(key));
+    const targets = functions.filter((each) => each.edits.length > 0 && !isTrivial(each) && !oldBodies.has(compact(each.body)));
+    return { path, after, functions, targets };
+  });
+  const all = added.flatMap(({ targets }) => targets);
+  const panics = all.length > 0 && all.every((each) => each.panics === true);
+  const files = new Map<string, string>();
+  for (const { path, after, targets } of added) {
+    const edits = targets.flatMap((each) => (each.panics === true && !panics ? [] : each.edits));
+    if (edits.length > 0) files.set(path, edited(after, edits));
+  }
+  return { names: added.flatMap(({ functions }) => functions.map(({ name }) => name)), files, panics };
+}
+
+async function readerOf(path: string): Promise<Reader | null> {
+  if (/\.[cm]?[jt]sx?$/.test(path)) return (await import('./javascript.ts')).javascriptFunctions;
+  const readers = [
+    ['.py', pythonFunctions],
+    ['.go', goFunctions],
+    ['.rs', rustFunctions],
+    ['.java', javaFunctions],
+  ] as const;
+  return readers.find(([extension]) => path.endsWith(extension))?.[1] ?? null;
+}
+
+const compact = (body: string): string => body.replaceAll(/\s+/g, ' ').trim();
+
+const ONLY_THROWS = /^(?:throw|raise|panic!?|todo!|unimplemented!|unreachable!)(?![\w$])/;
+/** Words that a constant consists of, besides strings and numbers. */
+const CONSTANT_WORDS = new Set(
+  `return pass true false null nil undefined True False None NaN NotImplemented new Ok Err Some String Vec vec from into to_string
+  to_owned Default default Promise resolve reject Error errors New fmt Errorf List Map Set Optional of empty string int any`.split(
+    /\s+/,
+  ),
+);
+
+/**
+ * True for a function that only throws, or returns a constant or a parameter. It is as empty as emptying would make it, and a test
+ * that notices the difference shows nothing.
+ */
+function isTrivial({ body, parameters }: SourceFunction): boolean {
+  const statements = body
+    .replaceAll(/"(?:[^"\\\n]|\\.)*"|'(?:[^'\\\n]|\\.)*'|`[^`$]*`/g, '0')
+    .replaceAll(/^\s*(?:(?:let )?_ =|void|del) [\w, ]+;?/gm, '')
+    .trim();
+  if (ONLY_THROWS.test(statements)) return true;
+  const words = (statements.replaceAll(/[\w$]+:(?!:)/g, '').match(/(?<![\w$])[\p{L}_$][\p{L}\w$]*/gu) ?? []).filter(
+    (word) => !CONSTANT_WORDS.has(word),
+  );
+  if (words.length === 0) return true;
+  const isOnlyReturned = !/[-+*/%<>=!&|^~?[]|\d/.test(statements) && !statements.includes(`${words[0]}(`);
+  return words.length === 1 && isOnlyReturned && parameters.split(/[^\p{L}\w$]+/u).includes(words[0]!);
+}
+
+function edited(source: string, edits: readonly Edit[]): string {
+  let result = '';
+  let at = 0;
+  for (const { start, end, text } of edits.toSorted((a, b) => a.start - b.start)) {
+    result += source.slice(at, start) + text;
+    at = end;
+  }
+  return result + source.slice(at);
+}

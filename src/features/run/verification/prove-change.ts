@@ -1,0 +1,264 @@
+/**
+ * Finds what verifies a change: a test or task check that runs and fails without it, and passes with it. A test that could not load
+ * without the change, or missed one of its names, counts only if it also fails when the new functions are emptied.
+ */
+import type { work } from '../../../contracts/index.ts';
+import { type Described, type Examined, inspectsFiles, testsIn, type Verdict } from '../io/checks/index.ts';
+import { isLockFile, isManifest } from '../core/screening/file-roles.ts';
+import { countsOf } from '../core/landing/landing-rule.ts';
+import { pairTests, titleOf } from '../core/landing/test-names.ts';
+import { type CheckHistory, missesCoverageOnly, proofOf } from '../core/landing/test-review.ts';
+import { AddedCode } from './added-code.ts';
+import { hasCompileError } from './load-errors.ts';
+import { type Change, swapTests } from './test-swap.ts';
+import type { TrialRuns } from './trial-runs.ts';
+
+/** A test of a bug may hang on the old code. It gets this many times what it takes on the new code, and at least the minimum. */
+const OLD_CODE_TIME_FACTOR = 10;
+const OLD_CODE_TIMEOUT_MS_MIN = 120_000;
+/** A test that starts to pass although no code changed is probably flaky, so it has to do that this many more times. */
+const ROUNDS_WITHOUT_CODE = 4;
+/** In place of a test's name: the check as a whole. */
+const WHOLE = '';
+
+export type Evidence = Pick<Examined, 'verifiedBy' | 'newTests'>;
+
+export class Proof {
+  readonly #runs: TrialRuns;
+  readonly #change: () => Promise<Change>;
+  /** By check: tests that pass with the change and gave no result of their own without it. */
+  readonly #unproven = new Map<string, Set<string>>();
+  #added: Promise<AddedCode> | null = null;
+
+  constructor(runs: TrialRuns, change: () => Promise<Change>) {
+    this.#runs = runs;
+    this.#change = change;
+  }
+
+  /** `histories`: the checks whose previous version could run on the new code. */
+  async find(histories: readonly CheckHistory[], changesTests: boolean): Promise<Evidence> {
+    const steps = [() => this.#repaired(histories), () => this.#onOldCode(changesTests), () => this.#onEmptiedCode()];
+    for (const step of steps) {
+      const verifiedBy = await step();
+      if (verifiedBy.length > 0) return { verifiedBy, newTests: [] };
+    }
+    return { verifiedBy: [], newTests: [...this.#unproven].flatMap(([check, tests]) => named(check, [...tests])) };
+  }
+
+  /** Tests that failed at the baseline and pass now, in their previous version too. */
+  async #repaired(histories: readonly CheckHistory[]): Promise<string[]> {
+    const { compared, payload } = this.#runs.accepted;
+    const found: string[] = [];
+    for (const { before, after, previous } of histories) {
+      const pair = compared.find((one) => one.after !== null && one.after === after);
+      if (pair === undefined) continue;
+      const now = pair.after!;
+      const { tests, unloadable, whole } = proofOf(before, previous ?? now, this.#runs.unstable);
+      const isWhole = whole && now.status === 'green';
+      if (now.spec.kind !== 'tests' && now.tests === null) {
+        if (isWhole && payload.mends.includes(now.check)) found.push(now.check);
+        continue;
+      }
+      const passing = [...tests, ...unloadable].filter((test) => now.tests?.[test] === 'pass');
+      if (passing.length === 0 && !isWhole) continue;
+      const ran = await this.#ranAndFailed(before, now, false, passing);
+      found.push(...named(now.check, await this.#reproduced(now.check, ran)));
+    }
+    return found;
+  }
+
+  /** The baseline may be hours old, and from a busy machine. Both trees run again, one after the other. */
+  async #reproduced(check: string, tests: readonly string[]): Promise<readonly string[]> {
+    if (tests.length === 0) return [];
+    const { compared } = this.#runs.accepted;
+    const { oldTree, newTree } = await this.#change();
+    const sides = [
+      { tree: oldTree, specs: compared.flatMap(({ before }) => (before === null ? [] : { ...before.spec, name: before.check })) },
+      { tree: newTree, specs: compared.flatMap(({ after }) => after?.spec ?? []) },
+    ];
+    const rounds = (await this.#addedCode()).changesCode ? 1 : ROUNDS_WITHOUT_CODE;
+    let steady = tests;
+    for (let run = 0; run < 2 * rounds && steady.length > 0; run += 1) {
+      const { tree, specs } = sides[run % 2]!;
+      const verdicts = await this.#runs.verdicts(tree, specs, {
+        wants: ({ name }) => name === check,
+        blames: () => false,
+        again: true,
+      });
+      const verdict = verdicts?.get(check);
+      if (verdict === undefined) return [];
+      const { after } = compared.find((one) => one.after?.check === check)!;
+      const states = new Map(pairTests(after!.tests, verdict.tests).map((pair) => [pair.before?.name, pair.after?.state]));
+      states.set(WHOLE, verdict.status === 'green' ? 'pass' : 'fail');
+      steady = steady.filter((test) => states.get(test) === (run % 2 === 0 ? 'fail' : 'pass'));
+    }
+    this.#runs.flaky.push(
+      ...named(
+        check,
+        tests.filter((test) => !steady.includes(test)),
+      ),
+    );
+    return steady;
+  }
+
+  async #onOldCode(changesTests: boolean): Promise<string[]> {
+    const { compared, payload, taskChecks } = this.#runs.accepted;
+    const looking = taskChecks.flatMap(({ spec }) => (inspectsFiles(spec.command) ? [spec] : []));
+    const running = taskChecks.flatMap(({ spec }) => (inspectsFiles(spec.command) ? [] : [spec]));
+    if (changesTests || running.length > 0) {
+      // With the new tests and scripts in place, nothing fails merely because its file is new.
+      const shared = this.#sharedSpecs();
+      const all = [...shared, ...running];
+      const swapped = await swapTests(await this.#change(), await this.#runs.use(payload.tree, all), 'before');
+      if (swapped.tree !== payload.tree) {
+        const hasNewTests = swapped.tests.length > 0;
+        const found = await this.#failingTaskChecks(swapped.tree, all, running, hasNewTests);
+        if (found.length === 0 && hasNewTests) found.push(...(await this.#failingTests(swapped.tree, shared)));
+        if (found.length > 0) return found;
+      }
+    }
+    if (looking.length === 0) return [];
+    const { oldTree, files } = await this.#change();
+    // A check that names no changed file may look at what the run's checks build.
+    const needsBuild = looking.some(({ command }) => !files.some(({ path }) => command.includes(path)));
+    const builders = needsBuild ? compared.flatMap(({ before }) => before?.spec ?? []) : [];
+    return this.#failingTaskChecks(oldTree, [...builders, ...looking], looking, false);
+  }
+
+  async #failingTaskChecks(
+    tree: string,
+    all: readonly work.CheckSpec[],
+    own: readonly work.CheckSpec[],
+    hasNewTests: boolean,
+  ): Promise<string[]> {
+    if (own.length === 0) return [];
+    const runsTests = ({ kind, command }: work.CheckSpec): boolean => kind === 'tests' && !inspectsFiles(command);
+    const verdicts = await this.#runs.verdicts(tree, all, {
+      wants: (spec) => own.includes(spec),
+      blames: ({ check, status }) => status === 'red' && runsTests(this.#now(check).spec),
+    });
+    const found: string[] = [];
+    for (const old of verdicts?.values() ?? []) {
+      // Without an exit code it was killed, timed out or never started.
+      if (old.exitCode === null || old.exitCode === 0 || this.#runs.unstable.some((test) => test.startsWith(old.check))) continue;
+      const now = this.#now(old.check);
+      if (!runsTests(now.spec) || (await this.#ranAndFailed(old, now, hasNewTests)).length > 0) found.push(old.check);
+    }
+    return found;
+  }
+
+  /** New or edited tests that fail on the old code, twice. */
+  async #failingTests(tree: string, specs: readonly work.CheckSpec[]): Promise<string[]> {
+    const verdicts = await this.#runs.verdicts(tree, specs, {
+      wants: ({ kind }) => kind === 'tests',
+      blames: (old) => this.#failures(old, this.#now(old.check)).length > 0,
+    });
+    const found: string[] = [];
+    for (const old of verdicts?.values() ?? [])
+      found.push(...named(old.check, await this.#ranAndFailed(old, this.#now(old.check), true)));
+    return found;
+  }
+
+  /**
+   * The tests that pass in `now` and failed in `old` by running. Those that gave no result of their own are kept as unproven.
+   * `only` limits both to these names.
+   */
+  async #ranAndFailed(
+    old: Verdict,
+    now: Described,
+    hasNewTests: boolean,
+    only: readonly string[] = [],
+  ): Promise<readonly string[]> {
+    if (old.status === 'green' || old.exitCode === null || missesCoverageOnly(old)) return [];
+    const wanted = (tests: readonly string[]): string[] => tests.filter((test) => only.length === 0 || only.includes(test));
+    const failed = wanted(this.#failures(old, now));
+    const output = await this.#outputOf(old);
+    const isWhole = failed.includes(WHOLE);
+    const isUnloaded =
+      (isWhole && countsOf(old) === null && hasCompileError(output)) ||
+      // Without names, a failure may be that of a test which misses a new package.
+      (isWhole && (await this.#change()).files.some(({ path }) => isManifest(path) || isLockFile(path)) && hasNewTests);
+    if (failed.length > 0 && !isUnloaded && !(await (await this.#addedCode()).explains(output, hasNewTests))) return failed;
+
+    const before = this.#runs.accepted.compared.find(({ after }) => after === now)?.before;
+    const known = new Set([...passingToo(before ?? null, now), ...passingToo(old, now)]);
+    const fresh =
+      now.tests === null ? (now.status === 'green' ? [WHOLE] : []) : testsIn(now, 'pass').filter((test) => !known.has(test));
+    const unproven = [...failed, ...wanted(fresh)].filter((test) => !this.#runs.unstable.includes(named(now.check, [test])[0]!));
+    if (unproven.length > 0) this.#unproven.set(now.check, new Set([...(this.#unproven.get(now.check) ?? []), ...unproven]));
+    return [];
+  }
+
+  /** The tests that pass in `now` and that the runner reports as failed in `old`, other than files that did not load. */
+  #failures(old: Verdict, now: Verdict): readonly string[] {
+    const { tests, whole } = proofOf(old, now, [...this.#runs.unstable, ...(old.flaky ?? [])]);
+    const ran = tests.filter((test) => !old.findings.some((finding) => finding.startsWith(`${test}: `)));
+    if (tests.length > 0 || !whole) return ran;
+    const loads = old.findings.every((finding) => now.findings.includes(finding));
+    return loads && (countsOf(now) === null || (countsOf(old)?.failed ?? 0) > 0) ? [WHOLE] : [];
+  }
+
+  /** Unproven tests that fail by running, twice, when the new functions are emptied. */
+  async #onEmptiedCode(): Promise<string[]> {
+    if (this.#unproven.size === 0) return [];
+    const added = await this.#addedCode();
+    const tree = await added.emptiedTree();
+    if (tree === null) return [];
+    const { taskChecks } = this.#runs.accepted;
+    const proved = (emptied: Verdict): string[] =>
+      this.#failures(emptied, this.#now(emptied.check)).filter((test) => this.#unproven.get(emptied.check)!.has(test));
+    const verdicts = await this.#runs.verdicts(tree, [...this.#sharedSpecs(), ...taskChecks.map(limited)], {
+      wants: ({ name }) => this.#unproven.has(name),
+      blames: (emptied) => proved(emptied).length > 0,
+    });
+    const found: string[] = [];
+    for (const emptied of verdicts?.values() ?? []) {
+      const tests = proved(emptied);
+      const isOwn = taskChecks.some(({ check }) => check === emptied.check);
+      if (tests.includes(WHOLE)) {
+        // A script may stop at a linter, and existing tests may fail because existing code calls the new functions.
+        const output = await this.#outputOf(emptied);
+        const ran = countsOf(emptied) !== null || (!hasCompileError(output) && /assert|expect|fail/i.test(output));
+        const { failing = [] } = emptied;
+        if (!ran || !(isOwn || failing.length === 0 || failing.some((test) => added.addsToTests(titleOf(test))))) continue;
+      }
+      found.push(...named(emptied.check, isOwn && tests.length > 0 ? [WHOLE] : tests));
+    }
+    return found;
+  }
+
+  #sharedSpecs(): work.CheckSpec[] {
+    return this.#runs.accepted.compared.flatMap(({ after }) => (after === null ? [] : limited(after)));
+  }
+
+  /** The verdict of a check on the changed tree. */
+  #now(check: string): Described {
+    const { compared, taskChecks } = this.#runs.accepted;
+    return [...compared.flatMap(({ after }) => after ?? []), ...taskChecks].find((verdict) => verdict.check === check)!;
+  }
+
+  #addedCode(): Promise<AddedCode> {
+    return (this.#added ??= this.#change().then((change) => AddedCode.read(change)));
+  }
+
+  /** Only the last lines when the whole output is no longer stored. */
+  async #outputOf({ output, tail }: Verdict): Promise<string> {
+    const whole = output === null ? null : await this.#runs.io.blobs.get(output).catch(() => null);
+    return whole?.toString('utf8') ?? tail;
+  }
+}
+
+function limited({ spec, durationMs }: Described): work.CheckSpec {
+  return { ...spec, timeout: Math.min(spec.timeout, Math.max(OLD_CODE_TIMEOUT_MS_MIN, OLD_CODE_TIME_FACTOR * durationMs)) };
+}
+
+/** The tests of `now` that passed in `other`, by their names in `now`. */
+function passingToo(other: Verdict | null, now: Verdict): string[] {
+  return pairTests(other?.tests ?? null, now.tests).flatMap(({ before, after }) =>
+    before?.state === 'pass' ? (after?.name ?? []) : [],
+  );
+}
+
+function named(check: string, tests: readonly string[]): string[] {
+  return tests.map((test) => (test === WHOLE ? check : `${check}: ${test}`));
+}
