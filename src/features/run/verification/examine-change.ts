@@ -13,6 +13,7 @@ import {
   inspectsFiles,
   type Verdict,
 } from '../io/index.ts';
+import { isSetAside } from '../io/checks/index.ts';
 import type { CheckUse } from '../core/screening/check-scripts.ts';
 import { compileClaims } from '../core/screening/claims.ts';
 import { mayBeCode } from '../core/screening/doubtful-files.ts';
@@ -39,7 +40,7 @@ export async function examineChange(checks: Checks, accepted: Accepted, io: Acti
     return { ...examined, review: [...suppressed, ...examined.review] };
   }
   const lost = accepted.compared.flatMap(({ before, after }) =>
-    before === null ? [] : lostTests({ before, after, previous: null }, () => false),
+    before === null || isSetAside(before) ? [] : lostTests({ before, after, previous: null }, () => false),
   );
   const { review, earlier } = await runEarlierTests(runs);
   return { review: [...suppressed, ...lost, ...review], verifiedBy: [], newTests: [], flaky: runs.flaky, earlier };
@@ -69,7 +70,7 @@ class Examination {
   async run(): Promise<Examined> {
     const { compared, guards } = this.#accepted;
     const pairs = [
-      ...compared.flatMap(({ before, after }) => (before === null ? [] : [{ before, after }])),
+      ...compared.flatMap(({ before, after }) => (before === null || isSetAside(before) ? [] : [{ before, after }])),
       // Of a landed task's check, all that is known is that it passed.
       ...guards.map((guard) => ({ before: { ...guard, tests: null, counts: null }, after: guard })),
     ];
@@ -107,7 +108,7 @@ class Examination {
     const evidence = await proof.find(previous === null ? [] : histories, (restored?.tests.length ?? 0) > 0);
     const { asked } = this.#single;
     const tests = compared.flatMap(({ before, after }) =>
-      before !== null && after?.spec.kind === 'tests' ? [{ before, after }] : [],
+      before !== null && !isSetAside(before) && after?.spec.kind === 'tests' ? [{ before, after }] : [],
     );
     if (asked !== undefined) review.push(...stillFailing(asked, tests, this.#unstable));
     return { review, ...evidence, flaky: this.#runs.flaky, earlier };

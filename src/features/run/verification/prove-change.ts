@@ -3,7 +3,7 @@
  * without the change, or missed one of its names, counts only if it also fails when the new functions are emptied.
  */
 import type { work } from '../../../contracts/index.ts';
-import { type Described, type Examined, inspectsFiles, testsIn, type Verdict } from '../io/checks/index.ts';
+import { type Described, type Examined, inspectsFiles, isSetAside, testsIn, type Verdict } from '../io/checks/index.ts';
 import { isLockFile, isManifest } from '../core/screening/file-roles.ts';
 import { countsOf } from '../core/landing/landing-rule.ts';
 import { pairTests, titleOf } from '../core/landing/test-names.ts';
@@ -149,8 +149,11 @@ export class Proof {
 
   /** New or edited tests that fail on the old code, twice. */
   async #failingTests(tree: string, specs: readonly work.CheckSpec[]): Promise<string[]> {
+    const setAside = this.#runs.accepted.compared.flatMap(({ before }) =>
+      before !== null && isSetAside(before) ? [before.check] : [],
+    );
     const verdicts = await this.#runs.verdicts(tree, specs, {
-      wants: ({ kind }) => kind === 'tests',
+      wants: ({ name, kind }) => kind === 'tests' && !setAside.includes(name),
       blames: (old) => this.#failures(old, this.#now(old.check)).length > 0,
     });
     const found: string[] = [];

@@ -9,7 +9,7 @@ import type { Checks } from './checker.ts';
 import { isLoadFailure } from './parse/crashes.ts';
 import { checksOfTree, isDetected } from './redetect.ts';
 import { mayBuild } from './script.ts';
-import { absentLinter, Diagnosis } from './unusable.ts';
+import { Diagnosis, isSetAside, setAsideNote } from './unusable.ts';
 import { differences, summary, testsIn, type Verdict } from './verdicts.ts';
 
 const BASELINE_SHARE = 0.5; // of what is left of the time box: the work wants the rest
@@ -32,10 +32,10 @@ export function baselineActivity(checks: Checks): ActivityFunction<work.Baseline
       const unusable: work.UnusableCheck[] = [];
       const absent: string[] = [];
       for (const verdict of described) {
-        const linter = await absentLinter(verdict, described, userPath(checks.env));
-        const problem = linter === null ? await diagnosis.of(verdict, verdict.spec) : null;
+        const note = await setAsideNote(verdict, described, diagnosis, userPath(checks.env));
+        const problem = note === null ? await diagnosis.of(verdict, verdict.spec) : null;
         if (problem !== null) unusable.push(problem);
-        if (linter !== null) absent.push(`${verdict.check} does not judge changes in this run: ${linter} is not installed`);
+        if (note !== null) absent.push(note);
       }
       return {
         verdicts: found.map(summary),
@@ -43,7 +43,7 @@ export function baselineActivity(checks: Checks): ActivityFunction<work.Baseline
         unstable,
         serial,
         notes: [...notes, ...absent, ...(await diagnosis.aboutIgnoredFiles(found))],
-        red: found.flatMap(redLines),
+        red: described.filter((verdict) => !isSetAside(verdict)).flatMap(redLines),
         ...(unusable.length === 0 ? {} : { unusable }),
       };
     };

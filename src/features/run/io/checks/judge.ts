@@ -2,7 +2,7 @@
 import type { work } from '../../../../contracts/index.ts';
 import { successors } from './redetect.ts';
 import { UNSTABLE_RUNS_MAX } from './retry.ts';
-import { type Diagnosis, withoutResult } from './unusable.ts';
+import { type Diagnosis, isSetAside, withoutResult } from './unusable.ts';
 import { differences, testsIn, type Verdict } from './verdicts.ts';
 import type { Described } from './verdicts.ts';
 
@@ -78,6 +78,7 @@ export class Judge {
       const { check } = after;
       const before = this.#before.get(check);
       const wasUnusable = this.#unusable.has(check);
+      if (before !== undefined && isSetAside(before) && !wasUnusable && !this.#mends.has(check)) continue;
       const found = before === undefined ? this.#ofAdded(after) : this.#regressions(before, after);
       const differs = before === undefined || differences([before], [after]).length > 0;
       const isExcused = before?.status === 'green' && found.length === 0;
@@ -112,6 +113,7 @@ export class Judge {
   }
 
   #regressions(before: Described, after: Verdict): readonly work.Violation[] {
+    if (isSetAside(before)) return [];
     // Failures that a crash used to hide are not this change's.
     if (after.status === 'red' && withoutResult(before, before.spec) !== null) return [];
     const unstable = [...this.unstable, ...(after.flaky ?? [])];
