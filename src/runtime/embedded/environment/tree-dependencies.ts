@@ -6,6 +6,7 @@ import { realpathSync } from 'node:fs';
 import { provideCargo } from './install/cargo.ts';
 import { differing, manifestsIn, projectFiles } from './install/files.ts';
 import { provideGo } from './install/go.ts';
+import { provideMaven } from './install/maven.ts';
 import { provideNode } from './install/node.ts';
 import { providePython } from './install/python.ts';
 import { type DependencyRequest, type Installer, type Installing, problem, type TreeDependencies } from './install/request.ts';
@@ -25,7 +26,7 @@ export async function provideDependencies(request: DependencyRequest): Promise<T
     ...((await needsCopies(request.sandbox)) ? { copies: freshCopies({ clone, repository, prepared: request.prepared }) } : {}),
   };
   const parts: Partial<TreeDependencies>[] = [];
-  for (const installer of [provideNode, provideGo, provideCargo, providePython, noticeOthers])
+  for (const installer of [provideNode, provideGo, provideCargo, providePython, provideMaven, noticeOthers])
     parts.push(await installer(installing));
   const problems = parts.flatMap((part) => part.problem ?? []);
   return {
@@ -36,7 +37,7 @@ export async function provideDependencies(request: DependencyRequest): Promise<T
   };
 }
 
-/** Composer and Pipenv load whatever is installed without comparing it with the lock file. Bundler, Maven and Gradle fail by themselves. */
+/** Composer and Pipenv load whatever is installed without comparing it with the lock file. Bundler and Gradle fail by themselves. */
 const noticeOthers: Installer = async (request) => {
   const [changed] =
     request.setup === null ? await differing(request, manifestsIn(request, /(^|\/)(composer\.lock|Pipfile(\.lock)?)$/)) : [];
