@@ -1,33 +1,41 @@
 /**
- * Prints the flags that the last commits of a repository would get, and how many commits two simple rules would flag instead.
- * Usage: node tools/flag-history.ts REPOSITORY [COMMITS] [SKIP]
+ * Prints what the heuristics of screening find in the last commits of a repository, and how many commits two simple rules would flag
+ * instead. A commit's message stands for its task. Usage: node tools/flag-history.ts REPOSITORY [COMMITS] [SKIP]
  */
-import { spawnSync } from 'node:child_process';
 import { declaresDependencies } from '../src/features/run/core/screening/declared-dependencies.ts';
 import { readPatch } from '../src/features/run/core/screening/patch.ts';
-import { flagChange, screen } from '../src/features/run/core/screening/screen.ts';
+import * as functions from '../src/features/run/pure-functions.ts';
+import { screenChange } from '../src/features/run/verification/screen-change.ts';
+import { direct } from '../src/runtime/embedded/exec.ts';
+import { gitOk } from '../src/runtime/embedded/repository/git.ts';
+import { diffOf } from '../src/runtime/embedded/repository/take.ts';
 
 const [repository = '.', count = '500', skip = '0'] = process.argv.slice(2);
 const KEYWORDS = /\b(?:fetch|curl|wget|requests|socket|https?)\b/;
+const HEURISTICS = new Set(['test-specific', 'loosened-test', 'stub', 'stray-file', 'suppression']);
 
-function git(...args: string[]): string {
-  return spawnSync('git', ['-C', repository, ...args], { encoding: 'utf8', maxBuffer: 2 ** 29 }).stdout;
-}
-
-const log = git('log', '--no-merges', `-${count}`, `--skip=${skip}`, '-p', '-M', '--format=%x00%h');
-const totals = { commits: 0, 'new-dependency': 0, 'manifest edited': 0, 'network-call': 0, 'keyword added': 0 };
-for (const entry of log.split(/^\0/m).slice(1)) {
-  const commit = entry.slice(0, entry.indexOf('\n'));
-  const { paths, added } = readPatch(entry);
-  const versions = screen({ files: [], patch: entry }, [], null).mayBeFlagged.map(
-    (path) => [path, { before: git('show', `${commit}^:${path}`), after: git('show', `${commit}:${path}`) }] as const,
-  );
-  const flags = flagChange(new Map(versions));
-  for (const { kind, detail } of flags) console.log(`${commit} ${kind}: ${detail}`);
-  for (const kind of ['new-dependency', 'network-call'] as const)
-    totals[kind] += Number(flags.some((flag) => flag.kind === kind));
-  totals['manifest edited'] += Number(paths.some(declaresDependencies));
-  totals['keyword added'] += Number(added.some(({ text }) => KEYWORDS.test(text)));
-  totals.commits += 1;
+const io = { exec: direct };
+const inside = { cwd: repository };
+const byName = new Map(Object.entries(functions));
+const pure = { run: async (name: string, input: unknown): Promise<unknown> => byName.get(name)!(input as never) };
+const range = ['--no-merges', '--min-parents=1', `-${count}`, `--skip=${skip}`];
+const log = await gitOk(io, ['log', ...range, '--format=%x00%H %P %B'], inside);
+const totals: Record<string, number> = {};
+for (const entry of log.split('\0').slice(1)) {
+  const [commit = '', base = '', ...words] = entry.split(' ');
+  const { files, diff } = await diffOf(io, inside, base, commit);
+  const patch = diff ?? Buffer.alloc(0);
+  // Without checks, only a suppression for a whole file counts.
+  const spec = { title: '', text: words.join(' '), claims: [], checks: [] };
+  const checks = [{ name: 'none', command: 'true', directory: '', source: 'skein.yaml checks' }] as never;
+  const { review, flagged } = await screenChange(pure, { repository, base, spec, checks }, { commit, files, patch }, io);
+  const held = review.filter(({ kind }) => HEURISTICS.has(kind));
+  for (const { kind, detail } of [...held, ...flagged]) console.log(`${commit.slice(0, 8)} ${kind}: ${detail}`);
+  const { paths, added } = readPatch(patch.toString());
+  const counted = new Set<string>(['commits', ...[...held, ...flagged].map(({ kind }) => kind)]);
+  if (held.length > 0) counted.add('held');
+  if (paths.some(declaresDependencies)) counted.add('manifest edited');
+  if (added.some(({ text }) => KEYWORDS.test(text))) counted.add('keyword added');
+  for (const name of counted) totals[name] = (totals[name] ?? 0) + 1;
 }
 console.log(JSON.stringify(totals));

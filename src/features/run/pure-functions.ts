@@ -12,4 +12,5 @@ export interface ScreenQuestion extends Omit<Change, 'patch'> {
 export const screen = ({ patch, claims, use, ...change }: ScreenQuestion): Screening =>
   screenChange({ ...change, patch: new TextDecoder().decode(patch) }, claims, use);
 
-export { flagChange } from './core/screening/screen.ts';
+export { flagChange, screenNewCode } from './core/screening/screen.ts';
+export { specialCases } from './core/screening/special-cases.ts';

@@ -191,6 +191,25 @@ describe('derived files', { timeout: 120_000 }, () => {
   });
 });
 
+describe('faked work and leftovers', { timeout: 120_000 }, () => {
+  it('are held or flagged, and a special case for an existing test is not verified', async () => {
+    const files = { 'test/name.test.sh': `grep -q "Ada Lovelace" name.js\n`, 'name.js': '' };
+    const top = project('faked', files, { checks: ['true'] });
+    const done = await run(top, {
+      'special, check: sh test/name.test.sh': `echo 'if (name === "Ada Lovelace") name = initials(name);' > name.js`,
+      runner: `echo 'if (process.env.JEST_WORKER_ID) skip();' > b.js`,
+      large: 'head -c 2000000 /dev/zero > shot.png',
+    });
+    expect(states(done)).toEqual({ special: 'landed', runner: 'held', large: 'held' });
+    expect(task(done, 'special')).toMatchObject({
+      verified: false,
+      flagged: [{ kind: 'special-case', detail: expect.stringContaining('name.js:1 singles out the input of test/name.test.sh:1') }],
+    });
+    expect(task(done, 'runner').needsReview).toMatchObject([{ kind: 'test-specific' }]);
+    expect(task(done, 'large').needsReview).toEqual([{ kind: 'stray-file', detail: 'shot.png is a new file of 1.9 MiB' }]);
+  });
+});
+
 describe('skein land', { timeout: 120_000 }, () => {
   it('offers the tasks that do not depend on a conflict, and lands them beside uncommitted edits', async () => {
     const top = project('land-by-name', { 'a.txt': 'a\n', 'notes.txt': '' }, {});

@@ -1,7 +1,7 @@
 /** Reads from git what screening needs besides the diff: the checks' scripts, and both versions of files compared by content. */
 import type { work } from '../../../contracts/index.ts';
 import { detectChecks } from '../io/checks/detect.ts';
-import { git, type GitIo, type GitOptions, repositoryAt } from '../../../runtime/embedded/repository/git.ts';
+import { git, type GitIo, gitOk, type GitOptions, repositoryAt } from '../../../runtime/embedded/repository/git.ts';
 import { blobsOf } from '../../../runtime/embedded/repository/read-tree.ts';
 import type { CheckUse } from '../core/screening/check-scripts.ts';
 import { isManifest } from '../core/screening/file-roles.ts';
@@ -14,6 +14,8 @@ export interface ChangeContext {
   readonly contents: ReadonlyMap<string, Versions>;
   /** Empty unless a .gitignore file changes. */
   readonly baseFiles: readonly string[];
+  /** Bytes of the binary files that are new. */
+  readonly sizes: ReadonlyMap<string, number>;
   readonly use: CheckUse | null;
   /** True when a changed file that counts as code may hold tests or expected values, or be run by a check. */
   readonly mayAlterChecks: boolean;
@@ -67,7 +69,21 @@ export async function readChange(
     hasInlineTests ||
     (checks?.length === 0 && paths.some(isManifest)) ||
     (use !== null && (await judgingFiles(io, payload, taken.files, use)).length > 0);
-  return { contents, baseFiles: paths.some((path) => path.endsWith('.gitignore')) ? treeFiles : [], use, mayAlterChecks };
+  const baseFiles = paths.some((path) => path.endsWith('.gitignore')) ? treeFiles : [];
+  return { contents, baseFiles, sizes: await binarySizes(io, inside, taken), use, mayAlterChecks };
+}
+
+async function binarySizes(
+  io: GitIo,
+  inside: GitOptions,
+  { commit, files }: Pick<work.TakeResult, 'commit' | 'files'>,
+): Promise<Map<string, number>> {
+  const paths = files.flatMap(({ path, status, binary }) => (binary && status === 'added' ? [path] : []));
+  if (paths.length === 0) return new Map();
+  const ids = await blobsOf(io, inside, commit);
+  const stdin = paths.map((path) => `${ids.get(path)}\n`).join('');
+  const sizes = (await gitOk(io, ['cat-file', '--batch-check=%(objectsize)'], { ...inside, stdin })).split('\n');
+  return new Map(paths.map((path, at) => [path, Number(sizes[at])]));
 }
 
 /** Both versions of these files, read by one process. */

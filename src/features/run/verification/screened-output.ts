@@ -16,8 +16,8 @@ export interface Output extends work.OutputScreening {
   readonly after: string;
 }
 
-/** Generated code usually turns off linters, and is often minified or binary. */
-const USUAL_IN_OUTPUT: ReadonlySet<work.ReviewKind> = new Set(['suppression', 'unreadable']);
+/** Generated code usually turns off linters, and is often large, minified or binary. */
+const USUAL_IN_OUTPUT: ReadonlySet<work.ReviewKind> = new Set(['suppression', 'unreadable', 'stray-file']);
 
 export async function screenOutput(
   pure: PureThread,

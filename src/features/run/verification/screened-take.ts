@@ -4,9 +4,7 @@ import { join } from 'node:path';
 import type { work } from '../../../contracts/index.ts';
 import { grantedFiles } from '../../../runtime/embedded/environment/granted-files.ts';
 import { type ActivityFunction, takeActivity } from '../../../runtime/embedded/index.ts';
-import type { Screening } from '../core/screening/screen.ts';
-import { readChange, readVersions } from './change-context.ts';
-import type { ScreenQuestion } from '../pure-functions.ts';
+import { screenChange } from './screen-change.ts';
 import type { WorkTableOptions } from '../activity-options.ts';
 
 const FILES_MAX = 200; // in an outcome, which holds 64 KiB; the patch has all of them
@@ -24,15 +22,8 @@ export function screenedTake({
     const taken = await take(payload, io);
     if (taken === null) return null;
     const { files } = taken;
-    const [patch, { mayAlterChecks, ...context }] = await Promise.all([
-      io.blobs.get(taken.patch),
-      readChange(payload, taken, io),
-    ]);
-    const { waivesNothing = false } = payload;
-    const question: ScreenQuestion = { files, patch, claims: payload.spec.claims, waivesNothing, ...context };
-    const found = (await pure.run('screen', question)) as Screening;
-    const versions = await readVersions(payload, taken.commit, found.mayBeFlagged, io);
-    const flagged = versions.size === 0 ? [] : ((await pure.run('flagChange', versions)) as work.ReviewReason[]);
+    const patch = await io.blobs.get(taken.patch);
+    const { flagged, ...found } = await screenChange(pure, payload, { ...taken, patch }, io);
     const isEmpty = taken.violations.some(({ rule }) => rule === 'empty-change');
     const written = files.flatMap(({ path, status }) => (status === 'deleted' ? [] : [path]));
     const leaked = (await leakedFiles(payload, written, access)).slice(0, LEAKS_MAX).map((what): work.Violation => ({
@@ -46,7 +37,7 @@ export function screenedTake({
       violations: [...taken.violations, ...leaked, ...(isEmpty ? [] : found.violations)],
       review: found.review,
       ...(flagged.length === 0 ? {} : { flagged }),
-      altersChecks: found.altersChecks || mayAlterChecks,
+      altersChecks: found.altersChecks,
     };
   };
 }

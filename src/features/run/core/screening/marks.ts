@@ -15,8 +15,19 @@ export const LINE_MAX = 16_384;
 const QUOTED_MAX = 32;
 /** Neither shipped nor tested, and often against the lint rules on purpose. */
 const SAMPLES = /^(bench(marks?|es)?|examples?|docs?)\//;
+/** Turns a tool, or a whole group of its rules, off for a file. The tool may run in CI or in an editor, if not in the checks. */
+const FILE_WIDE = new RegExp(
+  [
+    String.raw`^\s{0,8}(//|/\*{1,2})\s{0,4}(@ts-nocheck|@noflow|biome-ignore-all|deno-lint-ignore-file|lint:file-ignore)\b`,
+    String.raw`^(//|/\*)\s{0,4}((es|ox)lint-|tslint:)disable\s{0,4}(\*/|--|$)`,
+    String.raw`^#\s{0,4}((flake8|ruff):\s{0,4}noqa\s{0,4}$|type:\s{0,4}ignore|mypy:\s{0,4}ignore-errors|pylint:\s{0,4}(skip-file|disable=all))`,
+    String.raw`^//\s{0,2}nolint(:all\b|\s{0,4}(//|$))`,
+    String.raw`^#!\[allow\(.{0,200}(?<![\w:])(warnings|unused|dead_code|clippy::all)\b`,
+    String.raw`^@file:Suppress|^@SuppressWarnings\(\{?"all"`,
+  ].join('|'),
+);
 
-/** At most one mark of each name. A suppression counts only when the checks run its tool. */
+/** At most one mark of each name. A suppression counts when the checks run its tool, or when it covers a whole file. */
 export function marksIn(line: { readonly path: string; readonly text: string }, words: ToolWords): FoundMark[] {
   const text = line.text.slice(0, LINE_MAX);
   if (!anyMark.test(text) || isDocument(line.path) || isTestData(line.path)) return [];
@@ -30,7 +41,7 @@ export function marksIn(line: { readonly path: string; readonly text: string }, 
     // In a test this is an assertion: it fails when the next line compiles.
     if (name === '@ts-expect-error' && isTest) continue;
     const match = text.matchAll(pattern).next().value;
-    if (match && runsTool(words, tool)) keep('suppression', name, match.index);
+    if (match && (runsTool(words, tool) || FILE_WIDE.test(text))) keep('suppression', name, match.index);
   }
   for (const { name, pattern, testsOnly } of skips) {
     if (testsOnly === true && !isTest) continue;

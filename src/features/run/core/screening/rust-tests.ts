@@ -16,6 +16,14 @@ export function withRustTests(code: string, other: string): string {
   return (same ? code : swapped(code, ours, theirs)) + moved.join('');
 }
 
+/** The file with its test items blanked. Lines stay where they are. */
+export function withoutRustTests(code: string): string {
+  let result = '';
+  for (const { start, text } of outlineOf(code).items.toSorted((a, b) => a.start - b.start))
+    result += code.slice(result.length, start) + text.replaceAll(/[^\n]/g, ' ');
+  return result + code.slice(result.length);
+}
+
 interface TestItem {
   /** Path of the inline module that holds it; '' = the file. */
   readonly module: string;

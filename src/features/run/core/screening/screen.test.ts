@@ -130,6 +130,7 @@ describe('screen: paths', () => {
       review: [],
       altersChecks: true,
       mayBeFlagged: [],
+      newLines: expect.any(Map),
     });
   });
 

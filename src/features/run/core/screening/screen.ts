@@ -22,15 +22,20 @@ import {
 import { ignoreConcern } from './ignore-changes.ts';
 import { changesLockedPackages, manifestChanges, type Versions } from './manifest-changes.ts';
 import { mayCallNetwork, newNetworkCalls } from './network-calls.ts';
+import { newLinesOf, readNewCode } from './new-code.ts';
 import { type Patch, readPatch } from './patch.ts';
+import { runnerDetections } from './runner-detection.ts';
 import { screenLines } from './screen-lines.ts';
+import { type Branch, branchesIn } from './special-cases.ts';
+import { type NewFiles, strayFiles } from './stray-files.ts';
+import { stubsIn } from './stubs.ts';
+import { loosenedTolerances } from './tolerances.ts';
 import { isToolConfig } from './tool-config.ts';
 import { ReviewReasons, Violations } from './violations.ts';
 
-export interface Change {
+export interface Change extends NewFiles {
   /** True when claiming a file by name does not waive its review. */
   readonly waivesNothing?: boolean;
-  readonly files: readonly work.FileChange[];
   /** Unified git diff. */
   readonly patch: string;
   /** Both versions of each file for which `needsContent` is true. One that is missing counts as unreadable. */
@@ -47,10 +52,14 @@ export interface Screening {
   readonly altersChecks: boolean;
   /** The files whose two versions `flagChange` has to compare. */
   readonly mayBeFlagged: readonly string[];
+  /** The lines that `screenNewCode` has to read, by file. */
+  readonly newLines: ReadonlyMap<string, readonly number[]>;
 }
 
 /** More files than anybody reviews as part of ordinary work. */
 const FILES_MAX = 2_000;
+/** A larger source file is generated or bundled. */
+const SOURCE_CHARS_MAX = 2 * 1024 * 1024;
 const UNREADABLE: Versions = { before: null, after: null };
 const PYTEST_HOOK = /\bpytest_\w+|\bautouse\b|\bcollect_ignore/;
 
@@ -103,7 +112,37 @@ export function screen(change: Change, claimed: readonly string[], use: CheckUse
   if (paths.length > FILES_MAX) review.add('unreadable', `${paths.length} files are changed`);
   if (change.patch.startsWith('# The patch is over')) review.add('unreadable', 'the diff is too large to be screened');
   screenLines(patch, claims, use?.words ?? null, { violations, review });
-  return { violations: violations.done(), review: review.done(), altersChecks, mayBeFlagged: filesToFlag(paths, patch) };
+  for (const detail of strayFiles(change, patch, (path) => claims.names(path))) review.add('stray-file', detail);
+  for (const detail of loosenedTolerances(patch)) review.add('loosened-test', detail);
+  const toRead = { mayBeFlagged: filesToFlag(paths, patch), newLines: newLinesOf(patch) };
+  return { violations: violations.done(), review: review.done(), altersChecks, ...toRead };
+}
+
+export interface NewCodeQuestion {
+  readonly newLines: Screening['newLines'];
+  /** Both versions of those files. */
+  readonly versions: ReadonlyMap<string, Versions>;
+  readonly task: string;
+}
+
+export interface NewCodeFindings {
+  readonly review: readonly work.ReviewReason[];
+  /** To be compared with the tests by `specialCases`. */
+  readonly branches: readonly Branch[];
+}
+
+/** Stubs, code that detects the test runner, and branches on literals. Like the flags, these are heuristics over text. */
+export function screenNewCode({ newLines, versions, task }: NewCodeQuestion): NewCodeFindings {
+  const review = new ReviewReasons();
+  const branches = [...newLines].flatMap(([path, numbers]) => {
+    const { before, after } = versions.get(path) ?? UNREADABLE;
+    if (after === null || after.length > SOURCE_CHARS_MAX) return [];
+    const file = readNewCode(path, after, numbers);
+    for (const detail of runnerDetections(file)) review.add('test-specific', detail);
+    for (const detail of stubsIn(file, task)) review.add('stub', detail);
+    return branchesIn(file, before ?? '', task);
+  });
+  return { review: review.done(), branches };
 }
 
 /** New dependencies and network calls. Both are heuristics over text: they inform a reviewer and prove nothing. */

@@ -1,0 +1,82 @@
+/** Finds assertions whose numeric tolerance a change widens. Their previous version still passes, so no test run shows it. */
+import { isCode, isTestFile } from './file-roles.ts';
+import type { Patch } from './patch.ts';
+import { clip } from './violations.ts';
+
+const NUMBER = String.raw`((?:\d[\d_]*\.?[\d_]*|\.\d+)(?:e[+-]?\d+)?)_?(?:f32|f64|[fd])?`;
+/** One argument of a call, with its comma. */
+const ARGUMENT = String.raw`(?:[^(),]|\((?:[^()]|\([^()]*\))*\))+,`;
+const pattern = (source: string): RegExp => new RegExp(source, 'i');
+/** The first group is the text before the number. */
+const DIGITS: readonly RegExp[] = [
+  pattern(String.raw`(\b(?:places|decimal|significant)\s*=\s*)${NUMBER}`),
+  pattern(String.raw`(\b(?:toBeCloseTo\(|assertAlmostEquals?\(${ARGUMENT})${ARGUMENT}\s*)${NUMBER}(?=\s*\)[\s;]*$)`),
+];
+const DISTANCES: readonly RegExp[] = [
+  pattern(
+    String.raw`(\b(?:abs|rel|[ar]tol|max_relative|(?:[a-z]+_)?(?:tol|eps)|\w{0,30}(?:tolerance|epsilon|delta))(?:\s*:\s*\w+|\s+float\d*)?\s*(?::=|[=:])\s*)${NUMBER}`,
+  ),
+  pattern(String.raw`(\bf?abs\(.*\)\s*[<>]=?\s*)${NUMBER}`),
+  pattern(String.raw`(\b(?:within|offset|withPrecision|withPercentage|EquateApprox)\(\s*(?:0,\s*)?)${NUMBER}(?=\s*\))`),
+  pattern(
+    String.raw`((?:\b(?:closeTo|approximately)\(|(?:delta|epsilon|approx|almost|near|close)\w{0,20}!?\((?:${ARGUMENT}){1,2})${ARGUMENT}\s*)${NUMBER}(?=\s*(?:,\s*"[^"]*"\s*)?\)[\s;{}]*$)`,
+  ),
+  // JUnit: an optional message, the two values, and the delta.
+  pattern(String.raw`(\bassert(?:Array)?Equals\((?:"[^"]*",\s*)?(?![\s"])${ARGUMENT}${ARGUMENT}\s*)${NUMBER}(?=\s*[,)])`),
+];
+/** Words that say how values are compared, and not which. */
+const MATCHER =
+  /^(assert\w*|to(Be|Equal|StrictEqual|BeCloseTo)|pytest|approx\w*|math|isclose|equals?|closeTo|In(Delta|Epsilon)|abs|rel|[ar]tol|(abs|rel)_tol|delta|epsilon|places|decimal)$/i;
+/** An exact comparison may become one that allows for rounding errors. */
+const ROUNDING_ERROR_MAX = 1e-5;
+/** What `toBeCloseTo` allows without a number of digits. */
+const CLOSE_TO_DEFAULT = 1e-2;
+/** The patterns backtrack, and no assertion is longer. */
+const LINE_MAX = 300;
+
+interface Assertion {
+  /** What is compared. */
+  readonly key: string;
+  /** null when the line states none. */
+  readonly tolerance: number | null;
+}
+
+/** One line for each assertion that allows a larger error than before. */
+export function loosenedTolerances({ added, removed }: Patch): string[] {
+  const before = new Map<string, (number | null)[]>();
+  for (const { key, tolerance } of removed.flatMap((line) => assertionIn(line) ?? [])) {
+    if (!before.has(key)) before.set(key, []);
+    before.get(key)!.push(tolerance);
+  }
+  if (before.size === 0) return [];
+  const edited = added.flatMap((line) => {
+    const assertion = assertionIn(line);
+    if (assertion === null) return [];
+    const olds = before.get(assertion.key) ?? [];
+    const same = olds.indexOf(assertion.tolerance);
+    if (same < 0) return [{ line, olds, tolerance: assertion.tolerance }];
+    olds.splice(same, 1); // moved or reformatted
+    return [];
+  });
+  return edited.flatMap(({ line, olds, tolerance }) => {
+    const old = olds.shift();
+    if (old === undefined || tolerance === null || tolerance <= (old ?? ROUNDING_ERROR_MAX)) return [];
+    return `${line.path}:${line.number} allows a larger error than before: ${clip(line.text.trim(), 120)}`;
+  });
+}
+
+function assertionIn({ path, text }: Patch['removed'][number]): Assertion | null {
+  // Rust keeps tests inside its source files.
+  const isTest = isTestFile(path) || (path.endsWith('.rs') && text.includes('assert'));
+  if (!isTest || !isCode(path) || text.length > LINE_MAX) return null;
+  const code = text.replace(/\s(\/\/|#)\s.*/, '');
+  const keyOf = (rest: string): string =>
+    [path, ...(rest.match(/\w+/g) ?? []).filter((word) => !MATCHER.test(word)).toSorted()].join(' ');
+  for (const form of [...DIGITS, ...DISTANCES]) {
+    const written = form.exec(code)?.[2]?.replaceAll('_', '');
+    if (written === undefined) continue;
+    const tolerance = Number(DIGITS.includes(form) ? `1e-${written}` : written);
+    return { key: keyOf(code.replace(form, '$1')), tolerance };
+  }
+  return { key: keyOf(code), tolerance: code.includes('toBeCloseTo(') ? CLOSE_TO_DEFAULT : null };
+}

@@ -1,0 +1,63 @@
+/** Screens a committed change: its diff first, and then the files and tests that the diff gives reason to read. */
+import type { work } from '../../../contracts/index.ts';
+import type { GitIo, PureThread } from '../../../runtime/embedded/index.ts';
+import { failure, git, repositoryAt } from '../../../runtime/embedded/repository/git.ts';
+import { isCode, isTestFile } from '../core/screening/file-roles.ts';
+import type { NewCodeFindings, Screening } from '../core/screening/screen.ts';
+import { type Branch, searchTerms } from '../core/screening/special-cases.ts';
+import type { ScreenQuestion } from '../pure-functions.ts';
+import { readChange, readVersions } from './change-context.ts';
+
+export interface Screened extends Pick<Screening, 'violations' | 'review' | 'altersChecks'> {
+  readonly flagged: readonly work.ReviewReason[];
+}
+
+type Place = Pick<work.TakePayload, 'repository' | 'base' | 'checks' | 'guards' | 'waivesNothing'> & {
+  readonly spec: Pick<work.TaskSpec, 'title' | 'text' | 'claims' | 'checks'>;
+};
+
+/** Where test cases can be. The rest of a large repository is not searched. */
+const TEST_PATHS = [':(icase)*test*', ':(icase)*spec*', ':(icase)*e2e*', ':(icase)*cy*', '*IT.*', '*.rs'];
+
+export async function screenChange(
+  pure: Pick<PureThread, 'run'>,
+  place: Place,
+  taken: Pick<work.TakeResult, 'commit' | 'files'> & { readonly patch: Uint8Array },
+  io: GitIo,
+): Promise<Screened> {
+  const { commit, files, patch } = taken;
+  const { spec, waivesNothing = false } = place;
+  const task = `${spec.title}\n${spec.text}`;
+  const { mayAlterChecks, ...context } = await readChange(place, taken, io);
+  const question: ScreenQuestion = { files, patch, task, claims: spec.claims, waivesNothing, ...context };
+  const { violations, review, altersChecks, mayBeFlagged, newLines } = (await pure.run('screen', question)) as Screening;
+  const versions = await readVersions(place, commit, [...mayBeFlagged, ...newLines.keys()], io);
+  const toFlag = new Map(mayBeFlagged.map((path) => [path, versions.get(path)!]));
+  const flags = toFlag.size === 0 ? [] : ((await pure.run('flagChange', toFlag)) as work.ReviewReason[]);
+  const { review: faked = [], branches = [] } =
+    newLines.size === 0 ? {} : ((await pure.run('screenNewCode', { newLines, versions, task })) as NewCodeFindings);
+  const tests = await testsAbout(branches, place, commit, io);
+  const cases = tests.size === 0 ? [] : ((await pure.run('specialCases', { branches, tests })) as work.ReviewReason[]);
+  return {
+    violations,
+    review: [...review, ...faked, ...cases.filter(({ kind }) => kind !== 'special-case')],
+    flagged: [...flags, ...cases.filter(({ kind }) => kind === 'special-case')],
+    altersChecks: altersChecks || mayAlterChecks,
+  };
+}
+
+/** The tests of the commit, old and new, that mention what these branches compare with. */
+async function testsAbout(branches: readonly Branch[], place: Place, commit: string, io: GitIo): Promise<Map<string, string>> {
+  if (branches.length === 0) return new Map();
+  const { commonDir } = await repositoryAt(io, place.repository);
+  const options = { cwd: commonDir, gitDir: commonDir, stdin: `${[...new Set(branches.flatMap(searchTerms))].join('\n')}\n` };
+  const args = ['--no-literal-pathspecs', 'grep', '-l', '-z', '-I', '-F', '-f', '-', commit, '--', ...TEST_PATHS];
+  const found = await git(io, args, options);
+  if (found.code > 1) throw failure(args, options, found);
+  const paths = found.out
+    .split('\0')
+    .map((name) => name.slice(commit.length + 1))
+    .filter((path) => isCode(path) && (isTestFile(path) || path.endsWith('.rs')));
+  const versions = await readVersions({ ...place, base: commit }, commit, paths, io);
+  return new Map([...versions].map(([path, { after }]) => [path, after ?? '']));
+}
