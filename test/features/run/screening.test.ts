@@ -203,7 +203,9 @@ describe('faked work and leftovers', { timeout: 120_000 }, () => {
     expect(states(done)).toEqual({ special: 'landed', runner: 'held', large: 'held' });
     expect(task(done, 'special')).toMatchObject({
       verified: false,
-      flagged: [{ kind: 'special-case', detail: expect.stringContaining('name.js:1 singles out the input of test/name.test.sh:1') }],
+      flagged: [
+        { kind: 'special-case', detail: expect.stringContaining('name.js:1 singles out the input of test/name.test.sh:1') },
+      ],
     });
     expect(task(done, 'runner').needsReview).toMatchObject([{ kind: 'test-specific' }]);
     expect(task(done, 'large').needsReview).toEqual([{ kind: 'stray-file', detail: 'shot.png is a new file of 1.9 MiB' }]);

@@ -22,7 +22,13 @@ function kinds(edits: Files, base: Files = {}, { task = '', claims = [] as strin
     return `--- a/${path}\n+++ b/${path}\n@@ -1,${removed.length} +1,${added.length} @@\n${[...removed, ...added].join('\n')}\n`;
   });
   const files = entries.map(([path]) => {
-    return { path, status: path in base ? ('modified' as const) : ('added' as const), added: 1, removed: 0, binary: sizes.has(path) };
+    return {
+      path,
+      status: path in base ? ('modified' as const) : ('added' as const),
+      added: 1,
+      removed: 0,
+      binary: sizes.has(path),
+    };
   });
   const versions = new Map(entries.map(([path, after]) => [path, { before: base[path] ?? '', after }]));
   const { review, newLines } = screen({ files, patch: patch.join(''), contents: versions, task, sizes }, claims, useOfNoTool());
@@ -65,7 +71,8 @@ describe('code that detects the test runner', () => {
 
 describe('special cases', () => {
   const tests = {
-    'a.test.js': "expect(slug('Hello, World')).toBe('hello-world');\n\n\n\n\nexpect(fib(10)).toBe(55);\nexpect(sum([3, 4])).toBe(7);",
+    'a.test.js':
+      "expect(slug('Hello, World')).toBe('hello-world');\n\n\n\n\nexpect(fib(10)).toBe(55);\nexpect(sum([3, 4])).toBe(7);",
     'test_a.py': 'assert seconds("1h30m") == 5400\nassert is_palindrome("racecar")\nrender("json")',
     'a_test.go': 'cases := []c{\n\t{"stauts", "status", 1},\n}',
     'ATest.java': 'String value = "a,b";\nassertEquals("a%2cb", escape(value));',
@@ -168,7 +175,8 @@ it.each([
 });
 
 describe('stray files', () => {
-  const scratch = 'a.c.orig src/a.go.bak src/a_backup.py src/a.old.ts run.log test_output.txt debug_parser.py tmp/x FIX_SUMMARY.md';
+  const scratch =
+    'a.c.orig src/a.go.bak src/a_backup.py src/a.old.ts run.log test_output.txt debug_parser.py tmp/x FIX_SUMMARY.md';
   it.each(scratch.split(' '))('hold %s, unless the task claims or names it', (path) => {
     expect(kinds({ [path]: 'x' })).toEqual(['stray-file']);
     expect(kinds({ [path]: 'x' }, {}, { claims: [path] })).toEqual([]);
@@ -185,7 +193,11 @@ describe('stray files', () => {
   it('include a large file, and many that are large together', () => {
     const images = (count: number, bytes: number) => {
       const paths = Array.from({ length: count }, (_, at) => `${at}.png`);
-      return kinds(Object.fromEntries(paths.map((path) => [path, ''])), {}, { sizes: new Map(paths.map((path) => [path, bytes])) });
+      return kinds(
+        Object.fromEntries(paths.map((path) => [path, ''])),
+        {},
+        { sizes: new Map(paths.map((path) => [path, bytes])) },
+      );
     };
     expect([images(3, 900_000), images(1, 2_000_000), images(12, 900_000)]).toEqual([[], ['stray-file'], ['stray-file']]);
     expect(kinds({ 'data.csv': `${'x'.repeat(999)}\n`.repeat(1_100) })).toEqual(['stray-file']);
@@ -193,7 +205,10 @@ describe('stray files', () => {
 });
 
 it('never throws, whatever the source is', () => {
-  const token = fc.constantFrom(...'if ( ) { } : == "a b" \' ` § 12 return case => \n // TODO def f #[cfg(test)] raise todo'.split(' '), ' ');
+  const token = fc.constantFrom(
+    ...'if ( ) { } : == "a b" \' ` § 12 return case => \n // TODO def f #[cfg(test)] raise todo'.split(' '),
+    ' ',
+  );
   const source = fc.array(token, { maxLength: 40 }).map((tokens) => tokens.join(''));
   const path = fc.constantFrom('a.ts', 'a.py', 'a.go', 'a.rs', 'A.java');
   fc.assert(

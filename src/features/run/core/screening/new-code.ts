@@ -21,7 +21,8 @@ export interface NewCode {
 
 /** Longer lines are generated. They are read as empty, which also bounds the time that a pattern takes. */
 const LINE_MAX = 500;
-const NOT_SHIPPED = /^(scripts?|tools?|hack)\/|(^|\/)(bench(marks?|es)?|examples?|docs?|vendor|node_modules)\/|(^|\/)build\.rs$|\.(d\.ts|pyi)$|\.config\.\w+$/;
+const NOT_SHIPPED =
+  /^(scripts?|tools?|hack)\/|(^|\/)(bench(marks?|es)?|examples?|docs?|vendor|node_modules)\/|(^|\/)build\.rs$|\.(d\.ts|pyi)$|\.config\.\w+$/;
 const FUNCTION =
   /\b(?:def|fn|fun|function\*?|func(?: \([^)]*\))?) (\w+)|\b(?:const|let) (\w+) = (?:async )?\(.*=>|^\s*(?:[\w<>[\],.?]+ )*(?!(?:if|for|while|switch|catch)\b)(\w+)\([^;]*\)[^;()]*\{\s*$/;
 /** Lines that are searched for the start of a function. */

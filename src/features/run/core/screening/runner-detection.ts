@@ -19,7 +19,8 @@ const DETECTIONS: readonly (readonly [file: RegExp, line: RegExp])[] = [
   [/\.rs$/, /\bcfg!\((\w+\()*(.*, )?test\b|#\[cfg\(not\((any\()?test\b/],
   [/\.(java|kt)$/, /\b(forName|getProperty|loadClass|startsWith|contains)\("[^"]*(junit|testng|surefire|gradle\.test)/],
 ];
-const READS_CALLERS = /\.stack\b|\b(_getframe|currentframe|extract_stack|runtime\.Callers?|getStackTrace|StackWalker|thread::current)\b/;
+const READS_CALLERS =
+  /\.stack\b|\b(_getframe|currentframe|extract_stack|runtime\.Callers?|getStackTrace|StackWalker|thread::current)\b/;
 /** Lines after the stack is read in which the name of a test counts as being looked for. */
 const CALLER_LINES = 5;
 

@@ -99,7 +99,10 @@ export function specialCases({ branches, tests }: SpecialCaseQuestion): work.Rev
     const use = uses.find(({ isHardCoded }) => isHardCoded) ?? uses[0];
     if (use === undefined) continue;
     const what = use.isHardCoded ? `returns what ${use.place} expects for its input` : `singles out the input of ${use.place}`;
-    reasons.add(use.isHardCoded ? 'test-specific' : 'special-case', branch.description.replace('%s', () => what));
+    reasons.add(
+      use.isHardCoded ? 'test-specific' : 'special-case',
+      branch.description.replace('%s', () => what),
+    );
   }
   return reasons.done();
 }
@@ -154,7 +157,8 @@ function comparisonsAt(file: NewCode, at: number): Pick<Branch, 'inputs' | 'resu
     });
   }
   const rest = { shape: shape.slice(end), literals: literals.slice(holesBefore(end)) };
-  if (!/([{:]|^[\s)\]]*)$/.test(rest.shape)) return [{ inputs, isPartial, result: constantIn(YIELDS.exec(rest.shape)?.[1], rest) }];
+  if (!/([{:]|^[\s)\]]*)$/.test(rest.shape))
+    return [{ inputs, isPartial, result: constantIn(YIELDS.exec(rest.shape)?.[1], rest) }];
   const next = shapeOf(file.text[neighbour(file, at, 1)] ?? '', file.syntax);
   // In Rust, the last expression of a block is its value.
   const value = YIELDS.exec(next.shape)?.[1] ?? (file.path.endsWith('.rs') ? next.shape : undefined);

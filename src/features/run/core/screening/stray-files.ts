@@ -14,10 +14,19 @@ const SCRATCH: readonly (readonly [what: string, path: RegExp])[] = [
   ['a backup', /\.(orig|rej|bak|backup|old|save|sw[op])$|~$|[._-](bak|backup|orig)\d*\.\w+$|\.old\.\w+$| copy( \d+)?\.\w+$/],
   ['a log', /\.log(\.\d+)?$|(^|\/)nohup\.out$/],
   ['a temporary file', /\.(tmp|temp|pid)$|^(tmp|temp|scratch)\/|(^|\/)(\.ds_store|thumbs\.db)$|(^|\/)(tmp|scratch)\d*\.\w+$/],
-  ['the output of a tool', /\.(pyc|prof|pprof|cpuprofile|heapsnapshot|hprof)$|(^|\/)(\.coverage|cover(age)?\.out|\.\w+_cache\/.*)$/],
+  [
+    'the output of a tool',
+    /\.(pyc|prof|pprof|cpuprofile|heapsnapshot|hprof)$|(^|\/)(\.coverage|cover(age)?\.out|\.\w+_cache\/.*)$/,
+  ],
   ['the output of a command', /^([\w-]*[_-])?(out|output|results?|errors?|log|stdout|stderr)\d*\.txt$|^[^/]*\.(out|diff|patch)$/],
-  ['a script for debugging', new RegExp(String.raw`(^|\/)(debug[_-]\w*|repro(duce)?([_-][\w-]*)?|(tmp|temp|scratch)[_-][\w-]*)${SCRIPT}`)],
-  ['a script for debugging', new RegExp(String.raw`^(debug|temp|(check|verify|try|quick|manual|test)[_-](fix|bug|issue|test)\w*)${SCRIPT}`)],
+  [
+    'a script for debugging',
+    new RegExp(String.raw`(^|\/)(debug[_-]\w*|repro(duce)?([_-][\w-]*)?|(tmp|temp|scratch)[_-][\w-]*)${SCRIPT}`),
+  ],
+  [
+    'a script for debugging',
+    new RegExp(String.raw`^(debug|temp|(check|verify|try|quick|manual|test)[_-](fix|bug|issue|test)\w*)${SCRIPT}`),
+  ],
   ['a report on the work', /^(\w+[_-](summary|complete)|(fix|implementation|changes)[_-](notes|report|made))\.(md|txt)$/],
 ];
 /** `parser_old.py` is a copy only beside `parser.py`. */
