@@ -60,6 +60,8 @@ export interface Screening {
 const FILES_MAX = 2_000;
 /** A larger source file is generated or bundled. */
 const SOURCE_CHARS_MAX = 2 * 1024 * 1024;
+/** Each is searched for in the tests. Only generated tables have more. */
+const BRANCHES_MAX = 2_000;
 const UNREADABLE: Versions = { before: null, after: null };
 const PYTEST_HOOK = /\bpytest_\w+|\bautouse\b|\bcollect_ignore/;
 
@@ -142,7 +144,9 @@ export function screenNewCode({ newLines, versions, task }: NewCodeQuestion): Ne
     for (const detail of stubsIn(file, task)) review.add('stub', detail);
     return branchesIn(file, before ?? '', task);
   });
-  return { review: review.done(), branches };
+  if (branches.length > BRANCHES_MAX)
+    review.add('unreadable', `${branches.length} branches on literals are too many to be compared with the tests`);
+  return { review: review.done(), branches: branches.slice(0, BRANCHES_MAX) };
 }
 
 /** New dependencies and network calls. Both are heuristics over text: they inform a reviewer and prove nothing. */

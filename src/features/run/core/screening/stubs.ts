@@ -3,8 +3,8 @@ import { describeLine, enclosingFunction, neighbour, type NewCode } from './new-
 
 const FAILS = /^(throw|raise|panic!?\(|unimplemented!|return .*\b(errors\.New|Errorf|Err)\()/;
 const UNWRITTEN = /\b(not (yet )?implemented|unimplemented|implement me|todo)\b|\bNotImplemented(Error|Exception)/i;
-const CONSTANT =
-  /^(pass|\.\.\.|\}|(return\b\s*)?((nil|null|undefined|None|true|false|True|False|-?\d[\d.]*|" *|\[\]|\{\}|Ok\(\(\)\)|vec!\[\]|\w+::(new|default)\(\)),? ?)*;?)$/;
+const VALUE = String.raw`(nil|null|undefined|None|[tT]rue|[fF]alse|-?\d[\d.]*|" *|\[\]|\{\}|Ok\(\(\)\)|vec!\[\]|\w+::(new|default)\(\))`;
+const CONSTANT = new RegExp(String.raw`^(pass|\.\.\.|\}|return;?|(return )?${VALUE}(, ${VALUE})*;?)$`);
 const ADMISSION =
   /(\/\/|#|\/\*|""").*\b(todo|fixme|stub(bed)?|placeholder|for now|not (yet )?implemented|(real|full|actual|proper) implementation|hard-?coded)\b/i;
 const ASKS_FOR_STUBS = /\b(stubs?|scaffold\w*|skeletons?|placeholders?)\b/i;
