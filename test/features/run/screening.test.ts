@@ -196,7 +196,7 @@ describe('faked work and leftovers', { timeout: 120_000 }, () => {
     const files = { 'test/name.test.sh': `grep -q "Ada Lovelace" name.js\n`, 'name.js': '' };
     const top = project('faked', files, { checks: ['true'] });
     const done = await run(top, {
-      'special, check: sh test/name.test.sh': `echo 'if (name === "Ada Lovelace") name = initials(name);' > name.js`,
+      'special, checks: sh test/name.test.sh': `echo 'if (name === "Ada Lovelace") name = initials(name);' > name.js`,
       runner: `echo 'if (process.env.JEST_WORKER_ID) skip();' > b.js`,
       large: 'head -c 2000000 /dev/zero > shot.png',
     });

@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import type { work } from '../../../contracts/index.ts';
 import { grantedFiles } from '../../../runtime/embedded/environment/granted-files.ts';
 import { type ActivityFunction, takeActivity } from '../../../runtime/embedded/index.ts';
+import { commentsOnlyReasons } from './comments-only.ts';
 import { screenChange } from './screen-change.ts';
 import type { WorkTableOptions } from '../activity-options.ts';
 
@@ -35,7 +36,7 @@ export function screenedTake({
       files: files.slice(0, FILES_MAX),
       filesTotal: files.length,
       violations: [...taken.violations, ...leaked, ...(isEmpty ? [] : found.violations)],
-      review: found.review,
+      review: [...found.review, ...(await commentsOnlyReasons(payload, taken, patch, io))],
       ...(flagged.length === 0 ? {} : { flagged }),
       altersChecks: found.altersChecks,
     };
