@@ -22,7 +22,11 @@ export interface Surroundings {
 const REFUSED = /ECONNREFUSED|connection refused|could ?n[o']t connect|failed to connect|connect call failed/i;
 const OFFLINE =
   /EAI_AGAIN|ENOTFOUND|ENETUNREACH|network is unreachable|failure in name resolution|could(?: not|n't) resolve host|UnknownHostException|dial (?:tcp|udp):? lookup|failed to lookup address|name or service not known/i;
-const READ_ONLY = /\bEROFS\b|read-only file system/i;
+/** The sandbox of macOS denies a read or a write with EPERM. */
+const READ_ONLY =
+  process.platform === 'darwin'
+    ? /\bE(?:ROFS|PERM)\b|read-only file system|operation not permitted/i
+    : /\bEROFS\b|read-only file system/i;
 const MISSING =
   /ENOENT|EACCES|no such file|permission denied|missing|not ?found|does ?n[o']t exist|can(?:no|')t (?:find|open|read|load|resolve)|(?:could ?n[o']t|unable to|failed to) (?:find|open|read|load|resolve|locate)|no module named/i;
 const UNSET =
@@ -74,7 +78,7 @@ async function localService(clues: readonly string[], { sandbox, access: granted
   return reaching('PORT', `a local service (listening on this machine: ${candidates.slice(0, 10).join(', ')})`);
 }
 
-/** From the kernel's tables. Only Linux has them, and only Linux has the sandbox. */
+/** From the kernel's tables. Only Linux has them, and only there is loopback cut off. */
 async function listeningPorts(): Promise<string[]> {
   const tables = await Promise.all(['tcp', 'tcp6'].map((name) => readFile(`/proc/net/${name}`, 'utf8').catch(() => '')));
   const rows = tables.join('\n').matchAll(/^\s*\d+: [0-9A-F]+:([0-9A-F]{4}) \S+ 0A /gm);
@@ -98,6 +102,11 @@ function network(clues: readonly string[], { sandbox }: Surroundings): Cause | n
 function readOnlyPath(clues: readonly string[], { sandbox }: Surroundings): Cause | null {
   const [path] = pathsIn(clues.filter((line) => READ_ONLY.test(line)));
   if (sandbox !== 'full' || path === undefined) return null;
+  if (process.platform === 'darwin')
+    return {
+      cause: `It uses ${path}, which the sandbox denies`,
+      remedy: `Allow reading with --sandbox-read ${path}; a command must write inside the checkout or $TMPDIR, or run with --no-sandbox`,
+    };
   return {
     cause: `It writes to ${path}, which is read-only in the sandbox`,
     remedy: 'Name a command that writes inside the checkout or $TMPDIR with --check, or run with --no-sandbox',
