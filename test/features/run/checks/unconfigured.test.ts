@@ -37,7 +37,7 @@ describe('an optional check', () => {
     expect(outcome(await change({ 'a.c': ' bad\n also bad\n' }, unaltered))).toEqual([]);
     await change({ 'a.c': 'good\n' }, unaltered);
     land();
-    expect(outcome(await change({ 'a.c': ' bad\n' }, unaltered))[0]).toMatch(/^green-turned-red sh lint.sh/);
+    expect(outcome(await change({ 'a.c': ' bad\n' }, unaltered))[0]).toMatch(/^finding-added sh lint.sh/);
   });
 });
 
