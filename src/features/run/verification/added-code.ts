@@ -1,6 +1,6 @@
 /** What a change adds to the code and to the tests: new names, assertions, and its tree with the new functions emptied. */
 import type { ChangedFile, FileVersion } from '../io/checks/mixed-trees.ts';
-import { isCode, isTestFile } from '../core/screening/file-roles.ts';
+import { baseName, isCode, isTestFile } from '../core/screening/file-roles.ts';
 import { isCommentChange } from './comments-only.ts';
 import { type Emptied, emptyNewFunctions, type SourceChange } from './emptying/new-functions.ts';
 import { missesFile, missingNames } from './load-errors.ts';
@@ -52,7 +52,7 @@ export class AddedCode {
    */
   async explains(output: string, byNewTests: boolean): Promise<boolean> {
     const newFiles = this.#code.flatMap(({ path, file }) => (file.before === null ? [path] : []));
-    if (missesFile(output, newFiles)) return true;
+    if (missesFile(output, newFiles) || (byNewTests && newFiles.some((path) => this.addsToTests(baseName(path))))) return true;
     const added = wordsIn(this.#code.map(addedLines));
     const existing = wordsIn(this.#code.map(({ before }) => before));
     const missing = missingNames(output).filter((name) => added.has(name));

@@ -91,6 +91,54 @@ describe('the baseline', () => {
     expect(await readdir(repository.places.verdicts).catch(() => [])).toEqual([]);
   });
 
+  it('reuses no failure, not even one that is in the cache already', async () => {
+    const repository = await repositoryOf({ a: 'x' });
+    const payload = repository.baseline(repository.tree(), [check(`test -e '${join(repository.home, 'calm')}'`)]);
+    const { checks, baseline } = parts(repository);
+    const red = await baseline(payload, repository.io('b'));
+    expect(await readdir(repository.places.verdicts).catch(() => [])).toEqual([]);
+    await checks.keep(await checks.keys(payload, payload.checks, repository.io('b')), await verdictsOf(repository, red));
+    await writeFile(join(repository.home, 'calm'), '');
+    const later = await baseline({ ...payload, run: '2' }, repository.io('c'));
+    expect([...red.verdicts, ...later.verdicts]).toMatchObject([{ status: 'red' }, { status: 'green', cached: false }]);
+  });
+
+  it('repeats alone a check that fails in both runs side by side', async () => {
+    const repository = await repositoryOf({ a: 'x' });
+    const turn = `'${join(repository.home, 'turn')}'`;
+    const loaded = check(`for n in 1 2; do mkdir ${turn}$n 2>/dev/null && exit 1; done; true`, { name: 'loaded' });
+    const result = await parts(repository).baseline(repository.baseline(repository.tree(), [loaded]), repository.io('b'));
+    expect(result).toMatchObject({ serial: true, unstable: [], verdicts: [{ status: 'green' }] });
+    expect(result.notes.join()).toMatch(/failed side by side gave other results alone \(loaded\)/);
+  });
+
+  it('continues a stopped run after its finished checks, failed ones too', async () => {
+    const repository = await repositoryOf({ a: 'x' });
+    const specs = [check('grep -q y a', { kind: 'findings' }), check('test -f a')];
+    const payload = repository.baseline(repository.tree(), specs, null, 0);
+    const stop = new AbortController();
+    const waiting = Promise.withResolvers<void>();
+    let reached = 0;
+    const stopping: Exec = async (argv, options) => {
+      if (argv[2] !== 'test -f a') return direct(argv, options);
+      if ((reached += 1) === 2) waiting.resolve(stop.abort());
+      await waiting.promise;
+      return direct(argv, options);
+    };
+    const stopped = parts(repository).baseline(payload, { ...repository.io('b', stopping), signal: stop.signal });
+    await expect(stopped).rejects.toThrow('cancelled');
+    const started: string[] = [];
+    const counting: Exec = (argv, options) => {
+      if (argv[0] === '/bin/sh') started.push(argv[2]!);
+      return direct(argv, options);
+    };
+    const result = await parts(repository).baseline(payload, repository.io('c', counting));
+    expect([started, result.verdicts.map(({ status }) => status)]).toEqual([
+      ['test -f a', 'test -f a'],
+      ['red', 'green'],
+    ]);
+  });
+
   it('that disagrees and has no time for more says so: what came and went holds nothing back, the rest still does', async () => {
     const repository = await repositoryOf({ a: 'x' });
     const shaky = check(`mkdir '${join(repository.home, 'once')}'; code=$?; sleep 0.2; exit $code`, { name: 'shaky' });

@@ -1,4 +1,7 @@
+import { mkdtemp, rm } from 'node:fs/promises';
 import { createServer, type AddressInfo } from 'node:net';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { outcome, project } from './changes.ts';
 
@@ -33,6 +36,25 @@ describe('a change to code alone', () => {
     expect(outcome(await change({ 'src/add.sh': GOOD }))).toEqual(['verified npm test: adds']);
     land();
     expect(outcome(await change({ 'src/add.sh': BAD }))[0]).toBe('test-failed npm test: adds');
+  });
+
+  it('is not verified by a test that failed at the baseline for a passing cause', async () => {
+    const busy = await mkdtemp(join(tmpdir(), 'busy-'));
+    onTestFinished(() => rm(busy, { recursive: true, force: true }));
+    const { baseline, change } = await project({ ...FILES, 'test/all.sh': tests({ ...ADDS, quick: `[ ! -d ${busy} ]` }) });
+    expect(baseline.verdicts[0]).toMatchObject({ status: 'red', failed: 1 });
+    await rm(busy, { recursive: true });
+    const result = await change({ 'src/add.sh': `${GOOD}unused=1\n` }, { altersChecks: false });
+    expect([outcome(result), result.flaky]).toEqual([[], ['npm test: quick']]);
+  });
+
+  it('needs review when it leaves the test failing that its task names', async () => {
+    const { change } = await project({ ...FILES, 'src/add.sh': BAD });
+    const edit = { 'src/add.sh': `${BAD}unused=1\n` };
+    expect(outcome(await change(edit, { title: 'Fix "adds"' }))).toEqual([
+      'incomplete npm test: "adds" still fails, and the task names it',
+    ]);
+    expect(outcome(await change(edit, { title: 'Write code that adds a variable' }))).toEqual([]);
   });
 
   it('may not break the check of a task that has landed', async () => {
@@ -107,8 +129,11 @@ describe('a change to tests', () => {
     const { change } = await project(FILES);
     const code = `${GOOD}one() { echo 1; }\n`;
     expect(outcome(await change({ 'src/add.sh': code, 'test/all.sh': tests({ ...ADDS, idle: 'true' }) }))).toEqual([]);
-    expect(outcome(await change({ 'src/add.sh': code, 'test/all.sh': tests({ ...ADDS, one: '[ "$(one)" = 1 ]' }) }))).toEqual([
-      'verified npm test: one',
+    const one = tests({ ...ADDS, one: '[ "$(one)" = 1 ]' });
+    expect(outcome(await change({ 'src/add.sh': code, 'test/all.sh': one }))).toEqual(['new test npm test: one']);
+    const three = tests({ ...ADDS, three: '[ $(add 1 1 1) = 3 ]' });
+    expect(outcome(await change({ 'src/add.sh': 'add() { echo $(($1 + $2 + ${3:-0})); }\n', 'test/all.sh': three }))).toEqual([
+      'verified npm test: three',
     ]);
   });
 });

@@ -11,7 +11,7 @@ import type { ChecksConfig } from '../../../../src/features/run/io/checks/index.
 import { Repository } from './repository.ts';
 
 type Files = Record<string, string | null>;
-type Options = Partial<work.CheckPayload> & { claims?: string[]; altersChecks?: boolean };
+type Options = Partial<work.CheckPayload> & { claims?: string[]; altersChecks?: boolean; title?: string };
 
 /** `sandbox` is only what the activities are told: programs run directly. */
 export async function project(
@@ -27,7 +27,8 @@ export async function project(
     started.push(argv[0] === '/bin/sh' ? argv[2]! : argv[0]!);
     return direct(argv, options);
   };
-  const io = repository.io('key', exec);
+  // The key names a temporary directory, which tests that run side by side must not share.
+  const io = repository.io(repository.home, exec);
   const commitOf = (tree: string) => repository.git(['commit-tree', tree, '-m', 'change']);
   let tip = commitOf(repository.tree());
   const specs = (
@@ -39,7 +40,10 @@ export async function project(
   let last: { commit: string; result: work.CheckResult } | null = null;
 
   /** Checks these edits on top of what has landed; null deletes a file. */
-  async function change(edits: Files, { claims = [], altersChecks = true, ...more }: Options = {}): Promise<work.CheckResult> {
+  async function change(
+    edits: Files,
+    { claims = [], altersChecks = true, title, ...more }: Options = {},
+  ): Promise<work.CheckResult> {
     for (const [path, text] of Object.entries(edits))
       await (text === null ? rm(join(repository.top, path)) : repository.write({ [path]: text }));
     const tree = repository.tree();
@@ -58,7 +62,7 @@ export async function project(
       unstable: baseline.unstable,
       serial: false,
       sandbox,
-      single: { parent: tip, claims, altersChecks },
+      single: { parent: tip, claims, altersChecks, ...(title === undefined ? {} : { asked: { title, text: '' } }) },
       ...more,
     };
     last = { commit, result: await table.check(payload, io) };
@@ -74,10 +78,11 @@ export async function project(
 }
 
 /** What a result says, in the form that tests compare. */
-export function outcome({ violations, review = [], verifiedBy = [] }: work.CheckResult): string[] {
+export function outcome({ violations, review = [], verifiedBy = [], newTests = [] }: work.CheckResult): string[] {
   return [
     ...violations.map(({ rule, detail }) => `${rule} ${detail}`),
     ...review.map(({ kind, detail }) => `${kind} ${detail}`),
     ...verifiedBy.map((name) => `verified ${name}`),
+    ...newTests.map((name) => `new test ${name}`),
   ];
 }

@@ -1,0 +1,19 @@
+import { expect, it } from 'vitest';
+import type { work } from '../../../../contracts/index.ts';
+import { completionOf } from './completion.ts';
+import { reasonsOf } from './review.ts';
+
+const attempt = (more: Partial<work.AttemptRecord>) => more as work.AttemptRecord;
+const found = { verifiedBy: ['npm test: adds'] };
+
+it('gives no label to a change that special-cases a test or leaves a named one failing', () => {
+  expect(completionOf(attempt({ flagged: [{ kind: 'network-call', detail: '' }] }), found)).toEqual(found);
+  expect(completionOf(attempt({ flagged: [{ kind: 'special-case', detail: '' }] }), found)).toEqual({ verifiedBy: [] });
+  expect(completionOf(attempt({}), { ...found, review: [{ kind: 'incomplete', detail: '' }] })).toEqual({ verifiedBy: [] });
+});
+
+it('does not hold a change to comments that a check verifies', () => {
+  const comments = attempt({ review: [{ kind: 'incomplete', detail: 'only comments changed' }] });
+  expect([reasonsOf(comments, found), completionOf(comments, found)]).toEqual([[], found]);
+  expect(reasonsOf(comments, {})).toHaveLength(1);
+});
