@@ -2,6 +2,7 @@ import { existsSync, readFileSync, renameSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, it } from 'vitest';
 import { scaled, SOAK } from '../seeds.ts';
+import { isAiderInstalled } from './install-agents.ts';
 import { hasRealAgents, type IsolatedMachine, isolatedMachine, MODEL_URL, NOBODY } from './isolated-machine.ts';
 import { inOrder, type ModelRequest, type Step } from './scripted-model.ts';
 
@@ -36,15 +37,18 @@ const PROGRAMS = [
   { name: 'codex', price: null, settings: ['.codex/config.toml', '.codex/hooks.json'] },
   { name: 'gemini', price: null, settings: ['.gemini/settings.json', '.gemini/extensions/x.json'] },
   { name: 'opencode', price: 4500, settings: ['.config/opencode/opencode.json', '.config/opencode/plugin/x.js'] },
+  { name: 'copilot', price: null, settings: ['.copilot/settings.json', '.copilot/mcp-config.json', '.copilot/hooks/x.json'] },
+  { name: 'qwen', price: null, settings: ['.qwen/settings.json', '.qwen/extensions/x.json'] },
+  { name: 'pi', price: 6000, settings: ['.pi/agent/settings.json', '.pi/agent/extensions/x.js'] },
 ];
 const USERS = [
   { user: 'root', uid: 0 },
   { user: 'an ordinary user', uid: NOBODY },
 ];
 
-/** OpenCode is slow to start and behaves alike for both users, so only the soak runs it as root too. */
+/** The programs are slow to start and behave alike for both users, so only the soak runs all of them as root too. */
 const RUNS = PROGRAMS.flatMap((program) => USERS.map((user) => ({ ...program, ...user }))).filter(
-  ({ name, uid }) => SOAK || name !== 'opencode' || uid !== 0,
+  ({ name, uid }) => SOAK || name === 'claude' || uid !== 0,
 );
 
 describe.skipIf(!hasRealAgents).concurrent('real agent programs (needs root and the agent programs)', () => {
@@ -74,7 +78,7 @@ describe.skipIf(!hasRealAgents).concurrent('real agent programs (needs root and 
     },
   );
 
-  it.for(scaled(['claude', 'gemini'], ['claude', 'gemini', 'opencode']))(
+  it.for(scaled(['claude', 'pi'], ['claude', 'gemini', 'opencode', 'copilot', 'qwen', 'pi']))(
     '%s edits but runs no command outside the full sandbox',
     async (name, { expect }) => {
       await using machine = await isolatedMachine({ uid: NOBODY, files: FILES });
@@ -82,6 +86,45 @@ describe.skipIf(!hasRealAgents).concurrent('real agent programs (needs root and 
       const { code, output } = await run(machine, name, '--no-sandbox');
       expect(code, output).toBe(0);
       expect(machine.model.requests.at(-1)!.results[2]).toMatch(/approval|not found|denied|unavailable/i);
+    },
+  );
+
+  it.for(scaled(['pi'], ['copilot', 'qwen', 'pi']))('%s stops the run when its key is refused', async (name, { expect }) => {
+    await using machine = await isolatedMachine({ files: FILES });
+    machine.model.script = inOrder({ refuse: 'login' });
+    const { code, summary, output } = await run(machine, name);
+    expect([code, summary.reason, summary.exit.why], output).toEqual([4, 'login', expect.stringContaining('invalid x-api-key')]);
+  });
+
+  it.skipIf(!isAiderInstalled())(
+    'aider (needs Python) edits the claimed file and is charged what it reports',
+    async ({ expect }) => {
+      const files = { ...FILES, 'tasks.md': '- [ ] Fix add (id: add, claims: add.js, checks: node check.js)\n' };
+      await using machine = await isolatedMachine({ uid: NOBODY, files });
+      machine.model.script = () => edit('+');
+      const { code, summary, output } = await run(machine, 'aider', '--max-attempts', '1');
+      expect(code, output).toBe(0);
+      expect((await machine.run(['git', 'diff', '--name-only', 'main', 'skein/1'])).stdout).toBe('add.js\n');
+      expect(await landed(machine)).toContain('a + b');
+      expect(JSON.stringify(machine.model.requests[0]!.body)).toContain('a - b');
+      expect([summary.sandbox, summary.used[0].tokens, summary.cost.spent]).toEqual(['full', 1100, 4500]);
+    },
+  );
+
+  it.for(scaled(['claude'], ['claude', 'codex', 'gemini', 'aider']))(
+    '%s gets a task that is too long for an argument whole',
+    async (name, { expect }) => {
+      const text = `${'漢'.repeat(32_000)} Keep LICENSE.`;
+      const checks = Array.from({ length: 8 }, (_, i) => `true ${String(i).repeat(4000)}`);
+      const files = {
+        ...FILES,
+        'tasks.json': JSON.stringify([{ id: 'add', title: 'Fix add', text, checks, claims: ['add.js'] }]),
+      };
+      await using machine = await isolatedMachine({ files });
+      machine.model.script = name === 'aider' ? () => edit('+') : inOrder(READ, edit('+'));
+      const { code, output } = await skein(machine, 'run', 'tasks.json', '--check', 'true', '--agent', name);
+      expect(code, output).toBe(0);
+      expect([text, checks[7]!].map((part) => machine.model.requests[0]!.prompt.includes(part))).toEqual([true, true]);
     },
   );
 

@@ -2,10 +2,10 @@
  * Installs the real agent programs that `test/real/` runs, at pinned versions, into a folder outside the checkout that every user can
  * read. Run it with `node test/real/install-agents.ts`; it does nothing when these versions are already there.
  *
- * No install script of a package runs, and none of the programs is started here.
+ * No install script of an npm package runs, and none of the programs is started here.
  */
 import { execFileSync } from 'node:child_process';
-import { existsSync, mkdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, readFileSync, readlinkSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 
 /** Not below /tmp, which the sandbox hides, nor below a home directory, which other users cannot read. */
@@ -14,14 +14,21 @@ export const AGENTS_FOLDER = process.env.SKEIN_TEST_AGENTS ?? '/var/tmp/skein-te
 export const AGENTS_BIN = join(AGENTS_FOLDER, 'bin');
 
 const PLATFORM = `${process.platform}-${process.arch}`;
-/** Claude Code and OpenCode copy their binary into place in an install script, so their platform packages are installed directly. */
+/** Programs that are one binary are installed from their platform packages, which need no install script. */
 const PROGRAMS = {
   claude: { name: `@anthropic-ai/claude-code-${PLATFORM}`, version: '2.1.358', file: 'claude' },
   codex: { name: '@openai/codex', version: '0.177.3', file: 'bin/codex.js' },
   gemini: { name: '@google/gemini-cli', version: '0.72.0', file: 'bundle/gemini.js' },
   opencode: { name: `opencode-${PLATFORM}`, version: '1.19.5', file: 'bin/opencode' },
+  copilot: { name: `@github/copilot-${PLATFORM}`, version: '1.0.102', file: 'copilot' },
+  qwen: { name: '@qwen-code/qwen-code', version: '0.24.4', file: 'cli-entry.js' },
+  pi: { name: '@earendil-works/pi-coding-agent', version: '1.10.0', file: 'dist/bundle/cli.js' },
 } as const;
 export type AgentProgram = keyof typeof PROGRAMS;
+/** From PyPI. It needs Python 3.10 to 3.12, from a place that every user can read. */
+const AIDER = 'aider-chat==0.86.2';
+const PYTHON = '/usr/bin/python3';
+const AIDER_FOLDER = join(AGENTS_FOLDER, AIDER.replace('==', '-'));
 
 const STAMP = join(AGENTS_FOLDER, 'installed.json');
 
@@ -30,8 +37,12 @@ export function areAgentsInstalled(): boolean {
   return existsSync(STAMP) && readFileSync(STAMP, 'utf8') === JSON.stringify(PROGRAMS);
 }
 
+/** True when the pinned aider is installed, which a machine without a suitable Python cannot do. */
+export function isAiderInstalled(): boolean {
+  return existsSync(join(AGENTS_BIN, 'aider')) && readlinkSync(join(AGENTS_BIN, 'aider')).startsWith(AIDER_FOLDER);
+}
+
 function install(): void {
-  process.umask(0o022);
   rmSync(STAMP, { force: true });
   rmSync(AGENTS_BIN, { recursive: true, force: true });
   mkdirSync(AGENTS_BIN, { recursive: true });
@@ -46,7 +57,22 @@ function install(): void {
   writeFileSync(STAMP, JSON.stringify(PROGRAMS));
 }
 
+function installAider(): void {
+  const pip = ['-m', 'pip', '--python', join(AIDER_FOLDER, 'bin/python'), 'install', '--quiet', '--no-compile', AIDER];
+  try {
+    // Debian packages the `ensurepip` module separately, so the pip on PATH does the work.
+    execFileSync(PYTHON, ['-m', 'venv', '--without-pip', AIDER_FOLDER], { stdio: 'inherit' });
+    execFileSync('python3', pip, { stdio: 'inherit' });
+  } catch (error) {
+    return console.error(`${AIDER} could not be installed, so its test is skipped: ${(error as Error).message}`);
+  }
+  rmSync(join(AGENTS_BIN, 'aider'), { force: true });
+  symlinkSync(join(AIDER_FOLDER, 'bin/aider'), join(AGENTS_BIN, 'aider'));
+}
+
 if (import.meta.main) {
+  process.umask(0o022);
   if (!areAgentsInstalled()) install();
+  if (!isAiderInstalled()) installAider();
   console.log(AGENTS_BIN);
 }

@@ -10,6 +10,7 @@ import { dirname, join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { AGENTS_BIN, areAgentsInstalled } from './install-agents.ts';
 import { ScriptedModel } from './scripted-model.ts';
+import { type Account, loginFile } from './token-endpoint.ts';
 
 /** For `it.skipIf(!hasRealAgents)`. */
 export const hasRealAgents: boolean =
@@ -66,6 +67,23 @@ const HOME_FILES = {
     model: 'anthropic/claude-sonnet-4-5',
     provider: { anthropic: { options: { baseURL: `${MODEL_URL}/v1` } } },
   }),
+  '.qwen/settings.json': JSON.stringify({
+    general: { enableAutoUpdate: false },
+    privacy: { usageStatisticsEnabled: false },
+    security: { auth: { selectedType: 'anthropic' } },
+    model: { name: 'claude-sonnet-4-5', generationConfig: { maxRetries: 0 } },
+  }),
+  '.pi/agent/settings.json': JSON.stringify({
+    defaultProvider: 'anthropic',
+    defaultModel: 'claude-sonnet-4-5',
+    retry: { enabled: false },
+  }),
+  '.pi/agent/models.json': JSON.stringify({ providers: { anthropic: { baseUrl: MODEL_URL } } }),
+  '.aider.conf.yml': 'model: anthropic/claude-sonnet-4-5\nedit-format: whole\nmap-tokens: 0\n',
+};
+
+const SUBSCRIPTION_FILES = {
+  '.codex/config.toml': HOME_FILES['.codex/config.toml'].replace('env_key = "CODEX_API_KEY"', 'requires_openai_auth = true'),
 };
 
 export interface Finished {
@@ -91,11 +109,15 @@ export async function isolatedMachine(options: {
   readonly files: Readonly<Record<string, string>>;
   /** Added to the home directory, or put in place of a default. */
   readonly homeFiles?: Readonly<Record<string, string>>;
+  /** Replaces the API keys with subscription logins whose access tokens expire at these times. */
+  readonly logins?: Readonly<Partial<Record<Account, number>>>;
 }): Promise<IsolatedMachine> {
   const uid = String(options.uid ?? 0);
   const top = mkdtempSync('/var/tmp/skein-real-'); // the sandbox hides /tmp
   const [home, repository, bin] = [join(top, 'home'), join(top, 'repository'), join(top, 'bin')];
-  writeFiles(home, { ...HOME_FILES, ...options.homeFiles });
+  const logins = Object.entries(options.logins ?? {}).map(([account, expiresAt]) => loginFile(account as Account, expiresAt));
+  writeFiles(home, { ...HOME_FILES, ...(logins.length === 0 ? {} : SUBSCRIPTION_FILES), ...options.homeFiles });
+  writeFiles(home, Object.fromEntries(logins), 0o600);
   writeFiles(repository, options.files);
   writeFiles(bin, { skein: `#!/bin/sh\nexec '${process.execPath}' --conditions=skein-source '${SKEIN}' "$@"\n` });
   chmodSync(join(bin, 'skein'), 0o755);
@@ -128,7 +150,19 @@ export async function isolatedMachine(options: {
     GEMINI_API_KEY: 'dummy-gemini-key',
     GOOGLE_GEMINI_BASE_URL: MODEL_URL,
     OPENCODE_DISABLE_MODELS_FETCH: '1',
+    COPILOT_OFFLINE: 'true',
+    COPILOT_MODEL: 'claude-sonnet-4-5',
+    COPILOT_PROVIDER_TYPE: 'anthropic',
+    COPILOT_PROVIDER_BASE_URL: MODEL_URL,
+    COPILOT_PROVIDER_API_KEY: 'dummy-copilot-key',
+    PI_OFFLINE: '1',
+    ANTHROPIC_API_BASE: MODEL_URL,
+    LITELLM_LOCAL_MODEL_COST_MAP: 'True',
   };
+  if (logins.length > 0) {
+    for (const name of Object.keys(env)) if (name.endsWith('_API_KEY')) delete env[name];
+    Object.assign(env, model.logins.attach(model.server, MODEL_URL, bin));
+  }
   const run = async (argv: readonly string[], signal?: AbortSignal): Promise<Finished> => {
     const asUser = ['setpriv', '--reuid', uid, '--regid', uid, '--clear-groups', '--pdeathsig', 'KILL'];
     const child = spawn('nsenter', [`--net=/proc/${relay.pid}/ns/net`, ...asUser, ...argv], {
@@ -157,9 +191,9 @@ export async function isolatedMachine(options: {
   };
 }
 
-function writeFiles(folder: string, files: Readonly<Record<string, string>>): void {
+function writeFiles(folder: string, files: Readonly<Record<string, string>>, mode = 0o644): void {
   for (const [name, content] of Object.entries(files)) {
     mkdirSync(dirname(join(folder, name)), { recursive: true });
-    writeFileSync(join(folder, name), content);
+    writeFileSync(join(folder, name), content, { mode });
   }
 }

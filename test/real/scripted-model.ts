@@ -3,8 +3,11 @@
  * steps into calls of whichever tools the program offers, and keeps every request so that tests can assert on the tool results.
  */
 /* oxlint-disable typescript/no-explicit-any -- request bodies of three APIs, read loosely */
+import { readFileSync } from 'node:fs';
 import { createServer, type Server, type ServerResponse } from 'node:http';
+import { join } from 'node:path';
 import { json as readJson } from 'node:stream/consumers';
+import { TokenEndpoint } from './token-endpoint.ts';
 
 export type Step =
   | { readonly read: string }
@@ -48,12 +51,14 @@ export class ScriptedModel {
   /** Tokens of all answers, side requests included. */
   tokensServed = 0;
   readonly server: Server;
+  readonly logins: TokenEndpoint = new TokenEndpoint();
   #answers = 0;
 
   constructor() {
     this.server = createServer((request, response) => {
       const url = request.url ?? '';
       const api = apiOf(url);
+      if (this.logins.handle(request, response)) return;
       if (/count_?tokens/i.test(url)) return sendJson(response, 200, { input_tokens: TOKENS.input, totalTokens: TOKENS.input });
       if (api === null || request.method !== 'POST') return sendJson(response, 404, {});
       readJson(request)
@@ -63,14 +68,17 @@ export class ScriptedModel {
   }
 
   #answer(request: ModelRequest, url: string, response: ServerResponse): void {
-    const isSide = request.tools.length === 0 && request.api !== 'openai';
+    const isAider = /expert (?:software developer|code analyst)/.test(JSON.stringify(request.body.system ?? ''));
+    const isSide = request.tools.length === 0 && request.api !== 'openai' && !isAider;
     if (!isSide) this.requests.push(request);
     const step = isSide ? { say: SIDE_ANSWER } : this.script(request);
     if ('hang' in step) return;
     if ('refuse' in step) return refuse(request.api, step.refuse, response);
     this.tokensServed += TOKENS.input + TOKENS.output;
     const id = `scripted${(this.#answers += 1)}`;
-    const reply = 'say' in step ? step : toolCall(step, request.tools);
+    // aider has no tools: it takes files from the answer.
+    const listing = isAider && 'write' in step ? { say: `${step.write}\n\`\`\`\n${step.content}\`\`\`\n` } : null;
+    const reply = 'say' in step ? step : (listing ?? toolCall(step, request));
     if (request.api === 'anthropic') answerAnthropic(request, reply, id, response);
     else if (request.api === 'openai') answerOpenAi(reply, id, response);
     else answerGemini(reply, url.includes('stream'), response);
@@ -108,19 +116,32 @@ function parseRequest(api: ModelRequest['api'], url: string, body: any): ModelRe
 }
 
 /** The program is recognised by its tools. A call is made even when the tool is not on offer, as a model might. */
-function toolCall(step: Extract<Step, { read: string } | { write: string } | { run: string }>, tools: readonly string[]): Reply {
+function toolCall(
+  step: Extract<Step, { read: string } | { write: string } | { run: string }>,
+  { tools, body }: ModelRequest,
+): Reply {
   if (tools.includes('exec_command')) {
     const cmd = 'run' in step ? step.run : 'read' in step ? `cat ${step.read}` : patchCommand(step.write, step.content);
     return { tool: 'exec_command', input: { cmd, login: false, yield_time_ms: 30_000 } };
   }
+  if (tools.includes('view') && !('run' in step)) {
+    const path = join(/working directory: ([^\s\\"]+)/i.exec(JSON.stringify(body))![1]!, 'read' in step ? step.read : step.write);
+    if ('read' in step) return { tool: 'view', input: { path } };
+    // Copilot CLI creates only new files, and its edits name the old text.
+    return { tool: 'edit', input: { path, old_str: readFileSync(path, 'utf8'), new_str: step.content } };
+  }
   const names = tools.includes('read_file')
-    ? { read: 'read_file', write: 'write_file', run: 'run_shell_command', path: 'file_path' }
-    : tools.includes('read')
-      ? { read: 'read', write: 'write', run: 'bash', path: 'filePath' }
-      : { read: 'Read', write: 'Write', run: 'Bash', path: 'file_path' };
+    ? { read: 'read_file', write: 'write_file', run: 'run_shell_command' }
+    : tools.includes('read') || tools.includes('view')
+      ? { read: 'read', write: 'write', run: 'bash' }
+      : { read: 'Read', write: 'Write', run: 'Bash' };
+  const { properties = {} } = body.tools?.find(({ name }: any) => name === names.read)?.input_schema ?? {};
+  const path = ['file_path', 'filePath', 'path'].find((name) => name in properties) ?? 'file_path';
   if ('run' in step) return { tool: names.run, input: { command: step.run, description: 'Run a command' } };
-  if ('read' in step) return { tool: names.read, input: { [names.path]: step.read } };
-  return { tool: names.write, input: { [names.path]: step.write, content: step.content } };
+  // Qwen Code takes only absolute paths.
+  const directory = /currently working in the directory: ([^\s\\"]+)/.exec(JSON.stringify(body))?.[1] ?? '';
+  if ('read' in step) return { tool: names.read, input: { [path]: join(directory, step.read) } };
+  return { tool: names.write, input: { [path]: join(directory, step.write), content: step.content } };
 }
 
 function patchCommand(path: string, content: string): string {

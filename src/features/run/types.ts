@@ -171,7 +171,7 @@ export interface RunRequest {
   /** Path of a task file or a folder of them, `-` for standard input, or null. */
   readonly tasksFile: string | null;
   /** How to read a Markdown or text file that has several readings, like `--read-as`. Default: decided from the file, with a note. */
-  readonly readAs?: readonly ('checkboxes' | 'headings' | 'bullets' | 'lines' | 'unphased')[];
+  readonly readAs?: readonly ('checkboxes' | 'headings' | 'bullets' | 'lines' | 'ordered' | 'unordered')[];
   /** The working directory of tasks that name none, absolute or relative to `cwd`, like `--directory`. Default: the top of the repository. */
   readonly directory?: string;
   /** Additional tasks, one per string. */
@@ -330,6 +330,8 @@ export interface TaskEditOptions {
 export interface AddTaskOptions extends TaskEditOptions {
   /** While the run has 1,000 added tasks that have not ended, wait for room instead of refusing. Default: false. */
   readonly wait?: boolean;
+  /** How `addTasks` reads a file that has several readings, like `--read-as`. */
+  readonly readAs?: NonNullable<RunRequest['readAs']>;
 }
 
 /** The result of `Fleet.addTasks`. */

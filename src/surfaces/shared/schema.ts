@@ -481,7 +481,7 @@ const Figures = Type.Object(
     attempts: Count,
     refused: Count,
     saidDone: described('Attempts whose agent finished normally and left a change.', Count),
-    verified: described('How many of `saidDone` landed.', Count),
+    verified: described('How many of the tasks that it landed are verified.', Count),
     outscored: described('How many of `saidDone` were valid but lost to a better competing change.', Count),
     workMs: described('Total duration of all attempts.', Count),
     cost: Money,

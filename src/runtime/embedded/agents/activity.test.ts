@@ -408,7 +408,7 @@ describe('variables and folders of a preset', () => {
     await Promise.all(['notify.sh', 'history.jsonl', '.credentials.json'].map((name) => writeFile(join(folder, name), '')));
     vi.stubEnv('CLAUDE_CONFIG_DIR', folder);
     const { writable, preserved } = (await launched('claude', { sandbox: 'full' })).sandbox!;
-    expect(writable.slice(2)).toEqual([folder]);
+    expect(writable.slice(3)).toEqual([folder]);
     const kept = (names: string[]) => names.filter((name) => preserved!.includes(join(folder, name)));
     expect(kept(['settings.json', 'hooks', 'notify.sh', 'tools'])).toHaveLength(4);
     expect(kept(['projects', 'history.jsonl', '.credentials.json'])).toEqual([]);
@@ -418,7 +418,7 @@ describe('variables and folders of a preset', () => {
     await program('codex', 'true');
     await run(agentFor('true && codex exec {prompt}'), { sandbox: 'full' });
     await run(agentFor('echo codex {task}'), { sandbox: 'full' });
-    expect(started.map(({ options }) => options.sandbox!.writable.slice(2))).toEqual([[join(home, '.codex')], []]);
+    expect(started.map(({ options }) => options.sandbox!.writable.slice(3))).toEqual([[join(home, '.codex')], []]);
     expect(started[0]!.argv).toEqual(['sh', '-c', 'true && codex exec "${SKEIN_PROMPT}"']);
   });
 
@@ -498,6 +498,6 @@ describe('why an agent ended', () => {
       reports.push(usage);
     };
     await run(agentFor('claude'), {}, { onUsage }, cancel.signal);
-    expect(reports.at(-1)).toEqual({ cost: 8000, tokens: 2000, session: 's1' });
+    expect(reports.at(-1)).toEqual({ cost: 8000, isEstimate: true, tokens: 2000, session: 's1' });
   });
 });

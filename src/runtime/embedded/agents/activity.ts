@@ -12,10 +12,12 @@ import { ActivityError, type ActivityFunction, type ActivityIo } from '../activi
 import type { ExecResult } from '../exec.ts';
 import { removeTree } from '../repository/remove-tree.ts';
 import { cloudOf } from './agent-variables.ts';
+import { failureLine } from './failure-line.ts';
 import { prepareLaunch } from './launch.ts';
 import type { AgentNeeds } from './needs.ts';
 import { type Preset, presetBehind } from './presets/preset-table.ts';
 import { type AgentError, oneLine, refusalOf } from './provider-errors.ts';
+import { shortTemp } from './short-temp.ts';
 import type { Usage } from './usage.ts';
 import { KEEP_BYTES, OUTPUT_BYTES_MAX, type Ran, runWatched } from './watched-run.ts';
 
@@ -27,27 +29,36 @@ const SAID_MAX = 2000;
 export function agentActivity(needs: AgentNeeds): ActivityFunction<work.AgentPayload, work.AgentResult> {
   return async (payload, io) => {
     const scratch = join(dirname(payload.workspace), `${basename(payload.workspace)}.agent`);
-    await removeTree(scratch); // what a crashed attempt left
+    const temp = shortTemp(payload.workspace);
+    const clear = (): Promise<unknown> => Promise.all([removeTree(scratch), removeTree(temp)]);
+    await clear(); // what a crashed attempt left
+    mkdirSync(temp, { mode: 0o700 }); // fails when another user has put something there
     mkdirSync(join(scratch, 'tmp'), { recursive: true, mode: 0o700 });
     const changes = payload.sandbox === 'full' ? null : await needs.watch(payload.repository);
     try {
       const result =
         payload.agent.kind === 'recorded'
           ? await play(payload, io, needs, join(scratch, 'tmp'))
-          : await labour(payload, io, needs, scratch);
+          : await labour(payload, io, needs, scratch, temp);
       return { ...result, touched: changes === null ? [] : await changes() };
     } finally {
-      await removeTree(scratch);
+      await clear();
     }
   };
 }
 
 type Worked = Omit<work.AgentResult, 'touched'>;
 
-async function labour(payload: work.AgentPayload, io: ActivityIo, needs: AgentNeeds, scratch: string): Promise<Worked> {
+async function labour(
+  payload: work.AgentPayload,
+  io: ActivityIo,
+  needs: AgentNeeds,
+  scratch: string,
+  temp: string,
+): Promise<Worked> {
   const { agent } = payload;
   const preset = agent.kind === 'preset' ? presetBehind(agent) : undefined;
-  const launch = await prepareLaunch(payload, needs, scratch);
+  const launch = await prepareLaunch(payload, needs, scratch, temp);
   const session = agent.resume.length === 0 ? null : payload.session;
   const before = readdirSync(payload.workspace);
   const first = launch(session !== null);
@@ -65,37 +76,49 @@ async function labour(payload: work.AgentPayload, io: ActivityIo, needs: AgentNe
   const error = result.ended === 'exit' ? errorOf(agent, ran) : null;
   const provider = error === null ? null : withRemedy(refusalOf(error), payload, first.env);
   const said = endOf(agent.usage === 'none' ? plainText(result.stdout) : usage.said, SAID_MAX);
+  const estimate = usage.cost !== null || (result.ended === 'exit' && result.exitCode === 0) ? null : usage.estimate;
   return {
     exitCode: result.exitCode,
     ended: over !== null ? 'over-limit' : looped ? 'loop' : result.ended === 'cancelled' ? 'signal' : result.ended,
     ...(over === null ? {} : { over }),
     durationMs: result.durationMs,
-    cost: usage.cost ?? (result.ended === 'exit' && result.exitCode === 0 ? null : usage.estimate),
+    cost: usage.cost ?? estimate,
+    ...((estimate ?? 0) > 0 ? { isEstimate: true } : {}),
     tokens: usage.tokens,
     ...(usage.tokens === null || usage.cachedTokens === undefined ? {} : { cachedTokens: usage.cachedTokens }),
     session: usage.session,
     tail: tailOf(result, usage, error),
     output,
     ...(said === '' ? {} : { said }),
-    ...(error === null ? {} : { cause: oneLine(error.message) }),
+    ...(error === null ? {} : { cause: oneLine(error.message + stateHint(error.message, payload)) }),
     ...(provider === null ? {} : { provider }),
   };
 }
 
 const GEMINI_EXIT_LOGIN = 41;
+/** How pi, Qwen Code and Copilot CLI end before their first event. */
+const NOT_LOGGED_IN = /^(?:Error: )?No (?:API key found|auth type is selected|authentication information found)/;
 
-/** The error that ended the program. aider and older versions of OpenCode exit 0 after one. */
+/** The error that ended the program. aider, pi and older versions of OpenCode exit 0 after one. */
 function errorOf({ usage: format }: work.AgentSpec, { result: { exitCode, stderr }, usage: { error } }: Ran): AgentError | null {
-  if (exitCode === 0) return format === 'aider-text' || format === 'opencode-jsonl' ? error : null;
-  if (format === 'none') return null;
+  if (exitCode === 0) return ['aider-text', 'opencode-jsonl', 'pi-jsonl'].includes(format) ? error : null;
   const lines = plainText(stderr).split('\n');
   if (format === 'gemini-json' && exitCode === GEMINI_EXIT_LOGIN)
     return { message: error?.message ?? lines.filter((line) => !/^(?:warning|yolo)/i.test(line)).join(' '), kind: 'login' };
   // Gemini exits with the HTTP status, of which the low byte remains.
   if (format === 'gemini-json' && error !== null)
     return { ...error, status: [400, 401, 403, 429, 503].find((status) => status % 256 === exitCode) ?? null };
-  const line = lines.findLast((each) => /^(?:error|fatal)\b/i.test(each));
-  return error ?? (line === undefined ? null : { message: line, isOwn: true });
+  const named = format === 'none' ? undefined : lines.findLast((each) => /^(?:error|fatal)\b/i.test(each));
+  const line = named ?? failureLine(lines.join('\n'));
+  const isLogin = format !== 'none' && lines.some((each) => NOT_LOGGED_IN.test(each));
+  if (error === null && isLogin) return { message: lines.find((each) => NOT_LOGGED_IN.test(each))!, kind: 'login' };
+  return error ?? (line === null ? null : { message: line, isOwn: true });
+}
+
+/** In the full sandbox the folders of known agents are hidden, and most places outside HOME are read-only. */
+function stateHint(message: string, { agent, sandbox }: work.AgentPayload): string {
+  const isRefused = /EROFS|read-only file system/i.test(message) && sandbox === 'full' && agent.kind !== 'model';
+  return isRefused ? ' (if the agent keeps its state there, list the folder under its state: key in skein.yaml)' : '';
 }
 
 /** A login that works outside Skein fails inside when the sandbox hides it or its variable is withheld. */

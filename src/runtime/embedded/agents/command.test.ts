@@ -157,14 +157,19 @@ describe('the message for a model', () => {
     expect(promptText(task, '')).not.toContain('was interrupted');
   });
 
-  test('fits into one argument, however much a task and its failures say', () => {
+  test('holds the whole task, however long it is', () => {
     const wide = {
       ...task,
       text: '漢'.repeat(32_768),
       claims: Array(256).fill('x'.repeat(1024)),
       checks: Array(32).fill('y'.repeat(4096)),
     };
-    expect(Buffer.byteLength(promptText(wide, failureText(['f'.repeat(100_000)])))).toBeLessThan(128 * 1024);
+    const prompt = promptText(wide, failureText(['f'.repeat(100_000)]));
+    expect([wide.text, wide.claims.join('\n'), wide.checks.join('\n')].map((part) => prompt.includes(part))).toEqual([
+      true,
+      true,
+      true,
+    ]);
   });
 
   test('keeps the newest failure when they do not fit into one argument', () => {

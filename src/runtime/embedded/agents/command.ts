@@ -22,20 +22,21 @@ export interface CommandValues {
   readonly usd: string;
 }
 
-// One argument may hold 128 KiB on Linux; these and the words around them stay under it together.
-const TASK_BYTES_MAX = 48 * 1024;
-const FAILURE_BYTES_MAX = 48 * 1024;
-const FILES_BYTES_MAX = 16 * 1024;
-const CHECKS_BYTES_MAX = 8 * 1024;
-const PROMPT_BYTES_MAX = 126 * 1024;
+const FAILURE_BYTES_MAX = 48 * 1024; // the task file has the failures whole
+/** One argument or variable may hold 128 KiB on Linux, with the words around the value. */
+const ARGUMENT_BYTES_MAX = 120 * 1024;
+
+export function fitsArgument(value: string): boolean {
+  return Buffer.byteLength(value) <= ARGUMENT_BYTES_MAX;
+}
 
 export function taskText(task: work.TaskSpec): string {
   const text = task.text.trim();
-  return clip(text === '' || text === task.title ? task.title : `${task.title}\n\n${text}`, TASK_BYTES_MAX);
+  return text === '' || text === task.title ? task.title : `${task.title}\n\n${text}`;
 }
 
 export function filesText(task: work.TaskSpec): string {
-  return clip(task.claims.join('\n'), FILES_BYTES_MAX);
+  return task.claims.join('\n');
 }
 
 /** Keeps the newest failures when they do not all fit. */
@@ -62,12 +63,10 @@ const CONTINUES =
 export function promptText(task: work.TaskSpec, failure: string, continues = false, dependencies?: work.Dependencies): string {
   const parts = [RULE, `Task ${task.id}: ${taskText(task)}`, ...directoryText(task)];
   if (task.claims.length > 0) parts.push(`Change only files that match one of these:\n${filesText(task)}`);
-  if (task.checks.length > 0)
-    parts.push(`These commands must pass afterwards:\n${clip(task.checks.join('\n'), CHECKS_BYTES_MAX)}`);
+  if (task.checks.length > 0) parts.push(`These commands must pass afterwards:\n${task.checks.join('\n')}`);
   if (failure !== '') parts.push(`Earlier attempts at this task were rejected. What was wrong:\n\n${failure}`);
   if (continues) parts.push(CONTINUES);
-  const left = PROMPT_BYTES_MAX - Buffer.byteLength(parts.join('\n\n'));
-  if (dependencies !== undefined) parts.splice(2, 0, resultsText(dependencies, left));
+  if (dependencies !== undefined) parts.splice(2, 0, resultsText(dependencies, Infinity));
   return parts.join('\n\n');
 }
 

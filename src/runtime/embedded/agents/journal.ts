@@ -1,5 +1,5 @@
 /**
- * Codex and Gemini say on stdout what they used only when they are through, and nothing of their sub-agents. Both write it down after
+ * Codex, Gemini and Copilot print what they used late or never, and nothing of their sub-agents. They write it down after
  * each answer of a model, in the files from which a session can go on. These are read here while the program works, so that a limit
  * on tokens ends it in time. Reads only, and believes a file only when its first line names the session.
  */

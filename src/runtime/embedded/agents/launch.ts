@@ -1,4 +1,5 @@
 /** Everything that an agent's process starts with: arguments, environment, stdin and what its sandbox lets it reach. */
+import { randomUUID } from 'node:crypto';
 import { existsSync, lstatSync, writeFileSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { isAbsolute, join } from 'node:path';
@@ -7,7 +8,16 @@ import type { Sandbox } from '../exec.ts';
 import { claimsFromStart } from '../task-directory.ts';
 import { acpJob, acpProgram, acpReadable } from './acp/agent.ts';
 import { hasProxy, settingNames } from './agent-variables.ts';
-import { commandOf, type CommandValues, failureText, filesText, promptText, taskText, variables } from './command.ts';
+import {
+  commandOf,
+  type CommandValues,
+  failureText,
+  filesText,
+  fitsArgument,
+  promptText,
+  taskText,
+  variables,
+} from './command.ts';
 import { modelOf, programOf, readableOf } from './model/choice.ts';
 import type { ModelJob } from './model/main.ts';
 import type { AgentNeeds, Briefing } from './needs.ts';
@@ -23,6 +33,10 @@ export interface Launch {
   readonly stdin?: string;
   readonly sandbox: Sandbox;
   readonly stopSignal?: 'SIGINT' | undefined;
+  /** The session's id, for a program that is told it and names it only at its end. */
+  readonly session?: string;
+  /** The files with its subscription logins. */
+  readonly logins: readonly string[];
   /** Where the program records its tokens while it runs. */
   readonly journal: { readonly folder: string; readonly pattern: string } | null;
 }
@@ -32,10 +46,12 @@ export async function prepareLaunch(
   payload: work.AgentPayload,
   needs: AgentNeeds,
   scratch: string,
+  temp: string,
 ): Promise<(isResuming: boolean) => Launch> {
   const { agent, task, workspace } = payload;
   const preset = presetBehind(agent) ?? presetStartedBy(agent);
-  const values = valuesOf(payload, needs, scratch);
+  const whole = valuesOf(payload, needs, scratch);
+  const values = withinArguments(whole);
   const taskFile = join(scratch, 'task.json');
   const { id, title, text, claims, checks, goal, input, directory, startedIn } = task;
   const shared = needs.shared?.(payload.run) ?? null;
@@ -64,32 +80,35 @@ export async function prepareLaunch(
   const settings = agent.network ? settingNames(preset, process.env) : [];
   const given = await needs.environment([...agent.passEnv, ...settings], join(scratch, 'tmp'));
   const state = await prepareState(preset, given, payload);
-  const env = { ...given, ...state.env, SKEIN_TASK_FILE: taskFile };
+  const env = { ...given, ...state.env, TMPDIR: temp, TMP: temp, TEMP: temp, SKEIN_TASK_FILE: taskFile };
   const readable = [
     ...(agent.kind === 'model' ? readableOf() : agent.kind === 'acp' ? acpReadable(agent.argv) : []),
     ...(preset?.readable ?? []).map((path) => pathOf({ paths: [path] }, given)),
   ];
   const sandbox: Sandbox = {
     mode: payload.sandbox,
-    writable: [workspace, scratch, ...state.writable],
+    writable: [workspace, scratch, temp, ...state.writable],
     network: agent.network,
     ...(readable.length === 0 ? {} : { readable }),
-    // These programs keep lock and temporary files beside their state folders.
-    ...(preset === undefined ? {} : { preserved: state.preserved, home: given.HOME ?? homedir() }),
+    preserved: state.preserved,
+    home: given.HOME ?? homedir(),
   };
   const briefing = (await needs.briefing?.(payload)) ?? { prefix: '', delta: '' };
-  const common = { env, sandbox, journal: null };
+  const common = { env, sandbox, logins: state.logins, journal: null };
 
   return (isResuming) => {
     if (agent.kind === 'model')
-      return { ...common, argv: programOf(agent.argv), ...modelInput(payload, values.prompt, briefing, env) };
-    if (agent.kind === 'acp') return { ...common, argv: acpProgram(agent.argv), stdin: acpJob(payload, values.prompt) };
+      return { ...common, argv: programOf(agent.argv), ...modelInput(payload, whole.prompt, briefing, env) };
+    if (agent.kind === 'acp') return { ...common, argv: acpProgram(agent.argv), stdin: acpJob(payload, whole.prompt) };
     // A shell reads the values from variables; a preset gets them as arguments and needs no second copy.
     if (agent.kind !== 'preset' || preset === undefined) {
       const argv = commandOf(isResuming ? withResume(agent) : agent.argv, values);
       return { ...common, argv, env: { ...env, ...variables(values) } };
     }
+    const message = fitsArgument(whole.prompt) ? preset.message : (preset.longMessage ?? []);
+    const session = isResuming || preset.newSession === undefined ? values.session : randomUUID();
     const command = presetCommand(preset, agent, {
+      message,
       sandbox: payload.sandbox,
       isResuming,
       isRepository: existsSync(join(workspace, '.git')),
@@ -98,10 +117,11 @@ export async function prepareLaunch(
       env,
     });
     return {
-      argv: commandOf(command.argv, values),
+      ...common,
+      argv: commandOf(command.argv, { ...values, session }),
       env: { ...command.env, ...env },
-      ...(preset.message.length === 0 ? { stdin: values.prompt } : {}),
-      sandbox,
+      ...(message.some((word) => word.includes('{')) ? {} : { stdin: whole.prompt }),
+      ...(preset.newSession === undefined ? {} : { session }),
       stopSignal: preset.stopSignal,
       journal: preset.journal === undefined ? null : { folder: pathOf(preset.state[0]!, env), pattern: preset.journal },
     };
@@ -123,6 +143,17 @@ function valuesOf(payload: work.AgentPayload, needs: AgentNeeds, scratch: string
     scratch,
     usd: budget === null ? '' : (Math.floor(budget / 1e4) / 100).toFixed(2),
   };
+}
+
+/** A value that is too long for an argument is written to a file, and replaced by a sentence that names the file. */
+function withinArguments(values: CommandValues): CommandValues {
+  const fitted = (['task', 'files', 'prompt'] as const).map((name) => {
+    if (fitsArgument(values[name])) return [name, values[name]];
+    const path = join(values.scratch, `${name}.md`);
+    writeFileSync(path, values[name]);
+    return [name, `This text is too long for a command line. Read all of it in the file ${path} and follow it.`];
+  });
+  return { ...values, ...(Object.fromEntries(fitted) as Partial<CommandValues>) };
 }
 
 /** For a spec that a program wrote itself. Options go before the message, which may be a positional argument. */

@@ -21,7 +21,8 @@ const SHORT_WAIT_MS_MAX = 15 * 60_000; // a longer wait is an exhausted quota, w
 
 /** Providers send these with status 400 too. Other 400 answers may quote the request, so their words count for nothing. */
 const BAD_KEY = /API key (?:not valid|expired)|API_KEY_INVALID|incorrect API key/i;
-const NO_CREDIT = /credit balance is too low|reached your specified (?:workspace )?API usage limits/i;
+const NO_CREDIT =
+  /credit balance is too low|credit_balance_exhausted|no credits remaining|reached your specified (?:workspace )?API usage limits/i;
 
 const LOGIN =
   /invalid (?:x-)?api.?key|API key is missing|not logged in|(?:log|sign) ?in again|unauthori[sz]ed|unauthenticated|authentication (?:failed|required|error)|token (?:has |is |was )?(?:expired|invalid|revoked)|invalid_grant|missing environment variable|could not load .{0,30}credentials/i;

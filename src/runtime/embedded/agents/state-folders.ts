@@ -8,13 +8,17 @@ import { homedir } from 'node:os';
 import { basename, join, resolve, sep } from 'node:path';
 import type { work } from '../../../contracts/index.ts';
 import { ActivityError } from '../activity.ts';
-import type { Preset, StateFolder } from './presets/preset-table.ts';
+import { entryAt, realPath, within } from '../paths.ts';
+import { cacheHome } from '../places.ts';
+import { type Preset, PRESETS, type StateFolder } from './presets/preset-table.ts';
 
 type Env = Readonly<Record<string, string | undefined>>;
 
 export interface State {
   readonly writable: readonly string[];
   readonly preserved: readonly string[];
+  /** The files that hold a login once there is one. */
+  readonly logins: readonly string[];
   /** The variables that chose the folders, as absolute paths, since the agent runs in another directory. */
   readonly env: Readonly<Record<string, string>>;
 }
@@ -28,14 +32,23 @@ export function pathOf({ paths }: Pick<StateFolder, 'paths'>, env: Env): string 
   return resolve(path.replace(/^~(?=\/|$)/, () => env.HOME ?? homedir()));
 }
 
+/** Why a path under `state:` cannot be made writable, or null. */
+export function stateFault(path: string, env: Env): string | null {
+  if (!/^~?\/|^~$/.test(path) || /\p{Cc}/u.test(path)) return `${JSON.stringify(path)} is neither absolute nor starts with ~/`;
+  const real = (named: string): string => realPath(named) ?? named;
+  const holds = (inner: string): boolean => within(real(inner), real(pathOf({ paths: [path] }, env)));
+  if (holds(env.HOME ?? homedir())) return `${path} contains your home directory`;
+  return holds(cacheHome(env)) ? `${path} contains Skein's cache, which holds the results of checks` : null;
+}
+
 /** Creates the folders where the program never ran before: in the sandbox it could not, and would forget its sessions. */
 export async function prepareState(
   preset: Preset | undefined,
   env: Env,
-  { repository, sandbox }: Pick<work.AgentPayload, 'repository' | 'sandbox'>,
+  { agent, repository, sandbox }: Pick<work.AgentPayload, 'agent' | 'repository' | 'sandbox'>,
 ): Promise<State> {
   const folders = await Promise.all(
-    (preset?.state ?? []).map(async (folder) => {
+    [...new Set([...(preset?.state ?? []), ...declaredFolders(agent.state ?? [], env)])].map(async (folder) => {
       const path = pathOf(folder, env);
       const variable = variableOf(folder.paths, env);
       const holds = (inner: string): boolean => join(inner, sep).startsWith(join(path, sep));
@@ -44,20 +57,34 @@ export async function prepareState(
         throw new ActivityError(`${what}; give the agent a folder of its own`, { retryable: false });
       }
       if (folder.isFile !== true) await mkdir(join(path, folder.sessions ?? ''), { recursive: true, mode: 0o700 });
-      const names = folder.preserved.includes('.') ? ['.'] : [...folder.preserved, ...(await usersScripts(path, folder))];
+      const isAllOrNothing = folder.preserved.length === 0 || folder.preserved.includes('.');
+      const names = isAllOrNothing ? folder.preserved : [...folder.preserved, ...(await usersScripts(path, folder))];
       return {
         writable: existsSync(path) ? [path] : [],
         // Some programs keep worktrees in their folder, and a run may start in one.
         preserved: [...new Set([...names.map((name) => join(path, name)), ...(holds(repository) ? [repository] : [])])],
+        logins: folder.login === undefined ? [] : [join(path, folder.login)],
         env: variable === undefined ? [] : [[variable, pathOf({ paths: [env[variable]!] }, env)] as const],
       };
     }),
   );
+  const usesKeychain = process.platform === 'darwin' && preset?.usesKeychain === true;
+  const keychains = usesKeychain ? [pathOf({ paths: ['~/Library/Keychains'] }, env)].filter((path) => existsSync(path)) : [];
   return {
-    writable: folders.flatMap(({ writable }) => writable),
+    writable: [...new Set([...folders.flatMap(({ writable }) => writable), ...keychains])],
+    logins: folders.flatMap(({ logins }) => logins),
     preserved: folders.flatMap(({ preserved }) => preserved),
     env: Object.fromEntries(folders.flatMap((folder) => folder.env)),
   };
+}
+
+/** A preset's folder keeps its protections when a wrapper script declares it. */
+function declaredFolders(paths: readonly string[], env: Env): StateFolder[] {
+  return paths.flatMap((declared) => {
+    const path = pathOf({ paths: [declared] }, env);
+    const known = PRESETS.flatMap(({ state }) => state).filter((folder) => within(pathOf(folder, env), path));
+    return [{ paths: [path], isFile: entryAt(realPath(path) ?? path)?.isFile() === true, preserved: [] }, ...known];
+  });
 }
 
 function variableOf(paths: readonly string[], env: Env): string | undefined {

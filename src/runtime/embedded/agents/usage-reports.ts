@@ -15,10 +15,11 @@ export class UsageReports {
   }
 
   /** Sends a change at once, or at the end of the interval since the last report. */
-  update({ cost, tokens, session }: work.AgentUsage): void {
+  update({ cost, isEstimate, tokens, session }: work.AgentUsage): void {
     const latest = this.#latest;
-    if (cost === latest.cost && tokens === latest.tokens && session === latest.session) return;
-    this.#latest = { cost, tokens, session };
+    if (cost === latest.cost && isEstimate === latest.isEstimate && tokens === latest.tokens && session === latest.session)
+      return;
+    this.#latest = { cost, tokens, session, ...(isEstimate === true ? { isEstimate } : {}) };
     if (this.#pause === undefined) this.#sendAndPause();
   }
 

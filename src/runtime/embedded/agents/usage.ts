@@ -5,7 +5,7 @@
 import { stripVTControlCharacters } from 'node:util';
 import type { work } from '../../../contracts/index.ts';
 import { retryAfterMs } from '../retry-after.ts';
-import { estimateClaudeCost } from './claude-prices.ts';
+import { estimateClaudeCost, type Prices } from './claude-prices.ts';
 import { type Fields, micros, object, parse, sum, text } from './json-fields.ts';
 import type { AgentError } from './provider-errors.ts';
 
@@ -45,9 +45,21 @@ const SAID_MAX = 4096;
 const SHORT_LINE_MAX = 64 * 1024;
 const CHARS_PER_TOKEN = 4;
 
-export function usageReader(kind: work.AgentSpec['usage']): UsageReader {
-  const state: State = { cost: null, estimate: null, tokens: null, session: null, saidDone: false, said: '', error: null };
-  const fold = FOLDS[kind](state);
+/** `session`: the id that the program was told to use. */
+export function usageReader(
+  kind: work.AgentSpec['usage'],
+  { session, prices = [] }: { readonly session?: string | undefined; readonly prices?: Prices | undefined } = {},
+): UsageReader {
+  const state: State = {
+    cost: null,
+    estimate: null,
+    tokens: null,
+    session: session ?? null,
+    saidDone: false,
+    said: '',
+    error: null,
+  };
+  const fold = FOLDS[kind](state, prices);
   return {
     feed: (line) => fold(stripVTControlCharacters(line)),
     usage: () => ({ ...state }),
@@ -68,10 +80,11 @@ export function readUsage(kind: work.AgentSpec['usage'], stream: string): Usage 
 /** `since`: when the attempt began, as ISO 8601; a session that goes on holds what it used before. Null = it keeps no such file. */
 export function journalReader(kind: work.AgentSpec['usage'], since: string): (() => JournalReader) | null {
   if (kind === 'codex-jsonl') return () => codexJournal(since);
+  if (kind === 'copilot-jsonl') return () => copilotJournal(since);
   return kind === 'gemini-json' ? () => geminiJournal(since) : null;
 }
 
-const FOLDS: Record<work.AgentSpec['usage'], (state: State) => (line: string) => void> = {
+const FOLDS: Record<work.AgentSpec['usage'], (state: State, prices: Prices) => (line: string) => void> = {
   none: () => () => {},
   'claude-stream-json': claude,
   'codex-jsonl': codex,
@@ -80,9 +93,9 @@ const FOLDS: Record<work.AgentSpec['usage'], (state: State) => (line: string) =>
   'skein-jsonl': ownLines,
   'opencode-jsonl': opencode,
   'acp-jsonl': ownLines,
-  'copilot-jsonl': claude,
-  'qwen-stream-json': claude,
-  'pi-jsonl': claude,
+  'copilot-jsonl': copilot,
+  'qwen-stream-json': qwen,
+  'pi-jsonl': pi,
 };
 
 const CLAUDE_REFUSALS: ReadonlyMap<unknown, work.ProviderRefusal['kind']> = new Map([
@@ -93,7 +106,7 @@ const CLAUDE_REFUSALS: ReadonlyMap<unknown, work.ProviderRefusal['kind']> = new 
   ['overloaded', 'rate-limit'],
 ]);
 
-function claude(state: State): (line: string) => void {
+function claude(state: State, prices: Prices): (line: string) => void {
   const models: Fields[] = []; // what each used since the result before
   const answers = new Map<string, { tokens: number; cost: number; chars: number }>();
   let [tokens, estimate] = [0, 0];
@@ -102,7 +115,7 @@ function claude(state: State): (line: string) => void {
     const id = text(message.id) ?? String(answers.size);
     const before = answers.get(id) ?? { tokens: 0, cost: 0, chars: 0 };
     const chars = content.map(object).reduce((all, part) => all + writtenChars(part), before.chars);
-    const cost = estimateClaudeCost(text(message.model) ?? '', usage, chars / CHARS_PER_TOKEN);
+    const cost = estimateClaudeCost(text(message.model) ?? '', usage, chars / CHARS_PER_TOKEN, prices);
     const answer = { tokens: claudeTokens(usage) ?? 0, cost, chars };
     answers.set(id, answer);
     state.tokens = sum((tokens += answer.tokens - before.tokens));
@@ -246,6 +259,84 @@ function gemini(state: State): (line: string) => void {
   };
 }
 
+/** Qwen Code prints Claude Code's events, but its input tokens include the cached ones, and it has no prices. */
+function qwen(state: State): (line: string) => void {
+  return (line) => {
+    const event = parse(line);
+    if (event === null) return;
+    state.session = text(event.session_id) ?? state.session;
+    const message = event.type === 'assistant' ? object(event.message) : null;
+    const usage = object(message?.usage);
+    if (usage !== null) state.tokens = sum(state.tokens, usage.input_tokens, usage.output_tokens);
+    if (message !== null && text(event.parent_tool_use_id) === null) sayParts(state, message.content);
+    if (event.type !== 'result') return;
+    // The total includes side requests, such as a summary.
+    const total = sum(object(event.usage)?.input_tokens, object(event.usage)?.output_tokens);
+    if ((total ?? 0) > (state.tokens ?? 0)) state.tokens = total;
+    state.saidDone = event.is_error !== true;
+    const error = text(object(event.error)?.message) ?? text(event.subtype) ?? '';
+    if (!state.saidDone) fail(state, error, error.includes('API Error') ? { status: leadingStatus(error) } : { isOwn: true });
+  };
+}
+
+function pi(state: State): (line: string) => void {
+  return (line) => {
+    const event = parse(line);
+    if (event?.type === 'session') state.session = text(event.id);
+    const message = event?.type === 'message_end' ? object(event.message) : null;
+    const usage = object((event?.type === 'compaction_end' ? object(event.result) : message)?.usage);
+    if (usage !== null) state.tokens = sum(state.tokens, usage.totalTokens);
+    const cost = object(usage?.cost)?.total;
+    if (cost !== undefined && cost !== 0) state.cost = sum(state.cost, micros(cost)); // 0 stands for a model without a known price
+    if (message?.role !== 'assistant') return;
+    sayParts(state, message.content);
+    state.saidDone = message.stopReason === 'stop';
+    state.error = null;
+    const error = text(message.errorMessage) ?? 'the request failed';
+    if (message.stopReason === 'error') fail(state, error, { status: leadingStatus(error) });
+  };
+}
+
+/** As in "401 {...}" and "[API Error: 401 {...}]". */
+function leadingStatus(message: string): number | null {
+  const status = /^(?:\[API Error: )?([45]\d\d)\b/.exec(message)?.[1];
+  return status === undefined ? null : Number(status);
+}
+
+function copilot(state: State): (line: string) => void {
+  let answer = ''; // the provider's own words, which the session's error leaves out
+  return (line) => {
+    const event = parse(line);
+    const data = object(event?.data);
+    if (event?.type === 'model.call_failure') answer = text(data?.errorMessage) ?? '';
+    if (event?.type === 'assistant.message') {
+      say(state, data?.content);
+      [state.error, answer] = [null, ''];
+    }
+    if (event?.type === 'session.error') {
+      const kind = data?.errorType === 'authentication' ? 'login' : data?.errorType === 'quota' ? 'quota' : null;
+      fail(state, `${text(data?.message) ?? ''} ${answer}`, { status: sum(data?.statusCode), kind });
+    }
+    if (event?.type !== 'result') return;
+    state.session = text(event.sessionId) ?? state.session;
+    state.saidDone = event.exitCode === 0;
+  };
+}
+
+/** One record for each answer. Its input tokens include the cached ones. */
+function copilotJournal(since: string): JournalReader {
+  let tokens = 0;
+  return {
+    feed: (line) => {
+      const event = line.includes('"session.usage_record"') ? parse(line) : null;
+      const usage = object(object(event?.data)?.usage);
+      if (event?.type === 'session.usage_record' && (text(event.timestamp) ?? '') >= since)
+        tokens += sum(usage?.inputTokens, usage?.outputTokens) ?? 0;
+    },
+    tokens: () => tokens,
+  };
+}
+
 function opencode(state: State): (line: string) => void {
   return (line) => {
     const event = parse(line);
@@ -340,6 +431,9 @@ function step(event: Fields | null): string | null {
     return `${text(item.command)} -> ${String(item.exit_code)}`;
   if (event.type === 'item.completed' && item?.type === 'file_change') return JSON.stringify(item.changes);
   if (event.type === 'tool') return `${String(event.tool)} ${String(event.input)}`;
+  if (event.type === 'tool_execution_start') return `${text(event.toolName)} ${JSON.stringify(event.args ?? null)}`;
+  const data = object(event.data);
+  if (event.type === 'tool.execution_start') return `${text(data?.toolName)} ${JSON.stringify(data?.arguments ?? null)}`;
   const part = object(event.part);
   if (event.type === 'tool_use' && part !== null)
     return `${text(part.tool)} ${JSON.stringify(object(part.state)?.input ?? null)}`;
@@ -352,6 +446,10 @@ function step(event: Fields | null): string | null {
 
 function say(state: State, value: unknown): void {
   if (typeof value === 'string' && value.trim() !== '') state.said = value.trim().slice(-SAID_MAX);
+}
+
+function sayParts(state: State, content: unknown): void {
+  if (Array.isArray(content)) for (const part of content) say(state, object(part)?.text);
 }
 
 function fail(state: State, message: unknown, details: Omit<AgentError, 'message'> = {}): void {

@@ -7,6 +7,7 @@ import { followJournal } from './journal.ts';
 import type { Launch } from './launch.ts';
 import { lineSplitter } from './lines.ts';
 import type { AgentNeeds } from './needs.ts';
+import { afterRefresh, type RefreshTurn, takeRefreshTurn } from './refresh-turn.ts';
 import { UsageReports } from './usage-reports.ts';
 import { journalReader, usageReader, type Usage } from './usage.ts';
 
@@ -25,13 +26,23 @@ export interface Ran {
   readonly over: work.Over | null;
 }
 
-export async function runWatched(
-  { argv, env, stdin, sandbox, stopSignal, journal }: Launch,
+export async function runWatched(launch: Launch, payload: work.AgentPayload, io: ActivityIo, needs: AgentNeeds): Promise<Ran> {
+  const turn = await takeRefreshTurn(launch.logins, io.signal);
+  try {
+    return await watch(launch, payload, io, needs, turn);
+  } finally {
+    turn?.end(false);
+  }
+}
+
+async function watch(
+  { argv, env, stdin, sandbox, stopSignal, session, journal }: Launch,
   payload: work.AgentPayload,
   io: ActivityIo,
   needs: AgentNeeds,
+  turn: RefreshTurn | null,
 ): Promise<Ran> {
-  const reader = usageReader(payload.agent.usage);
+  const reader = usageReader(payload.agent.usage, { session, prices: payload.agent.prices });
   const journalOf = journalReader(payload.agent.usage, new Date().toISOString());
   let noted: number | null = null;
   const usage = (): Usage => {
@@ -53,7 +64,9 @@ export async function runWatched(
   const meter = (): void => {
     if (payload.agent.usage === 'none') return;
     const used = usage();
-    reports.update({ ...used, cost: used.cost ?? used.estimate });
+    if ((used.tokens ?? 0) > 0) turn?.end(true);
+    const isEstimate = used.cost === null && (used.estimate ?? 0) > 0;
+    reports.update({ ...used, cost: used.cost ?? used.estimate, ...(isEstimate ? { isEstimate } : {}) });
     if (metered === undefined) return;
     over ??= metered.at(used);
     if (over === null) return;
@@ -101,7 +114,7 @@ export async function runWatched(
     sandbox,
     ...(stopSignal === undefined ? {} : { stopSignal }),
     ...(stdin === undefined ? {} : { stdin }),
-    signal: AbortSignal.any([io.signal, stop.signal]),
+    signal: AbortSignal.any([afterRefresh(io.signal, turn), stop.signal]),
     onStdout: (chunk) => lines.push(chunk),
   });
   let isInterrupted = true;

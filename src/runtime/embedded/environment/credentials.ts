@@ -14,19 +14,19 @@ const IN_HOME = words(
   '.aws .azure .kube .docker .oci .boto .gsutil .s3cfg .vault-token .terraformrc .terraform.d/credentials.tfrc.json',
   '.pulumi/credentials.json .fly/config.yml .databrickscfg .pgpass .my.cnf .mylogin.cnf .env',
   '.bash_history .zsh_history .psql_history .mysql_history .cache/huggingface/token .huggingface/token',
-  '.claude .claude.json .claude.json.backup .codex .gemini .qwen .copilot .cursor .continue .aider/oauth-keys.env .aider.conf.yml',
+  '.claude .claude.json .claude.json.backup .codex .gemini .qwen .copilot .pi .factory .augment .cursor .continue .aider/oauth-keys.env .aider.conf.yml',
 );
 /** Below XDG_CONFIG_HOME. */
 const IN_CONFIG = words(
   'gh hub glab-cli git/credentials gcloud doctl hcloud rclone op sops age helm/registry containers/auth.json',
-  'github-copilot claude anthropic goose/secrets.yaml google-chrome chromium BraveSoftware',
+  'github-copilot claude anthropic cursor/auth.json goose/secrets.yaml google-chrome chromium BraveSoftware',
 );
 /** Below XDG_DATA_HOME. */
 const IN_DATA = words('keyrings kwalletd opencode amp');
 /** Variables that move one of the places above. */
 const MOVED_BY = words(
   'GNUPGHOME NETRC GH_CONFIG_DIR CLOUDSDK_CONFIG GOOGLE_APPLICATION_CREDENTIALS AWS_SHARED_CREDENTIALS_FILE AZURE_CONFIG_DIR',
-  'KUBECONFIG DOCKER_CONFIG PGPASSFILE CLAUDE_CONFIG_DIR CODEX_HOME',
+  'KUBECONFIG DOCKER_CONFIG PGPASSFILE CLAUDE_CONFIG_DIR CODEX_HOME COPILOT_HOME QWEN_HOME PI_CODING_AGENT_DIR',
 );
 /** Settings of package managers. Offline builds need some of them (mirrors), so they are hidden only when they hold a secret. */
 const REGISTRIES_IN_HOME = words(

@@ -4,15 +4,16 @@
  *
  *   - a preserved file is a copy and a preserved directory a layer, and neither is written back;
  *   - every other subdirectory is the real one;
- *   - every other file is a hard link or a copy, and a replacement on either side is passed to the other while the program runs.
+ *   - every other file is a copy, and a change on either side is passed to the other while the program runs (state-view.ts).
  *
  * The real preserved paths are never reachable for writing, so a crash or a second program at the same time changes nothing.
  */
 import * as fs from 'node:fs';
-import { basename, dirname, join, relative, resolve } from 'node:path';
+import { join, relative, resolve } from 'node:path';
 import type { Sandbox } from '../exec.ts';
-import { entryAt, namesIn, realPath, removeAll, within } from '../paths.ts';
+import { entryAt, namesIn, removeAll, within } from '../paths.ts';
 import type { Wanted } from './mount-plan.ts';
+import { attempt, View } from './state-view.ts';
 
 export interface Preservation {
   readonly mounts: readonly Wanted[];
@@ -20,16 +21,10 @@ export interface Preservation {
   close(): string;
 }
 
-const SYNC_MS = 250; // programs that share a login must see a refreshed token before they refresh it too
 const LINKS_MAX = 40; // as the kernel's limit for one path
 // Of a directory that is copied for every start of a program.
 const COPY_ENTRIES_MAX = 2_000;
 const COPY_BYTES_MAX = 20 * 1024 * 1024;
-const INCOMING = '.skein-incoming-';
-/** Locks guard a rewrite that is now private, and one that was shared could not be released. */
-const PRIVATE = /\.lock$|^\.skein-incoming-/;
-const DATABASE = /\.(?:db|sqlite3?)$/;
-const DATABASE_FILE = /\.(?:db|sqlite3?)(?:-wal|-shm|-journal)?$/;
 
 /** `store` is a directory that no sandbox shows. Without `layers`, a preserved directory is a copy, or read-only when it is large. */
 export function preserve(sandbox: Sandbox, store: string, layers: boolean): Preservation {
@@ -55,12 +50,11 @@ export function preserve(sandbox: Sandbox, store: string, layers: boolean): Pres
     removeAll(home);
     throw error;
   }
-  const timer = setInterval(() => views.forEach((view) => view.sync(false)), SYNC_MS).unref();
+  for (const view of views) view.follow();
   return {
     mounts,
     close() {
-      clearInterval(timer);
-      const problems = views.flatMap((view) => view.sync(true));
+      const problems = views.flatMap((view) => view.close());
       problems.push(...attempt(() => removeAll(home)));
       return problems.length === 0 ? '' : `not all of the program's state was saved: ${problems.join('; ')}`;
     },
@@ -106,155 +100,4 @@ function guardedNames(
   };
   for (const path of preserved.toSorted((a, b) => a.length - b.length)) walk(resolve(path), 0);
   return { guarded, whole };
-}
-
-/** Identifies a version of a regular file; null for anything else. */
-function versionOf(path: string): string | null {
-  const entry = entryAt(path);
-  return entry?.isFile() === true ? `${entry.dev}:${entry.ino}:${entry.size}:${entry.mtimeMs}` : null;
-}
-
-class View {
-  readonly real: string;
-  readonly view: string;
-  readonly #guarded: ReadonlySet<string>;
-  /** Names that are mounted from the real directory and need no synchronisation. */
-  readonly #mounted = new Set<string>();
-  /** The versions on both sides when they last agreed. */
-  readonly #agreed = new Map<string, { readonly real: string | null; readonly view: string | null }>();
-
-  constructor(real: string, view: string, guarded: ReadonlySet<string>) {
-    this.real = real;
-    this.view = view;
-    this.#guarded = guarded;
-  }
-
-  /** Fills the view and returns the real paths to mount into it. */
-  populate(): string[] {
-    fs.mkdirSync(this.view, { mode: 0o700 });
-    // All users of a SQLite database must share one write-ahead log, also when the last one has removed it.
-    for (const name of namesIn(this.real).filter((each) => DATABASE.test(each) && !this.#guarded.has(each)))
-      if (usesWriteAheadLog(join(this.real, name)))
-        for (const suffix of ['-wal', '-shm'])
-          attempt(() => fs.writeFileSync(join(this.real, name + suffix), '', { flag: 'wx', mode: 0o600 }));
-    for (const name of namesIn(this.real).filter((each) => !PRIVATE.test(each))) {
-      const [real, view] = [join(this.real, name), join(this.view, name)];
-      const entry = entryAt(real);
-      if (entry?.isSymbolicLink() === true) {
-        if (this.#guarded.has(name) && entryAt(realPath(real) ?? real)?.isFile() === true) fs.copyFileSync(real, view);
-        else fs.symlinkSync(fs.readlinkSync(real), view);
-      } else if (entry?.isDirectory() === true) {
-        fs.mkdirSync(view);
-        this.#mounted.add(name);
-      } else if (entry?.isFile() === true && this.#guarded.has(name)) fs.copyFileSync(real, view);
-      else if (entry?.isFile() === true && DATABASE_FILE.test(name) && !name.endsWith('-journal')) {
-        fs.writeFileSync(view, '');
-        this.#mounted.add(name);
-      }
-    }
-    this.sync(false);
-    return [...this.#mounted].map((name) => join(this.real, name));
-  }
-
-  /** Passes changes in both directions; with `last`, also new directories and databases. Returns what failed. */
-  sync(last: boolean): string[] {
-    const names = [...new Set([...namesIn(this.real), ...namesIn(this.view)])].filter(
-      (name) => !this.#guarded.has(name) && !this.#mounted.has(name) && !PRIVATE.test(name),
-    );
-    const databases = last ? names.filter((name) => DATABASE.test(name) && entryAt(join(this.real, name)) === null) : [];
-    return names.flatMap((name) =>
-      attempt(() => {
-        const [real, view] = [join(this.real, name), join(this.view, name)];
-        if (entryAt(view)?.isDirectory() === true) {
-          if (last) inDirectory(this.real, (directory) => merge(view, join(directory, name)));
-        } else if (!DATABASE_FILE.test(name)) this.#syncFile(name, real, view);
-        // A database and its log are saved together, and never over one that another program has created meanwhile.
-        else if (databases.includes(name.replace(/-(?:wal|shm|journal)$/, '')) && versionOf(view) !== null) put(view, real);
-      }),
-    );
-  }
-
-  #syncFile(name: string, real: string, view: string): void {
-    const now = { real: versionOf(real), view: versionOf(view) };
-    const agreed = this.#agreed.get(name) ?? { real: null, view: null };
-    const [changedHere, changedThere] = [now.view !== agreed.view, now.real !== agreed.real];
-    if (now.real === now.view) this.#agreed.set(name, now);
-    else if (changedHere && now.view !== null && !(changedThere && isNewer(real, view))) {
-      if (entryAt(real)?.isSymbolicLink() !== true) this.#agreed.set(name, { real: put(view, real), view: now.view });
-    } else if (changedThere && now.real !== null) this.#agreed.set(name, { real: now.real, view: put(real, view) });
-    else if (changedHere || changedThere) {
-      fs.rmSync(changedThere ? view : real, { force: true });
-      this.#agreed.delete(name);
-    }
-  }
-}
-
-const isNewer = (path: string, other: string): boolean => (entryAt(path)?.mtimeMs ?? 0) > (entryAt(other)?.mtimeMs ?? 0);
-
-function usesWriteAheadLog(path: string): boolean {
-  const header = Buffer.alloc(20);
-  attempt(() => withFile(path, (fd) => fs.readSync(fd, header)));
-  return header.toString('latin1', 0, 15) === 'SQLite format 3' && header[18] === 2;
-}
-
-/** Opens a regular file. The program may swap any name in its view for a link or a pipe at any moment. */
-function withFile(path: string, use: (fd: number) => unknown): void {
-  const fd = fs.openSync(path, fs.constants.O_RDONLY | fs.constants.O_NOFOLLOW | fs.constants.O_NONBLOCK);
-  try {
-    if (!fs.fstatSync(fd).isFile()) throw new Error(`${path} is not a regular file`);
-    use(fd);
-  } finally {
-    fs.closeSync(fd);
-  }
-}
-
-let incoming = 0;
-
-/** Atomically replaces `to` with a hard link to `from`, or a copy across file systems. Returns the new version. */
-function put(from: string, to: string): string | null {
-  incoming += 1;
-  const temporary = join(dirname(to), `${INCOMING}${process.pid}-${incoming}`);
-  try {
-    if (attempt(() => fs.linkSync(from, temporary)).length > 0)
-      withFile(from, (fd) =>
-        fs.writeFileSync(temporary, fs.readFileSync(fd), { flag: 'wx', mode: fs.fstatSync(fd).mode & 0o777 }),
-      );
-    const version = versionOf(temporary);
-    if (version === null) throw new Error(`${basename(from)} is not a regular file`);
-    fs.renameSync(temporary, to);
-    return version;
-  } finally {
-    fs.rmSync(temporary, { force: true });
-  }
-}
-
-/** Calls `use` with a path that leads to this directory even if another program replaces it with a link. */
-function inDirectory(path: string, use: (pinned: string) => void): void {
-  const fd = fs.openSync(path, fs.constants.O_RDONLY | fs.constants.O_DIRECTORY | fs.constants.O_NOFOLLOW);
-  try {
-    use(`/proc/self/fd/${fd}`);
-  } finally {
-    fs.closeSync(fd);
-  }
-}
-
-/** Adds the directories and regular files below `from` to `to`. */
-function merge(from: string, to: string): void {
-  attempt(() => fs.mkdirSync(to, { mode: 0o700 }));
-  inDirectory(to, (directory) => {
-    for (const entry of fs.readdirSync(from, { withFileTypes: true })) {
-      if (entry.isDirectory()) merge(join(from, entry.name), join(directory, entry.name));
-      else if (entry.isFile()) put(join(from, entry.name), join(directory, entry.name));
-    }
-  });
-}
-
-/** Returns the error message, if there is one. */
-function attempt(action: () => void): string[] {
-  try {
-    action();
-    return [];
-  } catch (error) {
-    return [(error as Error).message];
-  }
 }

@@ -6,7 +6,7 @@ import { estimateIn } from '../../../kernel/cost-estimate.ts';
 import type { RunNews, RunView } from '../../../features/run/index.ts';
 import type { work } from '../../../contracts/index.ts';
 import { type Activity, activityText } from './agent-activity.ts';
-import { type Cell, clean, clip, clock, money, plural, type Style, symbol, table } from '../../shared/terminal.ts';
+import { type Cell, clean, clip, clock, costAmount, money, plural, type Style, symbol, table } from '../../shared/terminal.ts';
 import { formatDuration, NO_TIME_LIMIT_MS } from '../../../kernel/duration.ts';
 import { newAlerts } from './events.ts';
 import { checkStatusText } from '../../shared/summary-text.ts';

@@ -28,6 +28,8 @@ export interface ContextSettings {
   readonly share: boolean;
   readonly prune: boolean;
   readonly cache: CacheStyle;
+  /** The model's context window in tokens. */
+  readonly window: number;
 }
 
 /** What the user declared; null = the usual. */
@@ -64,7 +66,7 @@ const STEPS = 60; // answers; published agents end well-formed tasks of a file o
 const TOKENS = 2_000_000; // each answer sends the whole conversation again: 60 times some 30,000
 
 // The map is at most as large as one tool result.
-const CONTEXT: ContextSettings = { map: 24_000, share: true, prune: false, cache: 'auto' };
+const CONTEXT: ContextSettings = { map: 24_000, share: true, prune: false, cache: 'auto', window: 100_000 };
 
 /** Where the usual name is not `<PROVIDER>_API_KEY`. */
 const USUAL_KEYS: Readonly<Record<string, string>> = {
@@ -147,8 +149,9 @@ export function chooseModel(
 }
 
 export function contextOf({ context = {} }: Pick<Model, 'context'>): ContextSettings {
-  const { map = CONTEXT.map, share = CONTEXT.share, prune = CONTEXT.prune, cache = CONTEXT.cache } = context;
-  return { map, share, prune, cache };
+  const { share = CONTEXT.share, prune = CONTEXT.prune, cache = CONTEXT.cache, window = CONTEXT.window } = context;
+  // At about four characters a token, the map takes at most a quarter of the window.
+  return { map: context.map ?? Math.min(CONTEXT.map, window), share, prune, cache, window };
 }
 
 export function argvOf(model: Model): string[] {

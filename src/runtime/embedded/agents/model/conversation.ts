@@ -10,7 +10,7 @@ import { fullJitter } from '../../../../structures/index.ts';
 import { type AgentError, refusalOf } from '../provider-errors.ts';
 import type { TokenPrice } from './choice.ts';
 import type { Answer, Ask, Call, ModelMessage, Question } from './provider.ts';
-import { type Exchange, fitHistory, prune } from './pruning.ts';
+import { type Exchange, fitHistory, historyChars, prune } from './pruning.ts';
 import { Spending, type Spent } from './spending.ts';
 import type { Tool } from './tools.ts';
 
@@ -26,6 +26,8 @@ export interface Bounds {
   readonly deadline: number;
   /** Whether superseded, failed and unused results are dropped. */
   readonly prunes?: boolean;
+  /** The model's context window in tokens. */
+  readonly window?: number;
 }
 
 /** A line of its output; `usage.ts` reads them. */
@@ -60,6 +62,10 @@ const WAIT_CAP_MS = 30_000;
 const WRONG_MAX = 5; // steps in a row with nothing but calls that cannot be run
 const SAME_MAX = 4; // the same calls in a row: a file that did not change says the same again
 const INPUT_SHOWN_MAX = 2_000;
+const CHARS_PER_TOKEN = 4;
+/** How OpenAI, vLLM, Anthropic, Google, llama.cpp and gateways refuse a request for its size; OpenAI also does with a 429. */
+const TOO_LONG =
+  /context[_ ](?:length|window|size)|prompt is too long|input is too long|maximum number of tokens|maximum model length|request too large/i;
 
 const INSTRUCTIONS =
   'You are a software engineer working alone in one repository, and you cannot ask questions. Read the code first, make the smallest change ' +
@@ -67,7 +73,7 @@ const INSTRUCTIONS =
 
 /** `prefix` follows the instructions. It is the same for every task of a run, so that a server reads it once. */
 export async function converse(prompt: string, bounds: Bounds, world: World, prefix = ''): Promise<Ended> {
-  const instructions = prefix === '' ? INSTRUCTIONS : `${INSTRUCTIONS}\n\n${prefix}`;
+  let instructions = prefix === '' ? INSTRUCTIONS : `${INSTRUCTIONS}\n\n${prefix}`;
   const exchanges: Exchange[] = [];
   const messages: ModelMessage[] = [{ role: 'user', content: prompt }];
   const signal = AbortSignal.timeout(Math.max(1, Math.min(Math.ceil(bounds.deadline - world.now()), 2 ** 31 - 1)));
@@ -76,16 +82,39 @@ export async function converse(prompt: string, bounds: Bounds, world: World, pre
     world.say({ type: 'end', ok, why, ...(ok ? {} : details) });
     return { ok, why };
   };
+  let charsMax =
+    bounds.window === undefined ? undefined : Math.max(bounds.window, bounds.window * CHARS_PER_TOKEN - instructions.length);
+  /** Drops old results, and else the map. False when nothing is left to drop. */
+  const shorten = (): boolean => {
+    const rejected = historyChars(messages);
+    // The latest results have not been read yet, so the map goes before them.
+    const latest = messages.splice(
+      Math.max(
+        1,
+        messages.findLastIndex(({ role }) => role === 'assistant'),
+      ),
+    );
+    let dropped = fitHistory(messages, historyChars(messages) - 1)?.chars ?? 0;
+    messages.push(...latest);
+    if (dropped === 0) [dropped, instructions] = [instructions.length - INSTRUCTIONS.length, INSTRUCTIONS];
+    else charsMax = rejected - 1;
+    dropped ||= fitHistory(messages, rejected - 1)?.chars ?? 0;
+    if (dropped > 0) world.say({ type: 'note', text: `the request was too long for the model; dropped ${dropped} characters` });
+    return dropped > 0;
+  };
   let wrong = 0;
   let same = 0;
   let before = '';
   for (let step = 0; step < bounds.stepsMax; step++) {
-    for (const pruned of [bounds.prunes === true ? prune(messages, exchanges, step) : null, fitHistory(messages)])
+    for (const pruned of [bounds.prunes === true ? prune(messages, exchanges, step) : null, fitHistory(messages, charsMax)])
       if (pruned !== null)
         world.say({ type: 'note', text: `dropped ${pruned.chars} characters from ${pruned.messages} earlier messages` });
     // oxlint-disable-next-line no-await-in-loop -- a conversation
-    const answer = await persist({ instructions, messages, signal }, bounds, world, spent);
+    let answer = await persist({ instructions, messages, signal }, bounds, world, spent);
+    // oxlint-disable-next-line no-await-in-loop -- each try is shorter than the one before
+    while (isTooLong(answer) && shorten()) answer = await persist({ instructions, messages, signal }, bounds, world, spent);
     world.say({ type: 'usage', ...spent.sums() });
+    if (!answer.ok && isTooLong(answer)) return end(false, `the task does not fit the model's context window: ${answer.what}`);
     if (!answer.ok && answer.status !== undefined)
       return end(false, answer.what, { status: answer.status, retryAfterMs: answer.retryAfterMs });
     if (!answer.ok) return end(false, answer.what);
@@ -111,6 +140,10 @@ export async function converse(prompt: string, bounds: Bounds, world: World, pre
   return end(false, `it did not finish within ${bounds.stepsMax} steps`);
 }
 
+function isTooLong(answer: Answer): boolean {
+  return !answer.ok && (answer.status === 413 || ([400, 422, 429].includes(answer.status ?? 0) && TOO_LONG.test(answer.what)));
+}
+
 /** Asks until there is an answer, at most so often and for so long. */
 async function persist(
   question: Pick<Question, 'instructions' | 'messages' | 'signal'>,
@@ -122,7 +155,7 @@ async function persist(
     // oxlint-disable-next-line no-await-in-loop -- one try after another
     const answer = await world.ask({ ...question, tools: world.tools, idleMs: bounds.idleMs });
     spent.add(answer);
-    if (answer.ok || !answer.retryable) return answer;
+    if (answer.ok || !answer.retryable || isTooLong(answer)) return answer;
     if (answer.status !== undefined && refusalOf({ message: answer.what, status: answer.status })?.kind === 'quota')
       return answer;
     if (tries === TRIES_MAX) return { ...answer, what: `${answer.what} (${TRIES_MAX} tries)` };

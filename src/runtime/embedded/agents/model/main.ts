@@ -8,6 +8,7 @@ import { setTimeout as wait } from 'node:timers/promises';
 import { contextOf, modelOf } from './choice.ts';
 import { converse, type Said } from './conversation.ts';
 import { connectModel, wordsOf } from './provider.ts';
+import { proxyFetch } from './proxy-fetch.ts';
 import { toolsOf } from './tools.ts';
 
 /** What stands on stdin, as JSON. */
@@ -44,10 +45,14 @@ const say = (said: Said): void => void process.stdout.write(`${withoutKey(JSON.s
 // Read by the SDK: its warnings are for the developer of a program, not for its output.
 Object.assign(globalThis, { AI_SDK_LOG_WARNINGS: false });
 
+if (process.env.NODE_USE_ENV_PROXY === '1' && !process.allowedNodeEnvironmentFlags.has('--use-env-proxy'))
+  globalThis.fetch = proxyFetch(process.env, fetch);
+
 async function attempt(): Promise<string> {
   const model = modelOf(['model', ...process.argv.slice(2)]);
   if (model === null) return `these arguments name no model: ${process.argv.slice(2).join(' ')}`;
   const { stepsMax, tokensMax, price } = model;
+  const { prune, window } = contextOf(model);
   const deadline = performance.now() + Math.max(job.timeoutMs - GRACE_MS, job.timeoutMs / 2);
   const ask = await connectModel(model, job.key, job.project, {
     headers: job.headers ?? {},
@@ -63,7 +68,7 @@ async function attempt(): Promise<string> {
   });
   const ended = await converse(
     job.prompt,
-    { stepsMax, tokensMax, price, budget: job.budget, idleMs: IDLE_MS, deadline, prunes: contextOf(model).prune },
+    { stepsMax, tokensMax, price, budget: job.budget, idleMs: IDLE_MS, deadline, prunes: prune, window },
     { ask, tools, say, now: () => performance.now(), wait: (ms) => wait(ms), random: () => Math.random() },
     job.prefix,
   );

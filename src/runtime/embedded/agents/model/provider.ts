@@ -206,6 +206,7 @@ interface ApiError {
   readonly message: string;
   readonly statusCode?: number;
   readonly isRetryable?: boolean;
+  readonly responseBody?: string;
   readonly responseHeaders?: Readonly<Record<string, string>>;
 }
 
@@ -219,7 +220,9 @@ function failureOf(error: unknown): Answer {
     return failed(`the endpoint's response was truncated or malformed: ${what}`, { retryable: true });
   const { statusCode, isRetryable, responseHeaders = {} } = error;
   const answered = statusCode === undefined ? 'the endpoint cannot be reached' : `the endpoint answered ${statusCode}`;
-  const answer = failed(`${answered}: ${what}`, {
+  // Gateways often keep the code and replace the message.
+  const code = /"(credit_balance_exhausted|insufficient_quota|context_length_exceeded)"/.exec(error.responseBody ?? '')?.[1];
+  const answer = failed(`${answered}: ${what}${code === undefined ? '' : ` (${code})`}`, {
     retryable: isRetryable === true,
     retryAfterMs: retryAfterMs(responseHeaders),
     begun: false,

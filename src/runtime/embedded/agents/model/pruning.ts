@@ -25,7 +25,6 @@ export const EXPIRY_STEPS = 12;
 const DROP_CHARS_MIN = 8_000; // less is not worth a cache miss
 const TEXT_CHARS_MIN = 200; // a note is about as long as a shorter text
 const HISTORY_CHARS_MAX = 400_000; // some 100,000 tokens: what the smaller models of today can hold
-const HISTORY_CHARS_KEPT = 200_000; // cut only to the limit, the conversation would miss the cache with every question
 
 /**
  * Drops dead texts from the earliest position after which at least half of the conversation is dead: what the server must read again
@@ -50,18 +49,22 @@ export function prune(messages: ModelMessage[], exchanges: readonly Exchange[], 
 }
 
 /** Keeps the conversation within what a model can hold, by dropping the oldest tool results. Applies with and without pruning. */
-export function fitHistory(messages: ModelMessage[]): Pruned | null {
-  const before = messages.reduce((all, message) => all + sizeOf(message), 0);
-  if (before <= HISTORY_CHARS_MAX) return null;
+export function fitHistory(messages: ModelMessage[], charsMax: number = HISTORY_CHARS_MAX): Pruned | null {
+  const before = historyChars(messages);
+  if (before <= charsMax) return null;
   let [size, count] = [before, 0];
   for (const [at, message] of messages.entries()) {
-    if (size <= HISTORY_CHARS_KEPT) break;
+    if (size <= charsMax / 2) break; // cut only to the limit, the conversation would miss the cache with every question
     if (message.role !== 'tool') continue;
     messages[at] = withoutText(message, 'the conversation became too long; ask again if you need it');
     size -= sizeOf(message) - sizeOf(messages[at]);
     if (messages[at] !== message) count += 1;
   }
   return count === 0 ? null : { messages: count, chars: before - size };
+}
+
+export function historyChars(messages: readonly ModelMessage[]): number {
+  return messages.reduce((all, message) => all + sizeOf(message), 0);
 }
 
 /** Why each message is no longer needed, by its position. The model has yet to see the results of the last step. */

@@ -9,6 +9,8 @@ export function presetArgv(preset: Preset, flags: readonly string[]): string[] {
 }
 
 export interface Start {
+  /** The last arguments: the preset's `message` or its `longMessage`. */
+  readonly message: readonly string[];
   readonly sandbox: work.RunSpec['sandbox'];
   readonly isResuming: boolean;
   readonly isRepository: boolean;
@@ -40,7 +42,10 @@ export function presetCommand(
     Object.assign(env, option.env);
   }
   const program = [agent.argv[0]!, ...preset.command.slice(1)];
-  return { argv: [...program, ...flags, ...(start.isResuming ? agent.resume : []), ...preset.message], env };
+  return {
+    argv: [...program, ...flags, ...(start.isResuming ? agent.resume : (preset.newSession ?? [])), ...start.message],
+    env,
+  };
 }
 
 /** Everything between the subcommand and the message. */

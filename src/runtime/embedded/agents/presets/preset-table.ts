@@ -11,10 +11,14 @@ export interface Preset {
   readonly options: readonly PresetOption[];
   /** The last arguments; `{prompt}` is the whole message. Empty: the message goes to stdin. */
   readonly message: readonly string[];
+  /** In place of `message` for a prompt that is too long for an argument. It is on stdin, and in `{scratch}/prompt.md`. */
+  readonly longMessage?: readonly string[];
   /** How specs stored by version 0.1.0 begin, and an argument that they never have. That beginning is replaced by today's options. */
   readonly released?: { readonly command: readonly string[]; readonly lacks: string };
   /** Put before the message when a session is resumed. */
   readonly resume: readonly string[];
+  /** Put before the message otherwise, for a program that is told the id of its new session. */
+  readonly newSession?: readonly string[];
   /** What it prints when the session is gone; it then starts afresh, because nothing was spent. */
   readonly resumeLost: string;
   /** Caps its own spending, in USD. */
@@ -28,11 +32,15 @@ export interface Preset {
   readonly journal?: string;
   /** Variables that hold its login. */
   readonly keys: readonly string[];
+  /** Those of `keys` that it uses only for a provider in its own settings, so that they do not show a login. */
+  readonly providerKeys?: readonly string[];
   /** Its other variables; a name may end in `*`. */
   readonly variables: readonly string[];
   /** By the variable that selects it: a cloud provider whose credentials the program then needs. */
   readonly clouds?: Readonly<Record<string, 'aws' | 'google' | 'azure'>>;
   readonly state: readonly StateFolder[];
+  /** On macOS it keeps its login in the keychain. */
+  readonly usesKeychain?: boolean;
   /** Its settings files that the sandbox would hide. */
   readonly readable?: readonly string[];
   /** Prefixes of names that it leaves at the top of the tree and that are no part of the work. */

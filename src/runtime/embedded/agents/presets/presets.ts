@@ -6,12 +6,13 @@ import { shellWord } from '../../../../kernel/shell-quote.ts';
 import type { work } from '../../../../contracts/index.ts';
 import { parseAcpCommand } from '../acp/agent.ts';
 import { cloudOf, credentialNames } from '../agent-variables.ts';
+import { modelPrices, type UserPrices } from '../claude-prices.ts';
 import { argvOf, chooseModel, type ModelWish, NO_WISH } from '../model/choice.ts';
 import { presetArgv } from './preset-command.ts';
 import { splitWords } from '../split-words.ts';
 import { type Preset, presetBehind, presetOf, PRESETS } from './preset-table.ts';
 import { PLACEHOLDER, placeholderInCode } from '../shell-line.ts';
-import { pathOf } from '../state-folders.ts';
+import { pathOf, stateFault } from '../state-folders.ts';
 
 export interface AgentWish {
   /** How the run calls it; several wishes may stand for the same program. */
@@ -22,6 +23,8 @@ export interface AgentWish {
   readonly passEnv: readonly string[];
   readonly timeoutMs: number | null;
   readonly attemptPrice: number | null;
+  readonly state?: readonly string[];
+  readonly prices?: UserPrices;
   /** For `model:`. */
   readonly model?: ModelWish;
 }
@@ -46,6 +49,7 @@ export function resolveAgent(
     passEnv: [...wish.passEnv],
     network: false,
     only: null,
+    ...(wish.state === undefined ? {} : { state: [...wish.state] }),
   };
   const passEnvOf = (preset: Preset | undefined): string[] => [
     ...new Set([...credentialNames(preset, from.env ?? {}), ...wish.passEnv]),
@@ -56,6 +60,8 @@ export function resolveAgent(
     what: `agent ${wish.name}: ${what}`,
     next,
   });
+  const wrongState = wish.state?.map((path) => stateFault(path, from.env ?? {})).find((fault) => fault !== null);
+  if (wrongState !== undefined) return unknown(`state: ${wrongState}`, "name the agent's own folder, such as ~/.myagent");
   if (wish.spec.startsWith('acp:')) {
     const acp = parseAcpCommand(wish, from);
     if (!acp.ok) return acp;
@@ -91,7 +97,8 @@ export function resolveAgent(
       resume: [...preset.resume],
       network: true,
     };
-    return { ok: true, agent: { ...agent, usage: preset.usage, passEnv: passEnvOf(preset) } };
+    const prices = wish.prices === undefined || preset.usage !== 'claude-stream-json' ? {} : { prices: modelPrices(wish.prices) };
+    return { ok: true, agent: { ...agent, ...prices, usage: preset.usage, passEnv: passEnvOf(preset) } };
   }
   if (wish.spec.startsWith('model:')) {
     const answer = chooseModel(wish.name, wish.spec, wish.model ?? NO_WISH, { cwd: from.cwd, env: from.env ?? {} });
@@ -151,7 +158,7 @@ export function loginOf(
   env: Readonly<Record<string, string | undefined>>,
 ): { readonly seen: string | null; readonly next: string; readonly hidden: string | null } {
   const preset = presetOf(name)!;
-  const key = preset.keys.find((variable) => (env[variable] ?? '') !== '');
+  const key = preset.keys.find((variable) => (env[variable] ?? '') !== '' && preset.providerKeys?.includes(variable) !== true);
   const files = preset.state.flatMap((folder) => (folder.login === undefined ? [] : [join(pathOf(folder, env), folder.login)]));
   const file = files.find((path) => existsSync(path))?.replace(`${env.HOME ?? homedir()}/`, '~/');
   const cloud = cloudOf(preset, env);

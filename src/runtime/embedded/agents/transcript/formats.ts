@@ -47,6 +47,9 @@ const FORMATS: Partial<Record<work.AgentSpec['usage'], (sink: Sink) => (event: F
   'codex-jsonl': codex,
   'gemini-json': gemini,
   'opencode-jsonl': opencode,
+  'copilot-jsonl': copilot,
+  'qwen-stream-json': claude,
+  'pi-jsonl': pi,
   'skein-jsonl': ownLines,
   'acp-jsonl': ownLines,
 };
@@ -81,7 +84,11 @@ function claude(sink: Sink): (event: Fields) => void {
     for (const denial of list(event.permission_denials).map(object))
       if (!denied.has(denial.tool_use_id)) sink.add({ ...toolCall(text(denial.tool_name), denial.tool_input), type: 'denial' });
     const failed = event.is_error === true || event.subtype !== 'success';
-    const said = text(event.result) || list(event.errors).map(text).join('; ') || (failed ? text(event.subtype) : '');
+    const said =
+      text(event.result) ||
+      text(object(event.error).message) ||
+      list(event.errors).map(text).join('; ') ||
+      (failed ? text(event.subtype) : '');
     if (said.startsWith('[ede_diagnostic]')) return; // its internal state when it is interrupted
     if (said.trim() !== last.trim()) sink.add({ type: failed ? 'error' : 'message', text: said });
   };
@@ -165,6 +172,40 @@ function opencode(sink: Sink): (event: Fields) => void {
     // A malformed call completes as the tool `invalid`.
     const ok = state.status === 'completed' && tool !== 'invalid' && (object(state.metadata).exit ?? 0) === 0;
     sink.add({ type: 'tool-result', tool, ok, text: error || text(state.output) });
+  };
+}
+
+function copilot(sink: Sink): (event: Fields) => void {
+  const tools = new Map<unknown, string>();
+  return (event) => {
+    const data = object(event.data);
+    if (event.type === 'assistant.message' && text(data.content) !== '') sink.add({ type: 'message', text: text(data.content) });
+    if (event.type === 'session.error') sink.add({ type: 'error', text: text(data.message) });
+    if (event.type === 'tool.execution_start') {
+      tools.set(data.toolCallId, text(data.toolName));
+      sink.add(toolCall(text(data.toolName), data.arguments));
+    }
+    if (event.type !== 'tool.execution_complete') return;
+    const error = object(data.error);
+    const result = { tool: tools.get(data.toolCallId) ?? '', text: text(error.message) || text(object(data.result).content) };
+    sink.add(
+      error.code === 'denied' ? { type: 'denial', ...result } : { type: 'tool-result', ok: data.success === true, ...result },
+    );
+  };
+}
+
+function pi(sink: Sink): (event: Fields) => void {
+  return (event) => {
+    const tool = text(event.toolName);
+    if (event.type === 'tool_execution_start') sink.add(toolCall(tool, event.args));
+    if (event.type === 'tool_execution_end')
+      sink.add({ type: 'tool-result', tool, ok: event.isError !== true, text: contentText(object(event.result).content) });
+    if (event.type === 'auto_retry_start') sink.add(retry(text(event.errorMessage), event.delayMs));
+    const message = object(event.message);
+    if (event.type !== 'message_end' || message.role !== 'assistant') return;
+    for (const part of list(message.content).map(object))
+      if (part.type === 'text') sink.add({ type: 'message', text: text(part.text) });
+    if (message.stopReason === 'error') sink.add({ type: 'error', text: text(message.errorMessage) });
   };
 }
 

@@ -1,0 +1,128 @@
+import * as fs from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { expect, onTestFinished, test, vi } from 'vitest';
+import { View } from './state-view.ts';
+
+const login = (tokens: Record<string, string>): string =>
+  JSON.stringify(Object.fromEntries(Object.entries(tokens).map(([account, refreshToken]) => [account, { refreshToken }])));
+const read = (directory: string): unknown => JSON.parse(fs.readFileSync(join(directory, 'auth.json'), 'utf8'));
+const write = (directory: string, text: string): void => {
+  fs.writeFileSync(join(directory, 'next.tmp.1'), text);
+  fs.renameSync(join(directory, 'next.tmp.1'), join(directory, 'auth.json'));
+};
+const holds = (directory: string, tokens: Record<string, string>) =>
+  vi.waitFor(() => expect(read(directory)).toEqual(JSON.parse(login(tokens))), 10_000);
+const isLocked = (directory: string): boolean => fs.existsSync(join(directory, 'refresh.lock'));
+
+function folder() {
+  const top = fs.mkdtempSync(join(tmpdir(), 'skein-view-'));
+  const real = join(top, 'real');
+  const views: View[] = [];
+  fs.mkdirSync(real);
+  write(real, login({ a: 'a0', b: 'b0' }));
+  onTestFinished(() => {
+    for (const view of views) view.close();
+    fs.rmSync(top, { recursive: true });
+  });
+  const open = (): View => {
+    const view = new View(real, join(top, String(views.length)), new Set(['settings.json']));
+    view.populate();
+    view.follow();
+    views.push(view);
+    return view;
+  };
+  return { top, real, open };
+}
+
+test('a refreshed login reaches the user and the other agents, and never has a second link', async () => {
+  const { real, open } = folder();
+  const [first, second] = [open().view, open().view];
+  write(first, login({ a: 'a1', b: 'b0' }));
+  await holds(second, { a: 'a1', b: 'b0' });
+  write(real, login({ a: 'a2', b: 'b0' }));
+  await holds(first, { a: 'a2', b: 'b0' });
+  expect([real, first, second].map((each) => fs.statSync(join(each, 'auth.json')).nlink)).toEqual([1, 1, 1]);
+});
+
+test('refreshes of two accounts at the same moment are both kept, also when the agent is killed at once', () => {
+  const { real, open } = folder();
+  const agent = open();
+  write(agent.view, login({ a: 'a1', b: 'b0' }));
+  write(real, login({ a: 'a0', b: 'b1' }));
+  expect(agent.close()).toEqual([]);
+  expect(read(real)).toEqual(JSON.parse(login({ a: 'a1', b: 'b1' })));
+});
+
+test.each([
+  ['an older token', login({ a: 'a0', b: 'b0' })],
+  ['a cleared token', login({ a: '', b: 'b0' })],
+  ['no account', '{}'],
+  ['half a file', '{"a":{"refr'],
+  ['no file', null],
+])("an agent that leaves %s does not undo the user's refresh", async (_, text) => {
+  const { real, open } = folder();
+  const agent = open();
+  write(real, login({ a: 'a1', b: 'b0' }));
+  await holds(agent.view, { a: 'a1', b: 'b0' });
+  if (text === null) fs.rmSync(join(agent.view, 'auth.json'));
+  else write(agent.view, text);
+  agent.close();
+  expect(read(real)).toEqual(JSON.parse(login({ a: 'a1', b: 'b0' })));
+});
+
+test("a token that the agent has redeemed does not come back through the user's session", async () => {
+  const { real, open } = folder();
+  const agent = open();
+  write(agent.view, login({ a: 'a1', b: 'b0' }));
+  await holds(real, { a: 'a1', b: 'b0' });
+  write(real, login({ a: 'a0', b: 'b1' }));
+  agent.close();
+  expect(read(real)).toEqual(JSON.parse(login({ a: 'a1', b: 'b1' })));
+});
+
+test('a user who logs out stays logged out', () => {
+  const { real, open } = folder();
+  const agent = open();
+  fs.rmSync(join(real, 'auth.json'));
+  agent.close();
+  expect([real, agent.view].map((each) => fs.readdirSync(each))).toEqual([[], []]);
+});
+
+test('a login that is a symbolic link is refreshed at its target', () => {
+  const { top, real, open } = folder();
+  fs.renameSync(join(real, 'auth.json'), join(top, 'auth.json'));
+  fs.symlinkSync('../auth.json', join(real, 'auth.json'));
+  const agent = open();
+  write(agent.view, login({ a: 'a1', b: 'b0' }));
+  agent.close();
+  expect(read(top)).toEqual(JSON.parse(login({ a: 'a1', b: 'b0' })));
+  expect(fs.readlinkSync(join(real, 'auth.json'))).toBe('../auth.json');
+});
+
+test('a refresh lock holds everywhere, and is released only after the new login has arrived', async () => {
+  const { real, open } = folder();
+  const [first, second] = [open().view, open().view];
+  for (const [holder, waiter, a] of [
+    [first, second, 'a1'],
+    [real, first, 'a2'],
+  ] as const) {
+    fs.mkdirSync(join(holder, 'refresh.lock'));
+    await vi.waitFor(() => expect([real, first, second].map(isLocked)).toEqual([true, true, true]), 10_000);
+    write(holder, login({ a, b: 'b0' }));
+    fs.rmdirSync(join(holder, 'refresh.lock'));
+    await vi.waitUntil(() => !isLocked(waiter), { interval: 1, timeout: 10_000 });
+    expect(read(waiter)).toEqual(JSON.parse(login({ a, b: 'b0' })));
+    await vi.waitUntil(() => ![real, first, second].some(isLocked), 10_000);
+  }
+});
+
+test("a killed agent leaves no lock, and does not release the user's", async () => {
+  const { real, open } = folder();
+  fs.mkdirSync(join(real, 'users.lock'));
+  const agent = open();
+  fs.mkdirSync(join(agent.view, 'refresh.lock'));
+  await vi.waitUntil(() => isLocked(real), 10_000);
+  agent.close();
+  expect(fs.readdirSync(real).toSorted()).toEqual(['auth.json', 'users.lock']);
+});

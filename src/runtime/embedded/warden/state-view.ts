@@ -1,0 +1,251 @@
+/**
+ * A private view of a program's state directory (see preserved.ts). Changes to its files are passed in both directions as soon as the
+ * kernel reports them, so that the program, its siblings and the user's own session share one login.
+ */
+import * as fs from 'node:fs';
+import { basename, dirname, join } from 'node:path';
+import { holdsLogin, isSame, LoginMerge, parseEntries } from '../login-file.ts';
+import { entryAt, namesIn, realPath } from '../paths.ts';
+import { MirroredLocks } from './mirrored-locks.ts';
+
+const INCOMING = '.skein-incoming-';
+const POLL_MS = 250; // for changes that the kernel does not report
+/** Locks are not copied, nor are the files that name their owner by a process id, nor half-written files. */
+const PRIVATE = /\.lock(?:$|\.)|\.tmp\.|^\.skein-incoming-/;
+/** Logs and large files are shared by a hard link. Nothing else is: Codex does not save a login whose file has a second link. */
+const LOG = /\.(?:jsonl|log)$|history$/;
+const COPY_BYTES_MAX = 1024 * 1024;
+const DATABASE = /\.(?:db|sqlite3?)$/;
+const DATABASE_FILE = /\.(?:db|sqlite3?)(?:-wal|-shm|-journal)?$/;
+
+/** Identifies a version of a regular file; null for anything else. */
+function versionOf(path: string): string | null {
+  const entry = entryAt(path);
+  return entry?.isFile() === true ? `${entry.dev}:${entry.ino}:${entry.size}:${entry.mtimeMs}` : null;
+}
+
+export class View {
+  readonly real: string;
+  readonly view: string;
+  readonly #guarded: ReadonlySet<string>;
+  /** Names that are mounted from the real directory and need no synchronisation. */
+  readonly #mounted = new Set<string>();
+  /** The versions on both sides when they last agreed. */
+  readonly #agreed = new Map<string, { readonly real: string | null; readonly view: string | null }>();
+  readonly #logins = new Map<string, LoginMerge>();
+  /** Where logins that are symbolic links really are. */
+  readonly #targets = new Map<string, string>();
+  readonly #locks: MirroredLocks;
+  readonly #followers: { close(): void }[] = [];
+
+  constructor(real: string, view: string, guarded: ReadonlySet<string>) {
+    this.real = real;
+    this.view = view;
+    this.#guarded = guarded;
+    this.#locks = new MirroredLocks(real, view);
+  }
+
+  /** Fills the view and returns the real paths to mount into it. */
+  populate(): string[] {
+    fs.mkdirSync(this.view, { mode: 0o700 });
+    // All users of a SQLite database must share one write-ahead log, also when the last one has removed it.
+    for (const name of namesIn(this.real).filter((each) => DATABASE.test(each) && !this.#guarded.has(each)))
+      if (usesWriteAheadLog(join(this.real, name)))
+        for (const suffix of ['-wal', '-shm'])
+          attempt(() => fs.writeFileSync(join(this.real, name + suffix), '', { flag: 'wx', mode: 0o600 }));
+    for (const name of namesIn(this.real).filter((each) => !PRIVATE.test(each))) {
+      const [real, view] = [join(this.real, name), join(this.view, name)];
+      const entry = entryAt(real);
+      if (entry?.isSymbolicLink() === true) {
+        if (this.#guarded.has(name) && entryAt(realPath(real) ?? real)?.isFile() === true) fs.copyFileSync(real, view);
+        else if (holdsLogin(entriesOf(realPath(real) ?? real))) this.#targets.set(name, realPath(real)!);
+        else fs.symlinkSync(fs.readlinkSync(real), view);
+      } else if (entry?.isDirectory() === true) {
+        fs.mkdirSync(view);
+        this.#mounted.add(name);
+      } else if (entry?.isFile() === true && this.#guarded.has(name)) fs.copyFileSync(real, view);
+      else if (entry?.isFile() === true && DATABASE_FILE.test(name) && !name.endsWith('-journal')) {
+        fs.writeFileSync(view, '');
+        this.#mounted.add(name);
+      }
+    }
+    this.#sync(false);
+    return [...this.#mounted].map((name) => join(this.real, name));
+  }
+
+  /** Keeps both sides in step until `close`. */
+  follow(): void {
+    const timer = setInterval(() => this.#sync(false), POLL_MS).unref();
+    this.#followers.push({ close: () => clearInterval(timer) });
+    let isPending = false;
+    const changed = (_: string, name: string | null): void => {
+      if (isPending || (name !== null && (DATABASE_FILE.test(name) || LOG.test(name)))) return;
+      isPending = true;
+      setImmediate(() => {
+        isPending = false;
+        if (this.#followers.length > 0) this.#sync(false);
+      });
+    };
+    // When the user's limit on watches is reached, the timer remains.
+    for (const path of [this.real, this.view])
+      attempt(() => this.#followers.push(fs.watch(path, { persistent: false }, changed).on('error', () => undefined)));
+  }
+
+  /** Saves what the program left, however it ended, and releases its locks. Returns what failed. */
+  close(): string[] {
+    for (const follower of this.#followers.splice(0)) follower.close();
+    const problems = this.#sync(true);
+    this.#locks.close();
+    return problems;
+  }
+
+  /** Passes changes in both directions; with `last`, also new directories and databases. Returns what failed. */
+  #sync(last: boolean): string[] {
+    const list = (): string[] => [...new Set([...namesIn(this.real), ...namesIn(this.view)])];
+    // A lock on a guarded file guards a private copy.
+    const release = this.#locks.take(
+      list().filter((name) => name.endsWith('.lock') && !this.#guarded.has(basename(name, '.lock'))),
+    );
+    const names = list().filter((name) => !this.#guarded.has(name) && !this.#mounted.has(name) && !PRIVATE.test(name));
+    const databases = last ? names.filter((name) => DATABASE.test(name) && entryAt(join(this.real, name)) === null) : [];
+    const problems = names.flatMap((name) =>
+      attempt(() => {
+        const [real, view] = [join(this.real, name), join(this.view, name)];
+        if (entryAt(view)?.isDirectory() === true) {
+          if (last) inDirectory(this.real, (directory) => merge(view, join(directory, name)));
+        } else if (!DATABASE_FILE.test(name)) this.#syncFile(name, this.#targets.get(name) ?? real, view);
+        // A database and its log are saved together, and never over one that another program has created meanwhile.
+        else if (databases.includes(name.replace(/-(?:wal|shm|journal)$/, '')) && versionOf(view) !== null) put(view, real);
+      }),
+    );
+    release();
+    return problems;
+  }
+
+  #syncFile(name: string, real: string, view: string): void {
+    const now = { real: versionOf(real), view: versionOf(view) };
+    const agreed = this.#agreed.get(name) ?? { real: null, view: null };
+    const [changedHere, changedThere] = [now.view !== agreed.view, now.real !== agreed.real];
+    if (!changedHere && !changedThere) return;
+    if (this.#syncLogin(name, { real, view }, now)) return;
+    if (now.real === now.view) this.#agreed.set(name, now);
+    else if (changedHere && now.view !== null && !(changedThere && isNewer(real, view))) {
+      if (entryAt(real)?.isSymbolicLink() !== true) this.#agreed.set(name, { real: put(view, real), view: now.view });
+    } else if (changedThere && now.real !== null) this.#agreed.set(name, { real: now.real, view: put(real, view) });
+    else if (changedHere || changedThere) {
+      fs.rmSync(changedThere ? view : real, { force: true });
+      this.#agreed.delete(name);
+    }
+  }
+
+  /** Returns false when the file is no login, or when the user has removed it. */
+  #syncLogin(name: string, paths: Readonly<Record<Side, string>>, versions: Readonly<Record<Side, string | null>>): boolean {
+    const held = { real: entriesOf(paths.real), view: entriesOf(paths.view) };
+    if (versions.real === null || !(this.#logins.has(name) || holdsLogin(held.real) || holdsLogin(held.view))) return false;
+    // Some programs rewrite the file in place, and the rest of it is yet to come.
+    if (held.real === null || (held.view === null && versions.view !== null)) return true;
+    const login = this.#logins.get(name) ?? new LoginMerge();
+    this.#logins.set(name, login);
+    const merged = login.merge(held.real, held.view ?? {});
+    const saved = { ...versions };
+    for (const side of ['real', 'view'] as const) {
+      if (isSame(held[side], merged)) continue;
+      saved[side] = replace(paths[side], (temporary) => {
+        fs.writeFileSync(temporary, JSON.stringify(merged, null, 2), { flag: 'wx', mode: 0o600, flush: side === 'real' });
+        if (versionOf(paths[side]) !== versions[side]) throw new Error(`${name} changed while it was being saved`);
+      });
+    }
+    login.agree(merged, held.real);
+    this.#agreed.set(name, saved);
+    return true;
+  }
+}
+
+type Side = 'real' | 'view';
+
+function entriesOf(path: string): ReturnType<typeof parseEntries> {
+  let text = '';
+  if ((entryAt(path)?.size ?? Infinity) <= COPY_BYTES_MAX)
+    attempt(() => withFile(path, (fd) => (text = fs.readFileSync(fd, 'utf8'))));
+  return parseEntries(text);
+}
+
+const isNewer = (path: string, other: string): boolean => (entryAt(path)?.mtimeMs ?? 0) > (entryAt(other)?.mtimeMs ?? 0);
+
+function usesWriteAheadLog(path: string): boolean {
+  const header = Buffer.alloc(20);
+  attempt(() => withFile(path, (fd) => fs.readSync(fd, header)));
+  return header.toString('latin1', 0, 15) === 'SQLite format 3' && header[18] === 2;
+}
+
+/** Opens a regular file. The program may swap any name in its view for a link or a pipe at any moment. */
+function withFile(path: string, use: (fd: number) => unknown): void {
+  const fd = fs.openSync(path, fs.constants.O_RDONLY | fs.constants.O_NOFOLLOW | fs.constants.O_NONBLOCK);
+  try {
+    if (!fs.fstatSync(fd).isFile()) throw new Error(`${path} is not a regular file`);
+    use(fd);
+  } finally {
+    fs.closeSync(fd);
+  }
+}
+
+let incoming = 0;
+
+/** Atomically replaces `to` with a copy of `from` or a hard link to it. Returns the new version. */
+function put(from: string, to: string): string | null {
+  return replace(to, (temporary) => {
+    const isShared = LOG.test(from) || (entryAt(from)?.size ?? 0) > COPY_BYTES_MAX;
+    if (isShared && attempt(() => fs.linkSync(from, temporary)).length === 0) return;
+    withFile(from, (fd) => {
+      const { mode, atime, mtime } = fs.fstatSync(fd);
+      fs.writeFileSync(temporary, fs.readFileSync(fd), { flag: 'wx', mode: mode & 0o777 });
+      fs.lutimesSync(temporary, atime, mtime); // the later of two changes wins, whenever it was copied
+    });
+  });
+}
+
+/** Atomically replaces `path` with the file that `write` creates. Returns the new version. */
+function replace(path: string, write: (temporary: string) => void): string | null {
+  incoming += 1;
+  const temporary = join(dirname(path), `${INCOMING}${process.pid}-${incoming}`);
+  try {
+    write(temporary);
+    const version = versionOf(temporary);
+    if (version === null) throw new Error(`${basename(path)} is not a regular file`);
+    fs.renameSync(temporary, path);
+    return version;
+  } finally {
+    fs.rmSync(temporary, { force: true });
+  }
+}
+
+/** Calls `use` with a path that leads to this directory even if another program replaces it with a link. */
+function inDirectory(path: string, use: (pinned: string) => void): void {
+  const fd = fs.openSync(path, fs.constants.O_RDONLY | fs.constants.O_DIRECTORY | fs.constants.O_NOFOLLOW);
+  try {
+    use(`/proc/self/fd/${fd}`);
+  } finally {
+    fs.closeSync(fd);
+  }
+}
+
+/** Adds the directories and regular files below `from` to `to`. */
+function merge(from: string, to: string): void {
+  attempt(() => fs.mkdirSync(to, { mode: 0o700 }));
+  inDirectory(to, (directory) => {
+    for (const entry of fs.readdirSync(from, { withFileTypes: true })) {
+      if (entry.isDirectory()) merge(join(from, entry.name), join(directory, entry.name));
+      else if (entry.isFile()) put(join(from, entry.name), join(directory, entry.name));
+    }
+  });
+}
+
+/** Returns the error message, if there is one. */
+export function attempt(action: () => void): string[] {
+  try {
+    action();
+    return [];
+  } catch (error) {
+    return [(error as Error).message];
+  }
+}
