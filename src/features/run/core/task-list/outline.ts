@@ -46,6 +46,8 @@ export function outlineOf(text: string, diagnostics: Diagnostics): Outline {
   };
   const given = body.split('\n');
   if (given.length > LINES_MAX) return refused(0, `the file has more than ${LINES_MAX} lines`, 'split it into several runs');
+  if (given.filter((line) => ITEM_START.test(line) || line.startsWith('#')).length > RECORDS_MAX)
+    return refused(0, `the file has more than ${RECORDS_MAX} list items and headings`, 'split it into several runs');
   const source = given.map(withVisibleStart);
   const deep = deepLine(source, ITEM_START);
   if (deep > 0) return refused(deep, `lists or quotes are nested ${NESTING_MAX} levels deep`, 'flatten them');

@@ -1,29 +1,38 @@
 /** What the YAML parser does not tell: that a text is too deep or long before it is parsed, and the usual causes of its errors. */
 import { Lexer, type YAMLError } from 'yaml';
-import { clip, NESTING_MAX, RECORDS_MAX, type TaskProblem, TASKS_MAX } from './draft.ts';
+import { clip, NESTING_MAX, type TaskProblem, TASKS_MAX } from './draft.ts';
 import { deepLine } from './outline.ts';
 import { meaningOf } from './record-fields.ts';
+import { stateNamed } from './status.ts';
+
+const VALUES_MAX = 25 * TASKS_MAX;
 
 /** Null if the text may be parsed. The parser recurses, and takes seconds for a megabyte. */
 export function yamlExcess(text: string): TaskProblem | null {
   const lines = text.split('\n');
   const deep = deepLine(lines, /^[ \t]*(?=\S)/) || deepFlowLine(text);
   if (deep > 0) return { line: deep, what: `YAML is nested too deeply: more than ${NESTING_MAX} levels`, todo: 'flatten it' };
-  if (lines.length <= TASKS_MAX) return null;
+  const split = 'split the file into several runs';
+  const values = lines.reduce((sum, line) => sum + (/^[\s-]*(?:[\w-]+:\s+)?[[{]/.test(line.slice(0, 200)) ? line.split(',').length : 1), 0);
+  const open = lines.length > TASKS_MAX ? excessTask(text, lines) : null;
+  if (open !== null) return { line: open, what: `more than ${TASKS_MAX} tasks`, todo: split };
+  return values > VALUES_MAX ? { line: 0, what: `the file has more than ${VALUES_MAX} lines and values`, todo: split } : null;
+}
+
+/** The line of the first open task above the limit, or 0 if it is unknown. Null unless there certainly is one. */
+function excessTask(text: string, lines: readonly string[]): number | null {
   // Only where one list fills the file: other keys may hold lists that are no tasks.
   const marker = /^(?:(?:#.*|---|\w+:[ \t]*|[ \t]*)\n){0,100}( *- )/.exec(text.slice(0, 10_000))?.[1];
-  const keys = new Set(lines.map((line) => /^[ -]{0,40}["']?([\w -]{1,40})["']?:/.exec(line)?.[1] ?? ''));
   if (marker === undefined || lines.filter((line) => /^\w/.test(line)).length > 1) return null;
   const entries = lines.flatMap((line, i) => (line.startsWith(marker) ? i + 1 : []));
-  const hasStates =
-    /- \{/.test(text) || [...keys].some((key) => /^status$|Flag$/.test(meaningOf(key)?.meaning ?? '') || key === 'passes');
-  const max = hasStates ? RECORDS_MAX : TASKS_MAX;
-  if (entries.length <= max) return null;
-  return {
-    line: entries[max]!,
-    what: `more than ${max} ${hasStates ? 'entries' : 'tasks'}`,
-    todo: 'split the file into several runs',
+  const mayClose = (line: string): boolean => {
+    const [, key = '', value = ''] = /^[ -]{0,40}["']?([\w -]{1,40})["']?:(.{0,40})/.exec(line) ?? [];
+    const isState = key === 'passes' || /^status$|Flag$/.test(meaningOf(key)?.meaning ?? '');
+    return (isState && stateNamed(value) !== 'open') || /^[ -]{1,40}(?:[{*]|<<)/.test(line);
   };
+  const closed = entries.length > TASKS_MAX ? lines.filter(mayClose).length : 0;
+  if (entries.length - closed <= TASKS_MAX) return null;
+  return closed === 0 ? entries[TASKS_MAX]! : 0;
 }
 
 /** The first error, since the later ones mostly follow from it. `line` is where the parser noticed it. */
