@@ -2,7 +2,8 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, it, onTestFinished, vi } from 'vitest';
-import { isFree, type MoneyOfDay, rememberSpent, shareOfDay } from './daily-budget.ts';
+import { NO_TIME_LIMIT_MS } from '../../kernel/duration.ts';
+import { isFree, type MoneyOfDay, rememberSpent, shareOfDay, usedBy } from './daily-budget.ts';
 import type { RunView } from './types.ts';
 
 const HOUR = 3_600_000;
@@ -103,4 +104,13 @@ it('gives no money twice to runs that are resumed at the same instant, and frees
   expect([await share('1', 6, 10, runs), await share('2', 6, 10, runs)]).toEqual([6, 2]);
   const later = runs.map((each) => ({ ...each, view: { ...stopped, run: { ...stopped.run, sittings: 2 } } }));
   expect(await share('3', null, 10, later)).toBe(8);
+});
+
+it('stops counting a killed run without a time limit a day after its last attempt', () => {
+  const spec = { agents: [{ timeout: HOUR }], limits: { wallTime: NO_TIME_LIMIT_MS } };
+  const killed = {
+    run: { spent: USD, endedAt: null, deadline: NO_TIME_LIMIT_MS, spec },
+    tasks: [{ attempts: [{ cost: null, startedAt: 5 * HOUR, endedAt: null }] }],
+  } as unknown as RunView;
+  expect([29, 31].map((hours) => usedBy(killed, false, hours * HOUR).spent)).toEqual([USD, 0]);
 });

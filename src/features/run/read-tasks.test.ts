@@ -1,5 +1,8 @@
-import { describe, expect, it } from 'vitest';
-import { parseTaskFile } from './read-tasks.ts';
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { dirname, join } from 'node:path';
+import { describe, expect, it, onTestFinished } from 'vitest';
+import { parseTaskFile, readTasks } from './read-tasks.ts';
 
 async function read(content: unknown, name: string) {
   const bytes = Buffer.isBuffer(content) ? content : Buffer.from(typeof content === 'string' ? content : JSON.stringify(content));
@@ -142,5 +145,51 @@ describe('YAML', () => {
 
   it('refuses an attribute beside the list, where it would apply to no task', async () => {
     await expect(read('checks: make\ntasks:\n  - a', 'tasks.yaml')).rejects.toThrow('unknown key `checks`');
+  });
+});
+
+it('counts the rows of a CSV file before it is parsed, without empty ones and line breaks in values', async () => {
+  await expect(read(`Title\n${'a\n'.repeat(100_000)}`, 'a.csv')).rejects.toThrow('more than 100000 rows');
+  const done = `b,done,"say ""x""${'\nx'.repeat(100_000)}"`;
+  expect((await read(`Title,Status,Notes\na,open,5" disk\n${done}\n,,\n`, 'a.csv')).needs).toEqual({ a: [] });
+});
+
+describe('a folder', () => {
+  function folder(files: Record<string, string>, tasksFile = 'backlog') {
+    const cwd = mkdtempSync(join(tmpdir(), 'skein-backlog-'));
+    onTestFinished(() => rmSync(cwd, { recursive: true }));
+    for (const [name, text] of Object.entries(files)) {
+      mkdirSync(dirname(join(cwd, 'backlog', name)), { recursive: true });
+      writeFileSync(join(cwd, 'backlog', name), text);
+    }
+    return readTasks({ cwd, tasksFile, messages: [] });
+  }
+  const task = (id: string, more = '') =>
+    `---\nid: SHOP-${id}\ntitle: Task ${id}\nstatus: To Do\n${more}---\n<!-- AC:BEGIN -->\n- [ ] #1 Fast\n`;
+
+  it.each(['backlog', 'backlog/tasks'])('of Backlog.md has a task in each file of %s', async (name) => {
+    const files = {
+      'tasks/shop-10.md': task('10', 'dependencies: [task-1, SHOP-2]\n'),
+      'tasks/shop-2.md': task('2'),
+      'tasks/shop-2.01.md': task('2.01', 'parent_task_id: SHOP-2\n'),
+      'tasks/shop-3.md': '---\ntitle: not: valid\nstatus: Done\n---\n',
+      'tasks/readme.md': '- [ ] no task',
+      'completed/shop-1.md': task('1'),
+      'drafts/draft-1.md': task('99'),
+    };
+    expect(await folder(files, name)).toMatchObject({
+      value: {
+        list: [{ id: 'SHOP-2.01' }, { id: 'SHOP-10', needs: ['SHOP-2.01'], text: '- [ ] #1 Fast' }],
+        notes: expect.arrayContaining([expect.stringContaining('readme.md: no front matter'), '1 dependency is already done']),
+      },
+    });
+  });
+
+  it.each([
+    [{ 'a.md': task('1'), 'b.md': task('2', 'labels: a: b\n') }, 'backlog/b.md:5: not valid YAML'],
+    [{ 'a.md': task('1'), 'b.md': task('1') }, 'backlog/b.md:1: the id `SHOP-1` is used twice, first in a.md'],
+    [{ 'plan.md': '- [ ] a' }, 'name a task file instead; it has plan.md'],
+  ])('is refused by file and line, case %#', async (files, expected) => {
+    expect(await folder(files)).toMatchObject({ problem: { details: [expect.stringContaining(expected)] } });
   });
 });

@@ -44,6 +44,6 @@ test('writes what was found, changes nothing that a run does, never overwrites a
   const refused = await skein(top, 'init');
   expect([refused.code, readFileSync(path, 'utf8')]).toEqual([2, 'limits: { minutes: 3 }\n']);
   expect(refused.document.details).toContain('- limits: { minutes: 3 }');
-  expect(refused.document.details).toContain('+   minutes: 10 # time limit per session');
+  expect(refused.document.details).toContain('+   attempts: 3 # failed attempts before a task is left open');
   rmSync(path);
 });

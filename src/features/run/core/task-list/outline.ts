@@ -88,7 +88,13 @@ export function splitFrontMatter(text: string): { frontMatter: string; body: str
   const end = start > 0 ? text.indexOf('\n---', start) : -1;
   const lines = text.slice(0, end + 4).split('\n');
   if (end < 0 || lines.some((line) => CHECKLIST_LINE.test(line) && !line.startsWith(' '))) return { frontMatter: '', body: text };
-  return { frontMatter: text.slice(0, end).replace(/---[ \t]*/, ''), body: '\n'.repeat(lines.length - 1) + text.slice(end + 4) };
+  return {
+    frontMatter: text
+      .slice(0, end)
+      .replace(/---[ \t]*/, '')
+      .replaceAll('\u00a0', ' '),
+    body: '\n'.repeat(lines.length - 1) + text.slice(end + 4),
+  };
 }
 
 function documentOf(lines: readonly string[]): Node {
@@ -152,6 +158,7 @@ function withVisibleStart(line: string): string {
 /** Bullets from word processors, `-[ ]`, a box without a bullet, and no-break spaces. */
 function withStandardMarker(line: string): string {
   return line
+    .replace(/^#{1,6}\s.*/, (heading) => heading.replaceAll('\u00a0', ' '))
     .replace(/^([ \t]*)[•◦▪‣●–—−－‐‑][ \t\u00a0]+/, '$1- ')
     .replace(/^[\s*+[\]\d.)-]+/, (start) => start.replace(/[\u00a0\u2000-\u200a\u202f\u3000]/g, ' '))
     .replace(/^([ \t]*)(?:[-*+][ \t]+)?([☐☑☒])[ \t]*/, (_, indent: string, box) => `${indent}- [${box === '☐' ? ' ' : 'x'}] `)

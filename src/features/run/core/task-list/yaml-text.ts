@@ -13,7 +13,10 @@ export function yamlExcess(text: string): TaskProblem | null {
   const deep = deepLine(lines, /^[ \t]*(?=\S)/) || deepFlowLine(text);
   if (deep > 0) return { line: deep, what: `YAML is nested too deeply: more than ${NESTING_MAX} levels`, todo: 'flatten it' };
   const split = 'split the file into several runs';
-  const values = lines.reduce((sum, line) => sum + (/^[\s-]*(?:[\w-]+:\s+)?[[{]/.test(line.slice(0, 200)) ? line.split(',').length : 1), 0);
+  const values = lines.reduce(
+    (sum, line) => sum + (/^[\s-]*(?:[\w-]+:\s+)?[[{]/.test(line.slice(0, 200)) ? line.split(',').length : 1),
+    0,
+  );
   const open = lines.length > TASKS_MAX ? excessTask(text, lines) : null;
   if (open !== null) return { line: open, what: `more than ${TASKS_MAX} tasks`, todo: split };
   return values > VALUES_MAX ? { line: 0, what: `the file has more than ${VALUES_MAX} lines and values`, todo: split } : null;
@@ -45,7 +48,8 @@ export function yamlError(text: string, { code, message }: YAMLError, line: numb
   const space = lineWith(/^[ -]*(?:[\w-]+:)?\u00a0/);
   if (space > 0)
     return problem(space, 'a no-break space in the indentation or after a colon', 'replace it with an ordinary space');
-  if (code === 'TAB_AS_INDENT') return problem(line, 'the line is indented with a tab', 'indent with spaces');
+  if (code === 'TAB_AS_INDENT' || /^ *\t/.test(lines[line - 1] ?? ''))
+    return problem(line, 'the line is indented with a tab', 'indent with spaces');
   if (code === 'MULTIPLE_DOCS')
     return problem(line, 'a second document starts here', 'remove the `---` line, so that the file is one list');
   if (code === 'BLOCK_AS_IMPLICIT_KEY' && /:\s.*:(?:\s|$)/.test(lines[line - 1] ?? ''))
