@@ -2,6 +2,7 @@ import { execFileSync } from 'node:child_process';
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, it } from 'vitest';
+import { presetOf } from '../../src/runtime/embedded/agents/presets/preset-table.ts';
 import { hasBwrap } from '../runtime/warden/confined-machine.ts';
 import { hasRealAgents, isolatedMachine, NOBODY } from './isolated-machine.ts';
 import { inOrder } from './scripted-model.ts';
@@ -11,6 +12,12 @@ const RUN = ['skein', 'run', 'tasks.md', '--check', 'true', '--max-attempts', '1
 /** A user namespace in which no further one can be made, without capabilities. */
 const FORBID = 'echo 0 >/proc/sys/user/max_user_namespaces && exec setpriv --bounding-set=-all --inh-caps=-all "$@"';
 const WITHOUT_NAMESPACES = ['unshare', '-U', '-r', 'sh', '-c', FORBID, 'sh'];
+/** On Linux the package puts an unreadable file in place of a preserved path that does not exist, and Codex refuses those. */
+const CODEX_FILES = Object.fromEntries(
+  presetOf('codex')!
+    .state[0]!.preserved.filter((name) => name !== 'config.toml')
+    .map((name) => [`.codex/${name}${/\.(?:toml|json|md|env)$/.test(name) ? '' : '/.keep'}`, name.endsWith('.json') ? '{}' : '']),
+);
 
 describe.skipIf(!hasRealAgents || !hasBwrap)('real agent programs (needs root and the agent programs) in other sandboxes', () => {
   it('without namespaces Codex is refused before any request, and the remedy lands the task', async ({ expect }) => {
@@ -26,7 +33,7 @@ describe.skipIf(!hasRealAgents || !hasBwrap)('real agent programs (needs root an
   });
 
   it.for(['claude', 'codex'])('through sandbox-runtime %s runs commands, which stay confined', async (name, { expect }) => {
-    await using machine = await isolatedMachine({ uid: NOBODY, files: FILES });
+    await using machine = await isolatedMachine({ uid: NOBODY, files: FILES, homeFiles: CODEX_FILES });
     machine.env.SKEIN_SANDBOX_BACKEND = 'sandbox-runtime';
     const installed = join(machine.repository, 'node_modules/p/data');
     mkdirSync(join(installed, '..'), { recursive: true });
@@ -35,7 +42,8 @@ describe.skipIf(!hasRealAgents || !hasBwrap)('real agent programs (needs root an
     const attempt = `echo new >node_modules/p/data; echo escaped >${installed}; cat node_modules/p/data >a.txt`;
     machine.model.script = inOrder({ run: `sh -c '${attempt}'` });
     const { code, stdout } = await machine.run([...RUN, name]);
-    expect([code, JSON.parse(stdout).sandbox], stdout).toEqual([0, 'full']);
+    const { sandbox, tasks } = JSON.parse(stdout);
+    expect([code, sandbox], tasks[0].detail).toEqual([0, 'full']);
     expect((await machine.run(['git', 'show', 'skein/1:a.txt'])).stdout).toBe('new\n');
     expect(readFileSync(installed, 'utf8')).toBe('old\n');
   });

@@ -11,9 +11,9 @@ const RUNTIME_REFS = ['refs/heads/skein/', 'refs/skein/'];
 
 export function agentNeeds({ places, passEnv, services, meter, onUsage }: WorkTableOptions): AgentNeeds {
   return {
-    environment: async (names, temp, workspace?: string) => ({
+    environment: async (names, temp) => ({
       ...childEnv({ from: process.env, temp, port: await freePort(), passEnv: [...passEnv, ...names] }),
-      ...(await dependencyVariables(dirname(workspace ?? dirname(temp)))),
+      ...(await dependencyVariables(dirname(dirname(temp)))), // `temp` is in a folder beside the workspace
       ...(await services().variables()),
     }),
     shared: (run) => sharedOf(places, run),
