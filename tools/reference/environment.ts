@@ -98,7 +98,11 @@ export const SECTIONS: readonly Section[] = [
         '`$XDG_CACHE_HOME/skein`, else `~/.cache/skein` (macOS: `~/Library/Caches/skein`)',
       ],
       ['XDG_RUNTIME_DIR', 'Control sockets are created in its subdirectory `skein`', '`$TMPDIR/skein-UID`'],
-      ['SKEIN_SANDBOX_BACKEND', '`unshare` or `bwrap`: use only this sandbox back end', 'the first that works'],
+      [
+        'SKEIN_SANDBOX_BACKEND',
+        '`unshare`, `bwrap` or (for tests) `sandbox-runtime`: use only this sandbox back end on Linux',
+        'the first that works',
+      ],
       ['PATH', 'Where agents and checks are found. Relative entries and `node_modules/.bin` entries are ignored'],
     ],
   },

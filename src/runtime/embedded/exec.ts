@@ -5,7 +5,7 @@
 import { spawn } from 'node:child_process';
 import type { work } from '../../contracts/index.ts';
 
-/** What the program may reach. `none` = as the user; the other two need Linux namespaces. */
+/** What the program may reach. `none` = as the user; the other two need a back end (warden/sandbox.ts). */
 export interface Sandbox {
   readonly mode: 'full' | 'network only' | 'none';
   /** Absolute directories that stay writable under `full`. */
