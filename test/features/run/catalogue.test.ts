@@ -203,7 +203,7 @@ describe('agents that do what agents do', () => {
   });
 
   it.each(['binary', 'enormous'])('a %s diff is held, because nobody can read it', (id) => {
-    expect(taskOf(view, id)).toMatchObject({ state: 'held', needsReview: [{ kind: 'unreadable' }] });
+    expect(taskOf(view, id)).toMatchObject({ state: 'held', needsReview: [{ kind: 'unreadable' }, { kind: 'stray-file' }] });
   });
 
   it('missing agent program: named before anything starts, or by the last words of the attempt that met it', async () => {

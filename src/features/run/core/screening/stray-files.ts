@@ -18,7 +18,7 @@ const SCRATCH: readonly (readonly [what: string, path: RegExp])[] = [
     'the output of a tool',
     /\.(pyc|prof|pprof|cpuprofile|heapsnapshot|hprof)$|(^|\/)(\.coverage|cover(age)?\.out|\.\w+_cache\/.*)$/,
   ],
-  ['the output of a command', /^([\w-]*[_-])?(out|output|results?|errors?|log|stdout|stderr)\d*\.txt$|^[^/]*\.(out|diff|patch)$/],
+  ['the output of a command', /^[\w-]+[_-](out|output|results?|errors?|log|stdout|stderr)\d*\.txt$|^[^/]*\.(out|diff|patch)$/],
   [
     'a script for debugging',
     new RegExp(String.raw`(^|\/)(debug[_-]\w*|repro(duce)?([_-][\w-]*)?|(tmp|temp|scratch)[_-][\w-]*)${SCRIPT}`),
