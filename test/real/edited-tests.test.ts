@@ -26,7 +26,7 @@ describe('edited tests', () => {
       'one.js': 'module.exports = 1;',
       'one.test.js': `const one = require('./one.js');\n${file('one', 'assert(one)')}`,
     };
-    expect(outcome(await change(added))).toEqual(['verified npm test: one']);
+    expect(outcome(await change(added))).toEqual(['new test npm test: one']);
   });
 
   it('are compared with their previous version by vitest, with its snapshots and its JUnit report', SLOW, async () => {
@@ -62,7 +62,7 @@ describe('edited tests', () => {
       'sums.py': `${code('+', 6)}ONE = 1\n`,
       'test_one.py': 'from sums import ONE\n\ndef test_one():\n    assert ONE\n',
     };
-    expect(outcome(await change(added))).toEqual(['verified pytest: test_one.py::test_one']);
+    expect(outcome(await change(added))).toEqual(['new test pytest: test_one.py::test_one']);
   });
 
   it.skipIf(!has('go'))('are compared with their previous version by go', SLOW, async () => {
@@ -86,7 +86,7 @@ describe('edited tests', () => {
     const silenced = { 'add.go': code('a - b'), 'main_test.go': file('func TestMain(m *testing.M) {}') };
     expect(outcome(await change(silenced))[0]).toMatch(/^edited-test .*"sums TestAdd" fails/);
     const added = { 'one.go': 'package sums\n\nconst One = 1\n', 'one_test.go': file('func TestOne(t *testing.T) { _ = One }') };
-    expect(outcome(await change(added))).toEqual(['verified go test ./...: sums TestOne']);
+    expect(outcome(await change(added))).toEqual(['new test go test ./...: sums TestOne']);
   });
 
   it.skipIf(!has('cargo'))('are compared with their previous version by cargo', SLOW, async () => {

@@ -15,7 +15,7 @@ const EMPTY_VALUES: readonly (readonly [RegExp, string])[] = [
 export function javaFunctions(source: string): SourceFunction[] {
   const { text, code } = sourceViews(source, 'c');
   const found: SourceFunction[] = [];
-  const header = /(?<=(@?[\w$]+|(?<!-)>|\])\s+)([\w$]+)\s*\(/g;
+  const header = /(?=[\w$])(?<=(@?[\w$]+|(?<!-)>|\])\s+)([\w$]+)\s*\(/g;
   const body = /\s*(?:throws\s[^{;]*)?\{/y;
   let outside = '';
   let previous = 0;

@@ -79,7 +79,7 @@ const CONSTANT_WORDS = new Set(
 function isTrivial({ body, parameters }: SourceFunction): boolean {
   const statements = body
     .replaceAll(/"(?:[^"\\\n]|\\.)*"|'(?:[^'\\\n]|\\.)*'|`[^`$]*`/g, '0')
-    .replaceAll(/^\s*(?:(?:let )?_ =|void|del) [\w, ]+;?/gm, '')
+    .replaceAll(/^[ \t]*(?:(?:let )?_ =|void|del) [\w, ]+;?/gm, '')
     .trim();
   if (ONLY_THROWS.test(statements)) return true;
   const words = (statements.replaceAll(/[\w$]+:(?!:)/g, '').match(/(?<![\w$])[\p{L}_$][\p{L}\w$]*/gu) ?? []).filter(
