@@ -247,7 +247,7 @@ function warned({ id, text }: work.TaskSpec, failures: ReadonlyMap<string, strin
 function resolveAgents(choices: readonly AgentChoice[], request: RunRequest, path: string): Outcome<work.AgentSpec[]> {
   const agents: work.AgentSpec[] = [];
   for (const choice of choices) {
-    const answer = resolveAgent(choice, { cwd: request.cwd, path, env: process.env });
+    const answer = resolveAgent(choice, { cwd: request.cwd, path, env: process.env, read: request.access?.read });
     if (!answer.ok) return refuse(answer.kind === 'unknown' ? 'usage' : 'missing', answer.what, [], answer.next);
     const scopes = choice.scopes === undefined || choice.scopes.length === 0 ? {} : { scopes: [...choice.scopes] };
     const card = cardOf(choice);

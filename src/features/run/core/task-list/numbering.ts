@@ -14,7 +14,8 @@ export interface Placed {
 
 const SPEC_KIT = /^[*[]{0,2}(T\d{3,4}[a-z]?)\b/;
 const KIRO = /^\*{0,2}(\d{1,3}(?:\.\d{1,3})+|\d{1,3}(?=\.))\.?\*{0,2}\s/;
-const LABEL = /^\W{0,4}(?:(?:task|step|issue|ticket) #?(\d+(?:\.\d+)*)|(T-?\d+|[A-Z][A-Z0-9]+-\d+)\b|(\d+(?:\.\d+)*)[.):]\s)/i;
+const LABEL =
+  /^\W{0,4}(?:(?:task|step|issue|ticket|story|feature) #?(\d+(?:\.\d+)*)|(T-?\d+|[A-Z]\d+(?=:)|[A-Z][A-Z0-9]+-\d+)\b|(\d+(?:\.\d+)*)[.):]\s)/i;
 const SEQUENCE = /^\W{0,6}(?:task|step|任务)[ -]?#?(?:\d|[A-Z]\d*\b)/i;
 
 const titleOf = (draft: Draft): string => String(draft.fields.title);

@@ -74,6 +74,11 @@ Assert that it is upper case.
     expect(titles(`# Shop\n## Login\n${label}\n- [ ] Fast\n## Basket\n${label}\n- [ ] Responsive`)).toEqual(['Login', 'Basket']),
   );
 
+  it('is known to dependencies by its label', () => {
+    const text = '## M1: a\n- Acceptance:\n  - [ ] x\n## M2: b\n- Depends on: M1\n- Acceptance:\n  - [ ] y';
+    expect(needs(text)).toEqual({ 'm1-a': [], 'm2-b': ['m1-a'] });
+  });
+
   it('loses no checkbox beside it, and runs no table of contents', () => {
     expect(titles('- [ ] Task 1: a\n## Task 1: a\n- [ ] x\n## Other\n- [ ] b')).toEqual(['Task 1: a', 'b']);
   });
