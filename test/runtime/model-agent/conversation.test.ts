@@ -8,6 +8,7 @@ import { createRequire } from 'node:module';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import type { Bounds, Said } from '../../../src/runtime/embedded/agents/model/conversation.ts';
+import { refusalOf } from '../../../src/runtime/embedded/agents/provider-errors.ts';
 import type { Attempted, Wanted } from './attempts.ts';
 import { breaksOff, calls, type Endpoint, endpoint, fails, hangs, malformed, noJson, says, type Script } from './endpoint.ts';
 
@@ -64,6 +65,34 @@ describe('a model at work', () => {
     expect(done.said).toContainEqual({ type: 'text', text: 'Corrected the typo in the comment.' });
     expect(done.sent[0]).toMatchObject({ authorization: `Bearer ${KEY}`, body: { model: 'test', stream: true } });
     expect(resultsOf(done)[0]).toContain('1\texport const sum');
+  });
+
+  const refuses =
+    (status: number, message: string, code: string): Script =>
+    (response) =>
+      void response.writeHead(status, { 'content-type': 'application/json' }).end(JSON.stringify({ error: { message, code } }));
+  const TOO_LONG = refuses(400, 'Reduce the length of the messages.', 'context_length_exceeded');
+
+  it('drops old results when a request is too long for the model or for its declared window', async () => {
+    for (const name of ['old', 'new']) writeFileSync(join(root, name), `${name} text\n`.repeat(250));
+    const reads = [calls(['read', { path: 'old' }]), calls(['read', { path: 'new' }])];
+    const refused = await attempt([...reads, TOO_LONG, says('done')]);
+    expect([refused.ok, resultsOf(refused)]).toEqual([
+      true,
+      [expect.stringMatching(/^\[dropped/), expect.stringContaining('new text')],
+    ]);
+    const declared = await attempt([...reads, says('done')], { window: 2048 });
+    expect([declared.ok, resultsOf(declared)]).toEqual([
+      true,
+      [expect.stringMatching(/^\[dropped/), expect.stringContaining('new text')],
+    ]);
+  });
+
+  it('does not ask again when the task alone is too long, or the account has no credits', async () => {
+    const long = await attempt([TOO_LONG]);
+    expect([long.sent.length, long.why]).toEqual([1, expect.stringContaining("does not fit the model's context window")]);
+    const empty = await attempt([refuses(429, 'Add credits to continue.', 'credit_balance_exhausted')]);
+    expect([empty.sent.length, refusalOf({ message: empty.why, status: 429 })?.kind]).toEqual([1, 'quota']);
   });
 
   it('costs what its tokens cost at the declared price, and unknown where no price or no usage is known', async () => {

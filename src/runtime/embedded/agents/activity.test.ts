@@ -1,4 +1,5 @@
 import { execFileSync } from 'node:child_process';
+import { existsSync } from 'node:fs';
 import { chmod, mkdir, mkdtemp, readdir, readFile, realpath, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -8,7 +9,7 @@ import { fileBlobs } from '../blobs.ts';
 import { direct, type Exec, type ExecOptions } from '../exec.ts';
 import { agentActivity, type AgentNeeds } from './activity.ts';
 import { Meter } from './meter.ts';
-import { agentsOnPath, resolveAgent } from './presets/presets.ts';
+import { agentsOnPath, loginOf, resolveAgent } from './presets/presets.ts';
 
 let home: string;
 let workspace: string;
@@ -33,7 +34,7 @@ afterEach(() => {
 });
 
 const path = (): string => `${join(home, 'bin')}:${process.env.PATH}`;
-const agentFor = (spec: string, more: { args?: string[] } = {}): work.AgentSpec => {
+const agentFor = (spec: string, more: { args?: string[]; state?: string[]; read?: string[] } = {}): work.AgentSpec => {
   const wish = {
     name: spec.split(':')[0]!,
     spec,
@@ -41,8 +42,9 @@ const agentFor = (spec: string, more: { args?: string[] } = {}): work.AgentSpec 
     passEnv: ['TOKEN'],
     timeoutMs: 30_000,
     attemptPrice: null,
+    ...(more.state === undefined ? {} : { state: more.state }),
   };
-  const answer = resolveAgent(wish, { cwd: home, path: path(), env: process.env });
+  const answer = resolveAgent(wish, { cwd: home, path: path(), env: process.env, read: more.read });
   if (!answer.ok) throw new Error(answer.what);
   return answer.agent;
 };
@@ -420,6 +422,55 @@ describe('variables and folders of a preset', () => {
     await run(agentFor('echo codex {task}'), { sandbox: 'full' });
     expect(started.map(({ options }) => options.sandbox!.writable.slice(3))).toEqual([[join(home, '.codex')], []]);
     expect(started[0]!.argv).toEqual(['sh', '-c', 'true && codex exec "${SKEIN_PROMPT}"']);
+  });
+
+  test('any command gets a throwaway home, a short TMPDIR that is removed, and the folders that it declares', async () => {
+    await run(agentFor('sh:true', { state: ['~/.mine'] }), { sandbox: 'full' });
+    const { sandbox, env } = started[0]!.options;
+    expect(sandbox).toMatchObject({ home, preserved: [] });
+    expect(sandbox!.writable.slice(2)).toEqual([env.TMPDIR, join(home, '.mine')]);
+    expect([env.TMPDIR!.length < 60, existsSync(env.TMPDIR!), existsSync(join(home, '.mine'))]).toEqual([true, false, true]);
+  });
+
+  test.each([{ state: ['~/.codex'] }, { read: ['~/.codex'] }])(
+    'a wrapper with %j can save a login but no settings',
+    async (grant) => {
+      vi.stubEnv('HOME', home);
+      await mkdir(join(home, '.codex'));
+      await writeFile(join(home, '.codex/auth.json'), '{}');
+      await run(agentFor('sh:true', grant), { sandbox: 'full' });
+      const { writable, preserved } = started[0]!.options.sandbox!;
+      expect(writable.slice(3)).toEqual([join(home, '.codex')]);
+      expect(preserved).toContain(join(home, '.codex/config.toml'));
+    },
+  );
+
+  test.each([
+    ['~', /contains your home directory/],
+    ['/', /contains your home directory/],
+    ['state', /neither absolute/],
+    ['~/.cache', /contains Skein's cache/],
+  ])('%s is refused as a state folder', (folder, why) => {
+    vi.stubEnv('SKEIN_CACHE', '');
+    expect(() => agentFor('sh:true', { state: [folder] })).toThrow(why);
+  });
+
+  test('OPENAI_API_KEY is no login of codex', () => {
+    expect(['OPENAI_API_KEY', 'CODEX_API_KEY'].map((name) => loginOf('codex', { HOME: home, [name]: 'k' }).seen)).toEqual([
+      null,
+      'CODEX_API_KEY',
+    ]);
+  });
+
+  test('a prompt that is too long for an argument reaches a preset on stdin, and a command in a file', async () => {
+    const task = { ...TASK, text: `${'😀'.repeat(32_000)} The end.` };
+    await program('claude', 'cat > preset.txt');
+    await run(agentFor('claude'), { task });
+    await run(agentFor(String.raw`sh:cat "$(echo {prompt} | sed 's/.* the file \(.*\) and follow it./\1/')" > command.txt`), {
+      task,
+    });
+    const told = await Promise.all(['preset.txt', 'command.txt'].map((name) => readFile(join(workspace, name), 'utf8')));
+    expect(told.map((text) => text.includes(task.text))).toEqual([true, true]);
   });
 
   test('a repository inside the folder does not become writable with it', async () => {

@@ -41,6 +41,19 @@ export function stateFault(path: string, env: Env): string | null {
   return holds(cacheHome(env)) ? `${path} contains Skein's cache, which holds the results of checks` : null;
 }
 
+/** The presets' folders with a login file that `paths` name: the folder, that file, or a folder of the program around it. */
+export function loginFoldersAmong(paths: readonly string[], env: Env): string[] {
+  const named = paths.filter((path) => stateFault(path, env) === null).map((path) => pathOf({ paths: [path] }, env));
+  return PRESETS.flatMap(({ name, state }) =>
+    state.flatMap((folder) => {
+      const path = pathOf(folder, env);
+      const login = folder.login === undefined ? null : join(path, folder.login);
+      const isNamed = [path, login, pathOf({ paths: [`~/.${name}`] }, env)].some((each) => named.includes(each!));
+      return login !== null && isNamed && existsSync(login) ? [path] : [];
+    }),
+  );
+}
+
 /** Creates the folders where the program never ran before: in the sandbox it could not, and would forget its sessions. */
 export async function prepareState(
   preset: Preset | undefined,

@@ -53,8 +53,10 @@ export function fitHistory(messages: ModelMessage[], charsMax: number = HISTORY_
   const before = historyChars(messages);
   if (before <= charsMax) return null;
   let [size, count] = [before, 0];
+  const latest = messages.findLastIndex(({ role }) => role === 'assistant');
   for (const [at, message] of messages.entries()) {
-    if (size <= charsMax / 2) break; // cut only to the limit, the conversation would miss the cache with every question
+    // Cut only to the limit, the conversation would miss the cache with every question. Unread results stay if they fit.
+    if (size <= (at < latest ? charsMax / 2 : charsMax)) break;
     if (message.role !== 'tool') continue;
     messages[at] = withoutText(message, 'the conversation became too long; ask again if you need it');
     size -= sizeOf(message) - sizeOf(messages[at]);

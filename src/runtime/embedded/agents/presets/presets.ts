@@ -10,9 +10,9 @@ import { modelPrices, type UserPrices } from '../claude-prices.ts';
 import { argvOf, chooseModel, type ModelWish, NO_WISH } from '../model/choice.ts';
 import { presetArgv } from './preset-command.ts';
 import { splitWords } from '../split-words.ts';
-import { type Preset, presetBehind, presetOf, PRESETS } from './preset-table.ts';
+import { type Preset, presetBehind, presetOf, PRESETS, presetStartedBy } from './preset-table.ts';
 import { PLACEHOLDER, placeholderInCode } from '../shell-line.ts';
-import { pathOf, stateFault } from '../state-folders.ts';
+import { loginFoldersAmong, pathOf, stateFault } from '../state-folders.ts';
 
 export interface AgentWish {
   /** How the run calls it; several wishes may stand for the same program. */
@@ -33,13 +33,27 @@ export type AgentAnswer =
   | { readonly ok: true; readonly agent: work.AgentSpec }
   | { readonly ok: false; readonly kind: 'unknown' | 'missing'; readonly what: string; readonly next: string };
 
+interface Surroundings {
+  readonly cwd: string;
+  readonly path: string;
+  readonly env?: Readonly<Record<string, string | undefined>>;
+  /** What the user lets the sandbox read. */
+  readonly read?: readonly string[] | undefined;
+}
+
 const TIMEOUT_MS = 30 * 60_000; // one attempt; published agent runs on single tasks end well within it
 
 /** Turns a wish into a spec. Looks at the file system only to see that the program, the packages or the recordings exist. */
-export function resolveAgent(
-  wish: AgentWish,
-  from: { cwd: string; path: string; env?: Readonly<Record<string, string | undefined>> },
-): AgentAnswer {
+export function resolveAgent(wish: AgentWish, from: Surroundings): AgentAnswer {
+  const answer = specOf(wish, from);
+  if (!answer.ok || wish.state !== undefined || !['shell', 'acp'].includes(answer.agent.kind)) return answer;
+  // A wrapper that could read a login but not save it would spend the refresh token and log the user out.
+  const isKnown = (presetBehind(answer.agent) ?? presetStartedBy(answer.agent)) !== undefined;
+  const state = isKnown ? [] : loginFoldersAmong(from.read ?? [], from.env ?? {});
+  return state.length === 0 ? answer : { ok: true, agent: { ...answer.agent, state } };
+}
+
+function specOf(wish: AgentWish, from: Surroundings): AgentAnswer {
   const shared = {
     name: wish.name,
     timeout: wish.timeoutMs ?? TIMEOUT_MS,
