@@ -293,7 +293,7 @@ export function checks(data: ReportData): Markup {
       </div>`
     }${list.length === 0 && markup`<p class="none">No checks were found. List them under <code>checks:</code> in skein.yaml, or pass <code>--check "npm test"</code>.</p>`}${causes.map((verdict) => markup`<pre class="diag"><span class="at">${short(verdict.check, 120)}</span>${short(verdict.cause, 2000)}</pre>`)}${noted(baseline?.notes ?? [])}
     <p>
-      A task is <b>verified</b> only if a test or its own check failed before its change and passes after it. Mutation score:
+      A task is <b>verified</b> only if a test or its own check ran and failed without its change, and passes with it. Mutation score:
       ${measure === null ? markup`<b>not measured</b>` : markup`<b>${figure(measure.value)} ${measure.unit}</b> <span class="dim">(${short(measure.text, 300)})</span>`}.
       A defect that no check detects can land.
     </p>
