@@ -45,8 +45,14 @@ export async function languageEnv(
   const own = await ownPython(clone, source, directory, env);
   const paths = new Set([...own.paths.map((path) => join(clone, path)), ...(await usersPythonPath(clone, source, env))]);
   if (paths.size > 0) extra.PYTHONPATH = [...paths].join(delimiter);
+  // rustup would try to download the components that rust-toolchain.toml lists, although the tests may need none of them.
   if (existsSync(join(clone, directory, 'Cargo.toml')))
-    Object.assign(extra, { CARGO_TARGET_DIR: join(temp, 'target'), CARGO_NET_OFFLINE: 'true', CARGO_TERM_COLOR: 'never' });
+    Object.assign(extra, {
+      CARGO_TARGET_DIR: join(temp, 'target'),
+      CARGO_NET_OFFLINE: 'true',
+      CARGO_TERM_COLOR: 'never',
+      RUSTUP_AUTO_INSTALL: '0',
+    });
   // The version that a project names would be fetched, and checks have no network: the one that is here does.
   if (existsSync(join(clone, 'pnpm-lock.yaml')))
     Object.assign(extra, { npm_config_manage_package_manager_versions: 'false', pnpm_config_pm_on_fail: 'ignore' });

@@ -63,3 +63,8 @@ it('copies generated version files into a checkout, and no other ignored file', 
   await repository.write({ 'p/_version.py': '__version__ = "2"' });
   expect(await grantedFilesStamp(repository.top, undefined)).not.toBe(stamp);
 });
+
+it('keeps rustup from downloading the components of a toolchain file', async () => {
+  const { baseline } = await project({ 'Cargo.toml': '' }, ['test "$RUSTUP_AUTO_INSTALL" = 0']);
+  expect(baseline.verdicts).toMatchObject([{ status: 'green' }]);
+});
