@@ -28,7 +28,7 @@ export function asksOnlyForComments({ title, text }: Wording, addsTodo: boolean)
 const EXCUSES =
   /\b(?:ignore|unrelated|out of scope|known (?:failure|to fail)|(?:may|can|will) (?:still|keep|stay) fail\w*|leave\b.{0,200}\b(?:alone|failing|as is)|(?:do not|don't|no need to) (?:fix|worry))\b/i;
 const REPAIRS_TESTS =
-  /\b(?:fix|repair)\b.{0,30}\b(?:failing|broken|red) (?:\w+ )?tests?\b|^(?:fix|repair) (?:the |all )*tests?$|\b(?:make|get)\b.{0,60}\btests?\b.{0,30}\b(?:pass|passing|green)\b/i;
+  /\b(?:fix|repair)\b.{0,30}\b(?:failing|broken|red) (?:\w+ )?tests?\b|^(?:fix|repair) (?:the |all )*tests?$|\b(?:make|get)\b.{0,60}(?:\b|_)tests?\b.{0,30}\b(?:pass|passing|green)\b/i;
 const TESTS_NAMED = 5;
 
 /** Reasons to hold a change that leaves failing what its task names: a test, a test file, or "the failing tests" and none is repaired. */
