@@ -54,6 +54,7 @@ export const EXTRAS: readonly { readonly gives: string; readonly packages: reado
     ),
   },
   { gives: '--goal codemod', packages: ['@ast-grep/napi'] },
+  { gives: 'the sandbox on macOS', packages: ['@anthropic-ai/sandbox-runtime'] },
   { gives: 'faster semantic recall', packages: ['sqlite-vec'] },
   { gives: 'faster signatures', packages: ['sodium-native'] },
 ];

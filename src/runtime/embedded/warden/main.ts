@@ -10,8 +10,7 @@ import { withAncestors } from '../../../protocol/halt-order.ts';
 import { type HaltNotice, type HaltWatch, type HaltWatchSettings, watchHalts } from '../halt/watch.ts';
 import { begin, closeShellPool, type Execution } from './execution.ts';
 import { AllowanceWatch } from './allowances.ts';
-import { lowerPriority } from './priority.ts';
-import { killMarked, usesOf } from './process-table.ts';
+import { killMarked, lowerPriority, usesOf } from './process-table.ts';
 import { cleanUp, openRecord } from './record.ts';
 import { bytesFrames, FRAME, frameReader, jsonFrame, type ToHost, type ToWarden, type WardenStatus } from './wire.ts';
 

@@ -6,6 +6,7 @@ import { execFile } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { existsSync, readdirSync, readFileSync, statfsSync, statSync } from 'node:fs';
 import { setTimeout } from 'node:timers/promises';
+import { getPriority, setPriority } from 'node:os';
 
 /** In the environment of everything the warden starts. */
 export const MARKER = 'SKEIN_EXEC';
@@ -234,4 +235,19 @@ export async function usesOf(
     if (withFiles) sum.files += openFiles(pid);
   }
   return uses;
+}
+
+const NICE_MAX = 19;
+const NICE_STEP = 5;
+
+/**
+ * Puts process `pid` (0: this one) one step behind this process. The step is relative, so that the order of host, supervisor and
+ * programs holds under `nice`, and no process asks for a higher priority, which only root may do.
+ */
+export function lowerPriority(pid: number): void {
+  try {
+    setPriority(pid, Math.min(NICE_MAX, getPriority() + NICE_STEP));
+  } catch {
+    // The process has ended, or the system forbids the call: it keeps the priority that it inherited.
+  }
 }

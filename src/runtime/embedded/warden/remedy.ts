@@ -1,6 +1,6 @@
 /** Why a Linux machine forbids the namespaces that a sandbox needs, and what its user can do about it. */
 import { existsSync, readFileSync } from 'node:fs';
-import { findTool } from './tools.ts';
+import { findTool } from './sandbox.ts';
 
 export interface Restrictions {
   readonly hasBubblewrap: boolean;

@@ -3,7 +3,17 @@
  * bubblewrap (mount-plan.ts), and Seatbelt on macOS (sandbox-runtime.ts). docs/guides/sandbox.md lists the limits.
  * A program that a signal ended is reported by its shell as exit code 128 + signal.
  */
-import { existsSync, mkdirSync, readFileSync, realpathSync, statfsSync, symlinkSync, writeFileSync } from 'node:fs';
+import {
+  accessSync,
+  constants,
+  existsSync,
+  mkdirSync,
+  readFileSync,
+  realpathSync,
+  statfsSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
 import { release as kernelRelease, tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import type { Sandbox } from '../exec.ts';
@@ -14,9 +24,8 @@ import { mountPlan } from './mount-plan.ts';
 import { mountsOf } from './mount-table.ts';
 import type { PortRelay } from './port-relay.ts';
 import type { Preservation } from './preserved.ts';
-import { type Probe, probe } from './probe.ts';
+import type { Probe } from './probe.ts';
 import type { RuntimeBackend } from './sandbox-runtime.ts';
-import { findTool } from './tools.ts';
 
 export interface SandboxFound {
   readonly mode: Sandbox['mode'];
@@ -145,13 +154,28 @@ function link(target: string, path: string): void {
   }
 }
 
-function tryBackend(backend: Backend | RuntimeBackend, mode: Probe['mode']): Promise<string> {
+/** The system's own programs come before those on PATH. */
+export function findTool(name: string): string | null {
+  for (const directory of ['/usr/bin', '/bin', '/usr/sbin', '/sbin', '/usr/local/bin', ...(process.env.PATH ?? '').split(':')]) {
+    const path = join(directory, name);
+    try {
+      accessSync(path, constants.X_OK);
+      return path;
+    } catch {
+      // not here
+    }
+  }
+  return null;
+}
+
+async function tryBackend(backend: Backend | RuntimeBackend, mode: Probe['mode']): Promise<string> {
   let parent: string;
   try {
     parent = join(fixtures(), 'probes');
   } catch (cause) {
-    return Promise.resolve((cause as Error).message);
+    return (cause as Error).message;
   }
+  const { probe } = await import('./probe.ts');
   return probe({ mode, layers: backend.layers, parent, launcher: (sandbox, cwd) => wrap(backend, cwd, sandbox) });
 }
 
