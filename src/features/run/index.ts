@@ -87,3 +87,4 @@ export { prefixesOf, resultLines, resultsOf } from './context/run-context.ts';
 export type { DraftOptions, PlanDraft } from './drafting/types.ts';
 export { DRAFT_PREFIX, draftWithAgent } from './drafting/draft-with-agent.ts';
 export { checkOutput, readSpec } from './drafting/files.ts';
+export { agentSandboxProblem } from './workspace/agent-sandbox.ts';

@@ -93,6 +93,8 @@ export { connectWarden, type WardenClient, type WardenOptions } from './warden/c
 export { cleanUp as cleanWardenRecord } from './warden/record.ts';
 export { type Cleaned, type ProcessStatus, type WardenStatus } from './warden/wire.ts';
 export { detectSandbox, type SandboxFound } from './warden/sandbox.ts';
+export { namespaceRemedy, readRestrictions } from './warden/remedy.ts';
+export { currentCopies, needsCopies } from './environment/private-copies.ts';
 export {
   bundleRefs,
   checkedOutAmong,
@@ -193,7 +195,7 @@ export {
   watchHalts,
 } from './halt/index.ts';
 export { settingNames } from './agents/agent-variables.ts';
-export { presetBehind } from './agents/presets/preset-table.ts';
+export { presetBehind, PRESETS } from './agents/presets/preset-table.ts';
 export {
   parseTranscriptName,
   transcriptDirectory,
@@ -210,7 +212,7 @@ export { copyGrantedFiles, grantedFiles, grantedFilesStamp, ignoredMatching } fr
 export { survey, type Survey } from './environment/survey.ts';
 export { provideDependencies, type DependencyProblem } from './environment/tree-dependencies.ts';
 export { clearPendingHalt, isHaltPending, markHaltPending, PENDING_HALT } from './halt/pending.ts';
-export { entryAt, realPath, removeAll, within } from './paths.ts';
+export { entryAt, namesIn, realPath, removeAll, within } from './paths.ts';
 export { applyCommitRules } from './repository/commit-rules.ts';
 export { commitOf, readCommit, writeCommit } from './repository/commits.ts';
 export {
