@@ -30,6 +30,7 @@ export {
   ACCESS,
   HOME,
   KEY,
+  READ_AS,
   REMOTE,
   FAIL_ON,
   type Flag,

@@ -18,7 +18,10 @@ export {
   type TaskProblem,
   tasksFromMessages,
   type CsvReader,
+  type FolderFile,
+  parseFolder,
 } from './task-list/task-file.ts';
+export { type ReadOptions, RECORDS_MAX, TASKS_MAX } from './task-list/draft.ts';
 export { type Durations, makePlan, type Plan, type PlanInput, type PlanResult, type PlanRow } from './plan.ts';
 export { editsText, FAILURE_MAX, type FailureInput, failureText } from './landing/failure-text.ts';
 export { compiledAmong, isHandWritten, type Linguist, linguistOf, type LinguistSays } from './screening/hand-written.ts';

@@ -1,4 +1,5 @@
 /** What every reader of a task list produces: drafts, which `settle.ts` turns into tasks, and diagnostics. */
+import type { Reading } from '../../../../protocol/task-readings.ts';
 
 export const TASKS_MAX = 10_000; // as many as a RunSpec holds
 /** Finished tasks count here, and a tracker's export is mostly those. */
@@ -30,10 +31,6 @@ export const ATTRIBUTES = [
 export type Attribute = (typeof ATTRIBUTES)[number];
 export type Key = Attribute | 'title' | 'text' | 'given';
 export type Fields = Partial<Record<Key, unknown>>;
-
-/** The choices for a file that has several readings: what its tasks are, and whether their position sets an order. */
-export const READINGS = ['checkboxes', 'headings', 'bullets', 'lines', 'ordered', 'unordered'] as const;
-export type Reading = (typeof READINGS)[number];
 
 export interface ReadOptions {
   readonly readAs?: readonly Reading[] | undefined;

@@ -3,8 +3,9 @@
  * labelled headings, its checklist items, the rows of a table, its other headings, its list items or its lines. Surrounding prose
  * becomes context, and whatever is left is named in a note.
  */
+import type { Reading } from '../../../../protocol/task-readings.ts';
 import { mentionsAttribute, UNREAD_ATTRIBUTE } from './attributes.ts';
-import { type Diagnostics, type Draft, EXAMPLE, type Reading, TASKS_MAX } from './draft.ts';
+import { type Diagnostics, type Draft, EXAMPLE, TASKS_MAX } from './draft.ts';
 import { hasAttributes, type Line, readEntry } from './entry.ts';
 import { addFileTask, isOneTask } from './front-matter.ts';
 import { marksOf, sectionKind } from './markers.ts';

@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import type { Reading } from './draft.ts';
+import type { Reading } from '../../../../protocol/task-readings.ts';
 import { jsonError } from './json-text.ts';
 import { parseTasks } from './task-file.ts';
 

@@ -7,6 +7,7 @@
  *   - [x] done already: left out and counted; needing it is fulfilled
  */
 import type { work } from '../../../../contracts/index.ts';
+import { type Reading, READINGS } from '../../../../protocol/task-readings.ts';
 import { readJson, readJsonLines, readYaml } from './documents.ts';
 import {
   clip,
@@ -15,8 +16,6 @@ import {
   EXAMPLE,
   type Fields,
   newDraft,
-  type Reading,
-  READINGS,
   type ReadOptions,
   type TaskProblem,
   withoutEscapes,
