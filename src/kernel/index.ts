@@ -50,3 +50,4 @@ export { PassingMap } from './passing-map.ts';
 export { formatDuration, formatTimeLimit, NO_TIME_LIMIT_MS } from './duration.ts';
 export { editDistance } from './edit-distance.ts';
 export { shellWord, singleQuoted } from './shell-quote.ts';
+export { estimateIn } from './cost-estimate.ts';

@@ -60,6 +60,7 @@ export {
   styleFor,
   type Tone,
   money,
+  costAmount,
 } from './terminal.ts';
 export { authorityOf, hasToken } from './token.ts';
 export { homeOf, openState, isHomeNamed } from './home.ts';

@@ -2,8 +2,8 @@
 export { type WorkQuestion, WorkRoom, type WorkView } from './work-room.ts';
 export { agentScopes } from './held.ts';
 export { hashOfRecords, hashOfRequest } from './record-hash.ts';
-export { judge } from './landing/landing-rule.ts';
-export { screen, type Change, needsContent, type Screening } from './screening/screen.ts';
+export { judge, countsOf } from './landing/landing-rule.ts';
+export { screen, type Change, needsContent, type Screening, screenNewCode, type NewCodeFindings } from './screening/screen.ts';
 export { commitMessage, templateProblem, verdictText } from './landing/commit-message.ts';
 export { isOutage, verdictOf } from './attempt-verdict.ts';
 export { clip } from './record-size.ts';
@@ -45,3 +45,9 @@ export { hasSecret, newAttempt, newProbe, newRun, newTask, withAttempt } from '.
 export { interruptedSpending, type Spending, spendingOf, wordsOfEnding } from './outcomes.ts';
 export { RateLimits } from './rate-limits.ts';
 export { boundedReasons } from './landing/review.ts';
+export { searchTerms, specialCases, type Branch } from './screening/special-cases.ts';
+export { asksOnlyForComments, stillFailing } from './landing/task-wording.ts';
+export { readPatch } from './screening/patch.ts';
+export { sourceViews, type Syntax } from './screening/source-views.ts';
+export { withRustTests, withoutLiterals } from './screening/rust-tests.ts';
+export { pairTests, titleOf } from './landing/test-names.ts';
