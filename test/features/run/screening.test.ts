@@ -61,7 +61,7 @@ describe('flags', { timeout: 120_000 }, () => {
     const done = await run(top, {
       call: `echo 'fetch("https://api.acme.io/v1")' > a.js`,
       pom,
-      plain: 'echo "// fetch(url)" > b.js',
+      plain: 'echo "let b; // fetch(url)" > b.js',
     });
     expect(states(done)).toEqual({ call: 'landed', pom: 'held', plain: 'landed' });
     expect(task(done, 'call').flagged).toEqual([{ kind: 'network-call', detail: 'a.js:1 calls fetch (api.acme.io)' }]);

@@ -297,7 +297,7 @@ describe.concurrent('landing', () => {
     git(top, 'checkout', '-q', '--detach');
     // As long as a task may be, and all of it reaches the agent.
     const tasks = join(dirname(top), 'tasks.yaml');
-    writeFileSync(tasks, `- id: fix-the-typo\n  title: ändere 目录\n  text: ${'word '.repeat(6_000)}\n`);
+    writeFileSync(tasks, `- id: fix-the-typo\n  title: ändere 目录\n  text: Fix the typo. ${'word '.repeat(6_000)}\n`);
     const agent = `sh:test \${#SKEIN_TASK} -gt 29999 && sed s/teh/the/ sum.js > x && mv x sum.js && echo y >> 'ä b/ß.txt'`;
     const run = await skein(top, ['run', tasks, '-a', agent]);
     expect([run.code, run.document.landed]).toEqual([0, 1]);
