@@ -85,7 +85,7 @@ describe.skipIf(!hasRealAgents).concurrent('real agent programs (needs root and 
       machine.model.script = inOrder(READ, edit('+'), { run: 'npm test' });
       const { code, output } = await run(machine, name, '--no-sandbox');
       expect(code, output).toBe(0);
-      expect(machine.model.requests.at(-1)!.results[2]).toMatch(/approval|not found|denied|unavailable/i);
+      expect(machine.model.requests.at(-1)!.results[2]).toMatch(/approval|not found|denied|declined|unavailable/i);
     },
   );
 

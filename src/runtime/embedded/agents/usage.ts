@@ -7,23 +7,12 @@ import type { work } from '../../../contracts/index.ts';
 import { retryAfterMs } from '../retry-after.ts';
 import { estimateClaudeCost, type Prices } from './claude-prices.ts';
 import { type Fields, micros, object, parse, sum, text } from './json-fields.ts';
-import type { AgentError } from './provider-errors.ts';
+import { copilot, copilotJournal } from './usage-copilot.ts';
+import { pi } from './usage-pi.ts';
+import { qwen } from './usage-qwen.ts';
+import { fail, type JournalReader, SAID_MAX, say, type State, type Usage } from './usage-state.ts';
 
-export interface Usage {
-  /** Micro-USD. */
-  readonly cost: number | null;
-  /** Micro-USD by tokens and list prices, for a program that reports its cost only at the end. */
-  readonly estimate: number | null;
-  readonly tokens: number | null;
-  /** The part of `tokens` that came from the provider's cache, where the program reports it. */
-  readonly cachedTokens?: number;
-  readonly session: string | null;
-  readonly saidDone: boolean;
-  /** Its last words, for people. */
-  readonly said: string;
-  /** The last error that its program reported and did not recover from. */
-  readonly error: AgentError | null;
-}
+export type { JournalReader, Usage };
 
 export interface UsageReader {
   feed(line: string): void;
@@ -32,16 +21,7 @@ export interface UsageReader {
   trajectory(line: string): string | null;
 }
 
-/** Of one file that a program writes while it works (journal.ts): what was used since the attempt began. */
-export interface JournalReader {
-  feed(line: string): void;
-  tokens(): number;
-}
-
-type State = { -readonly [K in keyof Usage]: Usage[K] };
-
 const DOCUMENT_BYTES_MAX = 4 * 1024 * 1024; // a result printed as one document over several lines
-const SAID_MAX = 4096;
 const SHORT_LINE_MAX = 64 * 1024;
 const CHARS_PER_TOKEN = 4;
 
@@ -259,84 +239,6 @@ function gemini(state: State): (line: string) => void {
   };
 }
 
-/** Qwen Code prints Claude Code's events, but its input tokens include the cached ones, and it has no prices. */
-function qwen(state: State): (line: string) => void {
-  return (line) => {
-    const event = parse(line);
-    if (event === null) return;
-    state.session = text(event.session_id) ?? state.session;
-    const message = event.type === 'assistant' ? object(event.message) : null;
-    const usage = object(message?.usage);
-    if (usage !== null) state.tokens = sum(state.tokens, usage.input_tokens, usage.output_tokens);
-    if (message !== null && text(event.parent_tool_use_id) === null) sayParts(state, message.content);
-    if (event.type !== 'result') return;
-    // The total includes side requests, such as a summary.
-    const total = sum(object(event.usage)?.input_tokens, object(event.usage)?.output_tokens);
-    if ((total ?? 0) > (state.tokens ?? 0)) state.tokens = total;
-    state.saidDone = event.is_error !== true;
-    const error = text(object(event.error)?.message) ?? text(event.subtype) ?? '';
-    if (!state.saidDone) fail(state, error, error.includes('API Error') ? { status: leadingStatus(error) } : { isOwn: true });
-  };
-}
-
-function pi(state: State): (line: string) => void {
-  return (line) => {
-    const event = parse(line);
-    if (event?.type === 'session') state.session = text(event.id);
-    const message = event?.type === 'message_end' ? object(event.message) : null;
-    const usage = object((event?.type === 'compaction_end' ? object(event.result) : message)?.usage);
-    if (usage !== null) state.tokens = sum(state.tokens, usage.totalTokens);
-    const cost = object(usage?.cost)?.total;
-    if (cost !== undefined && cost !== 0) state.cost = sum(state.cost, micros(cost)); // 0 stands for a model without a known price
-    if (message?.role !== 'assistant') return;
-    sayParts(state, message.content);
-    state.saidDone = message.stopReason === 'stop';
-    state.error = null;
-    const error = text(message.errorMessage) ?? 'the request failed';
-    if (message.stopReason === 'error') fail(state, error, { status: leadingStatus(error) });
-  };
-}
-
-/** As in "401 {...}" and "[API Error: 401 {...}]". */
-function leadingStatus(message: string): number | null {
-  const status = /^(?:\[API Error: )?([45]\d\d)\b/.exec(message)?.[1];
-  return status === undefined ? null : Number(status);
-}
-
-function copilot(state: State): (line: string) => void {
-  let answer = ''; // the provider's own words, which the session's error leaves out
-  return (line) => {
-    const event = parse(line);
-    const data = object(event?.data);
-    if (event?.type === 'model.call_failure') answer = text(data?.errorMessage) ?? '';
-    if (event?.type === 'assistant.message') {
-      say(state, data?.content);
-      [state.error, answer] = [null, ''];
-    }
-    if (event?.type === 'session.error') {
-      const kind = data?.errorType === 'authentication' ? 'login' : data?.errorType === 'quota' ? 'quota' : null;
-      fail(state, `${text(data?.message) ?? ''} ${answer}`, { status: sum(data?.statusCode), kind });
-    }
-    if (event?.type !== 'result') return;
-    state.session = text(event.sessionId) ?? state.session;
-    state.saidDone = event.exitCode === 0;
-  };
-}
-
-/** One record for each answer. Its input tokens include the cached ones. */
-function copilotJournal(since: string): JournalReader {
-  let tokens = 0;
-  return {
-    feed: (line) => {
-      const event = line.includes('"session.usage_record"') ? parse(line) : null;
-      const usage = object(object(event?.data)?.usage);
-      if (event?.type === 'session.usage_record' && (text(event.timestamp) ?? '') >= since)
-        tokens += sum(usage?.inputTokens, usage?.outputTokens) ?? 0;
-    },
-    tokens: () => tokens,
-  };
-}
-
 function opencode(state: State): (line: string) => void {
   return (line) => {
     const event = parse(line);
@@ -442,19 +344,6 @@ function step(event: Fields | null): string | null {
   if (event.type !== 'assistant' || !Array.isArray(content)) return null;
   const calls = content.map(object).filter((block) => block?.type === 'tool_use');
   return calls.length === 0 ? null : calls.map((call) => `${text(call?.name)} ${JSON.stringify(call?.input)}`).join('; ');
-}
-
-function say(state: State, value: unknown): void {
-  if (typeof value === 'string' && value.trim() !== '') state.said = value.trim().slice(-SAID_MAX);
-}
-
-function sayParts(state: State, content: unknown): void {
-  if (Array.isArray(content)) for (const part of content) say(state, object(part)?.text);
-}
-
-function fail(state: State, message: unknown, details: Omit<AgentError, 'message'> = {}): void {
-  if (typeof message === 'string' && message.trim() !== '')
-    state.error = { message: message.trim().slice(0, SAID_MAX), ...details };
 }
 
 function rounded(count: string | undefined): number | null {

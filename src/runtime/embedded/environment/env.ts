@@ -28,7 +28,7 @@ const ALLOWED = new Set([
   'TERM', // as the user has it: with `dumb`, Node's readline ignores keys, and tests of prompts fail
   // where installed language tools are found; none of them holds a credential
   'NVM_DIR', 'NVM_BIN', 'VOLTA_HOME', 'FNM_DIR', 'FNM_MULTISHELL_PATH', 'ASDF_DIR', 'ASDF_DATA_DIR', 'MISE_DATA_DIR', 'PNPM_HOME', 'BUN_INSTALL',
-  'PYENV_ROOT', 'PYENV_VERSION', 'RBENV_ROOT', 'RUSTUP_HOME', 'RUSTUP_TOOLCHAIN', 'CARGO_HOME', 'GOROOT', 'GOPATH', 'GOMODCACHE', 'JAVA_HOME',
+  'PYENV_ROOT', 'PYENV_VERSION', 'RBENV_ROOT', 'RUSTUP_HOME', 'RUSTUP_TOOLCHAIN', 'RUSTUP_AUTO_INSTALL', 'CARGO_HOME', 'GOROOT', 'GOPATH', 'GOMODCACHE', 'JAVA_HOME',
   'GRADLE_USER_HOME',
   // certificates and libraries of systems that keep them elsewhere
   'SSL_CERT_FILE', 'SSL_CERT_DIR', 'NODE_EXTRA_CA_CERTS', 'LD_LIBRARY_PATH', 'DYLD_FALLBACK_LIBRARY_PATH', 'NIX_PATH', 'NIX_SSL_CERT_FILE', 'LOCALE_ARCHIVE',

@@ -1,0 +1,37 @@
+/** Reads the session and errors of `copilot --output-format json`, and the tokens from its session file. */
+import { object, parse, sum, text } from './json-fields.ts';
+import { fail, type JournalReader, say, type State } from './usage-state.ts';
+
+export function copilot(state: State): (line: string) => void {
+  let answer = ''; // the provider's own words, which the session's error leaves out
+  return (line) => {
+    const event = parse(line);
+    const data = object(event?.data);
+    if (event?.type === 'model.call_failure') answer = text(data?.errorMessage) ?? '';
+    if (event?.type === 'assistant.message') {
+      say(state, data?.content);
+      [state.error, answer] = [null, ''];
+    }
+    if (event?.type === 'session.error') {
+      const kind = data?.errorType === 'authentication' ? 'login' : data?.errorType === 'quota' ? 'quota' : null;
+      fail(state, `${text(data?.message) ?? ''} ${answer}`, { status: sum(data?.statusCode), kind });
+    }
+    if (event?.type !== 'result') return;
+    state.session = text(event.sessionId) ?? state.session;
+    state.saidDone = event.exitCode === 0;
+  };
+}
+
+/** One record for each answer. Its input tokens include the cached ones. */
+export function copilotJournal(since: string): JournalReader {
+  let tokens = 0;
+  return {
+    feed: (line) => {
+      const event = line.includes('"session.usage_record"') ? parse(line) : null;
+      const usage = object(object(event?.data)?.usage);
+      if (event?.type === 'session.usage_record' && (text(event.timestamp) ?? '') >= since)
+        tokens += sum(usage?.inputTokens, usage?.outputTokens) ?? 0;
+    },
+    tokens: () => tokens,
+  };
+}

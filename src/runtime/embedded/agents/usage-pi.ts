@@ -1,0 +1,21 @@
+/** Reads the usage, session and errors of `pi --mode json`. */
+import { micros, object, parse, sum, text } from './json-fields.ts';
+import { fail, leadingStatus, sayParts, type State } from './usage-state.ts';
+
+export function pi(state: State): (line: string) => void {
+  return (line) => {
+    const event = parse(line);
+    if (event?.type === 'session') state.session = text(event.id);
+    const message = event?.type === 'message_end' ? object(event.message) : null;
+    const usage = object((event?.type === 'compaction_end' ? object(event.result) : message)?.usage);
+    if (usage !== null) state.tokens = sum(state.tokens, usage.totalTokens);
+    const cost = object(usage?.cost)?.total;
+    if (cost !== undefined && cost !== 0) state.cost = sum(state.cost, micros(cost)); // 0 stands for a model without a known price
+    if (message?.role !== 'assistant') return;
+    sayParts(state, message.content);
+    state.saidDone = message.stopReason === 'stop';
+    state.error = null;
+    const error = text(message.errorMessage) ?? 'the request failed';
+    if (message.stopReason === 'error') fail(state, error, { status: leadingStatus(error) });
+  };
+}

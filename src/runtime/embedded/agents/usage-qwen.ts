@@ -1,0 +1,26 @@
+/** Reads the usage, session and errors of `qwen --output-format stream-json`. */
+import { object, parse, sum, text } from './json-fields.ts';
+import { fail, leadingStatus, sayParts, type State } from './usage-state.ts';
+
+/** Qwen Code prints Claude Code's events, but has no prices. Its input tokens include the cached ones, and its total earlier attempts. */
+export function qwen(state: State): (line: string) => void {
+  return (line) => {
+    const event = parse(line);
+    if (event === null) return;
+    state.session = text(event.session_id) ?? state.session;
+    const message = event.type === 'assistant' ? object(event.message) : null;
+    const usage = object(message?.usage);
+    if (usage !== null) state.tokens = sum(state.tokens, usage.input_tokens, usage.output_tokens);
+    // It repeats an error of the provider as a message.
+    if (
+      message !== null &&
+      text(event.parent_tool_use_id) === null &&
+      !JSON.stringify(message.content ?? '').includes('"[API Error: ')
+    )
+      sayParts(state, message.content);
+    if (event.type !== 'result') return;
+    state.saidDone = event.is_error !== true;
+    const error = text(object(event.error)?.message) ?? text(event.subtype) ?? '';
+    if (!state.saidDone) fail(state, error, error.includes('API Error') ? { status: leadingStatus(error) } : { isOwn: true });
+  };
+}
