@@ -504,6 +504,14 @@ describe('why an agent ended', () => {
     },
   );
 
+  test.each([
+    ['pi', 'No API key found for the selected model.'],
+    ['copilot', 'Error: No authentication information found.'],
+  ])('%s, when it has no login', async (name, message) => {
+    await program(name, `cat > /dev/null; printf '${message}\\n\\nSome advice\\n' >&2; exit 1`);
+    expect((await run(agentFor(name))).provider).toEqual({ kind: 'login', message });
+  });
+
   test('what a tool, the model or a recovered retry printed is no refusal', async () => {
     const words = 'status 429: usage limit reached, invalid API key';
     const items = [

@@ -96,8 +96,8 @@ async function labour(
 }
 
 const GEMINI_EXIT_LOGIN = 41;
-/** How pi, Qwen Code and Copilot CLI end before their first event. */
-const NOT_LOGGED_IN = /^(?:Error: )?No (?:API key found|auth type is selected|authentication information found)/;
+/** What pi and Copilot CLI print, in place of an error event, when they have no login. */
+const NOT_LOGGED_IN = /^(?:Error: )?No (?:API key found|authentication information found)/;
 
 /** The error that ended the program. aider, pi and older versions of OpenCode exit 0 after one. */
 function errorOf({ usage: format }: work.AgentSpec, { result: { exitCode, stderr }, usage: { error } }: Ran): AgentError | null {

@@ -21,6 +21,8 @@ export function qwen(state: State): (line: string) => void {
     if (event.type !== 'result') return;
     state.saidDone = event.is_error !== true;
     const error = text(object(event.error)?.message) ?? text(event.subtype) ?? '';
-    if (!state.saidDone) fail(state, error, error.includes('API Error') ? { status: leadingStatus(error) } : { isOwn: true });
+    if (error.startsWith('No auth type is selected')) fail(state, error, { kind: 'login' });
+    else if (!state.saidDone)
+      fail(state, error, error.includes('API Error') ? { status: leadingStatus(error) } : { isOwn: true });
   };
 }
