@@ -13,10 +13,10 @@ describe('an optional check', () => {
     expect(outcome(await change({ b: '' }))).toEqual([expect.stringMatching(/^green-turned-red npm run test:types/)]);
   });
 
-  it('is set aside when it cannot run', async () => {
-    const { baseline, change } = await project({ ...manifest({ test: 'test -f a', posttest: 'no-such-uploader' }), a: '' });
+  it.each(['posttest', 'lint'])('is set aside when it cannot run: %s', async (script) => {
+    const { baseline, change } = await project({ ...manifest({ test: 'test -f a', [script]: 'no-such-tool' }), a: '' });
     expect(baseline.unusable).toBeUndefined();
-    expect(baseline.notes.join()).toMatch(/does not judge changes until it passes.*no-such-uploader/);
+    expect(baseline.notes.join()).toMatch(/does not judge changes until it passes.*no-such-tool/);
     expect(outcome(await change({ b: '' }))).toEqual([]);
   });
 

@@ -93,6 +93,9 @@ const SCRIPTS: readonly (readonly string[])[] = [
   ['test'],
 ];
 
+/** A broken linter or formatter is no reason to refuse work that the tests can judge. */
+const STYLE_SCRIPT = /lint|format|fmt|prettier/;
+
 /** One of these in a root script means that it visits the packages itself. */
 const VISITS_PACKAGES =
   /--workspaces?\b|\s-ws\b|\s-w\s|\s-r\b|--recursive|--filter|\b(?:turbo|nx|lerna|wsrun|workspaces|ultra|moon|bazel)\b/;
@@ -489,7 +492,7 @@ function scriptChecks(
     for (const one of packages) {
       if (one.member && covered !== null) continue;
       const script = scriptIn(one, row);
-      if (script !== undefined) addScript(one, script);
+      if (script !== undefined) addScript(one, script, STYLE_SCRIPT.test(script));
     }
   }
   // A compiler behind `build` is a type check where nothing else is one.

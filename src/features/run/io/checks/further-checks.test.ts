@@ -55,7 +55,7 @@ describe('scripts under other names', () => {
         'build:types': 'tsc',
       }),
     );
-    expect(run).toEqual(['eslint .', 'mocha']);
+    expect(run).toEqual(['eslint .?', 'mocha']);
     expect(notes).toEqual([
       'not run (needs the network): npm run check:deps',
       'not run (another check runs the tests): npm run test:node',

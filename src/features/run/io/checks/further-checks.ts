@@ -126,8 +126,7 @@ function considerScript<P extends Scripts>(detecting: Detecting<P>, one: P, scri
     detecting.checks.some(
       (check) =>
         check.kind === kind &&
-        check.optional !== true &&
-        check.source.includes('package.json') &&
+        /package\.json scripts\.(?:test|check|lint)$/.test(check.source) &&
         (check.directory === one.directory || one === root),
     );
   let reason = '';

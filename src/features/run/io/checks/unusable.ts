@@ -88,7 +88,7 @@ export async function absentLinter(verdict: Described, all: readonly Described[]
 export function isSetAside(baseline: Described): boolean {
   const { spec, status } = baseline;
   if (spec.optional !== true || status === 'green') return false;
-  return (WORKFLOW.test(spec.source) && spec.kind !== 'tests') || withoutResult(baseline, spec) !== null;
+  return isCiLinter(spec) || withoutResult(baseline, spec) !== null;
 }
 
 /** What a baseline says about a check that does not judge changes and does not stop the run either; null for any other check. */
@@ -100,11 +100,13 @@ export async function setAsideNote(
 ): Promise<string | null> {
   const linter = await absentLinter(verdict, all, path);
   if (linter !== null) return `${verdict.check} does not judge changes in this run: ${linter} is not installed`;
-  if (!isSetAside(verdict) || (verdict.spec.kind === 'tests' && !isTested(all))) return null;
+  if (!isSetAside(verdict) || !(isCiLinter(verdict.spec) || isTested(all))) return null;
   const problem = await diagnosis.of(verdict, verdict.spec);
   const why = problem === null ? 'It fails here, so this machine differs from CI' : `${problem.cause}. ${problem.remedy}`;
   return `${verdict.check} does not judge changes until it passes. ${why}`;
 }
+
+const isCiLinter = ({ source, kind }: work.CheckSpec): boolean => WORKFLOW.test(source) && kind !== 'tests';
 
 function isTested(all: readonly Described[]): boolean {
   return all.some((other) => other.spec.kind === 'tests' && withoutResult(other, other.spec) === null);
