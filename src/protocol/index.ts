@@ -208,4 +208,4 @@ export {
 export { type Confirmed, type HaltInForce, HaltLog } from './halt-log.ts';
 export { type KeyFact, KeyHistory } from './key-history.ts';
 export { metricHeader } from './metric-help.ts';
-export { type Reading, READINGS } from './task-readings.ts';
+export { type TaskReading, READINGS } from './task-readings.ts';

@@ -8,7 +8,7 @@ import type { Allowances, Outcome } from '../../../platform/index.ts';
 import { NO_TIME_LIMIT_MS } from '../../../kernel/duration.ts';
 import { REVIEW_KINDS, type ReviewKind } from '../../../protocol/review-kinds.ts';
 import { ROUTING_STRATEGIES } from '../../../protocol/routing-strategies.ts';
-import { type Reading, READINGS } from '../../../protocol/task-readings.ts';
+import { type TaskReading, READINGS } from '../../../protocol/task-readings.ts';
 import { allowancesOf } from '../../shared/limits.ts';
 import { type Parsed, usage } from '../../shared/flags.ts';
 import type { AgentEntry, AGENTS, SkeinFile } from '../../shared/skein-file.ts';
@@ -201,7 +201,7 @@ export function requestOf(
   };
 }
 
-export function readingsOf(flags: Parsed): Outcome<readonly Reading[]> {
+export function readingsOf(flags: Parsed): Outcome<readonly TaskReading[]> {
   const named = flags.all('read-as').flatMap((list) => list.split(',').map((word) => word.trim()));
   const wrong = named.find((name) => !READINGS.some((reading) => reading === name));
   if (wrong !== undefined) return usage(`--read-as: "${wrong}" is not a reading`, `use one of ${READINGS.join(', ')}`);

@@ -1,5 +1,5 @@
 /** What every reader of a task list produces: drafts, which `settle.ts` turns into tasks, and diagnostics. */
-import type { Reading } from '../../../../protocol/task-readings.ts';
+import type { TaskReading } from '../../../../protocol/task-readings.ts';
 
 export const TASKS_MAX = 10_000; // as many as a RunSpec holds
 /** Finished tasks count here, and a tracker's export is mostly those. */
@@ -33,7 +33,7 @@ export type Key = Attribute | 'title' | 'text' | 'given';
 export type Fields = Partial<Record<Key, unknown>>;
 
 export interface ReadOptions {
-  readonly readAs?: readonly Reading[] | undefined;
+  readonly readAs?: readonly TaskReading[] | undefined;
   /** The working directory of tasks that name none, relative to the top of the repository. */
   readonly directory?: string | undefined;
 }

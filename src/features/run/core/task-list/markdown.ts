@@ -3,7 +3,7 @@
  * labelled headings, its checklist items, the rows of a table, its other headings, its list items or its lines. Surrounding prose
  * becomes context, and whatever is left is named in a note.
  */
-import type { Reading } from '../../../../protocol/task-readings.ts';
+import type { TaskReading } from '../../../../protocol/task-readings.ts';
 import { mentionsAttribute, UNREAD_ATTRIBUTE } from './attributes.ts';
 import { type Diagnostics, type Draft, EXAMPLE, TASKS_MAX } from './draft.ts';
 import { hasAttributes, type Line, readEntry } from './entry.ts';
@@ -39,7 +39,7 @@ interface Surroundings {
 export function readMarkdown(
   text: string,
   isMarkdownFile: boolean,
-  readAs: readonly Reading[],
+  readAs: readonly TaskReading[],
   diagnostics: Diagnostics,
 ): Draft[] {
   const outline = outlineOf(text, diagnostics);
@@ -71,7 +71,7 @@ export function readMarkdown(
 }
 
 /** The blocks of a document without checkboxes, with each task as an item. */
-function plainTasks(outline: Outline, form: Reading | undefined, isMarkdownFile: boolean, diagnostics: Diagnostics): Block[] {
+function plainTasks(outline: Outline, form: TaskReading | undefined, isMarkdownFile: boolean, diagnostics: Diagnostics): Block[] {
   const { blocks } = outline;
   const headings = form === 'bullets' || form === 'lines' ? null : headingTasks(outline, form === 'headings', diagnostics);
   if (headings !== null) return headings;

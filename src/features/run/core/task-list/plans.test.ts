@@ -1,10 +1,10 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import type { Reading } from '../../../../protocol/task-readings.ts';
+import type { TaskReading } from '../../../../protocol/task-readings.ts';
 import { jsonError } from './json-text.ts';
 import { parseTasks } from './task-file.ts';
 
-function read(text: string, readAs: Reading[] = [], name = 'tasks.md') {
+function read(text: string, readAs: TaskReading[] = [], name = 'tasks.md') {
   const parsed = parseTasks(text, name, undefined, [], { readAs });
   if (!parsed.ok) throw new Error(parsed.problems.map((p) => `${p.line}: ${p.what}; ${p.todo}`).join('\n'));
   return parsed;
@@ -173,7 +173,7 @@ it('plain lines stay the tasks when one of them has a list', () => {
   expect(notes('We sell hats.\nIt is slow.\nBe brief.\n\n- Fix the login')).toContain('--read-as lines');
 });
 
-it.each<[Reading[], string, string]>([
+it.each<[TaskReading[], string, string]>([
   [['bullets', 'lines'], 'a.md', 'names both bullets and lines'],
   [['headings'], 'a.md', 'has no headings'],
   [['lines'], 'a.yaml', 'applies only to Markdown'],

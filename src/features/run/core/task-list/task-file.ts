@@ -7,7 +7,7 @@
  *   - [x] done already: left out and counted; needing it is fulfilled
  */
 import type { work } from '../../../../contracts/index.ts';
-import { type Reading, READINGS } from '../../../../protocol/task-readings.ts';
+import { type TaskReading, READINGS } from '../../../../protocol/task-readings.ts';
 import { readJson, readJsonLines, readYaml } from './documents.ts';
 import {
   clip,
@@ -48,8 +48,8 @@ const FILE_MAX = 4 * 1024 * 1024;
 const EXPORT_MAX = 32 * 1024 * 1024;
 const DELIMITERS = [',', ';', '\t', '|'];
 const HEADER_LINES_MAX = 20;
-const FORMS: readonly Reading[] = ['checkboxes', 'headings', 'bullets', 'lines'];
-const ORDERS: readonly Reading[] = ['ordered', 'unordered'];
+const FORMS: readonly TaskReading[] = ['checkboxes', 'headings', 'bullets', 'lines'];
+const ORDERS: readonly TaskReading[] = ['ordered', 'unordered'];
 
 const EXTENSIONS: ReadonlyMap<string, Format> = new Map([
   ['md', 'markdown'],
@@ -203,7 +203,7 @@ function read(
   text: string,
   format: Format,
   readCsv: CsvReader | undefined,
-  readAs: readonly Reading[],
+  readAs: readonly TaskReading[],
   diagnostics: Diagnostics,
 ): Draft[] {
   if (format === 'yaml') return readYaml(text, diagnostics);
