@@ -25,7 +25,7 @@ export const nul = (text: string): readonly string[] => text.split('\0').filter(
 
 export async function baseOf(io: GitIo, options: GitOptions, entries: readonly Entry[]): Promise<Base> {
   const named = (name: string): readonly Entry[] =>
-    entries.filter(({ mode, path }) => isNamed(path, name) && mode.startsWith('100'));
+    entries.filter((entry) => isNamed(entry.path, name) && entry.mode.startsWith('100'));
   const ignores = named('.gitignore').toSorted((a, b) => a.path.split('/').length - b.path.split('/').length);
   const attributes = named('.gitattributes');
   const found = await textsOf(io, options, [...ignores, ...attributes]);

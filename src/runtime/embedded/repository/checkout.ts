@@ -111,7 +111,7 @@ export async function checkOutPooled(io: GitIo, repository: Repository, request:
 
 function conversionKey({ objectFormat }: Repository, { settings, attributes }: Conversions, index: Buffer): string {
   const entries = index.includes('.gitattributes') ? parseIndex(index, objectFormat)! : [];
-  const files = entries.flatMap(({ mode, path, sha }) => (isNamed(path, '.gitattributes') ? [mode, path, sha] : []));
+  const files = entries.filter(({ path }) => isNamed(path, '.gitattributes')).map(({ mode, path, sha }) => [mode, path, sha]);
   return JSON.stringify([settings, attributes, files]);
 }
 

@@ -23,15 +23,41 @@ export function parseIndex(bytes: Buffer, objectFormat: 'sha1' | 'sha256'): read
     const name = at + flagsAt + ((bytes.readUInt16BE(at + flagsAt) & EXTENDED) === 0 ? 2 : 4);
     const end = bytes.indexOf(0, name);
     if (end < 0) return null;
-    entries.push({
-      mode: bytes.readUInt32BE(at + 24).toString(8),
-      sha: bytes.toString('hex', at + STAT_BYTES, at + flagsAt),
-      path: bytes.toString('utf8', name, end),
-      stamp: `${bytes.readUInt32BE(at)} ${bytes.readUInt32BE(at + 4)} ${bytes.readUInt32BE(at + 20)}`,
-    });
+    entries.push(new IndexEntry(bytes, at, flagsAt, bytes.toString('utf8', name, end)));
     at += (end - at + 8) & ~7;
   }
   return entries;
+}
+
+/** Decodes its fields on use: most callers read the path of every entry, and the rest of only a few. */
+class IndexEntry implements Entry {
+  readonly path: string;
+  readonly #bytes: Buffer;
+  readonly #at: number;
+  readonly #flagsAt: number;
+
+  constructor(bytes: Buffer, at: number, flagsAt: number, path: string) {
+    this.#bytes = bytes;
+    this.#at = at;
+    this.#flagsAt = flagsAt;
+    this.path = path;
+  }
+
+  get mode(): string {
+    return this.#number(24).toString(8);
+  }
+
+  get sha(): string {
+    return this.#bytes.toString('hex', this.#at + STAT_BYTES, this.#at + this.#flagsAt);
+  }
+
+  get stamp(): string {
+    return `${this.#number(0)} ${this.#number(4)} ${this.#number(20)}`;
+  }
+
+  #number(offset: number): number {
+    return this.#bytes.readUInt32BE(this.#at + offset);
+  }
 }
 
 /** Null on a file system that keeps whole seconds: there an equal stamp does not show that a file is untouched. */
@@ -40,4 +66,5 @@ export function stampOf({ ctimeNs, ino }: { readonly ctimeNs: bigint; readonly i
   return nanoseconds === 0n ? null : `${ctimeNs / 1_000_000_000n} ${nanoseconds} ${BigInt.asUintN(32, ino)}`;
 }
 
-export const isNamed = (path: string, name: string): boolean => path === name || path.endsWith(`/${name}`);
+export const isNamed = (path: string, name: string): boolean =>
+  path.endsWith(name) && (path === name || path.endsWith(`/${name}`));

@@ -170,7 +170,8 @@ async function stageWorkspace(
   { workspace: tree, base: commit, baseTree, takes }: Collection,
 ): Promise<Collected> {
   const attempt = dirname(tree);
-  const entries = entriesIn(reading.index!, repository);
+  const baseIndex = readFileSync(reading.index!);
+  const entries = parseIndex(baseIndex, repository.objectFormat) ?? [];
   const [base, conversions] = await Promise.all([baseOf(io, reading, entries), conversionsOf(io, repository)]);
   const onDisk = { ...reading, cwd: tree, workTree: tree, config: [...reading.config!, ...conversions.settings] };
   const list = async (flags: readonly string[], rules: readonly string[]): Promise<readonly string[]> => {
@@ -196,7 +197,7 @@ async function stageWorkspace(
       tree,
       listing,
       base: entries,
-      staged: [earlierIndexOf(attempt), join(tree, '.git', 'index')].flatMap((index) => entriesIn(index, repository)),
+      staged: [earlierIndexOf(attempt), join(tree, '.git', 'index')].flatMap((index) => stagedIn(index, baseIndex, repository)),
       prepared: existsSync(prepared) ? nul(readFileSync(prepared, 'utf8')) : [],
       converts: base.hasAttributes || conversions.attributes !== '' || conversions.settings.length > 0,
     },
@@ -226,10 +227,10 @@ function isPlainFile(path: string): boolean {
   return file?.isFile() === true && file.size <= READ_BYTES_MAX && (file.mode & 0o400n) !== 0n;
 }
 
-/** None when the file is missing or is not an index: the agent's own may be anything. */
-function entriesIn(index: string, repository: Repository): readonly Entry[] {
-  if (!isPlainFile(index)) return [];
-  return parseIndex(readFileSync(index), repository.objectFormat) ?? [];
+/** None when the file is missing, is the index of the base, or is not an index: the agent's own may be anything. */
+function stagedIn(index: string, baseIndex: Buffer, repository: Repository): readonly Entry[] {
+  const bytes = isPlainFile(index) ? readFileSync(index) : baseIndex;
+  return bytes.equals(baseIndex) ? [] : (parseIndex(bytes, repository.objectFormat) ?? []);
 }
 
 /** The changed files and the patch; null for a patch that is too large even without its binary data. */

@@ -67,8 +67,10 @@ const inNamespace = (request: StartRequest): boolean => isSandboxed(request) && 
 
 function isExecutable(path: string): boolean {
   try {
+    // Most directories of a PATH lack the file, and an exception costs ten times as much.
+    if (statSync(path, { throwIfNoEntry: false })?.isFile() !== true) return false;
     accessSync(path, constants.X_OK);
-    return statSync(path).isFile();
+    return true;
   } catch {
     return false;
   }
