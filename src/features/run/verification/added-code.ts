@@ -11,6 +11,8 @@ const TOP_LEVEL_NAME =
   /^(?:export\s+(?:default\s+)?)?(?:abstract\s+)?(?:class|const|let|var|enum)\s+([\w$]+)|^(?:(?:module\.)?exports\.)?([\w$]+)\s*(?::[^=\n]+)?=(?!=)/gm;
 const ASSERTION =
   /assert|expect|should|verify|snapshot|raises|>>> |\b(?:t|c|is|require|test)\.\w+\(|\b(?:throw|raise|panic|exit|fail)\b/i;
+const EXISTENCE =
+  /\btypeof\b|\b(?:hasattr|callable|hasOwn\w*|respond_to)\b|Defined\(|['"]function['"]|\bFunction\b|Property\([^,]*\)|['"] in \w/;
 
 type Source = SourceChange & { readonly file: ChangedFile };
 
@@ -58,8 +60,15 @@ export class AddedCode {
     const missing = missingNames(output).filter((name) => added.has(name));
     if (missing.some((name) => !existing.has(name))) return true;
     const used = byNewTests ? [...wordsIn(this.#tests.map(addedLines))].filter((name) => added.has(name)) : [];
+    const lookedFor = wordsIn(
+      this.#tests.flatMap((source) =>
+        addedLines(source)
+          .split('\n')
+          .filter((line) => EXISTENCE.test(line)),
+      ),
+    );
     const declared = new Set(this.#code.flatMap(({ after }) => [...after.matchAll(TOP_LEVEL_NAME)].map((it) => it[1] ?? it[2])));
-    if (used.some((name) => declared.has(name) && !existing.has(name))) return true;
+    if (used.some((name) => (declared.has(name) || lookedFor.has(name)) && !existing.has(name))) return true;
     const suspects = [...missing, ...used];
     return suspects.length > 0 && (await this.#empty()).names.some((name) => suspects.includes(name));
   }

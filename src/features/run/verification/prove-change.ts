@@ -115,6 +115,11 @@ export class Proof {
         const found = await this.#failingTaskChecks(swapped.tree, all, running, hasNewTests);
         if (found.length === 0 && hasNewTests) found.push(...(await this.#failingTests(swapped.tree, shared)));
         if (found.length > 0) return found;
+        // Tests inside a new source file cannot be separated from it.
+        if (changesTests && !hasNewTests)
+          for (const { before, after } of compared)
+            if (before?.status === 'green' && before.tests !== null && after !== null)
+              this.#keepUnproven(after.check, this.#newPassing(after, null));
       }
     }
     if (looking.length === 0) return [];
@@ -172,24 +177,36 @@ export class Proof {
     hasNewTests: boolean,
     only: readonly string[] = [],
   ): Promise<readonly string[]> {
-    if (old.status === 'green' || old.exitCode === null || missesCoverageOnly(old)) return [];
+    if (old.exitCode === null || missesCoverageOnly(old) || (old.status === 'green' && old.tests === null)) return [];
     const wanted = (tests: readonly string[]): string[] => tests.filter((test) => only.length === 0 || only.includes(test));
     const failed = wanted(this.#failures(old, now));
-    const output = await this.#outputOf(old);
-    const isWhole = failed.includes(WHOLE);
-    const isUnloaded =
-      (isWhole && countsOf(old) === null && hasCompileError(output)) ||
-      // Without names, a failure may be that of a test which misses a new package.
-      (isWhole && (await this.#change()).files.some(({ path }) => isManifest(path) || isLockFile(path)) && hasNewTests);
-    if (failed.length > 0 && !isUnloaded && !(await (await this.#addedCode()).explains(output, hasNewTests))) return failed;
-
-    const before = this.#runs.accepted.compared.find(({ after }) => after === now)?.before;
-    const known = new Set([...passingToo(before ?? null, now), ...passingToo(old, now)]);
-    const fresh =
-      now.tests === null ? (now.status === 'green' ? [WHOLE] : []) : testsIn(now, 'pass').filter((test) => !known.has(test));
-    const unproven = [...failed, ...wanted(fresh)].filter((test) => !this.#runs.unstable.includes(named(now.check, [test])[0]!));
-    if (unproven.length > 0) this.#unproven.set(now.check, new Set([...(this.#unproven.get(now.check) ?? []), ...unproven]));
+    if (failed.length > 0 && (await this.#hasRun(old, failed.includes(WHOLE), hasNewTests))) return failed;
+    const isRepaired = old.status !== 'green' && now.status === 'green';
+    const absent = now.tests !== null ? this.#newPassing(now, old) : isRepaired ? [WHOLE] : [];
+    this.#keepUnproven(now.check, [...failed, ...wanted(absent)]);
     return [];
+  }
+
+  /** False when the failures of `old` may only show that code, a name or a package was missing. */
+  async #hasRun(old: Verdict, isWhole: boolean, hasNewTests: boolean): Promise<boolean> {
+    const output = await this.#outputOf(old);
+    const changesPackages = (await this.#change()).files.some(({ path }) => isManifest(path) || isLockFile(path));
+    if (changesPackages && isWhole && hasNewTests) return false;
+    if ((changesPackages || (isWhole && countsOf(old) === null)) && hasCompileError(output)) return false;
+    return !(await (await this.#addedCode()).explains(output, hasNewTests));
+  }
+
+  /** The tests that pass in `now`, and passed neither at the baseline nor in `old`. */
+  #newPassing(now: Described, old: Verdict | null): string[] {
+    const before = this.#runs.accepted.compared.find(({ after }) => after === now)?.before ?? null;
+    const known = new Set([...passingToo(before, now), ...passingToo(old, now)]);
+    return testsIn(now, 'pass').filter((test) => !known.has(test));
+  }
+
+  #keepUnproven(check: string, tests: readonly string[]): void {
+    const unstable = new Set(this.#runs.unstable);
+    const steady = tests.filter((test) => !unstable.has(named(check, [test])[0]!));
+    if (steady.length > 0) this.#unproven.set(check, new Set([...(this.#unproven.get(check) ?? []), ...steady]));
   }
 
   /** The tests that pass in `now` and that the runner reports as failed in `old`, other than files that did not load. */

@@ -114,7 +114,7 @@ describe('the baseline', () => {
 
   it('continues a stopped run after its finished checks, failed ones too', async () => {
     const repository = await repositoryOf({ a: 'x' });
-    const specs = [check('grep -q y a', { kind: 'findings' }), check('test -f a')];
+    const specs = [check('echo tests; exit 1'), check('test -f a')];
     const payload = repository.baseline(repository.tree(), specs, null, 0);
     const stop = new AbortController();
     const waiting = Promise.withResolvers<void>();

@@ -26,6 +26,9 @@ describe('a new JavaScript function', SLOW, () => {
     expect(await label(REAL, "lib.slugify('A b');")).toEqual(unverified);
     expect(await label(REAL, "assert.equal(typeof lib.slugify, 'function');")).toEqual(unverified);
     expect(await label(REAL, `t.mock.method(lib, 'slugify', () => 'a-b');\n${ASSERTS}`)).toEqual(unverified);
+    expect(
+      await label(`${LIB}Object.assign(exports, { slugify: String });\n`, 'assert.ok(Object.hasOwn(lib, "slugify"));'),
+    ).toEqual(unverified);
     expect(await label(`${LIB}exports.slugify = () => 'a-b';\n`, ASSERTS)).toEqual(unverified);
   });
 
@@ -102,6 +105,18 @@ describe('a new function is verified by a test of its result, and not by a call'
     expect(await labels(files, edits, ['assert_eq!(double(2), Ok(4));', 'double(2).unwrap();'], ['cargo test --lib'])).toEqual([
       'verified cargo test --lib: doubles',
       'new test cargo test --lib: doubles',
+    ]);
+  });
+
+  it.skipIf(!has('cargo'))('in a new Rust module that holds its tests, with cargo', async () => {
+    const old = '#[test]\nfn old() {}\n';
+    const edits = (body: string) => ({
+      'src/lib.rs': `pub mod more;\n${old}`,
+      'src/more.rs': `pub fn double(n: u8) -> u8 {\n    2 * n\n}\n\n#[test]\nfn doubles() {\n    ${body}\n}\n`,
+    });
+    const files = { 'Cargo.toml': '[package]\nname = "calc"\nversion = "0.1.0"\nedition = "2021"\n', 'src/lib.rs': old };
+    expect(await labels(files, edits, ['assert_eq!(double(2), 4);'], ['cargo test --lib'])).toEqual([
+      'verified cargo test --lib: more::doubles',
     ]);
   });
 

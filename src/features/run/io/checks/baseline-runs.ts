@@ -36,7 +36,7 @@ export class BaselineRuns {
     if (saved.notes !== undefined) return saved as RunChecks;
 
     const done = new Map(saved.verdicts.map((verdict) => [verdict.check, verdict]));
-    const needed = specs.filter(({ name, command }) => !done.has(name) || mayBuild(command));
+    const needed = specs.filter((spec) => !done.has(spec.name) || mayBeNeeded(spec, done.get(spec.name)!));
     let saving = Promise.resolve(true);
     const onVerdict = (brief: work.VerdictSummary, verdict: Verdict): void => {
       if (this.#io.signal.aborted || done.has(verdict.check)) return;
@@ -56,4 +56,9 @@ export class BaselineRuns {
   discard(): Promise<void> {
     return rm(this.#directory, { recursive: true, force: true });
   }
+}
+
+/** The new checkout lacks what a finished check built. If a later check misses what a test run left, its repeat alone corrects that. */
+function mayBeNeeded({ command }: work.CheckSpec, { counts }: Verdict): boolean {
+  return mayBuild(command) && counts === null && !/test|spec/i.test(command);
 }

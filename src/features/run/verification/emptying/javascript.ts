@@ -8,7 +8,7 @@ type Callable = ts.FunctionLikeDeclaration & { readonly body: ts.ConciseBody };
 /** True, but not to a type checker, which would stop narrowing types in code that it knows to be unreachable. */
 const ALWAYS = '0 < 1';
 
-/** A function inside a named one is part of its body, and is not listed. */
+/** Includes the functions inside other functions, such as the methods of an object that a factory returns. */
 export function javascriptFunctions(source: string, path: string): SourceFunction[] {
   const file = ts.createSourceFile(path, source, ts.ScriptTarget.Latest, true);
   const { text } = sourceViews(source, 'javascript');
@@ -16,10 +16,11 @@ export function javascriptFunctions(source: string, path: string): SourceFunctio
   const calledOnLoad = new Set<string>();
   const visit = (node: ts.Node, owner: string): void => {
     const name = isCallable(node) ? nameOf(node) : null;
-    if (name !== null) return void found.push({ node: node as Callable, name, key: `${owner}.${name}` });
+    if (name !== null) found.push({ node: node as Callable, name, key: `${owner}.${name}` });
+    const scope = name ?? (ts.isClassLike(node) ? node.name?.text : undefined);
     if (ts.isCallExpression(node) || ts.isNewExpression(node) || ts.isDecorator(node))
       if (!ts.findAncestor(node, isCallable)) calledOnLoad.add(node.expression.getText());
-    ts.forEachChild(node, (child) => visit(child, ts.isClassLike(node) ? (node.name?.text ?? owner) : owner));
+    ts.forEachChild(node, (child) => visit(child, scope === undefined ? owner : `${owner}.${scope}`));
   };
   visit(file, '');
   const nothing = /\.[cm]?tsx?$/.test(path) ? 'undefined as never' : 'undefined';

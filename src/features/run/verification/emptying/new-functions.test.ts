@@ -61,6 +61,13 @@ describe('emptying a new function', () => {
     expect(await emptied('A.java', `${old} void f(A a) { h(); }`, old)).toBe(`${old} void f(A a) { if (true) return; h(); }`);
   });
 
+  it('empties a new method of an object that an existing function returns', async () => {
+    const factory = (more: string) => `function make() { return { a() { g(); }, ${more} }; }`;
+    expect(await emptied('a.js', factory('b() { h(); }'), factory(''))).toBe(
+      factory('b() { if (0 < 1) return undefined; h(); }'),
+    );
+  });
+
   it('accepts any prefix of a source file', async () => {
     const source = 'func F(a (b) {\ndef f(a: [:\n  fn f<(a) -> { impl { int f(a) throws { "';
     for (const path of ['a.ts', 'a.py', 'a.go', 'a.rs', 'A.java'])
