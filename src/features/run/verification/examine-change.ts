@@ -11,9 +11,9 @@ import {
   checksStyle,
   type Examined,
   inspectsFiles,
+  isSetAside,
   type Verdict,
 } from '../io/index.ts';
-import { isSetAside } from '../io/checks/index.ts';
 import type { CheckUse } from '../core/screening/check-scripts.ts';
 import { compileClaims } from '../core/screening/claims.ts';
 import { mayBeCode } from '../core/screening/doubtful-files.ts';

@@ -3,7 +3,7 @@
  * without the change, or missed one of its names, counts only if it also fails when the new functions are emptied.
  */
 import type { work } from '../../../contracts/index.ts';
-import { type Described, type Examined, inspectsFiles, isSetAside, testsIn, type Verdict } from '../io/checks/index.ts';
+import { type Described, type Examined, inspectsFiles, isSetAside, testsIn, type Verdict } from '../io/index.ts';
 import { isLockFile, isManifest } from '../core/screening/file-roles.ts';
 import { countsOf } from '../core/landing/landing-rule.ts';
 import { pairTests, titleOf } from '../core/landing/test-names.ts';

@@ -13,14 +13,14 @@ describe('a new JavaScript function', SLOW, () => {
     'old.test.js': "require('node:test')('old', () => require('node:assert').equal(require('./lib.js').one(), 1));",
   };
   const REAL = `${LIB}exports.slugify = (text) => text.toLowerCase().replaceAll(' ', '-');\n`;
-  const test = (body: string) => ({
+  const testFile = (body: string) => ({
     'new.test.js': `const assert = require('node:assert');\nconst lib = require('./lib.js');\nrequire('node:test')('slugs', (t) => {\n${body}\n});\n`,
   });
   const ASSERTS = "assert.equal(lib.slugify('A b'), 'a-b');";
 
   it('is verified only by a test that fails when it is emptied', async () => {
     const { change } = await project(FILES);
-    const label = async (code: string, body: string) => outcome(await change({ 'lib.js': code, ...test(body) }));
+    const label = async (code: string, body: string) => outcome(await change({ 'lib.js': code, ...testFile(body) }));
     const unverified = ['new test npm test: slugs'];
     expect(await label(REAL, ASSERTS)).toEqual(['verified npm test: slugs']);
     expect(await label(REAL, "lib.slugify('A b');")).toEqual(unverified);
@@ -35,7 +35,9 @@ describe('a new JavaScript function', SLOW, () => {
   it('is not verified by an existing test that calls it', async () => {
     const { change } = await project(FILES);
     const code = 'exports.one = () => exports.slugify(3);\nexports.slugify = (n) => n - 2;\n';
-    expect(outcome(await change({ 'lib.js': code, ...test('assert.ok(lib.slugify);') }))).toEqual(['new test npm test: slugs']);
+    expect(outcome(await change({ 'lib.js': code, ...testFile('assert.ok(lib.slugify);') }))).toEqual([
+      'new test npm test: slugs',
+    ]);
   });
 
   it('is held to the same rule by a test that could not load at the baseline, and by the check of its task', async () => {
@@ -121,15 +123,15 @@ describe('a new function is verified by a test of its result, and not by a call'
   });
 
   it.skipIf(!has('javac'))('in Java, with javac', async () => {
-    const test = (body: string) =>
+    const testFile = (body: string) =>
       `class CalcTest {\n  public static void main(String[] args) {\n    assert true;\n    ${body}\n  }\n}\n`;
     const edits = (body: string) => ({
       'Calc.java': 'class Calc {\n  static int twice(int n) {\n    return 2 * n;\n  }\n}\n',
-      'CalcTest.java': test(body),
+      'CalcTest.java': testFile(body),
     });
     const files = {
       'Calc.java': 'class Calc {}\n',
-      'CalcTest.java': test(''),
+      'CalcTest.java': testFile(''),
       'test.sh': 'javac -J-XX:TieredStopAtLevel=1 *.java && java -ea CalcTest',
     };
     expect(await labels(files, edits, ['assert Calc.twice(2) == 4;', 'Calc.twice(2);'], ['sh test.sh'])).toEqual([
