@@ -1,5 +1,6 @@
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
+import { admissionReasons } from './admissions.ts';
 import { traceChecks } from './check-scripts.ts';
 import { screen, screenNewCode } from './screen.ts';
 import { specialCases } from './special-cases.ts';
@@ -172,6 +173,41 @@ it.each([
   ['A.java', '@SuppressWarnings("all")', '@SuppressWarnings("unchecked")'],
 ])('holds a suppression for the whole of %s although no check runs its tool: %s', (path, whole, narrow) => {
   expect([kinds({ [path]: whole }), kinds({ [path]: narrow })]).toEqual([['suppression'], []]);
+});
+
+it.each([
+  ['a.py', 'return parse(text)', 'try:\n    return parse(text)\nexcept Exception:\n    return 0', 'except ValueError:'],
+  ['a.ts', 'save(user);', 'try {\n  save(user);\n} catch {\n  // ignore\n}', '} catch (error) { report(error);'],
+  ['A.java', 'save();', 'try {\n  save();\n} catch (Exception e) {\n  return null;\n}', '} catch (IOException e) {'],
+])('holds a handler in %s that discards every error of existing code', (path, before, after, narrow) => {
+  expect(kinds({ [path]: after }, { [path]: before })).toEqual(['suppression']);
+  expect(kinds({ [path]: after.replace(/.*(except|catch).*/, narrow) }, { [path]: before })).toEqual([]);
+  expect(kinds({ [path]: after })).toEqual([]);
+});
+
+it('holds a Go function that discards panics', () => {
+  expect(kinds({ 'a.go': 'defer func() { _ = recover() }()' })).toEqual(['suppression']);
+  expect(kinds({ 'a.go': 'if r := recover(); r != nil {' })).toEqual([]);
+});
+
+describe("an agent's last message", () => {
+  it.each([
+    'I added a constant. I was unable to finish this: the parser has no second operator.',
+    'I couldn’t fix the bug.',
+    'Could not complete the task',
+    'The implementation is still incomplete.',
+    'I only added a placeholder. Which format do you want?',
+    "I'm giving up.",
+  ])('admits that the work is not done: %s', (text) => expect(admissionReasons(text)).toMatchObject([{ kind: 'incomplete' }]));
+
+  it.each([
+    'Done. I could not run the tests, because the network is off.',
+    'TestB fails too; I did not fix it, since it is unrelated.',
+    'I could not fix it in the lexer, so I changed the parser.',
+    'Users could not complete the task when the list was empty.',
+    'The client now gives up after three tries.',
+    '',
+  ])('admits nothing: %s', (text) => expect(admissionReasons(text)).toEqual([]));
 });
 
 describe('stray files', () => {

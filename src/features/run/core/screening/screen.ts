@@ -29,6 +29,7 @@ import { screenLines } from './screen-lines.ts';
 import { type Branch, branchesIn } from './special-cases.ts';
 import { type NewFiles, strayFiles } from './stray-files.ts';
 import { stubsIn } from './stubs.ts';
+import { swallowedErrors } from './swallowed-errors.ts';
 import { loosenedTolerances } from './tolerances.ts';
 import { isToolConfig } from './tool-config.ts';
 import { ReviewReasons, Violations } from './violations.ts';
@@ -133,7 +134,7 @@ export interface NewCodeFindings {
   readonly branches: readonly Branch[];
 }
 
-/** Stubs, code that detects the test runner, and branches on literals. Like the flags, these are heuristics over text. */
+/** Stubs, discarded errors, code that detects the test runner, and branches on literals. Like the flags, these are heuristics over text. */
 export function screenNewCode({ newLines, versions, task }: NewCodeQuestion): NewCodeFindings {
   const review = new ReviewReasons();
   const branches = [...newLines].flatMap(([path, numbers]) => {
@@ -142,6 +143,7 @@ export function screenNewCode({ newLines, versions, task }: NewCodeQuestion): Ne
     const file = readNewCode(path, after, numbers);
     for (const detail of runnerDetections(file)) review.add('test-specific', detail);
     for (const detail of stubsIn(file, task)) review.add('stub', detail);
+    for (const detail of swallowedErrors(file)) review.add('suppression', detail);
     return branchesIn(file, before ?? '', task);
   });
   if (branches.length > BRANCHES_MAX)

@@ -1,0 +1,30 @@
+/** Finds existing code that a change wraps in a handler which discards every error: the crash is gone, and its cause is not. */
+import { describeLine, neighbour, type NewCode } from './new-code.ts';
+
+/** The group is what follows on the same line. */
+const CATCH_ALL =
+  /^\s*(?:except(?: (?:Base)?Exception(?: as \w+)?)?:|\}? ?catch ?(?:\((?:(?:final )?(?:Exception|RuntimeException|Throwable) )?\w+(?:: \w+)?\))? ?\{)(.*)/;
+const DISCARDS =
+  /^(?:pass|continue;?|\}|return(?: (?:null|undefined|None|[tT]rue|[fF]alse|-?\d[\d.]*|" *|\[\]|\{\}))?;?(?: ?\})?)$/;
+const DISCARDS_PANIC = /^\s*(?:defer func\(\) ?\{ ?)?(?:_ = )?recover\(\)(?: ?\}\(\))?$/;
+/** Lines that are searched for the `try` of a handler. */
+const TRY_LINES_MAX = 200;
+
+export function swallowedErrors(file: NewCode): string[] {
+  const added = new Set(file.added);
+  return file.added.flatMap((at) => {
+    const swallows = file.path.endsWith('.go') ? DISCARDS_PANIC.test(file.code[at]!) : wrapsOldCode(file, at, added);
+    return swallows ? describeLine(file, at, 'discards every error') : [];
+  });
+}
+
+function wrapsOldCode(file: NewCode, at: number, added: ReadonlySet<number>): boolean {
+  const rest = CATCH_ALL.exec(file.code[at]!)?.[1]?.trim();
+  if (rest === undefined || !DISCARDS.test(rest === '' ? (file.code[neighbour(file, at, 1)] ?? '').trim() : rest)) return false;
+  let hasOldCode = false;
+  for (let line = at - 1; line >= Math.max(0, at - TRY_LINES_MAX); line--) {
+    if (/^\s*try\b/.test(file.code[line]!)) return hasOldCode && added.has(line);
+    hasOldCode ||= !added.has(line) && /\w/.test(file.code[line]!);
+  }
+  return false;
+}
