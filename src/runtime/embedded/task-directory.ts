@@ -23,7 +23,9 @@ export function enterDirectory(payload: work.AgentPayload): string {
     path = join(path, name);
     const entry = lstatSync(path, { throwIfNoEntry: false });
     if (name === '..' || entry?.isDirectory() === false)
-      throw new ActivityError(`the directory of task ${payload.task.id}, ${directory}, is a file or a link`, { retryable: false });
+      throw new ActivityError(`the directory of task ${payload.task.id}, ${directory}, is a file or a link`, {
+        retryable: false,
+      });
     if (entry === undefined) mkdirSync(path);
   }
   return path;
@@ -40,7 +42,9 @@ export function claimsFromStart(payload: work.AgentPayload): string[] {
 export function directoryText({ directory, startedIn }: Placed & work.TaskSpec): string[] {
   const lists = 'File patterns and commands that are listed after this paragraph are relative to the top of the repository.';
   if (directory !== undefined)
-    return [`The working directory of this task is ${directory}/ in the repository, and paths in the task are relative to it. ${lists}`];
+    return [
+      `The working directory of this task is ${directory}/ in the repository, and paths in the task are relative to it. ${lists}`,
+    ];
   if (startedIn === undefined) return [];
   return [
     `You start at the top of the repository, but the user gave this task from its directory ${startedIn}/. ` +
