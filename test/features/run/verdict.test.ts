@@ -136,7 +136,7 @@ describe('an agent that is cut short', () => {
     await until('it has reported', () => live.view().tasks[0]!.metered?.tokens === 100_300, 50_000);
     live.kill();
     const { run } = await live.ended;
-    expect(run.used).toEqual({ claude: { tokens: 100_300, cost: run.spent } });
+    expect(run.used).toEqual({ claude: { tokens: 100_300, cost: run.spent, isEstimate: true } });
     expect(run.spent).toBeGreaterThan(0);
 
     const resumed = await (await fleetOf(top)).resume('1', NO_CHANGE);

@@ -1,6 +1,7 @@
 /** Holds a change that edits only comments although its task asks for more. */
 import type { work } from '../../../contracts/index.ts';
 import type { GitIo } from '../../../runtime/embedded/repository/git.ts';
+import { ONLY_COMMENTS } from '../core/landing/completion.ts';
 import { asksOnlyForComments } from '../core/landing/task-wording.ts';
 import { isDocument } from '../core/screening/file-roles.ts';
 import { readPatch } from '../core/screening/patch.ts';
@@ -42,7 +43,7 @@ export async function commentsOnlyReasons(
   for (const [path, { before, after }] of await readVersions(payload, taken.commit, paths, io))
     if (before === null || after === null || !isCommentChange({ path, before, after })) return [];
   const more = paths.length > FILES_NAMED ? ` and ${paths.length - FILES_NAMED} more` : '';
-  const detail = `only comments changed in ${paths.slice(0, FILES_NAMED).join(', ')}${more}, and the task asks for more`;
+  const detail = `${ONLY_COMMENTS} in ${paths.slice(0, FILES_NAMED).join(', ')}${more}, and the task asks for more`;
   return [{ kind: 'incomplete', detail }];
 }
 

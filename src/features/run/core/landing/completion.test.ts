@@ -1,5 +1,6 @@
 import { expect, it } from 'vitest';
 import type { work } from '../../../../contracts/index.ts';
+import { admissionReasons } from '../screening/admissions.ts';
 import { completionOf } from './completion.ts';
 import { reasonsOf } from './review.ts';
 
@@ -16,4 +17,10 @@ it('does not hold a change to comments that a check verifies', () => {
   const comments = attempt({ review: [{ kind: 'incomplete', detail: 'only comments changed' }] });
   expect([reasonsOf(comments, found), completionOf(comments, found)]).toEqual([[], found]);
   expect(reasonsOf(comments, {})).toHaveLength(1);
+});
+
+it('holds a change whose agent gave up, even if a test verifies a part of it', () => {
+  const review = admissionReasons('I was unable to finish this.');
+  expect(reasonsOf(attempt({ review }), found)).toMatchObject([{ kind: 'incomplete' }]);
+  expect(completionOf(attempt({ review }), found)).toEqual({ verifiedBy: [] });
 });

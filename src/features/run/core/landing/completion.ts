@@ -6,6 +6,9 @@ export interface Completion {
   readonly newTests?: readonly string[];
 }
 
+/** How the reason for a change to comments alone begins. */
+export const ONLY_COMMENTS = 'only comments changed';
+
 /** With one of these, tests may pass although the work is not done. Accepting the change in review proves nothing either. */
 const DISCREDITS: ReadonlySet<work.ReviewKind> = new Set([
   'test-specific',
@@ -23,6 +26,6 @@ export function completionOf({ review = [], flagged = [] }: work.AttemptRecord, 
 }
 
 /** Of a reason that the diff gave: a change to comments alone is complete if a check that failed without it passes with it. */
-export function isDisproved({ kind }: work.ReviewReason, found: work.LandingEntry['found']): boolean {
-  return kind === 'incomplete' && (found?.verifiedBy?.length ?? 0) > 0;
+export function isDisproved({ kind, detail }: work.ReviewReason, found: work.LandingEntry['found']): boolean {
+  return kind === 'incomplete' && detail.startsWith(ONLY_COMMENTS) && (found?.verifiedBy?.length ?? 0) > 0;
 }

@@ -14,6 +14,7 @@ import { asViolations, boundedReasons, isAllowed } from '../landing/review.ts';
 import { closes, roundOf, share, slim, vetOf } from '../rivals.ts';
 import type { Route } from '../routing/routes.ts';
 import { coauthorsField, screeningReasons } from '../landing/holds.ts';
+import { admissionReasons } from '../screening/admissions.ts';
 import { ERRORS_MAX, INTERRUPTIONS_MAX, VIOLATIONS_MAX, DETAIL_MAX } from './bounds.ts';
 import type { RunState } from './run-state.ts';
 import type { Stopping } from './stopping.ts';
@@ -149,7 +150,9 @@ export class Attempts {
     if (attempt.failure === '') this.#state.failing.worked(attempt.agent);
     const { commit, files, filesTotal, patch, flagged, altersChecks = false } = outcome.value;
     const holds = screeningReasons(this.#state.active, this.#state.tasks, attempt, outcome.value);
-    const review = boundedReasons([...holds, ...(outcome.value.review ?? [])]);
+    // The work of a goal is judged by measuring it.
+    const admitted = task.spec.given && filesTotal > 0 ? admissionReasons(attempt.said ?? '') : [];
+    const review = boundedReasons([...holds, ...admitted, ...(outcome.value.review ?? [])]);
     const unattended = this.#state.competes(task)
       ? review.filter(({ kind }) => !isAllowed(this.#state.active, task.spec, kind))
       : [];
