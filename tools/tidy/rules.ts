@@ -118,9 +118,9 @@ const doors: Rule = {
 const STARTS: Readonly<Record<string, number>> = {
   'src/surfaces/cli/process.ts': 18, // every call of skein
   'src/features/repo/open.ts': 146, // whatever asks about runs: status, verify, halt
-  'src/runtime/embedded/warden/main.ts': 50,
+  'src/runtime/embedded/warden/main.ts': 52,
   'src/runtime/embedded/store/commit-thread.ts': 52,
-  'src/features/run/pure-functions.ts': 20,
+  'src/features/run/pure-functions.ts': 30,
 };
 
 const starts: Rule = {

@@ -278,3 +278,10 @@ export { keptRows, Ranges, timeOf, addOpenKeys, OPEN_TABLES, parsePruneRecord } 
 export { isNeededToVerify, isOpen, recordOf } from './store/prune-plan.ts';
 export { PendingInputs } from './store/journal.ts';
 export { askModelOnce } from './agents/model/single-turn.ts';
+export { openCheckoutPool, releaseCheckout, usingCheckout } from './repository/checkout-pool.ts';
+export { removeInBackground } from './repository/remove-tree.ts';
+export type { Rebase } from './repository/onto.ts';
+export { failure } from './repository/git.ts';
+export { versionFiles } from './environment/ignored.ts';
+export { table, type Table } from './environment/install/files.ts';
+export { editableHook } from './environment/languages-editable.ts';
