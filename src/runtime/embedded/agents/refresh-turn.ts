@@ -53,7 +53,8 @@ export function afterRefresh(signal: AbortSignal, turn: RefreshTurn | null): Abo
 function holdTurn(lock: string, due: () => string[]): RefreshTurn {
   const tokens = due();
   const began = performance.now();
-  const over = Promise.withResolvers<void>();
+  let resolve!: () => void;
+  const over = new Promise<void>((done) => (resolve = done));
   let isOver = false;
   const end = (isUnused: boolean): void => {
     if (isOver) return;
@@ -61,7 +62,7 @@ function holdTurn(lock: string, due: () => string[]): RefreshTurn {
     clearInterval(timer);
     if (isUnused) for (const token of due()) unused.add(token);
     rmSync(lock, { recursive: true, force: true });
-    over.resolve();
+    resolve();
   };
   const timer = setInterval(() => {
     const left = due();
@@ -73,7 +74,7 @@ function holdTurn(lock: string, due: () => string[]): RefreshTurn {
       // The cache was cleared.
     }
   }, POLL_MS);
-  return { over: over.promise, end };
+  return { over, end };
 }
 
 function dueIn(file: string): string[] {
