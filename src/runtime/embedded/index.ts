@@ -280,7 +280,6 @@ export { PendingInputs } from './store/journal.ts';
 export { askModelOnce } from './agents/model/single-turn.ts';
 export { openCheckoutPool, releaseCheckout, usingCheckout } from './repository/checkout-pool.ts';
 export { removeInBackground } from './repository/remove-tree.ts';
-export type { Rebase } from './repository/onto.ts';
 export { failure } from './repository/git.ts';
 export { versionFiles } from './environment/ignored.ts';
 export { table, type Table } from './environment/install/files.ts';

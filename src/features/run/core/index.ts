@@ -51,3 +51,4 @@ export { readPatch } from './screening/patch.ts';
 export { sourceViews, type Syntax } from './screening/source-views.ts';
 export { withRustTests, withoutLiterals } from './screening/rust-tests.ts';
 export { pairTests, titleOf } from './landing/test-names.ts';
+export { ONLY_COMMENTS } from './landing/completion.ts';

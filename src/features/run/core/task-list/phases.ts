@@ -55,7 +55,7 @@ export function phasesByLine(blocks: readonly Block[], lines: readonly string[])
 /** Phases run in the order of their numbers, wherever they stand in the file. Returns whether they set any order. */
 export function orderPhases(drafts: readonly Draft[], phases: ReadonlyMap<number, Phase>, diagnostics: Diagnostics): boolean {
   const runs = runnable(drafts);
-  const groups = [...Map.groupBy(runs, ({ line }) => phases.get(line)?.join('.') ?? '')];
+  const groups = [...groupBy(runs, ({ line }) => phases.get(line)?.join('.') ?? '')];
   const ordered = groups.flatMap(([name, own]) => (name === '' ? [] : { phase: phases.get(own[0]!.line)!, own }));
   if (ordered.length < 2) return false;
   let previous: readonly Draft[] = [];
@@ -77,10 +77,20 @@ export function orderPhases(drafts: readonly Draft[], phases: ReadonlyMap<number
   return true;
 }
 
+function groupBy<Key>(drafts: readonly Draft[], keyOf: (draft: Draft) => Key): Map<Key, Draft[]> {
+  const groups = new Map<Key, Draft[]>();
+  for (const draft of drafts) {
+    const key = keyOf(draft);
+    if (!groups.has(key)) groups.set(key, []);
+    groups.get(key)!.push(draft);
+  }
+  return groups;
+}
+
 /** Each task waits for the one above it. */
 export function orderInSequence(drafts: readonly Draft[]): void {
   const runs = runnable(drafts);
-  const subtasks = Map.groupBy(runs, ({ parent }) => parent);
+  const subtasks = groupBy(runs, ({ parent }) => parent);
   const placed = new Set<Draft>();
   let previous: Draft[] = [];
   const place = (draft: Draft): void => {

@@ -185,7 +185,10 @@ export class Checks {
     inspect?: (directory: string) => Promise<void>,
   ): Promise<T> {
     const { places, passEnv = [] } = this.options;
-    const name = createHash('sha256').update(`${of.run}\0${io.idempotencyKey}\0${label}`).digest('hex').slice(0, 12);
+    const name = createHash('sha256')
+      .update([of.repository, of.run, io.idempotencyKey, label].join('\0'))
+      .digest('hex')
+      .slice(0, 12);
     const home = join(places.workspaces(of.run), 'checks', name);
     // Short: sockets are made in TMPDIR and their paths end at 107 bytes.
     const temp = join(realpathSync.native(tmpdir()), `skein-${name}`);
