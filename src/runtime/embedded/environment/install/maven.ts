@@ -9,8 +9,9 @@ import { type Installer, type Installing, problem } from './request.ts';
 import { downloadProblem, homeOf, runTool, type Tool, type ToolResult } from './run-tool.ts';
 import { findInstallation, installOnce, keyOf } from './store.ts';
 
-const NOT_CACHED = /^\[ERROR\].* in offline mode.*/m;
-const NOT_RESOLVED = /^\[ERROR\].*(?:could not be resolved|Could not (?:resolve|find|transfer)|Non-resolvable).*/m;
+// Not anchored: Maven starts its output with an escape sequence, even in batch mode.
+const NOT_CACHED = /\[ERROR\].* in offline mode.*/;
+const NOT_RESOLVED = /\[ERROR\].*(?:could not be resolved|Could not (?:resolve|find|transfer)|Non-resolvable).*/;
 
 /** Keys of the POMs for which the user's own repository has everything. Finding that out costs a compilation. */
 const satisfied = new Set<string>();
