@@ -83,7 +83,8 @@ function misplacedClaims(tasks: readonly work.TaskSpec[], startedIn: string, fil
   const notes: string[] = [];
   for (const claim of new Set(tasks.flatMap(({ claims }) => claims).slice(0, 100))) {
     const glob = compileGlob(claim);
-    if (glob.ok && nearby.some(glob.matches) && !files.some(glob.matches))
+    const matches = (path: string): boolean => glob.ok && glob.matches(path);
+    if (nearby.some(matches) && !files.some(matches))
       notes.push(`the claim ${claim} matches no file from the top of the repository; did you mean ${startedIn}/${claim}?`);
   }
   return notes.slice(0, SHOWN_MAX);

@@ -284,3 +284,4 @@ export { failure } from './repository/git.ts';
 export { versionFiles } from './environment/ignored.ts';
 export { table, type Table } from './environment/install/files.ts';
 export { editableHook } from './environment/languages-editable.ts';
+export type { LandRefusal } from './repository/onto.ts';

@@ -17,7 +17,7 @@ export interface Probe {
   /** An existing directory in which the probe makes its own. */
   readonly parent: string;
   /** The words that start a program in `cwd` under `sandbox`. */
-  launcher(sandbox: Sandbox, cwd: string): Promise<readonly string[]>;
+  readonly launcher: (sandbox: Sandbox, cwd: string) => Promise<readonly string[]>;
 }
 
 const PROBE_MS_MAX = 20_000; // it takes 30 ms, but a busy machine must not lose its sandbox

@@ -37,7 +37,7 @@ export class BaselineRuns {
 
     const done = new Map(saved.verdicts.map((verdict) => [verdict.check, verdict]));
     const needed = specs.filter((spec) => !done.has(spec.name) || mayBeNeeded(spec, done.get(spec.name)!));
-    let saving = Promise.resolve(true);
+    let saving: Promise<unknown> = Promise.resolve();
     const onVerdict = (brief: work.VerdictSummary, verdict: Verdict): void => {
       if (this.#io.signal.aborted || done.has(verdict.check)) return;
       announce?.(brief);
@@ -46,7 +46,12 @@ export class BaselineRuns {
       const verdicts = [...done.values()].filter(({ exitCode, status }) => exitCode !== null || status === 'timed-out');
       saving = store.put(key, JSON.stringify({ verdicts }));
     };
-    const ran = await this.#checks.fresh(this.#payload, needed, label, this.#io, onVerdict).finally(() => saving);
+    let ran: RunChecks;
+    try {
+      ran = await this.#checks.fresh(this.#payload, needed, label, this.#io, onVerdict);
+    } finally {
+      await saving;
+    }
     const result = { ...ran, verdicts: specs.map(({ name }) => done.get(name)!) };
     await store.put(key, JSON.stringify(result));
     return result;
