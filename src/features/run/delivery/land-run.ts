@@ -10,13 +10,15 @@ import { fileBlobs } from '../../../runtime/embedded/blobs.ts';
 import { ownIdentity } from '../../../runtime/embedded/process-identity.ts';
 import { applyCommitRules } from '../../../runtime/embedded/repository/commit-rules.ts';
 import { readCommit } from '../../../runtime/embedded/repository/commits.ts';
-import { applyLand, type LandRefusal, planLand, type Rebase } from '../../../runtime/embedded/repository/onto.ts';
+import { applyLand, planLand, type Rebase } from '../../../runtime/embedded/repository/onto.ts';
 import { completionText } from '../../../protocol/completion.ts';
 import { verdictText } from '../core/landing/commit-message.ts';
 import type { Halts } from '../../../platform/halt/halts.ts';
 import { refuse } from '../../../platform/problem.ts';
 import type { LandOptions, LandReport, RunView } from '../types.ts';
 import type { Outcome } from '../../../platform/types.ts';
+
+type Refusal = Extract<Awaited<ReturnType<typeof planLand>>, { ok: false }>;
 
 const HOW = { fastForward: 'fast-forward', rebase: 'rebase', nothing: 'already there' } as const;
 
@@ -107,7 +109,7 @@ export async function landRun(
 }
 
 /** After a conflict, the tasks that neither have one nor need a task that has one can still land. */
-function nextStep(view: RunView, { todo, tasks }: LandRefusal): string {
+function nextStep(view: RunView, { todo, tasks }: Refusal): string {
   if (tasks === undefined) return todo;
   const blocked = new Set(tasks.conflicting);
   // A set's iterator also visits what is added meanwhile.
