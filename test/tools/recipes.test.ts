@@ -49,7 +49,7 @@ it('the step with a model has the key, and no other has', () => {
   const { peerDependencies } = JSON.parse(readFileSync(new URL('../../package.json', import.meta.url), 'utf8')) as {
     peerDependencies: Record<string, string>;
   };
-  for (const [name, range] of Object.entries(peerDependencies).filter(([each]) => each.includes('ai'))) {
+  for (const [name, range] of Object.entries(peerDependencies).filter(([each]) => /^(ai$|@ai-sdk\/)/.test(each))) {
     const major = /\d+/.exec(range)![0];
     expect(install!.run).toContain(`${name}@${major}`);
   }

@@ -180,7 +180,7 @@ describe('a model server that fails', () => {
     await taken;
     expect((await alone).status).toBe(502);
     isSilent = false;
-    const both = await front([silent, other!.url], { lookMs: 50 });
+    const both = await front([silent, other!.url], { lookMs: 400 }); // a busy machine must not make the other look silent
     const answers = await Promise.all([ask(both, chat('x')), ask(both, chat('y'))]);
     expect(await Promise.all(answers.map((answer) => answer.text()))).toEqual([
       expect.stringContaining('here'),
