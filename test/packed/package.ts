@@ -25,7 +25,8 @@ export interface Installed {
 }
 
 export async function npm(cwd: string, args: readonly string[]): Promise<string> {
-  const kept = Object.fromEntries(Object.entries(process.env).filter(([name]) => !/^(?:npm_|NODE_|VITEST|CI$)/.test(name)));
+  const ofThisProcess = /^(?:npm_|NODE_(?!EXTRA_CA_CERTS$)|VITEST|CI$)/; // a registry behind a proxy needs its certificate
+  const kept = Object.fromEntries(Object.entries(process.env).filter(([name]) => !ofThisProcess.test(name)));
   const { stdout } = await run('npm', args, {
     cwd,
     timeout: NPM_MS_MAX,
