@@ -265,13 +265,14 @@ describe.skipIf(!readdirSync('/').includes('proc'))('a halt of a real run (Linux
   });
 
   it('drains a frozen run, and starts nothing before the thaw', { timeout: 300_000 }, async () => {
-    const top = repository('freeze', { ...FILES, 'slow.sh': 'until test -e "$PACE"; do sleep 0.1; done; touch $SKEIN_TASK\n' });
+    const top = repository('freeze', { ...FILES, 'slow.sh': 'until test -s "$PACE"; do sleep 0.1; done; touch $SKEIN_TASK\n' });
     const gate = join(dirname(top), 'gate');
+    writeFileSync(gate, ''); // an agent's HOME layer does not show files that are created later
     const first = sitting(top, RUN, gate);
     await twoWork(first);
     const frozen = haltSaid(await skein(top, ['freeze', 'run/1']).ended);
     expect(frozen.answers).toMatchObject([{ acknowledged: true, left: [] }]);
-    writeFileSync(gate, '');
+    writeFileSync(gate, 'open');
     const ended = await first.ended;
     expect([ended.document.phase, ended.document.landed]).toEqual(['stopped', 2]);
     expect((await sitting(top, ['resume', '1'], gate).ended).code).toBe(3);

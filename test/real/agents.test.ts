@@ -46,9 +46,9 @@ const USERS = [
   { user: 'an ordinary user', uid: NOBODY },
 ];
 
-/** The programs are slow to start and behave alike for both users, so only the soak runs all of them as root too. */
+/** The programs are slow to start and behave alike for both users, so only the soak runs each of them as both. */
 const RUNS = PROGRAMS.flatMap((program) => USERS.map((user) => ({ ...program, ...user }))).filter(
-  ({ name, uid }) => SOAK || name === 'claude' || uid !== 0,
+  ({ name, uid }) => SOAK || (name === 'claude' ? uid === 0 : uid !== 0),
 );
 
 describe.skipIf(!hasRealAgents).concurrent('real agent programs (needs root and the agent programs)', () => {

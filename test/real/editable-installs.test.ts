@@ -2,6 +2,7 @@ import { execFileSync, spawnSync } from 'node:child_process';
 import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
+import { scaled } from '../seeds.ts';
 import { runCheck } from '../../src/features/run/io/checks/run.ts';
 import { direct } from '../../src/runtime/embedded/index.ts';
 import { check, Repository } from '../features/run/checks/repository.ts';
@@ -10,12 +11,13 @@ import { check, Repository } from '../features/run/checks/repository.ts';
 const hasPip = process.env.CI !== undefined && spawnSync('python3', ['-m', 'pip', '-V']).status === 0;
 
 describe.skipIf(!hasPip)('an editable install (needs pip and its registry)', () => {
-  it.each([
+  const layouts = [
     ['a path entry', 'src/pkg', '[tool.setuptools.packages.find]\nwhere = ["src"]', []],
-    ['a finder', 'pkg', '[tool.setuptools]\npackages = ["pkg"]', []],
     ['a directory of another name', 'lib', '[tool.setuptools]\npackages = ["pkg"]\npackage-dir = { pkg = "lib" }', []],
+    ['a finder', 'pkg', '[tool.setuptools]\npackages = ["pkg"]', []],
     ['a namespace package', 'src/pkg', '[tool.setuptools.packages.find]\nwhere = ["src"]', ['__init__.py']],
-  ])(
+  ];
+  it.each(layouts.slice(0, scaled(2, 4)))(
     'leads checks to the change through %s',
     async (_, directory, settings, without) => {
       const modules = ['__init__.py', 'a.py', 'gone.py'].filter((name) => !without.includes(name));

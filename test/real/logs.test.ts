@@ -45,12 +45,13 @@ function repository() {
 describe('the transcript of a script', { timeout: 300_000 }, () => {
   it('is followed until the run ends, masked, backed up, and rebuilt when its file is missing', async () => {
     const { top, cwd, start, skein, run } = repository();
-    const running = run(`echo "waiting $MY_TOKEN" >&2; until [ -e ${top}/go ]; do sleep 0.2; done; echo done | tee a.txt`);
+    writeFileSync(join(top, 'go'), ''); // an agent's HOME layer does not show files that are created later
+    const running = run(`echo "waiting $MY_TOKEN" >&2; until [ -s ${top}/go ]; do sleep 0.2; done; echo done | tee a.txt`);
     await vi.waitFor(() => expect(running.err).toMatch(/"type":"agent".*"kind":"stderr".*"text":"waiting /), WAIT);
     expect((await skein('status')).agents).toMatchObject([{ task: 'a', said: expect.stringMatching(/^waiting /) }]);
     const following = start('logs', '--follow');
     await vi.waitFor(() => expect(following.out).toContain('waiting'), WAIT);
-    writeFileSync(join(top, 'go'), '');
+    writeFileSync(join(top, 'go'), 'now');
     expect(await Promise.all([following.closed, running.closed])).toEqual([
       [0, null],
       [0, null],

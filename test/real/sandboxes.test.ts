@@ -2,6 +2,7 @@ import { execFileSync } from 'node:child_process';
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, it } from 'vitest';
+import { scaled } from '../seeds.ts';
 import { presetOf } from '../../src/runtime/embedded/agents/presets/preset-table.ts';
 import { hasBwrap } from '../runtime/warden/confined-machine.ts';
 import { hasRealAgents, isolatedMachine, NOBODY } from './isolated-machine.ts';
@@ -32,19 +33,22 @@ describe.skipIf(!hasRealAgents || !hasBwrap)('real agent programs (needs root an
     expect((await machine.run(['git', 'show', 'skein/1:a.txt'])).stdout).toBe('new\n');
   });
 
-  it.for(['claude', 'codex'])('through sandbox-runtime %s runs commands, which stay confined', async (name, { expect }) => {
-    await using machine = await isolatedMachine({ uid: NOBODY, files: FILES, homeFiles: CODEX_FILES });
-    machine.env.SKEIN_SANDBOX_BACKEND = 'sandbox-runtime';
-    const installed = join(machine.repository, 'node_modules/p/data');
-    mkdirSync(join(installed, '..'), { recursive: true });
-    writeFileSync(installed, 'old\n');
-    execFileSync('chown', ['-R', `${NOBODY}`, machine.repository]);
-    const attempt = `echo new >node_modules/p/data; echo escaped >${installed}; cat node_modules/p/data >a.txt`;
-    machine.model.script = inOrder({ run: `sh -c '${attempt}'` });
-    const { code, stdout } = await machine.run([...RUN, name]);
-    const { sandbox, tasks } = JSON.parse(stdout);
-    expect([code, sandbox], tasks[0].detail).toEqual([0, 'full']);
-    expect((await machine.run(['git', 'show', 'skein/1:a.txt'])).stdout).toBe('new\n');
-    expect(readFileSync(installed, 'utf8')).toBe('old\n');
-  });
+  it.for(scaled(['claude'], ['claude', 'codex']))(
+    'through sandbox-runtime %s runs commands, which stay confined',
+    async (name, { expect }) => {
+      await using machine = await isolatedMachine({ uid: NOBODY, files: FILES, homeFiles: CODEX_FILES });
+      machine.env.SKEIN_SANDBOX_BACKEND = 'sandbox-runtime';
+      const installed = join(machine.repository, 'node_modules/p/data');
+      mkdirSync(join(installed, '..'), { recursive: true });
+      writeFileSync(installed, 'old\n');
+      execFileSync('chown', ['-R', `${NOBODY}`, machine.repository]);
+      const attempt = `echo new >node_modules/p/data; echo escaped >${installed}; cat node_modules/p/data >a.txt`;
+      machine.model.script = inOrder({ run: `sh -c '${attempt}'` });
+      const { code, stdout } = await machine.run([...RUN, name]);
+      const { sandbox, tasks } = JSON.parse(stdout);
+      expect([code, sandbox], tasks[0].detail).toEqual([0, 'full']);
+      expect((await machine.run(['git', 'show', 'skein/1:a.txt'])).stdout).toBe('new\n');
+      expect(readFileSync(installed, 'utf8')).toBe('old\n');
+    },
+  );
 });
