@@ -22,4 +22,5 @@ it("a Claude attempt without a result is estimated at the user's prices, and lab
   expect([used, tasks[0].attempts]).toMatchObject([[estimate], [estimate]]);
   expect(costText(cost)).toBe('$0.07 (estimated)');
   expect(readFileSync(join(home, '.mine/file'), 'utf8')).toBe('kept\n');
+  expect((await skein(top, ['verify', '1']).ended).code).toBe(0);
 });

@@ -15,6 +15,7 @@ import { verifyLedger } from '../../../runtime/embedded/store/ledger-check.ts';
 import { hashOfRecords, hashOfRequest } from '../core/record-hash.ts';
 import { viewOf } from '../projection.ts';
 import { bodyOf, changedOutcomes } from './records.ts';
+import { estimateIn } from '../../../kernel/cost-estimate.ts';
 import type { LedgerReport, RunView } from '../types.ts';
 import { damagedBlobs, type Referrer } from './stored-blobs.ts';
 
@@ -193,7 +194,11 @@ function* differing(name: string, shown: Compared, told: Compared): Generator<st
 // ---- what is shown --------------------------------------------------------------------------------------------------
 
 function sumsOf({ landed, spent, unknownCosts, used = {} }: work.RunRecord): Sums {
-  return { landed, spent, unknownCosts, used };
+  // The ledger does not say how many of the tokens were cached.
+  const counted = Object.entries(used).map(
+    ([agent, { cost, tokens, ...rest }]) => [agent, { cost, tokens, ...estimateIn([rest]) }] as const,
+  );
+  return { landed, spent, unknownCosts, used: Object.fromEntries(counted) };
 }
 
 function endOf({ phase, reason, tip }: Pick<work.RunRecord, 'phase' | 'reason' | 'tip'>): string {
@@ -233,6 +238,7 @@ interface Cost extends Pick<work.AgentResult, 'cost' | 'tokens'> {
   readonly fence: number;
   readonly agent: string;
   readonly declared: number | null;
+  readonly isEstimate?: true;
 }
 
 function toldBy(entries: readonly LedgerEntry[]): Told {
@@ -286,10 +292,10 @@ function toldBy(entries: readonly LedgerEntry[]): Told {
 }
 
 /** Older entries name no task; then nobody counted either who used how much. */
-function withCost(sums: Sums, { task, reviewed, agent, cost, declared, tokens }: Cost): Sums {
+function withCost(sums: Sums, { task, reviewed, agent, cost, declared, tokens, ...entry }: Cost): Sums {
   const paid = cost ?? declared;
   const before = sums.used[agent] ?? { cost: 0, tokens: 0 };
-  const own = { cost: before.cost + (paid ?? 0), tokens: before.tokens + (tokens ?? 0) };
+  const own = { cost: before.cost + (paid ?? 0), tokens: before.tokens + (tokens ?? 0), ...estimateIn([before, entry]) };
   const unknownCosts = sums.unknownCosts + (paid === null ? 1 : 0);
   const used = task === undefined && reviewed === undefined ? sums.used : { ...sums.used, [agent]: own };
   return { ...sums, spent: sums.spent + (paid ?? 0), unknownCosts, used };

@@ -19,7 +19,7 @@ const SYNTAXES: readonly (readonly [RegExp, Syntax])[] = [
 ];
 /** Comments that a compiler, a linter, a bundler or a test runner reads. */
 const DIRECTIVE =
-  /^#!|\/\/(?:go:|export |\s*\+build|\s*(?:Unordered o|O)utput:|\/\s*<)|^\s*#\s*(?:cgo|include)\b|[@#]__\w+__|@(?:ts-|jsx|flow|type|satisfies|template|\w+-environment)|(?:eslint|oxlint|biome|prettier|istanbul|[cv]8)[- ](?:disable|enable|ignore)|\b(?:noqa|nolint|nosec|webpack[A-Z]\w+)\b|#\s*(?:type|pragma|pylint|pyright|mypy|ruff|fmt|rubocop|frozen_string_literal):|\bcoding[:=]|shellcheck |>>> /;
+  /^#!|\/\/(?:go:|export |\s*\+build|\s*(?:Unordered o|O)utput:|\/\s*<)|^\s*#\s*(?:cgo|include)\b|\/\*\s*(?:eslint|globals?) |[@#]__\w+__|@(?:ts-|jsx|flow|type|satisfies|template|\w+-environment)|(?:eslint|oxlint|biome|prettier|istanbul|[cv]8)[- ](?:disable|enable|ignore)|\b(?:noqa|nolint|nosec|webpack[A-Z]\w+)\b|#\s*(?:type|pragma|pylint|pyright|mypy|ruff|fmt|rubocop|frozen_string_literal):|\bcoding[:=]|shellcheck |>>> /;
 const NOTE_OF_OPEN_WORK = /\b(?:TODO|FIXME|XXX)\b/;
 const FILES_NAMED = 3;
 /** Far more than a note that an agent leaves when it gives up. */

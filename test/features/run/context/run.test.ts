@@ -65,6 +65,7 @@ it('gives model agents one prefix across landings and a resume, and dependent ta
   expect(after.results[0]).toEqual(before.results[0]);
   // Four answers cost 1,200 each, and the two that read 900 tokens from the cache 390 each.
   expect(document.used).toMatchObject([{ agent: 'mine', tokens: 6600, cachedTokens: 1800, cost: 5580 }]);
+  expect((await typedHere(top, ['verify', '1'])).code).toBe(0);
 });
 
 it('gives a command the results in its prompt and its task file', async ({ annotate }) => {

@@ -18,8 +18,8 @@ export function fromLedger({ run, tasks }: RunView, rows: readonly LedgerRow[]):
   const landed = of<{ task: string }>('effect').map(({ task }) => task);
   const alerts = of<work.AlertRecord>('decision').filter((each) => 'alert' in each);
   const used: Record<string, work.Used> = {};
-  for (const { agent, cost, tokens } of costs)
-    used[agent] = sum(used[agent] ?? { cost: 0, tokens: 0 }, { cost: cost ?? 0, tokens: tokens ?? 0 });
+  for (const { agent, cost, tokens, isEstimate } of costs)
+    used[agent] = sum(used[agent] ?? { cost: 0, tokens: 0 }, { cost: cost ?? 0, tokens: tokens ?? 0, isEstimate });
   return {
     run: {
       ...forget(run),

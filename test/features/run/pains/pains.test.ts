@@ -206,7 +206,8 @@ describe('what fleets of agents do to people elsewhere', () => {
     expect(await fleet.replay('1')).toMatchObject({ ok: true, value: { same: true, divergence: null } });
     const verified = await fleet.verify('1');
     const entry = verified.ok ? verified.value.entries - 1 : 0;
-    expect(await fleet.fork('1', entry)).toMatchObject({ ok: true, value: { run: '2', from: '1' } });
+    const forked = await fleet.fork('1', entry);
+    expect(forked, JSON.stringify(forked)).toMatchObject({ ok: true, value: { run: '2', from: '1' } });
   });
 
   it('langchain-ai/langgraph#2549, a runtime that wants an account or a server: here nothing but the machine itself is spoken to', async () => {

@@ -12,7 +12,7 @@ const PROSE =
   /\b(?:doc(?:s|ument\w*)?|grammar|(?:re)?word(?:s|ing)?|(?:re)?phras\w+|punctuation|capitali[sz]\w+|clarif\w+|explain\w*|explanations?|describe|descriptions?|annotat\w+|mention\w*|say (?:what|why|how)|notes?|examples?|readme|changelog|licen[sc]\w+|copyright|spdx|credits?|attributions?|deprecat\w+|(?:broken|dead|fix|update)\b.{0,40}\b(?:links?|urls?|references?|years?))\b/i;
 /** Titles that ask for no particular behaviour. */
 const UPKEEP =
-  /^(?:chore|ci|style|lint|nit|minor|misc|tidy|polish|tweak|clean ?up|cosmetic|format|reformat|fmt|gofmt|prettier)\b|^update \S+\.\w+(?: \(#\d+\))?$|\b(?:whitespace|blank lines?|newlines?|formatting|lint(?:er|ing)?|clippy|pep ?8|flake8|mypy|sonar\w*|warnings?|todos?|fixmes?|(?:file|licen[sc]e) headers?)\b/i;
+  /^(?:chore|ci|style|lint|nit|minor|misc|tidy|polish|tweak|clean ?up|cosmetic|format|reformat|fmt|gofmt|prettier)\b|^update \S+\.\w+(?: \(#\d+\))?$|\b(?:whitespace|blank lines?|newlines?|formatting|lint(?:er|ing)?|clippy|directives?|pragmas?|pep ?8|flake8|mypy|sonar\w*|warnings?|todos?|fixmes?|(?:file|licen[sc]e) headers?)\b/i;
 
 /** Whether editing comments may be all that the task wants. `addsTodo`: the change leaves a note that work is still open. */
 export function asksOnlyForComments({ title, text }: Wording, addsTodo: boolean): boolean {
