@@ -8,7 +8,7 @@ import type { RunSummary } from '../../../src/surfaces/shared/schema.ts';
 import { git, repository } from '../../features/run/repositories.ts';
 
 const BIN = new URL('../../../src/surfaces/cli/bin.ts', import.meta.url).pathname;
-const top = repository('a2a', { 'sum.js': '// teh sum\n', 'skein.yaml': 'checks: ["grep -q sum sum.js"]\n' });
+const top = repository('a2a', { 'sum.js': 'sum("teh");\n', 'skein.yaml': 'checks: ["grep -q sum sum.js"]\n' });
 const agent = `sh -c 'case "$1" in *wait*) sleep 60;; *linger*) sleep 4;; *owner*) echo x > CODEOWNERS;; esac; sed -i s/teh/the/ sum.js' x {task}`;
 const args = ['--conditions=skein-source', BIN, 'a2a', '--agent', agent, '--max-minutes', '1'];
 let served: ChildProcess;
@@ -97,7 +97,7 @@ describe('skein a2a', () => {
     }
     expect(heard).toContainEqual(expect.stringMatching(/landed as [0-9a-f]{12}/));
     expect(heard.at(-1)).toBe(`${TaskState.TASK_STATE_COMPLETED} all tasks landed`);
-    expect(patch).toContain('+// the sum');
+    expect(patch).toContain('+sum("the");');
     expect(git(top, 'show', 'skein/1:sum.js')).toBe('// the sum');
   });
 

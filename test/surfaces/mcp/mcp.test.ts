@@ -5,7 +5,7 @@ import { afterAll, describe, expect, it } from 'vitest';
 import { git, repository } from '../../features/run/repositories.ts';
 
 const BIN = new URL('../../../src/surfaces/cli/bin.ts', import.meta.url).pathname;
-const top = repository('mcp', { 'sum.js': '// teh sum\n', 'skein.yaml': 'checks: ["grep -q sum sum.js"]\n' });
+const top = repository('mcp', { 'sum.js': 'sum("teh");\n', 'skein.yaml': 'checks: ["grep -q sum sum.js"]\n' });
 const open: Client[] = [];
 
 async function connect(...flags: string[]): Promise<Client> {
@@ -74,7 +74,7 @@ describe('skein mcp', () => {
       tasks: [{ title: said }],
     });
     expect(heard.some((line) => line.includes('"type":"landed"'))).toBe(true);
-    expect(git(top, 'show', 'skein/1:sum.js')).toBe('// the sum');
+    expect(git(top, 'show', 'skein/1:sum.js')).toBe('sum("the");');
   });
 
   it('shows a change that needs review, which the words of a task cannot waive', async ({ annotate }) => {
