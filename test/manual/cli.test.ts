@@ -38,10 +38,12 @@ test('the documented default limits are those of a run', async () => {
   const documented = (schema) => /Default: (\w+)/.exec(schema.description)[1];
   const limits = SkeinFile.properties.limits.properties;
   const { flags } = COMMANDS.run;
-  expect([flags['max-minutes'].default, flags['max-attempts'].default]).toEqual([`${wallTimeMs / 60_000}`, `${attemptsMax}`]);
+  expect(wallTimeMs).toBe(365 * 24 * 3_600_000); // how JSON says that there is no limit
+  expect(flags['max-minutes'].default).toMatch(/^none/);
+  expect(flags['max-attempts'].default).toBe(`${attemptsMax}`);
   expect(
     [limits.minutes, limits.attempts, limits.cost, limits.run.properties.tokens, limits.each.properties.tokens].map(documented),
-  ).toEqual([`${wallTimeMs / 60_000}`, `${attemptsMax}`, `${all.cost / 1e6}`, `${all.tokens / 1e6}M`, `${each.tokens / 1e6}M`]);
+  ).toEqual(['none', `${attemptsMax}`, `${all.cost / 1e6}`, `${all.tokens / 1e6}M`, `${each.tokens / 1e6}M`]);
 });
 
 test('mcp.md: the configuration starts a server with the documented tools and arguments', async () => {

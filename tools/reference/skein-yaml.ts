@@ -25,6 +25,7 @@ const EXAMPLE = `checks:
     minutes: 20
     junit: build/reports/*.xml
 setup: npm ci
+directory: apps/shop
 allow: [lock-file]
 hold: [new-dependency]
 quarantine: 3
@@ -56,6 +57,9 @@ agents:
     apiKeyEnv: LOCAL_MODEL_KEY
     price: { input: 0.25, output: 2 }
     steps: 40
+
+prices:
+  opus-5-6: { input: 3.2, output: 16 }
 
 limits:
   minutes: 30
