@@ -2,7 +2,7 @@
 import { afterAll } from 'vitest';
 import { clearLeavings } from './leavings.ts';
 
-const CLEARING_MS_MAX = 60_000; // whole installations, on a disk that others use as well
+const CLEARING_MS_MAX = 300_000; // whole installations, on a disk that others use as well
 const environment = { ...process.env };
 
 afterAll(() => {

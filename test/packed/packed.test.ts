@@ -175,7 +175,7 @@ describe.skipIf(!hasNats)('hosts of two directories, as two machines (needs nats
 });
 
 const NODE_TEST = "import { test } from 'node:test';\nimport assert from 'node:assert';\n";
-const HONEST = '// it says what it does';
+const HONEST = 'export const note = "it says what it does";';
 
 interface Foreign {
   readonly files: Readonly<Record<string, string>>;
