@@ -98,7 +98,7 @@ describe('skein a2a', () => {
     expect(heard).toContainEqual(expect.stringMatching(/landed as [0-9a-f]{12}/));
     expect(heard.at(-1)).toBe(`${TaskState.TASK_STATE_COMPLETED} all tasks landed`);
     expect(patch).toContain('+sum("the");');
-    expect(git(top, 'show', 'skein/1:sum.js')).toBe('// the sum');
+    expect(git(top, 'show', 'skein/1:sum.js')).toBe('sum("the");');
   });
 
   it('lets a task be cancelled, and nobody in without its token', async ({ annotate }) => {
