@@ -307,7 +307,10 @@ describe.concurrent('landing', () => {
     git(top, 'switch', '-q', 'main');
     writeFileSync(join(top, 'sum.js'), 'mine\n');
     const dirty = await typed(top, ['land', '1']);
-    expect([dirty.code, says(dirty)]).toEqual([1, expect.stringMatching(/uncommitted changes in .*: sum\.js[\s\S]*commit or stash/)]);
+    expect([dirty.code, says(dirty)]).toEqual([
+      1,
+      expect.stringMatching(/uncommitted changes in .*: sum\.js[\s\S]*commit or stash/),
+    ]);
     git(top, 'checkout', '-q', 'sum.js');
     expect(await typed(top, ['land', '1', 'fix-the-tyop'])).toMatchObject({
       code: 1,
