@@ -11,7 +11,7 @@ import { check, Repository } from '../features/run/checks/repository.ts';
 const hasPip = process.env.CI !== undefined && spawnSync('python3', ['-m', 'pip', '-V']).status === 0;
 
 describe.skipIf(!hasPip)('an editable install (needs pip and its registry)', () => {
-  const layouts = [
+  const layouts: [string, string, string, string[]][] = [
     ['a path entry', 'src/pkg', '[tool.setuptools.packages.find]\nwhere = ["src"]', []],
     ['a directory of another name', 'lib', '[tool.setuptools]\npackages = ["pkg"]\npackage-dir = { pkg = "lib" }', []],
     ['a finder', 'pkg', '[tool.setuptools]\npackages = ["pkg"]', []],
