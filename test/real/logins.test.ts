@@ -43,7 +43,8 @@ describe.skipIf(!hasRealAgents)('subscription logins of real agent programs (nee
       logins.generationMin = 2;
       logins.beforeAnswer = () => Promise.resolve();
       const own = await machine.run([...OWN_SESSION[name], 'Hello']);
-      expect([own.code, logins.redemptions.slice(1)], own.stdout + own.stderr).toEqual([0, [`rt-${name}-1 ok`]]);
+      // After a revocation Codex by itself sometimes refreshes twice, so only the first redemption is Skein's concern.
+      expect([own.code, logins.redemptions[1]], own.stdout + own.stderr).toEqual([0, `rt-${name}-1 ok`]);
     },
   );
 
