@@ -1,5 +1,5 @@
 /**
- * The CPU time of `skein run` with one trivial task in a repository of 50,000 files, including the deletion that goes on after it
+ * The CPU time of `skein run` with one trivial task in a repository of 50,000 files, including the deletion that continues after it
  * has exited. Baseline in each round: `git worktree add` and `git worktree remove`.
  */
 import { execFileSync } from 'node:child_process';
@@ -13,7 +13,7 @@ import { git, temporary } from '../tools/bench/repositories.ts';
 const FILES = 50_000;
 const FILES_PER_FOLDER = 20;
 const ROUNDS = 3;
-/** Ext4 without a journal creates files slowly for five seconds after many were deleted, which would burden whoever runs second. */
+/** Ext4 without a journal creates files slowly for five seconds after many were deleted, which would slow the next measurement. */
 const PAUSE_MS = 6000;
 const WORKTREE = 'git worktree add -q --detach ../worktree && git worktree remove --force ../worktree';
 

@@ -88,7 +88,7 @@ export function readEntry(
   return draft;
 }
 
-/** Whether `line` goes on with the sentence of the line above it. */
+/** Whether `line` continues the sentence of the line above it. */
 function continues(above: string, line: string): boolean {
   if (/^\p{Ll}/u.test(line)) return true;
   if (line.length > TITLE_LINE_MAX) return false;
