@@ -16,6 +16,7 @@ const NUMBERS = [
   '10 host.event.ack.v1',
   '11 host.intent.retry-dead-letter.v1',
   '12 host.intent.drop-dead-letter.v1',
+  '13 host.intent.restart-dead-letter.v1',
   '21 work.intent.hold.v1',
   '22 host.event.breach.v1',
   '40 system.event.alert.v1',

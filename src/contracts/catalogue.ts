@@ -26,6 +26,7 @@ export const CATALOGUE: readonly (readonly [number: number, contract: Contract])
   [10, host.Ack],
   [11, host.RetryDead],
   [12, host.DropDead],
+  [13, host.RestartDead],
 
   // 20 is the link between sockets: runtime/embedded/socket-trust.ts
   [21, work.HoldIntent],

@@ -3,8 +3,8 @@
  * letter. Data and types only.
  */
 import type { Static } from 'typebox';
-import type { Id } from '../kernel/index.ts';
-import type { Contract, RefusalReason } from '../protocol/index.ts';
+import type { ErrorInfo, Id } from '../kernel/index.ts';
+import type { Contract, Envelope, RefusalReason } from '../protocol/index.ts';
 import { defineContract } from '../protocol/contract.ts';
 import { DEED_CHARS_MAX } from '../protocol/envelope.ts';
 import { REFUSALS } from '../protocol/refusal.ts';
@@ -43,6 +43,16 @@ export const Ack: Contract<Static<typeof AckData>> = defineContract('host.event.
 const LetterKey = Type.Object({ key: Type.String({ minLength: 1, maxLength: 1024 }) }, closed);
 /** Hands a dead letter in again, through the same gates as the first time. Its ttl counts anew: a person decided. */
 export const RetryDead: Contract<Static<typeof LetterKey>> = defineContract('host.intent.retry-dead-letter.v1', LetterKey);
+const Restart = Type.Object({ ...LetterKey.properties, from: Type.String({ maxLength: 200 }) }, closed);
+/** Like `RetryDead`, but repeats work: from the step of this name, or from the start if it is empty. */
+export const RestartDead: Contract<Static<typeof Restart>> = defineContract('host.intent.restart-dead-letter.v1', Restart);
+
+/** The `from` of `RestartDead` reaches the actor in the envelope's `session`, after this prefix. */
+export const RESTART_PREFIX = 'from:';
+
+export function retriedFrom({ session }: Envelope): string | undefined {
+  return session.startsWith(RESTART_PREFIX) ? session.slice(RESTART_PREFIX.length) : undefined;
+}
 /** Gives a dead letter up for good; the ledger says so. */
 export const DropDead: Contract<Static<typeof LetterKey>> = defineContract('host.intent.drop-dead-letter.v1', LetterKey);
 
@@ -130,6 +140,26 @@ export interface DeadLetter {
   readonly gated: boolean;
   /** A person asked for it while the host was down: it is handed in when the host opens. */
   readonly retry?: true;
+  /** With `retry`: the `from` of `RestartDead`. */
+  readonly retryFrom?: string;
+  /** The class, the stack and the cause of what a handler threw last. */
+  readonly error?: ErrorInfo;
+  /** Present if a fleet or flow has kept the message's steps, so that a retry continues it. */
+  readonly resume?: {
+    /** The id of the message. */
+    readonly message: string;
+    /** The step or call that failed. */
+    readonly step?: string;
+    /** The stored steps did not match the handler. If they still do not, a retry starts again. */
+    readonly isMismatch?: true;
+    /** The message was cancelled, and one of its compensations failed. */
+    readonly isCompensating?: true;
+  };
+}
+
+/** Whether a retry is sure to repeat no finished step. */
+export function resumes({ resume }: DeadLetter): boolean {
+  return resume !== undefined && resume.isMismatch === undefined;
 }
 
 /** The message that a letter holds: what the ledger says of the letter, it says about that. Null: it was a timer. */

@@ -30,7 +30,28 @@ export interface AlertRule {
 export const ALERT_INTERVAL: Millis = 10_000;
 export const RUNBOOK = 'docs/guides/monitoring.md';
 
+/** A host raises it at once, with the store's error, instead of waiting for the next interval. */
+export const STORE_FAILING = 'store-failing';
+
 export const ALERT_RULES: readonly AlertRule[] = [
+  {
+    name: STORE_FAILING,
+    severity: 'page',
+    metric: 'skein_host_store_failing',
+    of: 'value',
+    above: 0,
+    intervals: 1,
+    says: 'the store fails, so work waits',
+  },
+  {
+    name: 'clock-ahead',
+    severity: 'ticket',
+    metric: 'skein_host_clock_ahead_ms',
+    of: 'value',
+    above: 60_000,
+    intervals: 1,
+    says: 'the clock was set back, and stored times are {value} ms ahead of it; dates and schedules follow the clock',
+  },
   {
     name: 'message-slo-missed',
     severity: 'ticket',

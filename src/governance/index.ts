@@ -5,6 +5,7 @@ export {
   ALERT_RULES,
   type AlertRule,
   AlertWatch,
+  STORE_FAILING,
   prometheusRules,
   RUNBOOK,
   type Sample,

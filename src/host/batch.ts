@@ -11,6 +11,7 @@ import type {
   ActivityRequest,
   AuditEntry,
   ColdEffects,
+  Diagnosis,
   Draft,
   LedgerDraft,
   RecordWrite,
@@ -164,6 +165,7 @@ export interface Buried {
   readonly envelope: Envelope;
   readonly refusal: Refusal;
   readonly tries: readonly Tried[];
+  readonly diagnosis: Diagnosis | undefined;
 }
 
 export class Batch {
@@ -178,6 +180,8 @@ export class Batch {
   /** Activities whose outcome this batch handles. */
   readonly finished: InFlight[] = [];
   readonly buried: Buried[] = [];
+  /** The keys of dead letters that the actor at hand has taken up again. */
+  settledLetters: string[] | null = null;
   readonly measures: { readonly name: string; readonly value: number }[] = [];
   readonly after: Leaving[] = [];
   /** What the room answered to the message at hand, as canonical JSON. */
@@ -296,7 +300,9 @@ export class Collector {
         batch.answer = text;
       },
       audit: (entry) => this.#beyondLoading('audit').audit(entry, nextId(), this.#causation, this.#now),
-      bury: (envelope, refusal, tries) => void this.#beyondLoading('bury').buried.push({ room, envelope, refusal, tries }),
+      bury: (envelope, refusal, tries, diagnosis) =>
+        void this.#beyondLoading('bury').buried.push({ room, envelope, refusal, tries, diagnosis }),
+      settleLetter: (key) => void (this.#beyondLoading('settleLetter').settledLetters ??= []).push(key),
       measure: (name, value) => void this.#at().measures.push({ name, value }),
     };
   }

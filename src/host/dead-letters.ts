@@ -16,7 +16,7 @@ const PAGE_MAX = 100;
 const PAGE_CHARS_MAX = 256 * 1024; // what one answer may hold
 const DETAIL_MAX = 4000;
 
-type Dying = Omit<host.DeadLetter, 'reason' | 'detail' | 'at' | 'history' | 'triesTotal' | 'retry'>;
+type Dying = Omit<host.DeadLetter, 'reason' | 'detail' | 'at' | 'history' | 'triesTotal' | 'retry' | 'retryFrom'>;
 
 export class DeadLetters {
   readonly #letters = new Map<string, { readonly letter: host.DeadLetter; readonly chars: number }>();
@@ -62,6 +62,7 @@ export class DeadLetters {
     const last: host.DeadTry = { at: now, reason: refusal.reason, detail: (omitted + refusal.detail).slice(0, DETAIL_MAX) };
     const all = [...(known?.history ?? []), ...history, last];
     const { kind, room, type, source, audience, order, gated } = dying;
+    const { error = known?.error, resume = known?.resume } = dying;
     const key = dying.key.replaceAll(/\p{Surrogate}/gu, '\ufffd'); // a timer's key need not be storable
     const letter: host.DeadLetter = {
       key,
@@ -74,6 +75,8 @@ export class DeadLetters {
       order,
       gated,
       ...last,
+      ...(error === undefined ? {} : { error }),
+      ...(resume === undefined ? {} : { resume }),
       history: all.slice(-HISTORY_MAX),
       triesTotal: (known?.triesTotal ?? 0) + history.length + 1,
     };

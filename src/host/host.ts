@@ -53,7 +53,7 @@ import { Delivery } from './delivery.ts';
 import { EffectAdapter } from './effects.ts';
 import type { InFlight } from './in-flight.ts';
 import { HaltRecords } from './halt-records.ts';
-import { causeOf, type Input, inputName, messageName } from './inputs.ts';
+import { causeOf, type Input, inputName, messageName, subjectOf } from './inputs.ts';
 import { Intake } from './intake.ts';
 import type { Acknowledge, Delivered, HostOptions } from './options.ts';
 import { Outbox } from './outbox.ts';
@@ -61,6 +61,7 @@ import { OwnRoom } from './own-room.ts';
 import { Peers } from './peers.ts';
 import { roomRandom } from './replay.ts';
 import { RoomSlot } from './room-slot.ts';
+import { StoreFailures } from './store-failures.ts';
 import { Strikes, STRIKES_MAX } from './strikes.ts';
 import { splitTimer, Timers } from './timers.ts';
 
@@ -69,8 +70,6 @@ const TURN_MS = 1; // then whoever else has this loop comes first: at 2 ms a pie
 const COMMITS_PENDING_MAX = 512; // one group of the store; beyond it inputs wait
 const CROWDED_TURNS_MAX = 16; // in a row that end before the inbox; from then on every other one begins with a control message
 const CAUTIOUS_MS = 60_000; // long enough for senders to offer their messages again
-const SPACE_WAIT_MS = 250; // doubles while the disk stays full
-const SPACE_WAIT_MS_MAX = 4000;
 const HOST = own.HOST_ROOM;
 
 interface Question {
@@ -133,8 +132,11 @@ export class Host {
   #cautiousUntil: Millis = 0;
   /** Set from a commit that found the disk full until the store is open again. */
   #diskFull: StoreError | null = null;
-  /** The last wait for space. */
-  #spaceWait = { ms: 0, until: 0 };
+  readonly #storeFailures = new StoreFailures();
+  /** The activities whose outcomes are in commits that are not durable yet. */
+  #finishing: { readonly sequence: number; readonly finished: readonly InFlight[] }[] = [];
+  /** Why the host is waiting. */
+  #storeError: StoreError | null = null;
 
   constructor(options: HostOptions) {
     this.#options = options;
@@ -180,6 +182,9 @@ export class Host {
    */
   deliver(envelope: Envelope, acknowledge: Acknowledge | null = null): Delivered {
     if (this.#diskFull !== null) return refused('unavailable', this.#diskFull.message);
+    const refusal = this.#storeFailures.whyRefused(() => messageName(envelope));
+    if (refusal !== null) return refused('invalid', `the store refuses this message: ${refusal}`);
+    if (this.#phase === 'waiting') return refused('unavailable', this.#storeError!.message);
     if (this.#phase !== 'open')
       return refused('unavailable', `host ${this.#options.host} is ${this.#phase}: try again when it is open`);
     const delivered = this.#intake.take(envelope, acknowledge, this.#options.clock.now());
@@ -323,10 +328,11 @@ export class Host {
     this.#turnScheduled = false;
     if (this.#phase !== 'open') return;
     this.#peers.flush(this.#nextId);
-    this.#stalled = this.#sequence - this.#durable >= COMMITS_PENDING_MAX;
+    const now = this.#options.clock.now();
+    const isIsolating = this.#storeFailures.isIsolating(now);
+    this.#stalled = this.#sequence - this.#durable >= (isIsolating ? 1 : COMMITS_PENDING_MAX);
     if (this.#stalled) return; // the next commit that becomes durable takes it up again
     const batch = new Batch(this.#cold);
-    const now = this.#options.clock.now();
     const by = this.#steps.look(now, this.#options.clock.monotonic());
     if (by !== 0) this.#urgent.push({ kind: 'clock', by });
     const isMaintaining = this.#dedupe.maintain(now, batch);
@@ -338,7 +344,7 @@ export class Host {
     let isMore = true;
     this.#crowded += 1;
     if (this.#crowded >= CROWDED_TURNS_MAX && this.#crowded % 2 === 0) this.#letControlIn();
-    const most = now < this.#cautiousUntil ? 1 : INPUTS_PER_TURN;
+    const most = isIsolating || now < this.#cautiousUntil ? 1 : INPUTS_PER_TURN;
     let last: Input | null = null;
     let handled = 0;
     for (; handled < most && (handled === 0 || clock.monotonic() < until); handled++) {
@@ -364,6 +370,8 @@ export class Host {
       this.#effects.suspend(batch.finished);
       return this.#reload((failed) => failed !== null && this.#reloadFailed(failed));
     }
+    this.#storeFailures.input = isIsolating ? last : null;
+    if (batch.finished.length > 0) this.#finishing.push({ sequence: this.#sequence, finished: batch.finished });
     this.#leave(this.#sequence, release);
     if (this.#urgent.length > 0 || isMore || isMaintaining) this.#scheduleTurn();
     this.#armWake();
@@ -466,6 +474,7 @@ export class Host {
       if (send.data !== null) this.#delivery.post(send, now, this.#sequence + 1, batch);
     }
     for (let i = buried; i < batch.buried.length; i++) this.#intake.buryOwn(batch.buried[i]!, now, batch);
+    for (const key of batch.settledLetters?.splice(0) ?? []) this.#own.settleLetter(key, room, now, batch);
     if (ids === null) return;
     const keep = input.kind === 'message' ? this.#admission.target(input.envelope.type)?.contract.journal : 'full';
     this.#options.journal?.record({ room, input, at: now, causation, ids }, keep ?? 'full');
@@ -527,6 +536,7 @@ export class Host {
   #committed(error: StoreError | null, commit: Commit): void {
     if (error !== null) return this.#storeFailed(error);
     this.#durable = commit.sequence;
+    while (this.#finishing.length > 0 && this.#finishing[0]!.sequence <= commit.sequence) this.#finishing.shift();
     this.#cold.durable(commit.writes);
     this.#options.onCommitted(commit.writes, false);
     while (this.#waiting.length > 0 && this.#waiting[0]!.sequence <= this.#durable) this.#waiting.shift()!.leave();
@@ -535,35 +545,44 @@ export class Host {
 
   #storeFailed(error: StoreError): void {
     if (this.#phase === 'closed') return this.#finishClosing();
-    if (this.#waitsFor(error)) return this.#waitForSpace(error);
-    this.#effects.abandon();
-    this.#reload((failed) => failed !== null && this.#reloadFailed(failed));
+    const { waitMs, cause } = this.#storeFailures.add(error, this.#options.clock.now());
+    const report = (): void => this.#options.onStoreFailed?.(error, cause === null ? null : subjectOf(cause));
+    this.#options.telemetry.measure('skein_host_failed_commits_total', 1);
+    // After a refusal the store opens at once, so running work goes on. A refused outcome is not offered again.
+    if (error.isRefusal) this.#effects.suspend(cause === null ? this.#finishing.flatMap(({ finished }) => finished) : []);
+    else this.#effects.abandon();
+    if (waitMs > 0 && (error.code !== 'full' || this.#waitsFor(error))) {
+      this.#waitForStore(error, waitMs);
+      return report();
+    }
+    this.#reload((failed) => (failed === null ? report() : this.#reloadFailed(failed)));
   }
 
   #reloadFailed(error: Error): void {
-    if (this.#waitsFor(error)) this.#waitForSpace(error);
-    else this.#fail(error);
+    if (!this.#waitsFor(error)) return this.#fail(error);
+    this.#effects.abandon();
+    this.#waitForStore(error, this.#storeFailures.add(error, this.#options.clock.now()).waitMs);
+    this.#options.onStoreFailed?.(error, null);
   }
 
   #waitsFor(error: Error): error is StoreError {
     return this.#options.waitsForSpace === true && error instanceof StoreError && error.code === 'full';
   }
 
-  /** Rejects everything with the store's error until `#wake` has reopened the store. */
-  #waitForSpace(error: StoreError): void {
-    const now = this.#options.clock.now();
-    const isStillFull = now < this.#spaceWait.until + SPACE_WAIT_MS_MAX;
-    const ms = isStillFull ? Math.min(Math.max(2 * this.#spaceWait.ms, SPACE_WAIT_MS), SPACE_WAIT_MS_MAX) : SPACE_WAIT_MS;
-    this.#spaceWait = { ms, until: now + ms };
-    this.#diskFull = error;
+  /** Rejects messages, and on a full disk also questions, with the store's error until `#wake` has reopened the store. */
+  #waitForStore(error: StoreError, ms: number): void {
+    this.#storeError = error;
     this.#phase = 'waiting';
+    this.#isLoaded = false;
     this.#life += 1;
     this.#waiting = [];
     this.#sequence = this.#durable = 0;
-    this.#setWake(now + ms);
-    this.#options.telemetry.measure('skein_host_disk_full_total', 1);
-    this.#effects.abandon();
-    this.#endQuestions();
+    this.#setWake(this.#options.clock.now() + ms);
+    if (error.code === 'full') {
+      this.#diskFull = error;
+      this.#options.telemetry.measure('skein_host_disk_full_total', 1);
+      this.#endQuestions();
+    }
     this.#intake.disown({ reason: 'unavailable', detail: error.message });
   }
 
@@ -627,6 +646,7 @@ export class Host {
       nextId: this.#nextId,
     });
     this.#waiting = [];
+    this.#finishing = [];
     this.#sequence = 0;
     this.#durable = 0;
     this.#turnScheduled = false;
@@ -713,7 +733,7 @@ export class Host {
     for (const record of ownRecords) this.#loadOwn(record, now, batch);
     this.#effects.resume();
     for (const pending of this.#peers.outbox.heads()) batch.after.push({ leave: () => this.#peers.transmit(pending) });
-    for (const letter of this.#letters.asked()) this.#own.retry(letter, now, batch);
+    for (const letter of this.#letters.asked()) this.#own.retry(letter, letter.retryFrom, now, batch);
     this.#commit(batch);
     this.#isLoaded = true;
     for (const question of this.#questions) this.#answer(question);
@@ -817,6 +837,7 @@ export class Host {
   #hearHalt(record: HaltRecord): void {
     if (!this.#halts.merge(record) || this.#life === 0) return;
     if (this.#phase === 'open') this.#effects.cancelHalted();
+    else if (this.#phase === 'waiting') this.#effects.cancelAll();
     this.#note({ kind: 'halt', record });
   }
 

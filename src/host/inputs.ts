@@ -6,6 +6,7 @@ import type { ReadOrder } from './batch.ts';
 import type { OnRecords } from './dedupe.ts';
 import { flightKey, type InFlight } from './in-flight.ts';
 import type { Message } from './message.ts';
+import type { RefusedInput } from './options.ts';
 
 export type Input =
   | Message
@@ -53,6 +54,12 @@ export function causeOf(input: Input): Id | null {
   if (input.kind === 'message') return input.envelope.id;
   if (input.kind === 'records') return input.read.causation;
   return input.kind === 'outcome' ? input.flight.request.causation : null;
+}
+
+/** The message or the activity that an input is about; null for other inputs. */
+export function subjectOf(input: Input): RefusedInput | null {
+  if (input.kind === 'message') return { envelope: input.envelope };
+  return input.kind === 'outcome' ? { room: input.flight.request.room, key: input.flight.request.key } : null;
 }
 
 export function messageName({ id }: Pick<Envelope, 'id'>): string {

@@ -4,7 +4,7 @@
  */
 import { host } from '../contracts/index.ts';
 import { assert, type Id, type Json, type Millis, PassingMap } from '../kernel/index.ts';
-import type { Tried } from '../ports/index.ts';
+import type { Diagnosis, Tried } from '../ports/index.ts';
 import { deedOf, type Envelope, type Refusal } from '../protocol/index.ts';
 import { type Admission, decisionText, isPerson, outOfTime } from './admission.ts';
 import { type Batch, type Buried, HOST_RECORD_VERSION, type Leaving } from './batch.ts';
@@ -113,6 +113,8 @@ export class Intake {
     if (target === undefined) assert(false, `no actor handles ${envelope.type}`);
     const { contract, room } = target;
     if (outbox !== null) batch.put(host.HOST_ROOM, HOST_RECORD_VERSION, 'outbox', outbox, null);
+    // Its actor took the message up again, or a person dropped it, while this retry was on its way.
+    if (letter !== null && outbox === null && letters.get(letter) === null) return this.#settle(input, null, null, false, batch);
     const earlier = lookup?.earlier(now) ?? null;
     if (earlier !== null) {
       this.#options.telemetry.measure('skein_host_duplicate_messages_total', 1);
@@ -169,8 +171,8 @@ export class Intake {
   }
 
   /** The same for what a room had taken, and gave up. */
-  buryOwn({ envelope, refusal, tries }: Buried, now: Millis, batch: Batch): void {
-    this.#layDown('own', envelope, JSON.stringify(envelope), refusal, tries, now, batch);
+  buryOwn({ envelope, refusal, tries, diagnosis }: Buried, now: Millis, batch: Batch): void {
+    this.#layDown('own', envelope, JSON.stringify(envelope), refusal, tries, now, batch, diagnosis);
   }
 
   #layDown(
@@ -181,12 +183,24 @@ export class Intake {
     tries: readonly Tried[],
     now: Millis,
     batch: Batch,
+    diagnosis?: Diagnosis,
   ): void {
     const { admission, letters, nextId } = this.#behind;
     const target = admission.target(type);
     const gated = target?.contract.risk === 'gated';
     const key = `${kind}/${id}`;
-    const dying = { key, kind, room: target?.room ?? '', type, source, audience, bytes, order: null, gated } as const;
+    const dying = {
+      key,
+      kind,
+      room: target?.room ?? '',
+      type,
+      source,
+      audience,
+      bytes,
+      order: null,
+      gated,
+      ...diagnosis,
+    } as const;
     letters.add(dying, refusal, tries, now, batch, nextId);
   }
 

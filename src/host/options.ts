@@ -14,6 +14,7 @@ import type {
   RecordWrite,
   Room,
   Store,
+  StoreError,
   Telemetry,
 } from '../ports/index.ts';
 
@@ -69,9 +70,14 @@ export interface HostOptions {
   schedule(turn: () => void): void;
   /** After a commit is durable: the only feed of projections. `loaded` = the full state at (re)open. */
   onCommitted(writes: readonly RecordWrite[], loaded: boolean): void;
+  /** A commit has failed, and the host goes on. `refused` is the input whose effects the store has refused, if that is known. */
+  readonly onStoreFailed?: (error: StoreError, refused: RefusedInput | null) => void;
   /** A reload that could not be done: the host is stopped. */
   onFailed(error: Error): void;
 }
+
+/** A message, or the outcome of an actor's activity. */
+export type RefusedInput = { readonly envelope: Envelope } | { readonly room: string; readonly key: string };
 
 /**
  * Called once: null when the message was handled and that is durable, with what the room answered; else why not.

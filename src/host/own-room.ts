@@ -19,6 +19,7 @@ import type { Peers } from './peers.ts';
 const OWN = [
   host.Ack,
   host.RetryDead,
+  host.RestartDead,
   host.DropDead,
   host.AdoptAgent,
   host.ReleaseAgent,
@@ -75,16 +76,16 @@ export class OwnRoom {
       this.#place((envelope.data as { readonly agent: string }).agent, null, envelope, now, batch);
       return null;
     }
-    const { key } = envelope.data as { readonly key: string };
+    const { key, from } = envelope.data as { readonly key: string; readonly from?: string };
     const letter = letters.get(key);
     if (letter === null)
       return { reason: 'not-found', detail: `dead letter ${key} does not exist: it may already have been retried or dropped` };
     const drops = envelope.type === host.DropDead.type;
     // The host's own command names the person in the subject. A peer speaks only for itself.
     const by = envelope.source === envelope.audience && envelope.subject !== '' ? envelope.subject : envelope.source;
-    const body = { letter: key, done: drops ? 'dropped' : 'retried', by };
+    const body = { letter: key, done: drops ? 'dropped' : 'retried', by, ...(from === undefined ? {} : { from }) };
     batch.audit({ kind: 'decision', body }, this.#desk.nextId(), host.messageIn(letter) ?? envelope.id, now);
-    if (!drops) return this.retry(letter, now, batch);
+    if (!drops) return this.retry(letter, from, now, batch);
     letters.remove(key, batch);
     if (letter.kind === 'timer') this.#desk.readmit(timerIn(letter), now); // else what its room arms later would vanish unseen
     return null;
@@ -116,7 +117,7 @@ export class OwnRoom {
   }
 
   /** null: it is on its way. Else the gate that said no, which its history keeps. */
-  retry(letter: host.DeadLetter, now: Millis, batch: Batch): Refusal | null {
+  retry(letter: host.DeadLetter, from: string | undefined, now: Millis, batch: Batch): Refusal | null {
     const { letters, nextId, witnessed } = this.#desk;
     const changed = witnessed === undefined ? null : letters.changed(letter, witnessed);
     if (changed !== null) {
@@ -124,9 +125,23 @@ export class OwnRoom {
       batch.audit({ kind: 'input.refused', body: { letter: letter.key, ...changed } }, nextId(), host.messageIn(letter), now);
       return changed;
     }
-    const refusal = this.#handIn(letter, now, batch);
+    const refusal = this.#handIn(letter, from, now, batch);
     if (refusal !== null) letters.add(letter, refusal, [], now, batch, nextId);
     return refusal;
+  }
+
+  /** An actor has taken up the message of a dead letter by itself. */
+  settleLetter(key: string, room: string, now: Millis, batch: Batch): void {
+    const { letters, nextId } = this.#desk;
+    const letter = letters.get(key);
+    if (letter === null) return;
+    letters.remove(key, batch);
+    batch.audit(
+      { kind: 'decision', body: { letter: key, done: 'retried', by: `the actor ${room}` } },
+      nextId(),
+      host.messageIn(letter),
+      now,
+    );
   }
 
   /** A message to a peer came to its end. */
@@ -155,7 +170,7 @@ export class OwnRoom {
     }
   }
 
-  #handIn(letter: host.DeadLetter, now: Millis, batch: Batch): Refusal | null {
+  #handIn(letter: host.DeadLetter, from: string | undefined, now: Millis, batch: Batch): Refusal | null {
     const { admission, letters, delivery } = this.#desk;
     const halted = admission.frozen() ?? admission.haltRefusal([`room/${letter.room}`], false);
     if (halted !== null) return halted;
@@ -173,7 +188,8 @@ export class OwnRoom {
       case 'own': {
         const signed = JSON.parse(letter.bytes!) as Envelope;
         // Its ttl counts from now: that a person asks for it is what makes it young.
-        const admitted = admission.admit({ ...signed, time: now }, now, letter.kind === 'own' ? null : signed);
+        const session = from === undefined || letter.resume === undefined ? signed.session : host.RESTART_PREFIX + from;
+        const admitted = admission.admit({ ...signed, time: now, session }, now, letter.kind === 'own' ? null : signed);
         if (!admitted.ok) return admitted.refusal;
         this.#desk.handIn(new Message(admitted.envelope, null, null, letter.key));
         return null;

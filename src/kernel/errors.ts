@@ -123,6 +123,15 @@ export class NonDeterminismError extends SkeinError {
   }
 }
 
+/** An error as logs, dead letters and timelines show it. */
+export type ErrorInfo = {
+  /** Its `name`, or the name of its class if that is more specific. */
+  readonly name: string;
+  readonly message: string;
+  readonly stack?: string;
+  readonly cause?: ErrorInfo;
+};
+
 /** The message of anything that was thrown. Never throws, unlike `String(thrown)`. */
 export function messageOf(thrown: unknown): string {
   try {

@@ -22,6 +22,7 @@ export { copyJson, getField, isPlainObject, JSON_DEPTH_MAX, PAYLOAD_BYTES_MAX, p
 export {
   CancelledError,
   ClosedError,
+  type ErrorInfo,
   InvalidDataError,
   InvalidOptionError,
   MessageFailedError,

@@ -25,25 +25,27 @@ export function deadLettersOf(store: string): readonly host.DeadLetter[] {
 /** Does for an open host what `settleLetter` asks, in this process or another. */
 export function letterCommands(say: OpenHost['say']): HostCommands {
   return {
-    'dead-letter': async ({ action, key, person }) => {
+    'dead-letter': async ({ action, key, person, from }) => {
       if (typeof key !== 'string' || (action !== 'retry' && action !== 'drop'))
         return { ok: false, detail: 'dead-letter takes an action, retry or drop, and a key' };
       const subject = typeof person === 'string' ? person : '';
-      await say(action === 'retry' ? host.RetryDead : host.DropDead, { key }, { priority: 0, subject });
+      if (action === 'retry' && typeof from === 'string') await say(host.RestartDead, { key, from }, { priority: 0, subject });
+      else await say(action === 'retry' ? host.RetryDead : host.DropDead, { key }, { priority: 0, subject });
       return { ok: true };
     },
   };
 }
 
-/** The ledger names `person`, if there is one. */
+/** The ledger names `person`, if there is one. `from`: as in `RestartDead`. */
 export async function settleLetter(
   at: { readonly run: string; readonly store: string },
   key: string,
   action: 'retry' | 'drop',
   person?: string,
+  from?: string,
 ): Promise<Outcome<DeadLetterDone>> {
   const next = `skein dlq show ${key} --run ${at.run}`;
-  const answer = await askHost(at.store, { verb: 'dead-letter', action, key, person: person ?? null });
+  const answer = await askHost(at.store, { verb: 'dead-letter', action, key, person: person ?? null, from: from ?? null });
   if (typeof answer !== 'string') {
     if (answer.ok) return { ok: true, value: action === 'retry' ? 'handed-in' : 'dropped' };
     return refuse('refused', answer.detail, [], next);
@@ -54,8 +56,9 @@ export async function settleLetter(
     const isDone = await changeStored(at.store, (records) => {
       const record = records.find((one) => one.room === host.HOST_ROOM && one.table === host.DEAD_TABLE && one.key === key);
       if (record === undefined) return null;
-      const letter = JSON.parse(record.value) as host.DeadLetter;
-      const value = action === 'drop' ? null : canonicalJson({ ...letter, retry: true });
+      const { retryFrom: _, ...letter } = JSON.parse(record.value) as host.DeadLetter;
+      const value =
+        action === 'drop' ? null : canonicalJson({ ...letter, retry: true, ...(from === undefined ? {} : { retryFrom: from }) });
       return {
         write: { ...record, value },
         body: { letter: key, done, by: person ?? 'operator' },

@@ -45,6 +45,8 @@ export interface OpenHost {
   release(agent: string): Promise<Left>;
   /** The alerts that are firing now. */
   readonly alerts: readonly Alert[];
+  /** @internal Raises the alert for a failing store. */
+  readonly reportStorageFailure?: (error: Error) => void;
   /** This host's membership of the realm, or `null` for a host without peers. */
   readonly member: Member | null;
   /** Stops the host and closes its store. */

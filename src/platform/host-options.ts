@@ -1,4 +1,6 @@
 /** The options of `openHost`, and their validation. */
+import type { RefusedInput } from '../host/index.ts';
+import type { StoreError } from '../ports/store.ts';
 import type { Alert } from '../governance/index.ts';
 import type { GateRule } from '../host/index.ts';
 import { checkOptions, InvalidOptionError, is, messageOf, type OptionRules } from '../kernel/index.ts';
@@ -77,6 +79,8 @@ export interface HostOptions {
   readonly retention?: Retention;
   /** On a full disk, reject messages and queries until there is room again, instead of stopping. Default: `true`, or `false` if `onFailed` is given. */
   readonly waitsForSpace?: boolean;
+  /** @internal Called for each failed commit, with the input that the store has refused if that is known. */
+  readonly onStoreFailed?: (error: StoreError, refused: RefusedInput | null) => void;
   /** Journals every input, whatever its contract specifies. Default: `false`. */
   readonly record?: boolean;
   /** Keeps no journal, so the host cannot be replayed. Use it when data deleted from records must not survive in journaled inputs. */
@@ -169,6 +173,7 @@ const RULES: OptionRules<HostOptions> = {
   idempotencyKeysMax: is.integer(1),
   retention: aRetention,
   waitsForSpace: is.boolean,
+  onStoreFailed: is.function,
   telemetry: is.rule('an object with a method measure()', (value) => typeof (value as Partial<Telemetry>).measure === 'function'),
   record: is.boolean,
   unjournaled: is.boolean,

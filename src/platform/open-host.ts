@@ -232,6 +232,7 @@ export async function openHost(options: HostOptions): Promise<OpenHost> {
     const places = member === null ? null : registerDirectory(member.register);
     halt.onRecord(() => void soon(() => rules.look()));
     const gate = gateOf(plan, home, address, contracts, rules.observe);
+    let reportStorageFailure: (error: Error) => void = () => {}; // until there are alerts
     const host: Host = new Host({
       realm,
       host: id,
@@ -243,6 +244,7 @@ export async function openHost(options: HostOptions): Promise<OpenHost> {
       ...(places === null ? {} : { directory: places }),
       activities: embeddedActivities({
         table: {},
+        now: () => clock.now(),
         exec: direct,
         blobs: backend?.blobs ?? fileBlobs(join(directory, 'blobs')),
         ...plan.activities,
@@ -273,6 +275,10 @@ export async function openHost(options: HostOptions): Promise<OpenHost> {
       onCommitted(writes, loaded) {
         index.apply(writes, loaded);
         onCommitted(writes, loaded);
+      },
+      onStoreFailed(error, refused) {
+        plan.onStoreFailed?.(error, refused);
+        reportStorageFailure(error);
       },
       onFailed(error) {
         calls.fail(error);
@@ -308,6 +314,7 @@ export async function openHost(options: HostOptions): Promise<OpenHost> {
       contracts: contracts(),
       targetMsMin: backend === undefined ? 0 : REMOTE_COMMIT_MS,
       isAway: () => bus.isAway === true,
+      clockAheadMs: () => Math.max(0, clock.now() - Date.now()),
       silent() {
         try {
           return silentHosts(halts, Date.now());
@@ -322,6 +329,7 @@ export async function openHost(options: HostOptions): Promise<OpenHost> {
       },
     });
     opened.push(() => alerts.close());
+    reportStorageFailure = (error) => alerts.storeFailed(error);
     // On a backend the host only records prunings: its node plans them and carries them out.
     const pruner = hostPruner(path, (entry) => host.audit(entry), backend === undefined ? plan.retention : undefined);
     opened.push(() => pruner.close());
@@ -376,6 +384,7 @@ export async function openHost(options: HostOptions): Promise<OpenHost> {
       get alerts() {
         return alerts.firing;
       },
+      reportStorageFailure,
       member,
       close() {
         calls.close();

@@ -4,6 +4,7 @@ export {
   type ActivityKind,
   type AuditEntry,
   type Context,
+  type Diagnosis,
   type Draft,
   type Effects,
   type Outcome,

@@ -2,7 +2,7 @@
  * A room: a deterministic state machine that owns one capability. It is handed inputs one at a time and answers with effects
  * as data; it never waits, never looks at a clock and never touches the world. Durable state is exactly what it `put`s.
  */
-import type { Id, Json, Millis, Priority, Random } from '../kernel/index.ts';
+import type { ErrorInfo, Id, Json, Millis, Priority, Random } from '../kernel/index.ts';
 import type { Contract, Envelope, LedgerKind, Refusal, Routing } from '../protocol/index.ts';
 
 /** A record that an actor stored with `put`. `version` is the actor's `recordVersion` at the time of the write. */
@@ -45,7 +45,8 @@ export interface Activity<P = unknown> {
 /** How one attempt of an activity ended. `unknown`: the host stopped while a `once` activity was running. */
 export type Outcome<R = unknown> =
   | { readonly status: 'done'; readonly value: R }
-  | { readonly status: 'failed'; readonly retryable: boolean; readonly detail: string }
+  /** `data`: what the activity's function tells its actor about the failure. */
+  | { readonly status: 'failed'; readonly retryable: boolean; readonly detail: string; readonly data?: Json }
   | { readonly status: 'timed-out'; readonly detail: string }
   | { readonly status: 'cancelled'; readonly detail: string }
   | {
@@ -118,6 +119,17 @@ export interface Tried extends Refusal {
   readonly at: Millis;
 }
 
+/** What an actor adds to a dead letter. See `DeadLetter` for the fields. */
+export interface Diagnosis {
+  readonly error?: ErrorInfo;
+  readonly resume?: {
+    readonly message: string;
+    readonly step?: string;
+    readonly isMismatch?: true;
+    readonly isCompensating?: true;
+  };
+}
+
 /** Everything an actor can do. Effects are collected while it handles one input, and none takes place before all are durable. */
 export interface Effects {
   /** Stores a record of this actor, or deletes it if `value` is null. At most 256 KiB of JSON. */
@@ -138,7 +150,9 @@ export interface Effects {
    * Moves a message that this actor accepted to the host's dead letters, with its earlier attempts. A retry delivers the
    * envelope as given here.
    */
-  bury(envelope: Envelope, refusal: Refusal, tries: readonly Tried[]): void;
+  bury(envelope: Envelope, refusal: Refusal, tries: readonly Tried[], diagnosis?: Diagnosis): void;
+  /** @internal Removes a dead letter whose message this actor has taken up again. */
+  settleLetter?(key: string): void;
   /** Records a metric. */
   measure(name: string, value: number): void;
 }

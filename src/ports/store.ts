@@ -59,8 +59,12 @@ export class StoreError extends SkeinError {
   override readonly name = 'StoreError';
   declare readonly code: 'busy' | 'full' | 'corrupt' | 'failed';
 
-  constructor(code: StoreError['code'], message: string, options?: { cause?: unknown }) {
+  /** The store works, but has refused the data of this request. */
+  readonly isRefusal: boolean;
+
+  constructor(code: StoreError['code'], message: string, options?: { cause?: unknown; isRefusal?: boolean }) {
     super(code, message, { cause: options?.cause, retryable: code === 'busy' || code === 'full' });
+    this.isRefusal = options?.isRefusal ?? false;
   }
 }
 

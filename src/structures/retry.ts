@@ -10,6 +10,8 @@ export interface RetryPolicy {
   readonly capMs: number;
   /** The first try counts. */
   readonly triesMax: number;
+  /** Waits at least half of each backoff, so that the attempts are sure to span a known time. */
+  readonly hasFloor?: true;
 }
 
 export type Retry =
@@ -30,7 +32,8 @@ export function nextRetry(policy: RetryPolicy, failure: FailedTry, random: Rando
   const { failures, now, deadline, retryAfterMs } = failure;
   assert(failures >= 1, `a retry after ${failures} failures`);
   if (failures >= policy.triesMax) return { ok: false, reason: 'tries' };
-  const waitMs = (retryAfterMs ?? 0) + fullJitter(failures - 1, policy.baseMs, policy.capMs, random.unit());
+  const unit = policy.hasFloor === true ? (1 + random.unit()) / 2 : random.unit();
+  const waitMs = (retryAfterMs ?? 0) + fullJitter(failures - 1, policy.baseMs, policy.capMs, unit);
   if (now + waitMs >= deadline) return { ok: false, reason: 'deadline' };
   if (budget !== null && !budget.take()) return { ok: false, reason: 'budget' };
   return { ok: true, at: now + waitMs, waitMs };

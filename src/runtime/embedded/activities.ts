@@ -40,6 +40,7 @@ interface Attempt {
   readonly done: (outcome: Outcome) => void;
   readonly abort: AbortController;
   disarm: () => void;
+  isOver?: true;
   /** What cancel or deadline decided while the function has not stopped yet. */
   decided: Outcome | null;
   /** The same activity, started again by a host that reloaded. It waits until this attempt has stopped. */
@@ -63,6 +64,7 @@ export function embeddedActivities(options: ActivitiesOptions): Activities {
 
   const finish = (attempt: Attempt, outcome: Outcome): void => {
     attempt.disarm();
+    attempt.isOver = true;
     if (attempt.successor === null) live.delete(keyOf(attempt.request));
     else admit(attempt.successor);
     attempt.done(outcome);
@@ -85,6 +87,18 @@ export function embeddedActivities(options: ActivitiesOptions): Activities {
     else attempt.abort.abort();
   };
 
+  const setDeadline = (attempt: Attempt, deadline: Millis | null): void => {
+    attempt.disarm();
+    if (deadline === null || attempt.decided !== null || attempt.isOver === true) return;
+    const { name, key } = attempt.request;
+    attempt.disarm = callAt(now, deadline, () =>
+      stop(attempt, {
+        status: 'timed-out',
+        detail: `${name} of ${key} did not finish by its deadline ${new Date(deadline).toJSON()}`,
+      }),
+    );
+  };
+
   const next = (name: string): void => {
     const bulkhead = bulkheadOf(name);
     for (let attempt = bulkhead.enter(); attempt !== null; attempt = bulkhead.enter()) {
@@ -105,6 +119,7 @@ export function embeddedActivities(options: ActivitiesOptions): Activities {
       signal: abort.signal,
       exec,
       blobs: options.blobs,
+      renew: (ms) => setDeadline(attempt, ms === Infinity ? null : now() + ms),
     };
     const { pure } = options;
     const perform =
@@ -138,15 +153,7 @@ export function embeddedActivities(options: ActivitiesOptions): Activities {
       live.set(key, attempt);
       if (earlier === undefined) admit(attempt);
       else earlier.successor = attempt;
-      if (request.deadline !== null && attempt.decided === null) {
-        const { deadline } = request;
-        attempt.disarm = callAt(now, deadline, () =>
-          stop(attempt, {
-            status: 'timed-out',
-            detail: `${request.name} of ${request.key} did not finish by its deadline ${new Date(deadline).toJSON()}`,
-          }),
-        );
-      }
+      setDeadline(attempt, request.deadline);
     },
     cancel(room, key, fence) {
       const attempt = live.get(keyOf({ room, key, fence }));
@@ -181,11 +188,13 @@ function outcomeOf(name: string, value: unknown, bytesMax = OUTCOME_BYTES_MAX): 
   }
 }
 
-function failureOf(error: unknown): Outcome {
+/** The outcome of an activity whose function has thrown. */
+export function failureOf(error: unknown): Outcome {
   const detail = messageOf(error).slice(0, DETAIL_CHARS_MAX);
   try {
     if (error instanceof InterruptedError) return { status: 'cancelled', detail };
-    return { status: 'failed', retryable: error instanceof ActivityError && error.retryable, detail };
+    if (!(error instanceof ActivityError)) return { status: 'failed', retryable: false, detail };
+    return { status: 'failed', retryable: error.retryable, detail, ...(error.data === undefined ? {} : { data: error.data }) };
   } catch {
     return { status: 'failed', retryable: false, detail }; // `instanceof` throws for a revoked proxy
   }

@@ -1,4 +1,5 @@
 /** The functions behind activity names: asynchronous, in this runtime only, with everything they may touch handed in. */
+import type { Json } from '../../kernel/index.ts';
 import type { Exec } from './exec.ts';
 import type { Blobs } from './blobs.ts';
 
@@ -8,6 +9,8 @@ export interface ActivityIo {
   readonly signal: AbortSignal;
   readonly exec: Exec;
   readonly blobs: Blobs;
+  /** Moves the deadline to this many milliseconds from now. `Infinity` removes it. */
+  readonly renew?: (ms: number) => void;
 }
 
 export type ActivityFunction<P, R> = (payload: P, io: ActivityIo) => Promise<R>;
@@ -16,10 +19,13 @@ export type ActivityFunction<P, R> = (payload: P, io: ActivityIo) => Promise<R>;
 export class ActivityError extends Error {
   override readonly name = 'ActivityError';
   readonly retryable: boolean;
+  /** Becomes the `data` of the outcome. */
+  readonly data: Json | undefined;
 
-  constructor(message: string, options: { retryable: boolean; cause?: unknown }) {
+  constructor(message: string, options: { retryable: boolean; cause?: unknown; data?: Json }) {
     super(message, { cause: options.cause });
     this.retryable = options.retryable;
+    this.data = options.data;
   }
 }
 

@@ -1,12 +1,12 @@
 /**
  * Host time from the machine's clocks. It follows the wall clock forward, also after a sleep of the machine, and goes on at the
  * monotonic rate when the wall clock is set back: deadlines neither fire early nor stop. Timers re-check, because Node's fire up
- * to a millisecond early and treat delays above 2^31 ms as none.
+ * to a millisecond early, and stand still while the machine is suspended.
  */
 import type { Millis, MonotonicMillis } from '../../kernel/index.ts';
 import type { Clock } from '../../ports/index.ts';
 
-const DELAY_MS_MAX = 2 ** 31 - 1;
+const DELAY_MS_MAX = 5000; // a deadline that passed during a suspension is at most this late
 
 export interface ClockOptions {
   /** Host time never reads below it: the time of the last commit, so that it does not decrease over a restart either. */

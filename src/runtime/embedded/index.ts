@@ -1,7 +1,7 @@
 /** One machine: real clock, real processes, SQLite. */
 export { schemaLibrary } from './checking.ts'; // loading this room is what provides it
 export { type ActivityFunction, type ActivityIo, ActivityError, blameless, InterruptedError } from './activity.ts';
-export { type ActivitiesOptions, type ActivityTable, embeddedActivities } from './activities.ts';
+export { type ActivitiesOptions, type ActivityTable, embeddedActivities, failureOf } from './activities.ts';
 export { type AgentNeeds, agentActivity, type LoopDetector } from './agents/activity.ts';
 export { Meter } from './agents/meter.ts';
 export { isInstalled, modelNote, type ModelWish, chooseModel, NO_WISH } from './agents/model/choice.ts';
