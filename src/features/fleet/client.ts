@@ -6,6 +6,7 @@ import type { FlowStatus } from '../flow/core/index.ts';
 import type { Receipt } from '../flow/flow.ts';
 import { warnOfConflict } from '../flow/key-conflict.ts';
 import { acceptSendOptions, type SendOptions } from '../flow/send-options.ts';
+import { encodeValue } from '../flow/values.ts';
 import { CLUSTER_RULES, type ClusterOptions } from './cluster/options.ts';
 import { connectInHome, type FleetConnection } from './connection.ts';
 import { type FlagControl, flagControl } from './flags/control.ts';
@@ -121,7 +122,7 @@ export function clientOf(connection: FleetConnection): FleetClient {
       );
       const sent =
         typeof signal === 'string'
-          ? { name: signal, data: copyJson(data ?? null, `the signal ${signal}`) }
+          ? { name: signal, data: encodeValue(data ?? null, `the signal ${signal}`), isEncoded: true as const }
           : { name: signal.type, data: signal.parse(data) };
       return connection.request({ op: 'signal', id, ...sent, token: randomUUID() });
     },

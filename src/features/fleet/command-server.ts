@@ -1,8 +1,9 @@
 /** Answers the requests of `connectFleet` and the CLI on a fleet's command socket. */
-import { InvalidOptionError, SkeinError } from '../../kernel/index.ts';
+import { InvalidOptionError, type Json, SkeinError } from '../../kernel/index.ts';
 import type { ControlAnswer, ControlRequest } from '../../runtime/embedded/index.ts';
 import { FLOW_ROOM } from '../flow/core/index.ts';
 import type { Flow, FlowOutput, OnBehalf } from '../flow/index.ts';
+import { decodeValue } from '../flow/values.ts';
 import { listContracts } from './contract-list.ts';
 import { answerFlags } from './flags/control.ts';
 import type { FlagStore } from './flags/store.ts';
@@ -82,7 +83,13 @@ export class CommandServer {
       case 'result':
         return flow.result(request.id, { signal });
       case 'signal':
-        return flow.signal(request.id, request.name, request.data, request.token, request);
+        return flow.signal(
+          request.id,
+          request.name,
+          request.isEncoded === true ? decodeValue(request.data as Json) : request.data,
+          request.token,
+          request,
+        );
       case 'signals':
         return flow.host.ask(FLOW_ROOM, { ask: 'signals', id: request.id });
       case 'cancel':

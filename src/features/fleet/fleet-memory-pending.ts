@@ -6,6 +6,7 @@ import { randomUUID } from 'node:crypto';
 import { mkdir, open, readFile, rename, rm, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import type { memory } from '../../contracts/index.ts';
+import { messageOf, StorageError } from '../../kernel/index.ts';
 import { NonRetryableError } from '../flow/index.ts';
 import { pendingDirectory, pendingFiles } from '../memory/unlearned.ts';
 import type { RequestStore, StoredRequest } from './uncommitted-learns.ts';
@@ -18,7 +19,13 @@ export class PendingLearns implements RequestStore {
   }
 
   /** Durable when it resolves. */
-  async put(key: string, request: memory.LearnRequest): Promise<void> {
+  put(key: string, request: memory.LearnRequest): Promise<void> {
+    return this.#write(key, request).catch((cause: unknown) => {
+      throw new StorageError(`cannot store the text to learn in ${this.#directory}: ${messageOf(cause)}`, { cause });
+    });
+  }
+
+  async #write(key: string, request: memory.LearnRequest): Promise<void> {
     const created = await mkdir(this.#directory, { recursive: true, mode: 0o700 });
     const path = join(this.#directory, key);
     const beside = `${path}.${randomUUID()}`; // an earlier attempt may have committed the same key

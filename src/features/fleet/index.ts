@@ -44,6 +44,8 @@ export { gatherThrough } from './mesh/gather-client.ts';
 export type { TimelineEvent } from './inspect/events.ts';
 export { listMessages, type MessagePosition } from './inspect/messages.ts';
 export { clusterOverview, embeddedOverview, type FleetOverview } from './inspect/overview.ts';
+export { type RetryPlan, retryPlanOf } from './inspect/retry-plan.ts';
+export { checkFleet } from './replay.ts';
 export { clusterSource, embeddedSource, type FleetSource, readOutline, type StoredOutline } from './inspect/source.ts';
 export { type MessageHistory, readHistory } from './inspect/timeline.ts';
 export { loadValue, previewValue } from './inspect/values.ts';

@@ -1,5 +1,6 @@
 /** The metrics and the readiness of a running fleet. */
 import { join } from 'node:path';
+import { type Alert, STORE_FAILING } from '../../governance/index.ts';
 import { messageOf } from '../../kernel/index.ts';
 import { exposition, HaltRegister, type Metrics, type Readiness } from '../../runtime/embedded/index.ts';
 import type { Flow } from '../flow/index.ts';
@@ -8,12 +9,20 @@ export async function metricsOf(
   flow: Pick<Flow, 'status'>,
   telemetry: Metrics,
   ofMemory: Readonly<Record<string, number>>,
+  isStoreFailing = false,
 ): Promise<string> {
-  const { agents } = await flow.status();
-  const queues = agents.flatMap(({ name, waiting, running, done, failed, given_up: dead }) =>
-    Object.entries({ waiting, running, completed_total: done, failed_attempts_total: failed, dead_letters_total: dead }).map(
-      ([what, value]) => ({ metric: `skein_agent_${what}`, labels: `{agent="${name}"}`, value }),
-    ),
+  // While the store fails, the other metrics are needed most.
+  const { agents } = isStoreFailing ? { agents: [] } : await flow.status();
+  const queues = agents.flatMap(({ name, waiting, running, done, failed, given_up: dead, breaker, awaitingBudget = 0 }) =>
+    Object.entries({
+      waiting,
+      running,
+      completed_total: done,
+      failed_attempts_total: failed,
+      dead_letters_total: dead,
+      breaker_open: Number(breaker !== undefined),
+      awaiting_budget: awaitingBudget,
+    }).map(([what, value]) => ({ metric: `skein_agent_${what}`, labels: `{agent="${name}"}`, value })),
   );
   const memory = Object.entries(ofMemory).map(([metric, value]) => ({ metric, labels: '', value }));
   return exposition([...queues, ...telemetry.read(), ...memory]);
@@ -21,6 +30,8 @@ export async function metricsOf(
 
 export async function readinessOf(flow: Flow, home: string, name: string, isStopping: boolean): Promise<Readiness> {
   if (isStopping) return { status: 'not-ready', reasons: ['the fleet is stopping'] };
+  const failures = storeFailures(flow.host.alerts);
+  if (failures.length > 0) return { status: 'not-ready', reasons: failures };
   try {
     await flow.status();
     const halts = haltsOf(home, ['global', `agent/${name}`, `host/${flow.host.address.split('/')[1]}`]);
@@ -30,6 +41,10 @@ export async function readinessOf(flow: Flow, home: string, name: string, isStop
   }
   const reasons = flow.host.alerts.map(({ rule, detail }) => `${rule}: ${detail}`);
   return { status: reasons.length > 0 ? 'degraded' : 'ready', reasons };
+}
+
+export function storeFailures(alerts: readonly Alert[]): string[] {
+  return alerts.flatMap(({ rule, detail }) => (rule === STORE_FAILING ? [`${rule}: ${detail}`] : []));
 }
 
 export function haltsOf(home: string, scopes: readonly string[]): string[] {

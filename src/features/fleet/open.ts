@@ -22,7 +22,7 @@ import { hostFlags } from './flags/store.ts';
 import { FleetMemory } from './fleet-memory.ts';
 import { FleetShard } from './fleet-shard.ts';
 import { MeshService } from './mesh/service.ts';
-import { metricsOf, readinessOf } from './monitoring.ts';
+import { metricsOf, readinessOf, storeFailures } from './monitoring.ts';
 import { partitionDirectory, stateDirectory } from './names.ts';
 import { LocalOutputLog } from './output-log.ts';
 import { runTimetable } from './schedule-timer.ts';
@@ -134,7 +134,7 @@ export async function startFleet(definition: FleetDefinition, how: OpenFleetOpti
       subscribe(log, subscription, subscriber).catch((error: unknown) => {
         if (!(error instanceof ClosedError && stopping.signal.aborted)) throw error;
       }),
-    metrics: () => metricsOf(running, telemetry, memory.metrics()),
+    metrics: () => metricsOf(running, telemetry, memory.metrics(), storeFailures(running.host.alerts).length > 0),
     readiness: () => readinessOf(running, home, name, stopping.signal.aborted),
     async drain(drainOptions = {}) {
       checkOptions<DrainOptions>('drain', drainOptions, { timeoutMs: aTimeout });

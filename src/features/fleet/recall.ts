@@ -2,7 +2,7 @@
 import { memory } from '../../contracts/index.ts';
 import { canonicalJson, sha256Hex } from '../../kernel/index.ts';
 import { type Contract, defineContract, Type } from '../../protocol/index.ts';
-import { type Agent, agent, type AgentContext } from '../flow/index.ts';
+import { type Agent, agent, type AgentContext, asStorageFailure } from '../flow/index.ts';
 import { acceptPayload } from '../flow/payloads.ts';
 
 /** On whose behalf a fleet uses its memory or another shard. */
@@ -36,6 +36,8 @@ export interface RecallStore {
   };
 }
 
+const STORAGE_CODES: ReadonlySet<unknown> = new Set(['disk-full', 'full', 'storage', 'ENOSPC', 'EDQUOT']);
+
 export const MEMORY_AGENT = 'skein-memory';
 
 /** What `ctx.learn` emits. The memory has a store of its own, so this message is the outbox between the two. */
@@ -55,7 +57,9 @@ export function memoryMethods(
     async recall(query) {
       const store = all.of?.(address) ?? all;
       const request = accepted(memory.RecallIntent, query, 'the query of recall()');
-      const ids = await ctx.step('recall', () => store.search(request, callerOf(ctx, address)), { ledger: true });
+      const ids = await ctx.step('recall', () => store.search(request, callerOf(ctx, address)).catch(markStorage), {
+        ledger: true,
+      });
       // The step may have run on another node.
       if (store.catchUp !== undefined && ids.some((id) => store.read(id) === null)) await ctx.busy(store.catchUp(ctx.signal));
       return ids.flatMap((id) => store.read(id) ?? []);
@@ -74,7 +78,11 @@ export function memoryMethods(
 export function memoryAgent(all: RecallStore): Agent {
   return agent(MEMORY_AGENT, { inputs: [Learn], concurrency: 64, maxAttempts: 20 }, async ({ author, key }, ctx) => {
     const store = all.of?.(author) ?? all;
-    await ctx.step('learn', () => store.learn(store.pending.get(key), callerOf(ctx, author), ctx.message.time), { ledger: true });
+    await ctx.step(
+      'learn',
+      () => store.learn(store.pending.get(key), callerOf(ctx, author), ctx.message.time).catch(markStorage),
+      { ledger: true },
+    );
     await ctx.busy(store.pending.remove(key));
   });
 }
@@ -84,6 +92,14 @@ export function callerOf(
   address: string,
 ): Caller {
   return { agent: address, correlation: message.correlation, idempotencyKey, signal };
+}
+
+/** A full disk or a failing store is not the message's fault. */
+function markStorage(error: unknown): never {
+  for (let one = error; one instanceof Error; one = one.cause)
+    if (STORAGE_CODES.has((one as NodeJS.ErrnoException).code) || /\bis full \(/.test(one.message))
+      throw asStorageFailure(error as Error);
+  throw error;
 }
 
 function accepted<T>(contract: Contract<T>, value: unknown, what: string): T {

@@ -1,8 +1,17 @@
 /** Replays a fleet's recorded messages. Steps, calls and the ids of recalls come from the journal; only the memories are read. */
+import { basename } from 'node:path';
 import { checkOptions, is } from '../../kernel/index.ts';
+import { isSystemAgent } from '../flow/core/index.ts';
+import {
+  checkOpenMessages,
+  type OpenDifference,
+  type OpenMessagesChecked,
+  type OpenMessageStore,
+} from '../flow/open-messages.ts';
 import { type FlowReplayed, replayWith } from '../flow/replay.ts';
 import { FleetMemory } from './fleet-memory.ts';
 import { stateDirectory } from './names.ts';
+import type { RecallStore } from './recall.ts';
 import type { FleetDefinition } from './types.ts';
 
 type ReplayOptions = NonNullable<Parameters<FleetDefinition['replay']>[0]>;
@@ -17,8 +26,7 @@ export async function replayFleet(definition: FleetDefinition, how: ReplayOption
   });
   const home = stateDirectory(`fleet ${name}`, how.home);
   const memory = new FleetMemory(home, name, false);
-  const remote = { call: (): Promise<never> => Promise.reject(new Error('a replay calls no shard')) };
-  const { options, internals } = definition.compose({ memory, remote });
+  const { options, internals } = definition.compose({ memory, remote: NO_SHARDS });
   const { extendContext, systemOutputs = [] } = internals;
   try {
     await memory.openIfStored();
@@ -27,3 +35,41 @@ export async function replayFleet(definition: FleetDefinition, how: ReplayOption
     await memory.close();
   }
 }
+
+/** Tests the open messages of these partitions against the definition. The fleet may be running. */
+export async function checkFleet(
+  definition: FleetDefinition,
+  partitions: readonly OpenMessageStore[],
+): Promise<OpenMessagesChecked> {
+  const unread = new Set<string>();
+  const memoryOf = (agent: string): RecallStore => ({
+    ...NO_MEMORY,
+    read: () => (unread.add(agent), null),
+  });
+  const { options, internals } = definition.compose({
+    memory: { ...NO_MEMORY, of: (address) => memoryOf(basename(address)) },
+    remote: NO_SHARDS,
+  });
+  const { extendContext, systemOutputs = [] } = internals;
+  const agents = options.agents.filter(({ plan }) => !isSystemAgent(plan.name));
+  const checked = { open: 0, failing: [] as OpenDifference[] };
+  for (const partition of partitions) {
+    // oxlint-disable-next-line no-await-in-loop -- one handler at a time
+    const { open, failing } = await checkOpenMessages(partition, agents, { extendContext, systemOutputs }, true);
+    checked.open += open;
+    for (const one of failing)
+      checked.failing.push(
+        unread.has(one.agent) ? { ...one, error: `${one.error} (checked without its recalled memories)` } : one,
+      );
+  }
+  return checked;
+}
+
+const unavailable = (): Promise<never> => Promise.reject(new Error('a replay calls no shard and changes no memory'));
+const NO_SHARDS = { call: unavailable };
+const NO_MEMORY: RecallStore = {
+  search: unavailable,
+  read: () => null,
+  learn: unavailable,
+  pending: { put: unavailable, get: unavailable, remove: unavailable },
+};

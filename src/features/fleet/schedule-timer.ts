@@ -1,7 +1,7 @@
 /** Reports the real time to a fleet's schedules. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Flow } from '../flow/index.ts';
-import { ClockReport, type Timetable } from './schedules.ts';
+import { ClockReport, CORRECTION_MS, type Timetable } from './schedules.ts';
 
 const SLEEP_MS_MAX = 10_000; // timers do not follow a clock that is set, or a machine that is suspended
 
@@ -21,7 +21,7 @@ export async function runTimetable(
     }
     const next = timetable.next(now);
     if (next === null) return;
-    while (Date.now() < next && !signal.aborted)
+    while (Date.now() < next && Date.now() > now - CORRECTION_MS && !signal.aborted)
       await sleep(Math.min(next - Date.now(), SLEEP_MS_MAX), undefined, { signal }).catch(() => {});
   }
 }

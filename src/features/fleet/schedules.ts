@@ -10,6 +10,8 @@ import { acceptPayload } from '../flow/payloads.ts';
 
 const ON_TIME_MS = 60_000;
 const TICKS_PER_MESSAGE = 100;
+/** As in cron(8): a clock that is set back further was wrong, and the schedule follows the new time. Otherwise no tick is repeated. */
+export const CORRECTION_MS: number = 3 * 3_600_000;
 
 /** A message that a fleet sends to its own agents at the times of a cron expression. */
 export interface Schedule<T = unknown> {
@@ -71,7 +73,7 @@ export class Timetable {
     this.timeZone = timeZone;
     this.contract = contract;
     this.#catchUp = catchUp;
-    this.#pattern = new Cron(cron, { timezone: timeZone });
+    this.#pattern = new Cron(cron, { timezone: timeZone, fixedTimeRule: 'no-wildcard' });
     if (this.next(0) === null) throw new InvalidOptionError(`${owner}: the schedule "${cron}" matches no date`);
     const fixed = typeof data === 'function' ? null : acceptPayload(data, `${owner}: the data of the schedule ${name}`, contract);
     this.dataAt = typeof data === 'function' ? (tick) => (data as (at: Date) => unknown)(new Date(tick)) : () => fixed;
@@ -102,8 +104,10 @@ export function scheduleAgent(timetables: readonly Timetable[]): Agent {
     if (timetable === undefined) return ctx.setState(null); // removed from the fleet while the report was queued
     const pattern = `${timetable.cron} ${timetable.timeZone}`;
     // A new or changed schedule has missed nothing.
-    const after = ctx.state.pattern === pattern ? ctx.state.after : report.now;
-    const now = Math.max(report.now, ctx.now, after);
+    const isCorrected = ctx.state.after - ctx.now > CORRECTION_MS;
+    const reported = report.now - ctx.now > CORRECTION_MS ? ctx.now : report.now;
+    const after = ctx.state.pattern === pattern && !isCorrected ? ctx.state.after : reported;
+    const now = Math.max(reported, ctx.now, after);
     const ticks = timetable.due(after, now);
     for (const tick of ticks) ctx.emit(timetable.contract, timetable.dataAt(tick));
     const hasMore = ticks.length === TICKS_PER_MESSAGE;

@@ -78,7 +78,8 @@ export interface FleetDefinition {
    */
   open(options?: OpenFleetOptions): Promise<RunningFleet>;
   /**
-   * Runs the recorded messages through this definition's handlers and reports where they behave differently, as `replayFlow` does.
+   * Runs the recorded messages through this definition's handlers and reports where they behave differently, and
+   * which open messages would fail, as `replayFlow` does.
    * A fleet that has a memory must not be running.
    */
   replay(options?: Partial<Pick<ReplayFlowOptions, 'home' | 'from' | 'to' | 'canary'>>): Promise<FlowReplayed>;

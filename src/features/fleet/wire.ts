@@ -35,6 +35,8 @@ export type FleetRequest =
   | ({ readonly op: 'cancel'; readonly id: string } & OnBehalf)
   | ({
       readonly op: 'signal';
+      /** `data` is the result of `encodeValue`. */
+      readonly isEncoded?: true;
       readonly id: string;
       readonly name: string;
       readonly data: unknown;

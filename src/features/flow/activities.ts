@@ -1,6 +1,7 @@
 /** The activities of a flow. Each runs an agent's handler, sends its requests to the actor, and passes it its step log. */
 import { once } from 'node:events';
-import { flow as contracts } from '../../contracts/index.ts';
+import { flow as contracts, host } from '../../contracts/index.ts';
+import type { RefusedInput } from '../../host/index.ts';
 import type { RecordWrite } from '../../ports/index.ts';
 import type { Contract } from '../../protocol/index.ts';
 import { ActivityError } from '../../runtime/embedded/activity.ts';
@@ -14,6 +15,8 @@ import {
   parseStepKey,
   type Release,
   type Report,
+  RETAINED_TABLE,
+  type Retained,
   type RunOutcome,
   STATE_TABLE,
   type StatePart,
@@ -21,16 +24,20 @@ import {
   STEP_TABLE,
   type StepEntry,
 } from './core/index.ts';
-import { findAmbiguity, offerersOf } from './core/plan.ts';
+import { findAmbiguity, isSystemAgent, offerersOf } from './core/plan.ts';
 import type { StepLink } from './execution.ts';
 import { type FlowPort, readAll } from './port.ts';
-import { type FlowServices, type RunIo, runtimeOf } from './run-handler.ts';
+import { type FlowServices, type HandlerRun, type RunIo, runtimeOf } from './run-handler.ts';
 import { RunTrace } from './tracing.ts';
 
 const BATCH_REQUESTS_MAX = 256;
 const BATCH_CHARS_MAX = 400_000;
+const KEPT_HANDLERS_MAX = 1_024;
+/** Commits that held only an item's own writes and were refused, before it is a dead letter. */
+const REFUSALS_MAX = 2;
+const ISOLATING_MS = 15_000; // longer than the host commits one input at a time
 
-export type FlowActivity = (payload: AgentPayload, io: Pick<RunIo, 'idempotencyKey' | 'signal'>) => Promise<RunOutcome>;
+export type FlowActivity = (payload: AgentPayload, io: Pick<RunIo, 'idempotencyKey' | 'signal' | 'renew'>) => Promise<RunOutcome>;
 
 /** An agent with its plan within one flow. */
 export interface PlannedAgent {
@@ -45,11 +52,17 @@ interface Batch {
 }
 
 interface Hooks extends Pick<FlowServices, 'holds' | 'extendContext'> {
+  /** The budget of the whole flow is set. */
+  readonly hasBudget: boolean;
+  readonly confirmReservation?: ((agent: FlowAgent) => Promise<boolean>) | undefined;
   readonly isHeld?: (() => boolean) | undefined;
   readonly isolate?: (<T>(run: () => Promise<T>) => Promise<T>) | undefined;
 }
 
-type SharedServices = Omit<FlowServices, 'plan' | 'link' | 'runtime' | 'isCancelled' | 'trace'>;
+type SharedServices = Omit<
+  FlowServices,
+  'plan' | 'link' | 'runtime' | 'isCancelled' | 'trace' | 'unstored' | 'suspended' | 'keep'
+>;
 
 type Listener = (index: number, entry: StepEntry) => void;
 
@@ -68,12 +81,24 @@ export class FlowActivities {
   /** Running items that were cancelled. */
   readonly #cancelled = new Set<string>();
   readonly #closers: (() => Promise<void>)[] = [];
+  /** By item: suspended handlers with a long step log, which would be slow to replay. The oldest come first. */
+  readonly #kept = new Map<string, { readonly handler: HandlerRun; readonly listener: Listener }>();
+  /** By item: see `FlowServices.unstored`. A step whose commit failed is stored again instead of run again. */
+  readonly #unstored = new Map<string, Map<string, string | null>>();
+  /** By item: the errors of the commits that the store has refused. */
+  readonly #refusals = new Map<string, string[]>();
+  #isolatesUntil = 0;
   #batch: Batch | null = null;
 
   constructor(agents: readonly PlannedAgent[], port: FlowPort, hooks: Hooks) {
     const offered = new Map(agents.flatMap(({ plan }) => plan.offers ?? []).map((one) => [one.type, one]));
     const offerers = offerersOf(agents.map(({ plan }) => plan));
-    const services: SharedServices = {
+    const services = (plan: FlowAgent): SharedServices => ({
+      now: () => port.now(),
+      after: (ms, callback) => port.after(ms, callback),
+      onStorageFailure: (error) => port.onStorageFailure?.(error),
+      hasBudget: (hooks.hasBudget || plan.budget !== undefined) && !isSystemAgent(plan.name),
+      confirmReservation: hooks.confirmReservation?.bind(null, plan),
       holds: hooks.holds,
       extendContext: hooks.extendContext,
       blobs: port.blobs,
@@ -81,20 +106,28 @@ export class FlowActivities {
       findUncallable: (contract) =>
         findAmbiguity(contract.type, offerers.get(contract.type)) ?? findUncallable(contract, offered.get(contract.type)),
       onSignalContract: (contract) => void this.signalContracts.set(contract.type, contract),
-    };
+    });
     this.#port = port;
     this.#isolate = hooks.isolate;
     this.#isHeld = hooks.isHeld;
-    this.table = Object.fromEntries(agents.map((agent) => [`flow.${agent.plan.name}`, this.#activityOf(agent, services)]));
+    this.table = Object.fromEntries(
+      agents.map((agent) => [`flow.${agent.plan.name}`, this.#activityOf(agent, services(agent.plan))]),
+    );
   }
 
   onCommitted(writes: readonly RecordWrite[], loaded: boolean): void {
-    if (loaded) this.#inherited.clear();
+    if (loaded) {
+      this.#inherited.clear();
+      this.#kept.clear();
+    }
+    this.#discardDropped(writes, loaded);
     for (const { room, table, key, value } of writes) {
-      if (room !== FLOW_ROOM || value === null) continue;
-      if (table === STEP_TABLE) {
+      if (room !== FLOW_ROOM) continue;
+      if (value === null) {
+        if (table === ITEM_TABLE) for (const map of [this.#kept, this.#unstored, this.#refusals]) map.delete(key);
+      } else if (table === STEP_TABLE) {
         const [item, index] = parseStepKey(key);
-        this.#listeners.get(item)?.(index, JSON.parse(value) as StepEntry);
+        (this.#kept.get(item)?.listener ?? this.#listeners.get(item))?.(index, JSON.parse(value) as StepEntry);
       } else if (table === 'release') this.#releases.set(key, JSON.parse(value) as Release);
       else if (!loaded && table === ITEM_TABLE && value.includes('"cancelled":true') && this.#listeners.has(key))
         this.#cancelled.add(key);
@@ -103,6 +136,13 @@ export class FlowActivities {
         if (running) this.#inherited.set(key, run);
       }
     }
+  }
+
+  /** The store has refused a commit. `input` is its only one, if that is known. */
+  onRefused(error: Error, input: RefusedInput | null): void {
+    this.#isolatesUntil = this.#port.now() + ISOLATING_MS;
+    const key = input === null ? undefined : itemIn(input);
+    if (key !== undefined) this.#refusals.set(key, [...(this.#refusals.get(key) ?? []), error.message]);
   }
 
   async release(): Promise<void> {
@@ -120,7 +160,12 @@ export class FlowActivities {
       const release = this.#releases.get(plan.name);
       if (release?.state === 'rolled-back' && release.edition === payload.edition && plan.kind !== 'once')
         throw new ActivityError(`canary version ${release.edition} was rolled back`, { retryable: false });
-      let listener: Listener | undefined;
+      const refusals = this.#refusals.get(key);
+      if (refusals !== undefined && refusals.length >= REFUSALS_MAX) throw refusedBy(refusals.at(-1)!);
+      const kept = this.#kept.get(key);
+      let listener = kept?.listener;
+      if (listener !== undefined) this.#listeners.set(key, listener);
+      this.#kept.delete(key);
       const { traceSource } = this.#port;
       const trace = traceSource === undefined ? null : RunTrace.start(traceSource, plan.name, payload);
       const link: StepLink = {
@@ -137,7 +182,17 @@ export class FlowActivities {
           return payload.hasSteps === true ? this.#readLog(key, listener) : null;
         },
       };
-      const flow = { ...services, plan, link, runtime, trace, isCancelled: (): boolean => this.#cancelled.has(key) };
+      const flow: FlowServices = {
+        ...services,
+        plan,
+        link,
+        runtime,
+        trace,
+        isCancelled: () => this.#cancelled.has(key) && payload.compensating === undefined,
+        unstored: this.#unstoredOf(key),
+        suspended: kept?.handler,
+        keep: (handler) => this.#keep(key, handler, listener!),
+      };
       const start = (): Promise<RunOutcome> =>
         trace === null ? run(payload, io, flow) : trace.run(() => run(payload, io, flow), link, io.signal);
       try {
@@ -157,6 +212,37 @@ export class FlowActivities {
     };
   }
 
+  #keep(key: string, handler: HandlerRun, listener: Listener): void {
+    if (this.#inherited.has(key)) return; // it has missed entries
+    this.#kept.set(key, { handler, listener });
+    if (this.#kept.size > KEPT_HANDLERS_MAX) this.#kept.delete(this.#kept.keys().next().value!);
+  }
+
+  #unstoredOf(item: string): FlowServices['unstored'] {
+    const all = this.#unstored;
+    return {
+      get: (key) => all.get(item)?.get(key),
+      set: (key, result) => all.set(item, (all.get(item) ?? new Map<string, string | null>()).set(key, result)).get(item)!,
+      delete: (key) => all.get(item)?.delete(key) === true && all.get(item)!.size === 0 && all.delete(item),
+    };
+  }
+
+  /** Tells the actor of dead letters that were dropped or evicted, also while the flow was closed, so that it deletes their steps. */
+  #discardDropped(writes: readonly RecordWrite[], loaded: boolean): void {
+    const isLetter = ({ room, table }: RecordWrite): boolean => table === host.DEAD_TABLE && room === host.HOST_ROOM;
+    let gone: string[];
+    if (loaded) {
+      const letters = new Set(writes.filter(isLetter).map(({ key }) => key));
+      const retained = writes.filter(({ room, table }) => room === FLOW_ROOM && table === RETAINED_TABLE);
+      gone = retained
+        .flatMap(({ value }) => (JSON.parse(value!) as Retained).letter ?? [])
+        .filter((id) => !letters.has(`own/${id}`));
+    } else
+      gone = writes.filter((write) => write.value === null && isLetter(write)).map(({ key }) => key.slice(key.indexOf('/') + 1));
+    // After a failure, the next load finds them again.
+    for (const letter of gone) this.#send({ do: 'discard', letter, key: '', run: 0 }, 0).catch(() => {});
+  }
+
   async #readLog(item: string, listener: Listener): Promise<void> {
     for (const { key, value } of await readAll(this.#port, STEP_TABLE, `${item}/`))
       listener(parseStepKey(key)[1], value as unknown as StepEntry);
@@ -164,6 +250,9 @@ export class FlowActivities {
 
   /** Handlers that one commit has woken make their next requests together, so those share a message. */
   #send(report: Report, chars: number): Promise<void> {
+    // While the store refuses something, a message holds the requests of one item, so that a refusal names it.
+    if (this.#isolatesUntil > 0 && this.#batch?.requests[0]!.key !== report.key && this.#port.now() < this.#isolatesUntil)
+      this.#flush();
     if (this.#batch === null) {
       this.#batch = { requests: [], sent: Promise.withResolvers(), chars: 0 };
       queueMicrotask(this.#flush);
@@ -181,6 +270,22 @@ export class FlowActivities {
     const data = { requests: requests as unknown as Record<string, unknown>[] };
     this.#port.say(contracts.ReportIntent, data, { priority: 0 }).then(() => sent.resolve(), sent.reject);
   };
+}
+
+/** The item whose run has made this input. */
+function itemIn(input: RefusedInput): string | undefined {
+  if ('key' in input) return input.room === FLOW_ROOM ? input.key : undefined;
+  const { type, data } = input.envelope;
+  const keys = new Set(
+    type === contracts.ReportIntent.type ? (data as { requests: Report[] }).requests.map(({ key }) => key) : [],
+  );
+  return keys.size === 1 ? [...keys][0] : undefined;
+}
+
+/** The store's own words may quote what it refuses, so the dead letter has them in ASCII. */
+function refusedBy(message: string): ActivityError {
+  const detail = message.replaceAll(/[^ -~]/g, '?');
+  return new ActivityError(`the store refuses a result, the state or an output of this message: ${detail}`, { retryable: false });
 }
 
 /** Entries come from a read and from commits, which may overlap or overtake each other. */

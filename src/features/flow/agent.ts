@@ -15,6 +15,7 @@ import { eitherName } from './aliases.ts';
 import type { AgentContext } from './context.ts';
 import {
   type AgentPayload,
+  type BreakerOptions,
   type Budget,
   findInvalidBudget,
   type FlowAgent,
@@ -24,6 +25,8 @@ import {
   type Said,
 } from './core/index.ts';
 import { acceptPayload } from './payloads.ts';
+import { somePauses, aLimit, aPause, aTimeLimit, type Backoff, retryPolicy, timeLimit } from './retry-options.ts';
+import { encodeValue } from './values.ts';
 import { type AnyHandler, type FlowServices, runHandler, type RunIo } from './run-handler.ts';
 
 export type { AgentContext, CallAllOptions, SignalOptions, Step, StepOptions, Turn } from './context.ts';
@@ -33,9 +36,7 @@ const ASYNC_CONCURRENCY = 8;
 const SYNC_CONCURRENCY = 256; // only one call runs at a time; the results of the others are committed meanwhile
 const WAITING_MAX = 1_024; // a few MB of records per agent
 const TIMEOUT_MS = 30_000;
-const TIMEOUT_MS_MAX = 1e13; // three centuries: a longer limit counts as none, so that a deadline is always a valid date
-const MAX_ATTEMPTS = 5;
-const RETRY_MS = { baseMs: 100, capMs: 10_000 } as const;
+const RETRY = { baseMs: 100, capMs: 10_000, triesMax: 5 } as const;
 const CANARY_SHARE_PERCENT = 5;
 const MAX_FAILURE_PERCENT = 1;
 const INSTANCES_MAX = 100_000;
@@ -62,7 +63,7 @@ export interface AgentOptions<I extends Contracts, M, O extends Contracts = Cont
   readonly offers?: F;
   /** The contracts of the messages that the agent may emit. Default: none. */
   readonly outputs?: O;
-  /** The initial state, as JSON. Each ordering key has its own; with `order: 'all'` there is one in total. Default: null. */
+  /** The initial state. Each ordering key has its own; with `order: 'all'` there is one in total. Default: null. */
   readonly state?: M;
   /** Another name for `state`. */
   readonly memory?: M;
@@ -76,10 +77,14 @@ export interface AgentOptions<I extends Contracts, M, O extends Contracts = Cont
   readonly concurrency?: number;
   /** The length of the agent's queue at which the agents before it pause. Default: 1,024. */
   readonly waitingMax?: number;
-  /** The time limit of one run of the handler, in milliseconds, or `Infinity`. Durable waits do not count. Default: 30,000. */
+  /** How long the handler may run without finishing an operation, in milliseconds, or `Infinity`. Durable waits do not count. Default: 30,000. */
   readonly timeoutMs?: number;
-  /** The number of attempts after which a message becomes a dead letter, or `Infinity`. Default: 5. */
+  /** The number of attempts without a finished operation after which a message becomes a dead letter, or `Infinity`. Default: 5. */
   readonly maxAttempts?: number;
+  /** The pauses between attempts. An error's `retry-after` is added. Default: random, up to 100 ms at first and 10 s at most. */
+  readonly backoff?: Backoff;
+  /** The circuit breaker, which holds back retries while every attempt fails. `false` turns it off. */
+  readonly breaker?: BreakerOptions | false;
   /** Limits how often an attempt starts, in a cluster on all nodes together. Default: no limit. */
   readonly rateLimit?: RateLimit;
   /** Pauses the agent once its handlers have reported this much with `spend`. Default: no limit. */
@@ -162,10 +167,7 @@ export interface Agent<I extends Contracts = Contracts, O extends Contracts = Co
 type AnyOptions = AgentOptions<Contracts, unknown>;
 
 const contracts = is.listOf(aContract);
-const aLimit = is.rule(
-  'a positive integer or Infinity',
-  (value) => value === Infinity || (Number.isInteger(value) && (value as number) > 0),
-);
+const someBreakerOptions = is.shape<BreakerOptions>({ failures: is.integer(1), pauseMs: aPause, maxPauseMs: aPause });
 /** The rule for a `budget` option. */
 export const aBudget: OptionRule = (value) => findInvalidBudget(value);
 
@@ -190,8 +192,10 @@ const RULES = {
   idempotent: is.boolean,
   concurrency: aLimit,
   waitingMax: aLimit,
-  timeoutMs: is.rule('a positive number or Infinity', (value) => typeof value === 'number' && value > 0),
+  timeoutMs: aTimeLimit,
   maxAttempts: aLimit,
+  backoff: somePauses,
+  breaker: (value: unknown, name: string): string | null => (value === false ? null : someBreakerOptions(value, name)),
   rateLimit: is.shape<RateLimit>({
     max: is.required(is.integer(1, 1_000_000)),
     perMs: is.required(is.integer(1, 400 * 86_400_000)),
@@ -318,8 +322,9 @@ function handlingAgent(name: string, options: AnyOptions, handler: AnyHandler, r
     throw new InvalidOptionError(`${owner}: "inputs" is required; list the contracts that it receives, or give it "offers"`);
   const isAsync = [handler, canary?.handler].some((one) => types.isAsyncFunction(one));
   const next = canary === undefined ? {} : { next: canaryPlanOf(name, canary) };
-  const plan = { ...planOf(name, inputs ?? [], options, isAsync), ...next };
-  const initialState = acceptPayload(eitherName(owner, options, 'state', 'memory') ?? null, `the initial state of ${owner}`);
+  const compensates = [handler, canary?.handler].some((one) => String(one).includes('onAbort'));
+  const plan: FlowAgent = { ...planOf(name, inputs ?? [], options, isAsync), ...next, ...(compensates ? { compensates } : {}) };
+  const initialState = encodeValue(eitherName(owner, options, 'state', 'memory') ?? null, `the initial state of ${owner}`);
   const run = (payload: AgentPayload, io: RunIo, flow?: FlowServices): Promise<RunOutcome> => {
     const chosen = canary !== undefined && payload.edition === plan.next?.edition ? canary.handler : handler;
     return runHandler({ plan, handler: chosen, initialState }, payload, io, flow);
@@ -336,7 +341,16 @@ export const anAgent: OptionRule = is.rule('an agent from agent()', (value) => {
 
 function planOf(name: string, inputs: Contracts, options: AnyOptions, isAsync: boolean): FlowAgent {
   const owner = `agent ${name}`;
-  const { order = 'key', waitingMax = WAITING_MAX, timeoutMs = TIMEOUT_MS, offers = [], rateLimit, budget, slo } = options;
+  const {
+    order = 'key',
+    waitingMax = WAITING_MAX,
+    timeoutMs = TIMEOUT_MS,
+    offers = [],
+    rateLimit,
+    budget,
+    slo,
+    breaker,
+  } = options;
   return {
     name,
     takes: [...new Set([...inputs, ...offers])],
@@ -346,11 +360,9 @@ function planOf(name: string, inputs: Contracts, options: AnyOptions, isAsync: b
     kind: eitherName(owner, options, 'atMostOnce', 'once') === true ? 'once' : 'idempotent',
     atOnce: eitherName(owner, options, 'concurrency', 'atOnce') ?? (isAsync ? ASYNC_CONCURRENCY : SYNC_CONCURRENCY),
     waitingMax: Math.min(waitingMax, Number.MAX_SAFE_INTEGER),
-    timeoutMs: timeoutMs > TIMEOUT_MS_MAX ? Infinity : Math.ceil(timeoutMs),
-    retry: {
-      ...RETRY_MS,
-      triesMax: Math.min(eitherName(owner, options, 'maxAttempts', 'tries') ?? MAX_ATTEMPTS, Number.MAX_SAFE_INTEGER),
-    },
+    timeoutMs: timeLimit(timeoutMs),
+    retry: retryPolicy(RETRY, eitherName(owner, options, 'maxAttempts', 'tries'), options.backoff),
+    ...(breaker === undefined ? {} : { breaker: breaker && (acceptPayload(breaker, 'the breaker') as BreakerOptions) }),
     scopes: [...(options.scopes ?? [])],
     ...(rateLimit === undefined ? {} : { rateLimit: { ...rateLimit } }),
     ...(budget === undefined ? {} : { budget: acceptPayload(budget, 'the budget') as Budget }),

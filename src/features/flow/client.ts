@@ -1,7 +1,17 @@
 /** The methods of a flow that its callers use. They reach the actor through the port and wait for commits, never for a timer. */
 import { flow as contracts, host as own } from '../../contracts/index.ts';
-import { boundedKey, checkArgument, ClosedError, type Id, InvalidDataError, is, isId, type Json } from '../../kernel/index.ts';
-import { messageOf, type OptionRule, OverloadedError, SkeinError } from '../../kernel/index.ts';
+import {
+  boundedKey,
+  checkArgument,
+  checkOptions,
+  ClosedError,
+  type Id,
+  InvalidDataError,
+  is,
+  isId,
+  type Json,
+} from '../../kernel/index.ts';
+import { InvalidOptionError, messageOf, type OptionRule, OverloadedError, SkeinError } from '../../kernel/index.ts';
 import { packTrace, type RecordWrite, type TraceContext } from '../../ports/index.ts';
 import { aContract, blobOf, type Contract, isContract } from '../../protocol/index.ts';
 import { Admission } from './admission.ts';
@@ -22,13 +32,14 @@ import { ADDRESSED_PREFIX } from './core/plan.ts';
 import { answerIn, isReceiptForOther } from './core/receipt.ts';
 import { namesSignal } from './core/waits.ts';
 import { errorFrom } from './failures.ts';
-import type { Receipt } from './flow.ts';
+import type { Receipt, RetryOptions } from './flow.ts';
 import { warnOfConflict } from './key-conflict.ts';
 import { aName } from './operations.ts';
 import { acceptPayload, loadPayload, staysInline, storePayload } from './payloads.ts';
 import { type FlowPort, readAll } from './port.ts';
 import { acceptSendOptions, type SendOptions } from './send-options.ts';
 import { traceSend } from './tracing.ts';
+import { encodeValue } from './values.ts';
 
 const OUTPUTS_LIMIT = 100;
 const OUTPUT_NUMBER_MAX = 999_999_999_999;
@@ -76,6 +87,15 @@ export function acceptInput(
   const idempotencyKey = boundedKey(key ?? (field === undefined ? id : `${type}/${JSON.stringify(field)}`));
   const input = { type, value, id, idempotencyKey, ...trace };
   return [contract, typeof how === 'object' && how.person !== undefined ? { ...input, person: how.person } : input];
+}
+
+/** The step to start from, empty for the start, or undefined to continue. A number is the index from `keys.map(flow.retry)`. */
+export function acceptRetryOptions(options: RetryOptions | undefined): string | undefined {
+  if (options === undefined || typeof options === 'number') return undefined;
+  checkOptions<RetryOptions>('retry', options, { restart: is.boolean, from: aName });
+  if (options.restart === true && options.from !== undefined)
+    throw new InvalidOptionError('retry: pass either "restart" or "from"');
+  return options.restart === true ? '' : options.from;
 }
 
 export class FlowClient {
@@ -169,7 +189,7 @@ export class FlowClient {
       const named = isContract(signal)
         ? [signal]
         : [...this.#signalContracts.values()].filter(({ type }) => namesSignal(name, type));
-      const value = acceptPayload(data, what, named.length === 1 ? named[0] : undefined);
+      const value = encodeValue(named.length === 1 ? acceptPayload(data, what, named[0]) : data, what);
       const stored =
         staysInline(value) && this.#sends.isIdle
           ? value
@@ -227,10 +247,12 @@ export class FlowClient {
     });
   }
 
-  retry(letter: string, key?: string): Promise<void> {
+  retry(letter: string, options?: RetryOptions, key?: string): Promise<void> {
     return this.guard(async () => {
       checkArgument('retry', 'letter', letter, is.text);
-      await this.#port.say(own.RetryDead, { key: letter }, controlOnce(key));
+      const from = acceptRetryOptions(options);
+      if (from === undefined) await this.#port.say(own.RetryDead, { key: letter }, controlOnce(key));
+      else await this.#port.say(own.RestartDead, { key: letter, from }, controlOnce(key));
     });
   }
 

@@ -2,6 +2,7 @@
 import type { memory } from '../../contracts/index.ts';
 import type { Contract } from '../../protocol/index.ts';
 import type { FlowMessage, Spend } from './core/index.ts';
+import type { Backoff } from './retry-options.ts';
 import type { FeatureFlag, FlagValue, ReadFlagOptions } from './flag.ts';
 
 /** What may be passed for a contract: its data, in which fields with a default may be missing. */
@@ -11,7 +12,7 @@ export type Sendable<C> = C extends Contract<infer T, unknown, infer I> ? T | I 
 export interface Step {
   /** The same whenever this step of this message runs. Pass it to external services so that they can drop duplicates. */
   readonly idempotencyKey: string;
-  /** Aborted like the handler's signal, and also if the handler returns while the step is running. */
+  /** Aborted like the handler's signal, at the step's timeout, and if the handler returns while the step is running. */
   readonly signal: AbortSignal;
 }
 
@@ -29,8 +30,17 @@ export interface SpendReport extends Spend {
 
 /** The options of `step`. */
 export interface StepOptions {
-  /** Tries the function this often, with a durable backoff, before the step throws. Default: 1. */
+  /**
+   * Tries the function this often in total, or `Infinity`, before the step throws. If the handler does not deal with that, the message
+   * is a dead letter. Default: the agent's `maxAttempts` if there is a `backoff`; otherwise the step is retried with its handler.
+   */
   readonly maxAttempts?: number;
+  /** The durable pauses between the step's attempts. An error's `retry-after` is added. Default: that of the agent. */
+  readonly backoff?: Backoff;
+  /** The time limit of one attempt, in milliseconds, which then fails with a `TimeoutError`. It may exceed the agent's. Default: none. */
+  readonly timeoutMs?: number;
+  /** The most that the step is expected to spend. It starts only when that fits into its budgets, beside what others have reserved. */
+  readonly reserve?: Spend;
   /** Records the result in the ledger, where it cannot be erased. A result over 4,096 characters is left out. Default: false. */
   readonly ledger?: boolean;
 }
@@ -77,13 +87,30 @@ export interface AgentContext<M = unknown, O extends Contract = Contract> {
   /** Another name for `setState`. */
   readonly remember: (memory: M | null) => void;
   /**
-   * Runs a function once and stores its result, which must be JSON or undefined. Resolves when the result is durable. If the function
+   * Runs a function once and stores its result: JSON, `Date`, `Map`, `Set`, `bigint`, bytes or `Error`. Resolves when the result is durable. If the function
    * throws, so does the step, and the next attempt runs it again unless the handler caught the error and went on.
    *
    * @example
    * const draft = await ctx.step('draft', ({ signal }) => askModel(ticket.text, { signal }));
    */
   readonly step: <T>(name: string, run: (step: Step) => T | PromiseLike<T>, options?: StepOptions) => Promise<T>;
+  /**
+   * Registers a compensation. If the message is cancelled, they run as steps, the last one first, after its calls have stopped.
+   *
+   * @example
+   * const charge = await ctx.step('charge', pay);
+   * ctx.onAbort('refund', ({ idempotencyKey }) => refund(charge, idempotencyKey));
+   */
+  readonly onAbort: (name: string, run: (step: Step) => unknown, options?: StepOptions) => void;
+  /**
+   * Marks a change of the handler. False for a message that passed this point under the earlier code, and true for all others.
+   *
+   * @example
+   * if (ctx.patched('fraud-check')) await ctx.step('fraud-check', check);
+   */
+  readonly patched: (name: string) => boolean;
+  /** The current time in milliseconds since the epoch. It is stored like a step's result, so every run gets the same. */
+  readonly currentTime: () => Promise<number>;
   /** Waits for a number of milliseconds or until a date, across restarts and without holding a concurrency slot. */
   readonly sleep: (duration: number | Date) => Promise<void>;
   /**
@@ -125,7 +152,7 @@ export interface AgentContext<M = unknown, O extends Contract = Contract> {
   readonly runtime: AgentRuntime;
   /** The message with its id, type and correlation id. */
   readonly message: FlowMessage;
-  /** When this attempt started, in milliseconds since the epoch. Once a step or wait is stored, it no longer changes. */
+  /** When this attempt started, in milliseconds since the epoch. Once a step or wait is stored, it no longer changes: see `currentTime`. */
   readonly now: number;
   /** The number of this attempt, starting at 1. Continuing after a wait is not a new attempt. */
   readonly attempt: number;

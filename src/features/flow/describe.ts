@@ -1,5 +1,6 @@
 /** A flow apart from its host: its checked options, its actor, and how to connect its handlers and callers to a host. */
 import { checkOptions, InvalidOptionError, is, messageOf, type OptionRules } from '../../kernel/index.ts';
+import type { RefusedInput } from '../../host/index.ts';
 import { CannotStart } from '../../platform/open-host.ts';
 import type { RecordWrite, Room } from '../../ports/index.ts';
 import { aContract, type Contract, isHaltScope } from '../../protocol/index.ts';
@@ -11,6 +12,7 @@ import {
   type Budget,
   EVENT_TABLE,
   FLOW_ROOM,
+  type FlowAgent,
   type FlowEvent,
   type FlowPlan,
   FlowRoom,
@@ -19,6 +21,7 @@ import {
   misfits,
   OUTPUT_AGENT,
   type PartitionOptions,
+  WHOLE,
 } from './core/index.ts';
 import { findAmbiguity, offerersOf } from './core/plan.ts';
 import type { FlowDefinition } from './flow.ts';
@@ -41,6 +44,10 @@ export interface FlowInternals {
   readonly onEvent?: ((event: FlowEvent) => void) | undefined;
   /** Makes the flow a partition of a fleet in a cluster. */
   readonly partition?: PartitionOptions | undefined;
+  /** The machine's clock. A simulation has none. */
+  readonly wallClock?: (() => number) | undefined;
+  /** In a cluster: whether the reservations of all nodes fit under this budget of an agent, or of the whole flow. */
+  readonly confirmReservation?: ((who: string, limit: Budget) => Promise<boolean>) | undefined;
   /** Asked before a handler or one of its operations starts. Once it is false, nothing is committed any more. */
   readonly isHeld?: (() => boolean) | undefined;
   /** Runs the handler of a message that may have killed the process, while no other such handler of the process runs. */
@@ -61,6 +68,8 @@ export interface FlowEngine {
   readonly client: FlowClient;
   /** Has to be told of every commit, and of the load. */
   onCommitted(writes: readonly RecordWrite[], loaded: boolean): void;
+  /** Has to be told of every commit that the store refuses. */
+  onRefused(error: Error, input: RefusedInput | null): void;
   /** Rejects the pending and later calls of the client. */
   end(error: Error): void;
   /** Calls what handlers have registered with `runtime.onClose`. */
@@ -117,6 +126,7 @@ export function describeFlow(options: FlowDefinition & FlowInternals, address: s
       details: problems,
       next: 'list each contract in the outputs of its producer and the inputs of its consumer',
     });
+  let hasLoaded = false;
   const room: FlowRoomOptions = {
     ...plan,
     title: name,
@@ -129,13 +139,23 @@ export function describeFlow(options: FlowDefinition & FlowInternals, address: s
     namesSenders: fleet !== undefined,
     hasEvents: onEvent !== undefined,
     partition: options.partition,
+    wallClock: options.wallClock,
+    isReloading: () => hasLoaded,
+  };
+  const confirm = options.confirmReservation;
+  const confirmReservation = async ({ name: who, budget: limit }: FlowAgent): Promise<boolean> => {
+    const answers = await Promise.all([limit && confirm!(who, limit), budget && confirm!(WHOLE, budget)]);
+    return !answers.includes(false);
   };
   return {
     plan,
     rooms: [() => new FlowRoom(room)],
     atOnce: Object.fromEntries(plan.agents.map((one) => [`flow.${one.name}`, one.atOnce])),
     connect(port, holds) {
+      hasLoaded = false;
       const activities = new FlowActivities(agents, port, {
+        hasBudget: budget !== undefined,
+        confirmReservation: confirm && confirmReservation,
         holds,
         extendContext,
         isolate: options.isolate,
@@ -147,12 +167,14 @@ export function describeFlow(options: FlowDefinition & FlowInternals, address: s
         activities: activities.table,
         client,
         onCommitted(writes, loaded) {
+          hasLoaded = true;
           activities.onCommitted(writes, loaded);
           client.onCommitted(writes, loaded);
           if (report === undefined) return;
           for (const { room: actor, table, value } of writes)
             if (actor === FLOW_ROOM && table === EVENT_TABLE) report(JSON.parse(value!));
         },
+        onRefused: (error, input) => activities.onRefused(error, input),
         end: (error) => client.end(error),
         release: () => activities.release(),
       };

@@ -1,11 +1,25 @@
 /**
- * One run of a handler against its step log. It numbers the handler's operations, ends each from the log, and notices when the
- * handler can only wait. Results are handed over one at a time and in log order, with the microtasks drained in between, so that
+ * One run of a handler against its step log. It matches the handler's operations with the log, ends each from there, and notices when
+ * the handler can only wait. Results are handed over one at a time and in log order, with the microtasks drained in between, so that
  * parallel branches start their next operations in the same order in every run.
  */
-import { type Json, type Millis, NonDeterminismError } from '../../kernel/index.ts';
-import type { Ending, Operation, OperationKind, StepEntry, StepRequest, Suspended } from './core/index.ts';
+import { type Json, NonDeterminismError } from '../../kernel/index.ts';
+import { currentBranch, skeinHandlerRoot } from './call-sites.ts';
+import {
+  COMPENSATIONS,
+  type Ended,
+  type Ending,
+  type Logged,
+  type Operation,
+  type OperationKind,
+  operationOf,
+  type StepEntry,
+  StepLog,
+  type StepRequest,
+  type Suspended,
+} from './core/index.ts';
 import { asFinal } from './failures.ts';
+import { SignalPromise, WaitPromise } from './wait-promise.ts';
 
 const AUDITED_WAITS_MAX = 8;
 
@@ -24,66 +38,63 @@ export interface StepLink {
 /** How a run ended. `lost`: its requests could not be stored. */
 export type RunEnd =
   | { readonly is: 'returned'; readonly value: unknown }
-  | { readonly is: 'threw' | 'lost'; readonly error: unknown }
+  /** `failed`: the step or call whose failure the handler did not deal with. */
+  | { readonly is: 'threw'; readonly error: unknown; readonly failed?: Ended | undefined; readonly isMismatch?: true }
+  | { readonly is: 'lost'; readonly error: unknown }
   | { readonly is: 'suspended'; readonly outcome: Omit<Suspended, 'spends'> };
 
-/** Turns how an operation ended into what the handler gets. May throw, or return a promise. */
+/** Turns how an operation ended into what the handler gets. May throw, or return a promise. Only a stored error reaches the handler. */
 export type Decode = (ending: Ending, parts: readonly Json[]) => unknown;
 
 /** Thrown by a `Decode` for a signal with invalid data. The wait starts again. */
 export class InvalidSignal extends Error {}
 
-/** `until`: the deadline that a wait had before it started again. */
-type Begin = (operation: Operation, until?: Millis) => Promise<void>;
+/** `logged`: what the log has from an earlier start of the operation. */
+export type Begin = (operation: Operation, logged: Logged | undefined) => Promise<void>;
 
-interface Started extends Operation {
+export interface Started extends Operation {
   readonly begin: Begin;
   readonly decode: Decode;
   resolve: (value: unknown) => void;
   reject: (error: unknown) => void;
-  state: 'open' | 'awaited' | 'ended';
-  until?: Millis | undefined;
-}
-
-type Ended = Extract<StepEntry, { is: 'ended' }>;
-
-/** A wait blocks a handler only once it is awaited: a call may be started early, and other work done meanwhile. */
-class WaitPromise<T> extends Promise<T> {
-  onAwait: (() => void) | null = null;
-
-  static override get [Symbol.species](): PromiseConstructor {
-    return Promise;
-  }
-
-  // oxlint-disable-next-line unicorn/no-thenable -- it is a promise
-  override then<A = T, B = never>(
-    onValue?: ((value: T) => A | PromiseLike<A>) | null,
-    onError?: ((error: unknown) => B | PromiseLike<B>) | null,
-  ): Promise<A | B> {
-    this.onAwait?.();
-    return super.then(onValue, onError);
-  }
+  /** `dormant`: a wait that gave its signal back, and starts again if it is awaited again. */
+  state: 'open' | 'dormant' | 'ended';
+  awaits: number;
+  /** The number of results that the handler had received when it first awaited this. */
+  awaitedAt?: number;
+  /** Of a dormant wait: how often it had been awaited. */
+  returnedAt?: number;
+  signal?: SignalPromise<unknown>;
 }
 
 const ignore = (): void => {};
 const NO_PARTS: readonly Json[] = [];
 
 export class Execution {
-  readonly started: Started[] = [];
+  readonly log: StepLog = new StepLog();
+  /** By position, in the order in which they were started. */
+  readonly started: Map<number, Started> = new Map();
+  lastStarted: Started | undefined;
   /** The handler itself has returned or thrown. */
   hasSettled = false;
-  readonly #link: StepLink;
+  /** The handler has done something since its suspension, so it cannot be continued. */
+  isSpoiled = false;
+  /** The number of results that the handler has received. */
+  deliveries = 0;
+  /** Called when a result or a pause has arrived. */
+  onProgress: (entry: StepEntry) => void = ignore;
+  #link: StepLink;
+  #signal: AbortSignal;
   readonly #canSuspend: boolean;
-  readonly #signal: AbortSignal;
-  /** By position: the operations that the log knows. */
-  readonly #stored = new Map<number, Operation>();
-  readonly #parts = new Map<number, Json[]>();
-  /** In log order. */
-  readonly #undelivered = new Set<Ended>();
-  /** Failed steps after which the handler has started nothing. */
-  #lastFailures: number[] = [];
-  #seen = 0;
-  #awaited = 0;
+  readonly #awaited = new Set<Started>();
+  /** Operations that wait for their next attempt or for a budget. */
+  readonly #paused = new Set<Started>();
+  /** Failed steps and calls after which the handler has started nothing. */
+  #lastFailures: Ended[] = [];
+  /** Set once the handler's operations only return what is stored. */
+  #replay: { readonly onCaughtUp: () => void; readonly done: () => void; isOver: boolean } | null = null;
+  /** The lowest position that no operation has taken. */
+  #next = 0;
   #open = 0;
   /** Running steps and other work that keeps the handler from being suspended. */
   #busy = 0;
@@ -104,61 +115,122 @@ export class Execution {
     return this.#end !== null;
   }
 
+  get hasPaused(): boolean {
+    return this.#paused.size > 0;
+  }
+
+  /** Whether the log goes on beyond the operations that the handler has started. */
+  get isBehindLog(): boolean {
+    return this.#next < this.log.extent;
+  }
+
+  /** Whether the log has results that the handler has not received, of operations that it has not started. */
+  get isBehindStored(): boolean {
+    return [...this.log.undelivered.keys()].some((at) => at < COMPENSATIONS && !this.started.has(at));
+  }
+
   readonly receive = (entry: StepEntry): void => {
-    this.#seen += 1;
-    if (entry.is === 'part') {
-      const parts = this.#parts.get(entry.at) ?? [];
-      parts[entry.index] = entry.value;
-      this.#parts.set(entry.at, parts);
-    } else if (entry.is === 'forgotten') {
-      this.#stored.delete(entry.at);
-      for (const one of this.#undelivered) if (one.at === entry.at) this.#undelivered.delete(one);
-    } else {
-      this.#stored.set(entry.at, entry);
-      if (entry.is === 'ended') this.#undelivered.add(entry);
-      if (this.started.length > 0 && !this.#isTickPending) this.#deliverNext();
-    }
+    this.log.add(entry);
+    if (this.started.size === 0) return;
+    const started = entry.is === 'paused' ? this.started.get(entry.at) : undefined;
+    if (started !== undefined) this.#pause(started);
+    if (entry.is === 'due') this.#scheduleTick();
+    if (entry.is === 'ended' || entry.is === 'paused') this.onProgress(entry);
+    if (entry.is === 'ended' && !this.#isTickPending) this.#deliverNext();
   };
 
   /** Calls the handler. Never rejects. */
   run(handler: () => unknown): Promise<RunEnd> {
+    this.log.loaded();
     return new Promise((resolve) => {
       this.#finish = resolve;
-      void (async (): Promise<void> => {
-        try {
-          const value = await handler();
-          this.hasSettled = true;
-          this.#returned(value);
-        } catch (error) {
-          this.hasSettled = true;
-          this.#stop({ is: 'threw', error });
-        }
-      })();
+      const settled = (end: RunEnd): void => {
+        this.hasSettled = this.isSpoiled = true;
+        if (end.is === 'returned' && this.#replay === null) this.#checkAllStarted();
+        this.#stop(end);
+      };
+      void skeinHandlerRoot(
+        handler,
+        (value) => settled({ is: 'returned', value }),
+        (error) => settled({ is: 'threw', error, failed: this.#lastFailures[0] }),
+      );
     });
   }
 
-  /** Starts the handler's next operation. `begin` is called unless the log has it already. */
-  start(kind: OperationKind, name: string, begin: Begin, decode: Decode): Promise<unknown> {
-    const at = this.started.length;
-    const started: Started = { at, kind, name, begin, decode, resolve: ignore, reject: ignore, state: 'open' };
+  /** Continues a suspended handler in a new run. Never rejects. */
+  resume(link: StepLink, signal: AbortSignal): Promise<RunEnd> {
+    [this.#link, this.#signal, this.#end] = [link, signal, null];
+    return new Promise((resolve) => {
+      this.#finish = resolve;
+      signal.addEventListener('abort', this.#abort, { once: true });
+      if (signal.aborted) this.#abort();
+      this.#scheduleTick();
+    });
+  }
+
+  /**
+   * Within `run`: calls a handler that gets what is stored and starts nothing. Resolves with how it ended, or with null once it waits
+   * for something new. `onCaughtUp` is called when it has received everything.
+   */
+  replay(handler: () => unknown, onCaughtUp: () => void): Promise<RunEnd | null> {
+    return new Promise((resolve) => {
+      const end = (how: RunEnd | null): void => {
+        if (this.#replay!.isOver) return;
+        this.#replay!.isOver = true;
+        this.#awaited.clear();
+        this.#lastFailures = [];
+        onCaughtUp();
+        resolve(how);
+      };
+      this.#replay = { onCaughtUp, done: () => end(null), isOver: false };
+      void skeinHandlerRoot(
+        handler,
+        (value) => (this.#replay!.isOver || this.#checkAllStarted()) && end({ is: 'returned', value }),
+        (error) => end({ is: 'threw', error, failed: this.#lastFailures[0] }),
+      );
+      this.#scheduleTick();
+    });
+  }
+
+  /** Starts the handler's next operation, or the compensation at the position `at`. `begin` is called unless the log has it. */
+  start(
+    kind: OperationKind,
+    name: string,
+    begin: Begin,
+    decode: Decode,
+    branch: string = currentBranch(),
+    at?: number,
+  ): Promise<unknown> {
+    const isReplayed = this.#replay !== null && at === undefined;
+    at ??= this.#positionFor(branch);
+    const started: Started = { at, kind, name, begin, decode, resolve: ignore, reject: ignore, state: 'open', awaits: 0 };
+    if (branch !== '') Object.assign(started, { branch });
     const settle = (resolve: Started['resolve'], reject: Started['reject']): void => {
       started.resolve = resolve;
       started.reject = reject;
     };
-    const promise = kind === 'step' ? new Promise(settle) : new WaitPromise(settle);
+    const promise = new (kind === 'step' ? Promise : kind === 'signal' ? SignalPromise : WaitPromise)(settle);
     promise.catch(ignore); // an operation that the handler never awaits must not end the process
     if (promise instanceof WaitPromise) promise.onAwait = (): void => this.#await(started);
-    if (at === 0) this.#signal.addEventListener('abort', this.#abort, { once: true });
+    if (promise instanceof SignalPromise) started.signal = promise;
+    if (isReplayed && this.#replay!.isOver) return promise;
+    if (this.started.size === 0) this.#signal.addEventListener('abort', this.#abort, { once: true });
     this.#open += 1;
     if (this.#signal.aborted) this.#abort();
     if (this.#link.isHeld?.() === false) this.#lose(new Error('the lease of the partition has ended'));
-    if (this.#end !== null) return promise;
-    this.started.push(started);
+    if (this.#end !== null) {
+      this.isSpoiled = true;
+      return promise;
+    }
+    this.started.set(at, (this.lastStarted = started));
+    while (this.started.has(this.#next)) this.#next += 1;
     this.#lastFailures = [];
-    const stored = this.#stored.get(at);
-    if (stored === undefined) this.hold(begin({ at, kind, name })).catch(this.#lose);
-    else if (stored.kind !== kind || stored.name !== name) this.#mismatch(stored, `starts ${describe(started)}`);
-    else this.#scheduleTick();
+    const logged = this.log.operations.get(at);
+    if (logged === undefined || logged.state === 'void') this.#begin(started);
+    else if (logged.kind !== kind || logged.name !== name) this.#mismatch(logged, `starts ${describe(started)}`);
+    else if (logged.state === 'dormant') Object.assign(started, { state: 'dormant', returnedAt: logged.awaits });
+    else if (logged.state === 'paused' || logged.state === 'due') this.#pause(started);
+    if (logged !== undefined || isReplayed) this.#scheduleTick();
     return promise;
   }
 
@@ -173,30 +245,83 @@ export class Execution {
     return promise;
   }
 
-  /** The run does not end before the request is durable. */
-  send(request: StepRequest, chars = 0): void {
-    const answered = (): void => {
+  /** The run does not end before the request is durable. Resolves with whether it is. */
+  send(request: StepRequest, chars = 0): Promise<boolean> {
+    const answered = (isDurable: boolean): boolean => {
       this.#unanswered -= 1;
       this.#changed();
+      return isDurable;
     };
     this.#unanswered += 1;
-    this.#link.request(request, chars).then(answered, (error: unknown) => {
-      this.#lose(error);
-      answered();
-    });
+    return this.#link.request(request, chars).then(
+      () => answered(true),
+      (error: unknown) => {
+        this.#lose(error);
+        return answered(false);
+      },
+    );
   }
 
-  #returned(value: unknown): void {
-    if (this.#end !== null) return;
-    for (const stored of this.#stored.values()) if (stored.at >= this.started.length) return this.#mismatch(stored, 'returns');
-    this.#stop({ is: 'returned', value });
+  /** Ends the run with an error that the handler cannot catch, and that no further attempt would avoid. */
+  readonly fail = (error: unknown, failed?: Operation): void => {
+    if (this.#signal.aborted) return this.#stop({ is: 'threw', error });
+    const end: RunEnd = {
+      is: 'threw',
+      error: asFinal(error as Error),
+      failed: failed && { ...operationOf(failed), is: 'ended' },
+    };
+    // A step that has run must not go unnoticed, even if the handler has ended meanwhile.
+    if (this.#finish !== null && this.#end?.is === 'threw') this.#end = end;
+    this.#stop(end);
+  };
+
+  /**
+   * Usually the next position. Branches that wait for I/O outside steps start their operations in a different order in each run, so
+   * each gets its own from the log.
+   */
+  #positionFor(branch: string): number {
+    const { operations, extent } = this.log;
+    const next = operations.get(this.#next);
+    if (next?.branch === branch || this.#next >= extent) return this.#next;
+    let free: number | undefined;
+    for (let at = this.#next; at < extent; at++) {
+      if (this.started.has(at)) continue;
+      const logged = operations.get(at);
+      if (logged?.branch === branch && branch !== '') return at;
+      if (logged === undefined) free ??= at;
+    }
+    if (next === undefined || branch === '' || next.branch === '') return this.#next;
+    for (free ??= extent; this.started.has(free);) free += 1;
+    return free;
+  }
+
+  #begin(started: Started): void {
+    if (this.#replay !== null && started.at < COMPENSATIONS) return;
+    const logged = this.log.operations.get(started.at);
+    const own = logged?.kind === started.kind && logged.name === started.name ? logged : undefined;
+    this.hold(started.begin(operationOf(started), own)).catch(this.fail);
+  }
+
+  #pause(started: Started): void {
+    if (this.#replay !== null && started.at < COMPENSATIONS) return;
+    this.#paused.add(started);
+    if (started.kind === 'step') this.#awaited.add(started);
+    this.#scheduleTick();
+  }
+
+  #checkAllStarted(): boolean {
+    for (let at = this.#next; at < this.log.extent && this.#end === null; at++) {
+      const logged = this.log.operations.get(at);
+      if (logged !== undefined && logged.state !== 'void' && !this.started.has(at)) this.#mismatch(logged, 'returns');
+    }
+    return this.#end === null;
   }
 
   #mismatch(stored: Operation, instead: string): void {
     const error = new NonDeterminismError(
-      `NonDeterminismError: operation ${stored.at + 1} of this message was stored as ${describe(stored)}, but the handler now ${instead}; retry the dead letter to start over with this code`,
+      `NonDeterminismError: operation ${(stored.at % COMPENSATIONS) + 1} of this message was stored as ${describe(stored)}, but the handler now ${instead}; put the change behind ctx.patched() and retry the dead letter, or it starts again with this code`,
     );
-    this.#stop({ is: 'threw', error: asFinal(error) });
+    this.#stop({ is: 'threw', error: asFinal(error), isMismatch: true });
   }
 
   /** A handler that is not in an operation is left to notice its signal, and keeps its slot until it has. */
@@ -217,29 +342,44 @@ export class Execution {
   }
 
   #await(started: Started): void {
-    if (started.state !== 'open') return;
-    started.state = 'awaited';
-    this.#awaited += 1;
+    started.awaits += 1;
+    if (started.state === 'ended' || this.#replay?.isOver === true) return;
+    if (this.#end !== null) return void (this.isSpoiled = true);
+    if (started.state === 'dormant') {
+      if (started.awaits <= started.returnedAt!) return;
+      started.state = 'open';
+      this.#begin(started);
+    }
+    started.awaitedAt ??= this.deliveries;
+    this.#awaited.add(started);
     this.#scheduleTick();
   }
 
   #changed(): void {
     const [end, finish] = [this.#end, this.#finish];
-    if (end === null) return this.#awaited > 0 ? this.#scheduleTick() : undefined;
+    if (end === null) return this.#awaited.size > 0 || this.#replay !== null ? this.#scheduleTick() : undefined;
     // Steps that run beside a failure are stored first, so that the next attempt does not repeat them.
     if (finish === null || this.#unanswered > 0 || (end.is !== 'returned' && this.#busy > 0)) return;
-    if (end.is === 'threw' && this.#forgetFailures()) return;
+    if (end.is === 'threw' && this.#reportFailures()) return;
     this.#finish = null;
     this.#signal.removeEventListener('abort', this.#abort);
     finish(end);
   }
 
-  /** The next attempt runs the failed steps again, unless the handler has acted on their failure. */
-  #forgetFailures(): boolean {
+  /**
+   * The next attempt runs the failed steps again, unless the handler has acted on their failure. Failed calls, and steps that must not
+   * be retried, start again only if the dead letter is retried.
+   */
+  #reportFailures(): boolean {
     const failures = this.#lastFailures.splice(0);
-    for (const { at, error } of this.#undelivered) if (error?.kind === 'step' && at < this.started.length) failures.push(at);
-    this.#undelivered.clear();
-    for (const at of failures) this.send({ do: 'forget', at });
+    for (const entry of this.log.undelivered.values())
+      if (entry.error !== undefined && this.started.has(entry.at)) failures.push(entry);
+    this.log.undelivered.clear();
+    const positions: number[] = [];
+    for (const { at, error } of failures)
+      if (error!.kind !== 'step' || error!.isFinal === true || error!.isExhausted === true) positions.push(at);
+      else void this.send({ do: 'forget', at });
+    if (positions.length > 0) void this.send({ do: 'blame', positions });
     return failures.length > 0;
   }
 
@@ -252,21 +392,32 @@ export class Execution {
   readonly #tick = (): void => {
     this.#isTickPending = false;
     if (this.#deliverNext() || this.#end !== null) return;
-    if (!this.#canSuspend || this.#awaited === 0 || this.#busy > 0 || this.#unanswered > 0) return;
-    const waiting = this.started.filter(({ state }) => state === 'awaited').slice(0, AUDITED_WAITS_MAX);
-    this.#stop({
-      is: 'suspended',
-      outcome: { waiting: waiting.map(({ at, kind, name }) => ({ at, kind, name })), seen: this.#seen },
-    });
+    if (this.#replay?.isOver === false) return this.#checkReplay();
+    for (const started of this.#paused) {
+      if (this.log.operations.get(started.at)!.state !== 'due') continue;
+      this.#paused.delete(started);
+      if (started.kind === 'step') this.#awaited.delete(started);
+      this.#begin(started);
+    }
+    if (!this.#canSuspend || this.#awaited.size === 0 || this.#busy > 0 || this.#unanswered > 0) return;
+    const waiting: Operation[] = [];
+    for (const { at, kind, name } of this.#awaited) if (waiting.push({ at, kind, name }) === AUDITED_WAITS_MAX) break;
+    this.#stop({ is: 'suspended', outcome: { waiting, seen: this.log.length } });
   };
+
+  #checkReplay(): void {
+    for (const at of this.log.undelivered.keys()) if (at < COMPENSATIONS) return;
+    this.#replay!.onCaughtUp();
+    if (this.#open > 0 && this.#busy === 0) this.#replay!.done();
+  }
 
   /** Returns whether the handler has something to go on with. */
   #deliverNext(): boolean {
     if (this.#end !== null || this.#isDelivering) return this.#isDelivering;
-    for (const entry of this.#undelivered) {
-      const started = this.started[entry.at];
+    for (const entry of this.log.undelivered.values()) {
+      const started = this.started.get(entry.at);
       if (started === undefined) continue;
-      this.#undelivered.delete(entry);
+      this.log.undelivered.delete(entry.at);
       this.#deliver(started, entry);
       return true;
     }
@@ -277,23 +428,29 @@ export class Execution {
     const settle = (how: Started['resolve'], value: unknown): void => {
       this.#isDelivering = false;
       if (this.#end !== null) return;
-      if (started.state === 'awaited') this.#awaited -= 1;
+      this.#awaited.delete(started);
+      this.#scheduleTick();
+      if (how === started.resolve && entry.value !== undefined && !this.#isWanted(started, value))
+        return this.#giveBack(started, entry);
       started.state = 'ended';
       this.#open -= 1;
-      if (entry.error?.kind === 'step') this.#lastFailures.push(entry.at);
+      this.deliveries += 1;
+      if (entry.error !== undefined) this.#lastFailures.push(entry);
       how(value);
-      this.#scheduleTick();
     };
     const fail = (error: unknown): void => {
-      if (!(error instanceof InvalidSignal)) return settle(started.reject, error);
+      if (entry.error !== undefined) return settle(started.reject, error);
       // An earlier version of the handler accepted the signal, and has acted on it.
-      if ([...this.#stored.keys()].some((at) => at >= this.started.length))
-        return settle(started.reject, asFinal(error.cause as Error));
+      if (error instanceof InvalidSignal && this.isBehindLog) return settle(started.reject, asFinal(error.cause as Error));
       this.#isDelivering = false;
-      if (this.#end === null) this.#waitAgain(started, entry, error.message);
+      if (!(error instanceof InvalidSignal)) return this.fail(error, started);
+      if (this.#end !== null) return;
+      void this.send({ do: 'forget', at: started.at, discarded: error.message });
+      this.#begin(started);
+      this.#scheduleTick();
     };
     try {
-      const value = started.decode(entry, this.#parts.get(entry.at) ?? NO_PARTS);
+      const value = started.decode(entry, this.log.operations.get(entry.at)!.parts ?? NO_PARTS);
       if (!(value instanceof Promise)) return settle(started.resolve, value);
       this.#isDelivering = true;
       value.then((loaded) => settle(started.resolve, loaded), fail);
@@ -302,12 +459,16 @@ export class Execution {
     }
   }
 
-  #waitAgain(started: Started, entry: Ended, discarded: string): void {
-    const { at, kind, name } = started;
-    started.until ??= entry.until;
-    this.send({ do: 'forget', at, discarded });
-    this.hold(started.begin({ at, kind, name }, started.until)).catch(this.#lose);
-    this.#scheduleTick();
+  /** If the log goes on beyond this point, an earlier run has kept the signal, and may have acted on it. */
+  #isWanted({ signal }: Started, value: unknown): boolean {
+    return signal === undefined || this.isBehindLog || this.#replay !== null || signal.offer(value);
+  }
+
+  #giveBack(started: Started, { value, isDirect }: Ended): void {
+    const { awaits } = started;
+    Object.assign(started, { state: 'dormant', returnedAt: awaits });
+    const request = { do: 'return', ...operationOf(started), value: value!, awaits, isDirect: isDirect === true } as const;
+    void this.send(request, JSON.stringify(value).length);
   }
 }
 

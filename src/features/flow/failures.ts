@@ -1,11 +1,17 @@
 /** The errors of handlers, and their stored form. */
+import { types } from 'node:util';
 import { CancelledError, type Json, MessageFailedError, messageOf, setField, SkeinError } from '../../kernel/index.ts';
 import { ActivityError } from '../../runtime/embedded/activity.ts';
+import { retryAfterMs } from '../../runtime/embedded/retry-after.ts';
 import type { StoredError } from './core/index.ts';
 
 const MESSAGE_CHARS_MAX = 4_096;
 const FIELDS_MAX = 16;
 const FIELD_CHARS_MAX = 256;
+const CAUSES_MAX = 4;
+const RETRY_AFTER_MS_MAX = 1e13;
+/** By code, because an agent's module may have loaded another copy of this package. */
+const FINAL_CODES: ReadonlySet<unknown> = new Set(['non-retryable', 'blob-missing', 'blob-damaged', 'payload-too-large']);
 
 /**
  * Throw this from a handler to make the message a dead letter immediately. Any other error is retried.
@@ -14,8 +20,7 @@ const FIELD_CHARS_MAX = 256;
  * if (order.quantity === 0) throw new NonRetryableError('the order is empty');
  */
 export class NonRetryableError extends SkeinError {
-  /** The class's earlier name, which existing programs may compare. */
-  override readonly name = 'GiveUp';
+  override readonly name: string = 'NonRetryableError';
 
   constructor(message = '', options: ErrorOptions = {}) {
     super('non-retryable', message, options);
@@ -23,9 +28,14 @@ export class NonRetryableError extends SkeinError {
 }
 
 /** @deprecated Use `NonRetryableError`. */
-export const GiveUp: typeof NonRetryableError = NonRetryableError;
-/** @deprecated Use `NonRetryableError`. */
-export type GiveUp = NonRetryableError;
+export class GiveUp extends NonRetryableError {
+  override readonly name: string = 'GiveUp';
+
+  /** The two were one class, so every `NonRetryableError` is a `GiveUp`. */
+  static override [Symbol.hasInstance](value: unknown): boolean {
+    return this === GiveUp ? value instanceof NonRetryableError : super[Symbol.hasInstance](value);
+  }
+}
 
 /** A call could never start, because its ordering key is held by a message that waits for the caller. */
 export class DeadlockError extends SkeinError {
@@ -48,37 +58,86 @@ export function isFinal(thrown: unknown): boolean {
   if (typeof thrown !== 'object' || thrown === null) return false;
   try {
     const { code } = thrown as { readonly code?: unknown };
-    // By code, because an agent's module may have loaded another copy of this package.
-    if (code === 'non-retryable' || code === 'blob-missing' || code === 'blob-damaged') return true;
+    if (FINAL_CODES.has(code)) return true;
     return final.has(thrown) || thrown instanceof NonRetryableError || (thrown instanceof ActivityError && !thrown.retryable);
   } catch {
     return false;
   }
 }
 
-/** The stored form of what a step threw. */
-export function storedError(thrown: unknown): StoredError {
-  const fields: Record<string, Json> = {};
-  try {
-    if (thrown instanceof Error)
-      for (const [name, value] of [['name', thrown.name] as const, ...Object.entries(thrown).slice(0, FIELDS_MAX)]) {
-        const isShort = typeof value === 'string' && value.length <= FIELD_CHARS_MAX;
-        if (name === 'message' || name === 'stack' || name.length > FIELD_CHARS_MAX) continue;
-        if (isShort || typeof value === 'boolean' || Number.isFinite(value)) setField(fields, name, value);
-      }
-  } catch {
-    // A getter threw; the message is enough.
-  }
-  const message = messageOf(thrown).slice(0, MESSAGE_CHARS_MAX);
-  return { kind: 'step', message, fields, ...(isFinal(thrown) ? { isFinal: true } : {}) };
+/** Errors of Skein's own storage in the function of one of its own steps. */
+const storageFailures = new WeakSet<object>();
+
+/** Such a step waits for the storage and runs again, without spending an attempt. */
+export function asStorageFailure<E extends object>(error: E): E {
+  storageFailures.add(error);
+  return error;
 }
 
-/** The same in every run, apart from `cause`, so that a handler which inspects the error takes the same path again. */
-export function errorFrom({ kind, message, reason, fields = {}, isFinal: wasFinal }: StoredError, cause?: unknown): Error {
+export function isStorageFailure(thrown: unknown): boolean {
+  return storageFailures.has(thrown as object);
+}
+
+/** The stored form of what a step or a handler threw. */
+export function storedError(thrown: unknown, causes: number = CAUSES_MAX): StoredError {
+  const stored: { -readonly [K in keyof StoredError]: StoredError[K] } = { kind: 'step', message: clip(messageOf(thrown)) };
+  const fields: Record<string, Json> = (stored.fields = {});
+  if (isFinal(thrown)) stored.isFinal = true;
+  try {
+    if (!(thrown instanceof Error || types.isNativeError(thrown))) return stored;
+    for (const [name, value] of [['name', thrown.name] as const, ...Object.entries(thrown).slice(0, FIELDS_MAX)]) {
+      const isShort = typeof value === 'string' && value.length <= FIELD_CHARS_MAX;
+      if (name === 'message' || name === 'stack' || name.length > FIELD_CHARS_MAX) continue;
+      if (isShort || typeof value === 'boolean' || Number.isFinite(value)) setField(fields, name, value);
+    }
+    const className = copiedClasses.get(thrown) ?? (thrown.name === 'Error' ? thrown.constructor.name : thrown.name);
+    if (className !== thrown.name && className !== '') stored.className = className.slice(0, FIELD_CHARS_MAX);
+    // The message is at the top of the stack, and a long one would leave no room for the frames.
+    if (typeof thrown.stack === 'string') stored.stack = clip(thrown.stack.replace(thrown.message, (text) => clip(text, 1000)));
+    const { cause = (thrown as Partial<AggregateError>).errors?.at?.(-1) as unknown } = thrown;
+    if (cause !== undefined && causes > 0) stored.cause = storedError(cause, causes - 1);
+    const waitMs = requestedWaitMs(thrown) ?? stored.cause?.retryAfterMs;
+    if (waitMs !== undefined) stored.retryAfterMs = Math.ceil(Math.min(waitMs, RETRY_AFTER_MS_MAX));
+  } catch {
+    // A getter threw; what was read so far is enough.
+  }
+  return stored;
+}
+
+/** The class names of the errors that copies stand for. */
+const copiedClasses = new WeakMap<object, string>();
+
+/** The same in every run, so that a handler which inspects the error takes the same path again. */
+export function errorFrom(stored: StoredError): Error {
+  const { kind, message, reason, fields = {}, isFinal: wasFinal, cause, stack, className, retryAfterMs: waitMs } = stored;
   if (kind === 'cancelled') return asFinal(new CancelledError(message));
   if (kind === 'deadlock') return asFinal(new DeadlockError(message));
   if (kind === 'failed') return asFinal(new MessageFailedError(message, reason === undefined ? {} : { reason }));
-  const error = new (wasFinal === true ? NonRetryableError : Error)(message, cause === undefined ? {} : { cause });
-  for (const [name, value] of Object.entries(fields)) setField(error as unknown as Record<string, unknown>, name, value);
+  const error = new (wasFinal === true ? NonRetryableError : Error)(
+    message,
+    cause === undefined ? {} : { cause: errorFrom(cause) },
+  );
+  const copied = waitMs === undefined ? fields : { ...fields, retryAfterMs: waitMs };
+  for (const [name, value] of Object.entries(copied)) setField(error as unknown as Record<string, unknown>, name, value);
+  if (stack !== undefined) error.stack = stack;
+  if (className !== undefined) copiedClasses.set(error, className);
   return wasFinal === true ? asFinal(error) : error;
+}
+
+/** From `retryAfterMs`, or from the response headers where the common HTTP and model clients put them. */
+function requestedWaitMs(error: object): number | undefined {
+  type Response = { readonly headers?: unknown };
+  const given = error as Response & { retryAfterMs?: unknown; responseHeaders?: unknown; response?: Response };
+  if (typeof given.retryAfterMs === 'number' && given.retryAfterMs >= 0) return given.retryAfterMs;
+  const headers = (given.responseHeaders ?? given.headers ?? given.response?.headers) as Partial<Headers> | null | undefined;
+  if (typeof headers !== 'object' || headers === null) return undefined;
+  const read = (name: string): string | undefined => {
+    const value: unknown = headers.get?.(name) ?? Object.entries(headers).find(([key]) => key.toLowerCase() === name)?.[1];
+    return typeof value === 'string' || typeof value === 'number' ? String(value) : undefined;
+  };
+  return retryAfterMs({ 'retry-after-ms': read('retry-after-ms'), 'retry-after': read('retry-after') }) ?? undefined;
+}
+
+function clip(text: string, chars = MESSAGE_CHARS_MAX): string {
+  return text.length <= chars ? text : `${text.slice(0, chars - 1)}…`;
 }

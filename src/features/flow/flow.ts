@@ -35,6 +35,14 @@ export interface ResultOptions {
   readonly signal?: AbortSignal;
 }
 
+/** The options of `retry`. Either repeats finished steps, under new idempotency keys. */
+export interface RetryOptions {
+  /** Starts the message again from the top. Default: false. */
+  readonly restart?: boolean;
+  /** The name of the step, or the type of the call, to start from. Everything that was stored after it is repeated too. */
+  readonly from?: string;
+}
+
 /** The options of `drain`. */
 export interface DrainOptions {
   /** How long running handlers may take, in milliseconds, or `Infinity`. Default: 30,000. */
@@ -121,7 +129,7 @@ export interface Flow<O extends Contract = Contract> {
    * process warning if the signal differs.
    */
   signal<T, I = never>(id: string, signal: Contract<T, unknown, I>, data: NoInfer<T | I>, key?: string): Promise<boolean>;
-  /** The same for a signal that has only a name. `data` is any JSON; default: true. */
+  /** The same for a signal that has only a name. `data` is any value that a step can return; default: true. */
   signal(id: string, signal: string, data?: unknown, key?: string): Promise<boolean>;
   /** Cancels an input and the unfinished messages and calls that it caused. Resolves with false if none was open. */
   cancel(id: string): Promise<boolean>;
@@ -137,8 +145,11 @@ export interface Flow<O extends Contract = Contract> {
   approvals(): Promise<readonly ApprovalRequest[]>;
   /** The first 100 dead letters. `skein dlq` lists all of them. */
   deadLetters(): Promise<readonly own.DeadLetter[]>;
-  /** Retries the dead letter with this key from the start, for the agent that failed on it only. */
-  retry(letter: string): Promise<void>;
+  /**
+   * Retries the dead letter with this key, for the agent that failed on it only. It continues at the failed step, with the same
+   * idempotency keys. It starts again if an earlier release stored it, or if its steps did not and still do not match the handler.
+   */
+  retry(letter: string, options?: RetryOptions): Promise<void>;
   /** Rejects new inputs, starts no more handlers, lets the running ones finish, and closes the flow. */
   drain(options?: DrainOptions): Promise<Drained>;
   /** Aborts the running handlers and stops the flow. Unfinished messages resume when it is opened again. */

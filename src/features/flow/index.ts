@@ -18,7 +18,18 @@ export {
 } from './open.ts';
 export { type Handler, anAction, anAgent, someLabels } from './agent.ts';
 export type { AgentContext, AgentRuntime, CallAllOptions, SignalOptions, SpendReport, Step, StepOptions } from './context.ts';
-export type { AgentStatus, Budget, BudgetStatus, FlowEvent, RateLimit, Spend } from './core/index.ts';
+export type { Backoff } from './retry-options.ts';
+export { decodeValue, encodeValue, readableValue } from './values.ts';
+export type {
+  AgentStatus,
+  BreakerOptions,
+  BreakerStatus,
+  Budget,
+  BudgetStatus,
+  FlowEvent,
+  RateLimit,
+  Spend,
+} from './core/index.ts';
 export {
   describeFlow,
   type FlowDescription,
@@ -38,12 +49,20 @@ export {
   type FlagValue,
   type ReadFlagOptions,
 } from './flag.ts';
-export { asFinal, DeadlockError } from './failures.ts';
-export type { Drained, DrainOptions, FlowDefinition, MessageId, Receipt, ResultOptions } from './flow.ts';
+export { asFinal, asStorageFailure, DeadlockError } from './failures.ts';
+export type { Drained, DrainOptions, FlowDefinition, MessageId, Receipt, ResultOptions, RetryOptions } from './flow.ts';
 export { DRAIN_MS, openFlowWith } from './open.ts';
 export type { FlowPort } from './port.ts';
 export { fuzzAgent, type Fuzzed, type FuzzFinding } from './fuzz.ts';
 export { agentsIn, type FlowDifference, type FlowReplayed, replayFlow, replayWith, type ReplayFlowOptions } from './replay.ts';
+export {
+  checkOpenMessages,
+  type OpenDifference,
+  type OpenMessagesChecked,
+  type OpenMessageStore,
+  readSteps,
+  type RecordReader,
+} from './open-messages.ts';
 export { decideEdition, type EditionDecided, type FlowReading, readFlows, FLOW_REALM } from './inspect.ts';
 export { acceptPayload, loadPayload, readPayloadSync, storePayload } from './payloads.ts';
 export { type ApprovalSetup, fleetRestriction, setUpApprovals } from './approval-setup.ts';
@@ -61,7 +80,7 @@ export {
   type Signers,
   signersOf,
 } from './approval-store.ts';
-export { type FlowClient, inputsOf, type Input, acceptInput, anId, inputFor } from './client.ts';
+export { type FlowClient, inputsOf, type Input, acceptInput, acceptRetryOptions, anId, inputFor } from './client.ts';
 export { warnOfConflict } from './key-conflict.ts';
 export { type FlowHalt, haltOf } from './halt-state.ts';
 export { aName } from './operations.ts';

@@ -15,7 +15,10 @@ export function offlineLink(entries: readonly StepEntry[]): StepLink {
     },
     request(request) {
       if (request.do === 'store' || request.do === 'wait') receive({ ...request, is: 'ended' });
-      else if (request.do === 'call')
+      else if (request.do === 'pause') {
+        receive({ ...request, is: 'paused' });
+        receive({ is: 'due', at: request.at });
+      } else if (request.do === 'call')
         receive({
           ...request,
           is: 'ended',

@@ -7,13 +7,14 @@ import { hostAddress } from '../../platform/host-address.ts';
 import { type HostOptions, openHost, type OpenHost } from '../../platform/open-host.ts';
 import { StoreError } from '../../ports/index.ts';
 import type { Contract } from '../../protocol/index.ts';
+import { callAt } from '../../runtime/embedded/clock.ts';
 import { type Blobs, fileBlobs, Metrics } from '../../runtime/embedded/index.ts';
 import { aRetention } from '../../runtime/embedded/store/retention.ts';
 import { type ApprovalOptions, setUpApprovals } from './approval-setup.ts';
 import type { FlowClient } from './client.ts';
 import { WHOLE } from './core/index.ts';
 import { DEFINITION_RULES, describeFlow, type FlowEngine, type FlowInternals, guarded } from './describe.ts';
-import type { Drained, DrainOptions, Flow, FlowDefinition, FlowOptions, ResultOptions } from './flow.ts';
+import type { Drained, DrainOptions, Flow, FlowDefinition, FlowOptions, ResultOptions, RetryOptions } from './flow.ts';
 import { FLOW_REALM } from './inspect.ts';
 import { aTimeout, newId, resultWithin } from './real-time.ts';
 import type { OnBehalf, SendOptions } from './send-options.ts';
@@ -86,7 +87,7 @@ export async function openFlowWith<O extends readonly Contract[]>(
   const { fleet, restriction, backend, telemetry: metrics = new Metrics() } = internals;
   const { directory } = given as Pick<HostOptions, 'directory'>;
   const address = hostAddress(FLOW_REALM, name);
-  const description = describeFlow({ ...options, ...internals }, address);
+  const description = describeFlow({ ...options, ...internals, wallClock: () => Date.now() }, address);
   const { agents, takes: inputs, says: outputs } = description.plan;
   const approvals = setUpApprovals({
     name,
@@ -118,6 +119,9 @@ export async function openFlowWith<O extends readonly Contract[]>(
       ask: (room, question) => onHost((open) => open.ask(room, question)),
       read: (room, query) => onHost((open) => open.read(room, query)),
       defer: (callback) => void setImmediate(callback),
+      now: () => Date.now(),
+      after: (ms, callback) => callAt(() => performance.now(), performance.now() + ms, callback),
+      onStorageFailure: (error) => void onHost(async (open) => open.reportStorageFailure?.(error)).catch(() => {}),
       newId,
       traceSource: { name: fleet ?? name, partition: internals.partition?.number },
       blobs: { put: (content) => blobs!.put(content), get: (ref) => blobs!.get(ref) },
@@ -141,7 +145,8 @@ export async function openFlowWith<O extends readonly Contract[]>(
       rules: [{ kind: 'effect', name: 'flow.*' }, ...rules],
       telemetry: metrics,
       activityScopes: agents.flatMap(({ name: who, scopes }) => [`agent/${who}`, ...scopes]),
-      waitsForSpace: options.onFailed === undefined,
+      waitsForSpace: options.onFailed === undefined || (fleet !== undefined && backend === undefined),
+      onStoreFailed: (error, input) => error.isRefusal && engine.onRefused(error, input),
       wrapGate(gate, home) {
         // The first call that knows the state directory, which is a temporary one without `home`.
         blobs = backend?.blobs ?? fileBlobs(join(directory ?? join(home, 'hosts', basename(address)), 'blobs'));
@@ -204,7 +209,7 @@ function handleOf(name: string, host: OpenHost, engine: FlowEngine, approvals: F
     said: (after?: number) => client.outputs(after),
     approvals: () => client.guard(approvals),
     deadLetters: () => client.deadLetters(),
-    retry: (letter: string) => client.retry(letter),
+    retry: (letter: string, options?: RetryOptions) => client.retry(letter, options),
     async drain(options: DrainOptions = {}): Promise<Drained> {
       checkOptions<DrainOptions>('drain', options, { timeoutMs: aTimeout });
       let unfinished = 0;

@@ -1,5 +1,4 @@
 /** The durable operations of a handler's context: steps, sleeps, signals and calls. They check and copy what the handler passes. */
-import { AsyncLocalStorage } from 'node:async_hooks';
 import {
   checkArgument,
   checkOptions,
@@ -8,19 +7,17 @@ import {
   type Json,
   messageOf,
   type OptionRule,
-  seededRandom,
   sha256Hex,
 } from '../../kernel/index.ts';
 import { aContract, blobOf, type Contract, isContract } from '../../protocol/index.ts';
-import type { Blobs } from '../../runtime/embedded/index.ts';
-import { nextRetry, type RetryPolicy } from '../../structures/index.ts';
-import type { CallAllOptions, SignalOptions, Step, StepOptions } from './context.ts';
-import type { Ending, Operation } from './core/index.ts';
-import { type Execution, InvalidSignal } from './execution.ts';
-import { asFinal, errorFrom, isFinal, storedError } from './failures.ts';
+import type { CallAllOptions, SignalOptions, StepOptions } from './context.ts';
+import { COMPENSATIONS, type Ending, findInvalidReserve, type RepeatedCall, type StepRequest } from './core/index.ts';
+import { type Begin, InvalidSignal, type Started } from './execution.ts';
+import { asFinal, errorFrom } from './failures.ts';
 import { acceptPayload, loadPayload, staysInline, storePayload } from './payloads.ts';
-import type { RunSignal } from './run-signal.ts';
-import type { RunTrace } from './tracing.ts';
+import { somePauses, aLimit, aTimeLimit, timeLimit } from './retry-options.ts';
+import { type StepFunction, StepRunner, type StepRunnerOptions } from './step-runner.ts';
+import { decodeValue } from './values.ts';
 
 const NAME_CHARS_MAX = 200;
 const DETAIL_CHARS_MAX = 1_000;
@@ -28,8 +25,6 @@ const WAIT_MS_MAX = 1e13; // three centuries
 const CALL_CONCURRENCY = 256;
 const STAGED_ITEMS_MAX = 256;
 const STAGED_CHARS_MAX = 200_000;
-const LEDGER_CHARS_MAX = 4_096; // for one step
-const LEDGER_RESULTS_MAX = 32;
 
 /** The rule for the name of a step or signal. */
 export const aName: OptionRule = is.rule(
@@ -38,103 +33,109 @@ export const aName: OptionRule = is.rule(
 );
 const aDuration = is.rule('a number of milliseconds', (value) => typeof value === 'number' && !Number.isNaN(value));
 
-/** The step whose function is running. */
-export interface StepScope {
-  readonly operations: Operations;
-  readonly name: string;
-  readonly idempotencyKey: string;
-  /** The numbers that it has drawn. */
-  draws: number;
-}
+const STEP_RULES = {
+  maxAttempts: aLimit,
+  backoff: somePauses,
+  timeoutMs: aTimeLimit,
+  reserve: findInvalidReserve,
+  ledger: is.boolean,
+};
+const NO_OPTIONS: StepOptions = {};
 
-const scopes = new AsyncLocalStorage<StepScope>();
+type When = Omit<Extract<StepRequest, { do: 'wait' }>, 'do' | 'at' | 'kind' | 'name'>;
 
-export interface OperationsOptions {
-  readonly execution: Execution;
-  readonly blobs: Blobs;
-  readonly idempotencyKey: string;
-  readonly signal: RunSignal;
-  /** The backoff between the attempts of a step. */
-  readonly retry: RetryPolicy;
-  readonly trace: RunTrace | null;
-  /** Why this contract cannot be called, or null. */
-  readonly findUncallable: (contract: Contract) => string | null;
-  readonly onSignalContract: ((contract: Contract) => void) | undefined;
+/** The waits for one signal that have the same rank. */
+interface WaitGroup {
+  readonly rank: number;
+  open: Started[];
 }
 
 export class Operations {
-  /** The results that steps have asked to be recorded in the ledger. */
-  readonly results: { readonly step: string; readonly value: Json }[] = [];
-  readonly #options: OperationsOptions;
-  /** The number of steps whose function is running. */
-  running = 0;
+  readonly steps: StepRunner;
+  readonly #options: Omit<StepRunnerOptions, 'sleep'>;
+  readonly #compensations: { readonly name: string; readonly run: StepFunction; readonly options: StepOptions }[] = [];
+  readonly #patches = new Map<string, boolean>();
+  /** By the name of the signal. */
+  readonly #waitGroups = new Map<string, WaitGroup>();
 
-  constructor(options: OperationsOptions) {
+  constructor(options: Omit<StepRunnerOptions, 'sleep'>) {
     this.#options = options;
+    this.steps = new StepRunner({ ...options, sleep: (ms) => this.sleep(ms) });
   }
 
-  get scope(): StepScope | null {
-    const scope = scopes.getStore();
-    return scope?.operations === this ? scope : null;
+  step(name: string, run: StepFunction, options?: StepOptions): Promise<unknown> {
+    return this.steps.start(name, run, this.#acceptStep('step', name, run, options));
   }
 
-  /** A stored step does not run again, so whatever it did to the context would be missing from later runs. */
-  refuseInStep(what: string): void {
-    const { scope } = this;
-    if (scope !== null)
-      throw asFinal(new InvalidOptionError(`${what} cannot be used inside step "${scope.name}": move it after the step`));
+  onAbort(name: string, run: StepFunction, options?: StepOptions): void {
+    const accepted = this.#acceptStep('onAbort', name, run, options);
+    if (this.#compensations.push({ name, run, options: accepted }) === 1)
+      void this.#options.execution.send({ do: 'compensates' });
   }
 
-  step(name: string, run: (step: Step) => unknown, options?: StepOptions): Promise<unknown> {
-    this.refuseInStep('step');
-    checkArgument('step', 'name', name, aName);
-    checkArgument('step', 'run', run, is.function);
-    if (options !== undefined) checkOptions<StepOptions>('step', options, { maxAttempts: is.integer(1), ledger: is.boolean });
-    const { maxAttempts = 1, ledger = false } = options ?? {};
-    const position = this.#options.execution.started.length;
-    const key = `${this.#options.idempotencyKey}/${position}-${name.replaceAll(/[^\w.-]/g, '_').slice(0, 32)}`;
-    const attempt = (failures: number): Promise<unknown> => {
-      const result = this.#step(name, run, key, ledger);
-      if (failures + 1 >= maxAttempts) return result;
-      return result.catch(async (error: unknown) => {
-        if (isFinal(error)) throw error;
-        const failure = { failures: failures + 1, now: 0, deadline: Infinity, retryAfterMs: null };
-        const retry = nextRetry({ ...this.#options.retry, triesMax: maxAttempts }, failure, seededRandom(`${key} ${failures}`));
-        if (!retry.ok) throw error;
-        await this.sleep(retry.at);
-        return attempt(failures + 1);
-      });
-    };
-    const result = attempt(0);
-    if (maxAttempts > 1) result.catch(() => {}); // the handler may never await it
-    return result;
+  /** Runs the compensations that were registered, the last one first. */
+  async compensate(): Promise<void> {
+    for (const [index, { name, run, options }] of [...this.#compensations.entries()].toReversed())
+      // oxlint-disable-next-line no-await-in-loop -- one after the other
+      await this.steps.start(name, run, options, COMPENSATIONS + index);
+  }
+
+  /** `isRecorded`: the message has ended, so a marker that is missing was never set. */
+  patched(name: string, isRecorded: boolean): boolean {
+    const { execution } = this.#options;
+    this.steps.refuseInStep('patched');
+    checkArgument('patched', 'name', name, aName);
+    if (this.#patches.has(name) || execution.log.patches.has(name)) return this.#patches.get(name) ?? true;
+    const isNew = !isRecorded && !execution.isBehindLog;
+    this.#patches.set(name, isNew);
+    if (!isNew) return false;
+    const stored = execution.send({ do: 'patch', name });
+    this.steps.barrier = stored;
+    void stored.then(() => this.steps.barrier === stored && (this.steps.barrier = null));
+    return true;
   }
 
   sleep(duration: number | Date): Promise<unknown> {
-    this.refuseInStep('sleep');
+    this.steps.refuseInStep('sleep');
     const isDate = duration instanceof Date;
     checkArgument('sleep', 'duration', isDate ? duration.getTime() : duration, aDuration);
-    const when = isDate ? { ms: null, until: duration.getTime() } : { ms: waitMs(duration) };
-    return this.#wait('sleep', '', when, () => undefined);
+    const when = isDate ? { ms: null, date: duration.getTime() } : { ms: waitMs(duration) };
+    return this.#wait(
+      'sleep',
+      '',
+      () => when,
+      () => undefined,
+    );
   }
 
   waitForSignal(signal: Contract | string, options: SignalOptions = {}): Promise<unknown> {
-    this.refuseInStep('waitForSignal');
+    this.steps.refuseInStep('waitForSignal');
     const contract = isContract(signal) ? signal : null;
     const name = contract?.type ?? (signal as string);
     checkArgument('waitForSignal', 'signal', name, aName);
     checkOptions<SignalOptions>('waitForSignal', options, { timeoutMs: aDuration });
-    if (contract !== null) this.#options.onSignalContract?.(contract);
+    if (contract !== null) this.#options.environment().flow?.onSignalContract(contract);
     const what = `the signal ${name}`;
-    const check = (data: Json): unknown => {
+    const check = (stored: Json): unknown => {
       try {
+        const data = decodeValue(stored);
         return contract === null || contract.check(data) ? data : contract.parse(data, what);
       } catch (error) {
         throw new InvalidSignal(messageOf(error).slice(0, DETAIL_CHARS_MAX).toWellFormed(), { cause: error });
       }
     };
     const ms = waitMs(options.timeoutMs ?? Infinity);
-    return this.#wait('signal', name, { ms }, ({ value }) => (value === undefined ? null : this.#load(value, what, check)));
+    const group = this.#waitGroup(name);
+    const when = (): When => {
+      const { rank } = this.#waitGroups.get(name)!;
+      return rank === 0 ? { ms } : { ms, rank };
+    };
+    const promise = this.#wait('signal', name, when, ({ value }) =>
+      value === undefined ? null : this.#load(value, what, check),
+    );
+    const { lastStarted } = this.#options.execution;
+    if (lastStarted?.signal === promise) group.open.push(lastStarted);
+    return promise;
   }
 
   call(contract: Contract, data: unknown): Promise<unknown> {
@@ -151,71 +152,52 @@ export class Operations {
     return this.#call('callAll', contract, list, concurrency.concurrency ?? CALL_CONCURRENCY, async (_, parts) => {
       const results: Json[] = [];
       // oxlint-disable-next-line no-await-in-loop -- one large buffer at a time
-      for (const part of parts) results.push(await loadPayload(this.#options.blobs, part, `a result of ${contract.type}`));
+      for (const part of parts)
+        results.push(await loadPayload(this.#options.environment().blobs, part, `a result of ${contract.type}`));
       return results;
     });
   }
 
-  #step(name: string, run: (step: Step) => unknown, idempotencyKey: string, isAudited: boolean): Promise<unknown> {
-    const { execution, blobs, signal: abort, trace } = this.#options;
-    const what = `the result of step "${name}"`;
-    let cause: unknown;
-    const begin = async (operation: Operation): Promise<void> => {
-      let text: string | undefined;
-      this.running += 1;
-      try {
-        const step = {
-          idempotencyKey,
-          get signal(): AbortSignal {
-            return abort.signal;
-          },
-        };
-        const call = (): unknown => scopes.run({ operations: this, name, idempotencyKey, draws: 0 }, run, step);
-        const result = await (trace === null ? call() : trace.step(name, call));
-        text = result === undefined ? undefined : textOf(result, what);
-      } catch (error) {
-        cause = error;
-        if (!execution.isOver) execution.send({ do: 'store', ...operation, error: storedError(error) });
-        return;
-      } finally {
-        this.running -= 1;
-      }
-      if (text === undefined) return execution.send({ do: 'store', ...operation });
-      const value = staysInline(text) ? text : await storePayload(blobs, text, what);
-      execution.send({ do: 'store', ...operation, value }, value === text ? text.length : 0);
+  #acceptStep(owner: string, name: string, run: StepFunction, options: StepOptions | undefined): StepOptions {
+    this.steps.refuseInStep(owner);
+    checkArgument(owner, 'name', name, aName);
+    checkArgument(owner, 'run', run, is.function);
+    if (options === undefined) return NO_OPTIONS;
+    checkOptions<StepOptions>(owner, options, STEP_RULES);
+    const { timeoutMs, reserve, ...others } = options;
+    return {
+      ...others,
+      ...(timeoutMs === undefined ? {} : { timeoutMs: timeLimit(timeoutMs) }),
+      ...(reserve === undefined ? {} : { reserve: { tokens: reserve.tokens ?? 0, usd: reserve.usd ?? 0 } }),
     };
-    // Stored as text, so that every run sees the fields in the order in which the step returned them.
-    const parse = (text: Json): unknown => {
-      const isRecorded = isAudited && (text as string).length <= LEDGER_CHARS_MAX && this.results.length < LEDGER_RESULTS_MAX;
-      if (isRecorded) this.results.push({ step: name, value: JSON.parse(text as string) as Json });
-      return JSON.parse(text as string);
-    };
-    return execution.start('step', name, begin, ({ value, error }) => {
-      if (error !== undefined) throw errorFrom(error, cause);
-      return value === undefined ? undefined : this.#load(value, what, parse);
-    });
   }
 
-  #wait(
-    kind: 'sleep' | 'signal',
-    name: string,
-    when: { ms: number | null; until?: number },
-    decode: (ending: Ending) => unknown,
-  ): Promise<unknown> {
+  /** A new wait goes before those that the handler was awaiting when something else ended: it has probably given them up. */
+  #waitGroup(name: string): WaitGroup {
+    const group = this.#waitGroups.get(name) ?? { rank: 0, open: [] };
+    const { deliveries } = this.#options.execution;
+    group.open = group.open.filter(({ state }) => state === 'open');
+    const next = group.open.some(({ awaitedAt = Infinity }) => awaitedAt < deliveries)
+      ? { rank: group.rank + 1, open: [] }
+      : group;
+    this.#waitGroups.set(name, next);
+    return next;
+  }
+
+  /** A wait that starts again keeps its deadline. */
+  #wait(kind: 'sleep' | 'signal', name: string, when: () => When, decode: (ending: Ending) => unknown): Promise<unknown> {
     const { execution } = this.#options;
-    return execution.start(
-      kind,
-      name,
-      (operation, until) =>
-        Promise.resolve(execution.send({ do: 'wait', ...operation, ...(until === undefined ? when : { ms: null, until }) })),
-      decode,
-    );
+    const begin: Begin = async (operation, logged) => {
+      const deadline = logged?.until === undefined ? {} : { until: logged.until };
+      void execution.send({ do: 'wait', ...operation, ...when(), ...deadline });
+    };
+    return execution.start(kind, name, begin, decode);
   }
 
   #checkCall(owner: string, contract: Contract): void {
-    this.refuseInStep(owner);
+    this.steps.refuseInStep(owner);
     checkArgument(owner, 'contract', contract, aContract);
-    const problem = this.#options.findUncallable(contract);
+    const problem = this.#options.environment().flow?.findUncallable(contract) ?? null;
     if (problem !== null) throw asFinal(new InvalidOptionError(`${owner}: ${problem}`));
   }
 
@@ -226,15 +208,24 @@ export class Operations {
     concurrency: number,
     decode: (ending: Ending, parts: readonly Json[]) => unknown,
   ): Promise<unknown> {
-    const { execution, blobs } = this.#options;
+    const { execution, environment } = this.#options;
     const what = `the ${contract.type} of a call`;
     const copies = Array.from(list, (data) => acceptPayload(data, what, contract));
-    const begin = async (operation: Operation): Promise<void> => {
-      for (const [index, data] of copies.entries())
+    const begin: Begin = async (operation, logged) => {
+      const { flow, blobs } = environment();
+      if (flow?.hasBudget === true && !(await this.steps.admit(operation))) return;
+      // A call that is made again leaves out the results that it has, and continues the callees that it had.
+      const isRepeated = logged?.parts !== undefined || logged?.left !== undefined;
+      const staged: Json[] = [];
+      for (const [index, copy] of copies.entries()) {
+        if (logged?.parts?.[index] !== undefined) continue;
         // oxlint-disable-next-line no-await-in-loop -- one large buffer at a time
-        if (!staysInline(data, contract)) copies[index] = await storePayload(blobs, data, what, contract);
-      for (const { part, chars } of partsOf(copies)) execution.send({ do: 'stage', at: operation.at, list: part }, chars);
-      execution.send({ do: 'call', ...operation, concurrency });
+        const data = staysInline(copy, contract) ? copy : await storePayload(blobs, copy, what, contract);
+        const id = logged?.left?.get(index);
+        staged.push(isRepeated ? ({ index, data, ...(id === undefined ? {} : { id }) } satisfies RepeatedCall) : data);
+      }
+      for (const { part, chars } of partsOf(staged)) void execution.send({ do: 'stage', at: operation.at, list: part }, chars);
+      void execution.send({ do: 'call', ...operation, concurrency, ...(isRepeated ? { isRepeated } : {}) });
     };
     return execution.start(kind, contract.type, begin, (ending, parts) => {
       if (ending.error !== undefined) throw errorFrom(ending.error);
@@ -243,7 +234,7 @@ export class Operations {
   }
 
   #load(stored: Json, what: string, then: (value: Json) => unknown): unknown {
-    return blobOf(stored) === null ? then(stored) : loadPayload(this.#options.blobs, stored, what).then(then);
+    return blobOf(stored) === null ? then(stored) : loadPayload(this.#options.environment().blobs, stored, what).then(then);
   }
 }
 
@@ -266,15 +257,6 @@ export function partsOf(list: readonly Json[]): { readonly part: Json[]; chars: 
 /** 64 hexadecimal digits that depend only on the key and the number of the draw. */
 export function draw(idempotencyKey: string, number: number): string {
   return sha256Hex(`${idempotencyKey} ${number}`);
-}
-
-/** Running the step again would repeat its side effects and fail in the same way. */
-function textOf(result: unknown, what: string): string {
-  try {
-    return JSON.stringify(acceptPayload(result, what));
-  } catch (error) {
-    throw asFinal(error as Error);
-  }
 }
 
 /** Null for no limit. */

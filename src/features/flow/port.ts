@@ -15,6 +15,12 @@ export interface FlowPort {
   read(room: string, query: RecordQuery): Promise<readonly StoredRecord[]>;
   /** Calls back in a later turn of the event loop, after the pending microtasks. */
   defer(callback: () => void): void;
+  /** The time on the wall clock. */
+  now(): number;
+  /** Calls back after this many milliseconds. Returns a function that cancels that. */
+  after(ms: number, callback: () => void): () => void;
+  /** Reports that a handler waits because a blob or a file of Skein's cannot be written or read. */
+  onStorageFailure?(error: Error): void;
   newId(): Id;
   readonly blobs: Blobs;
   /** Absent in a simulation, which makes no spans. */

@@ -31,7 +31,7 @@ export class Recording {
   /** The payload with its state and steps. Null if part of them is older than the journal. */
   inputOf(agent: string, payload: AgentPayload, outcome: Said): AgentPayload | null {
     if (payload.run === undefined) return payload; // record version 1 had the state in the payload
-    const state = [...(this.#states.get(payload.stateOf ?? '') ?? [])];
+    const state = [...(this.#states.get((outcome.isFormerState === true ? payload.formerStateOf : payload.stateOf) ?? '') ?? [])];
     const log = [...(this.#logs.get(`${agent}/${payload.message.id}`) ?? [])];
     if (state.length !== (outcome.stateParts ?? 0) || (payload.hasSteps === true && log.length === 0)) return null;
     if ([...state, ...log].includes(undefined as never)) return null;

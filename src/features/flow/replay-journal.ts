@@ -62,6 +62,7 @@ async function* scan(
       if (input.outcome.status !== 'done' || !isCompletion(input.outcome.value)) continue;
       const [agent, said] = [input.key.slice(0, input.key.indexOf('/')), input.outcome.value];
       const intent = JSON.parse(begun.get(input.key) ?? 'null') as Pick<Completion, 'payload' | 'idempotencyKey'> | null;
+      if (intent?.payload.compensating === true) continue;
       const payload = intent === null ? null : recording.inputOf(agent, intent.payload, said);
       yield payload === null ? null : { agent, payload, idempotencyKey: intent!.idempotencyKey, said };
     }

@@ -1,18 +1,20 @@
 /**
  * Runs the messages that a flow's agents completed through agents of this build, with the recorded state, time and step results, and
- * compares the outcomes. It reads the journal page by page; nothing is emitted, stored or sent.
+ * compares the outcomes, and tests its open messages. It reads the journal page by page; nothing is emitted, stored or sent.
  */
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { aroundDifference } from '../../host/index.ts';
-import { canonicalJson, checkOptions, InvalidOptionError, is, messageOf, sha256Hex } from '../../kernel/index.ts';
+import { canonicalJson, checkOptions, InvalidOptionError, is, type Json, messageOf, sha256Hex } from '../../kernel/index.ts';
 import { hostAddress } from '../../platform/host-address.ts';
 import { fileBlobs } from '../../runtime/embedded/blobs.ts';
 import { fromHistory, SqliteHistory } from '../../runtime/embedded/store/history.ts';
+import { queryStore } from '../../runtime/embedded/store/reading.ts';
 import type { Agent } from './agent.ts';
 import { eitherName } from './aliases.ts';
 import { FLOW_REALM } from './inspect.ts';
 import { offlineBlobs } from './offline.ts';
+import { checkOpenMessages, type OpenDifference, type OpenMessageStore } from './open-messages.ts';
 import { decisionsOf } from './recording.ts';
 import { completionsIn } from './replay-journal.ts';
 import type { RunIo } from './run-handler.ts';
@@ -25,10 +27,12 @@ export interface FlowReplayed {
   readonly before: string;
   /** The same hash for the replay. It equals `before` if nothing differs. */
   readonly after: string;
-  /** The number of messages with a different outcome. */
+  /** The number of messages with a different outcome, including those of `failing`. */
   readonly differing: number;
   /** The first difference, or null. */
   readonly first: FlowDifference | null;
+  /** The open messages that would fail with these agents. Absent if there are none, or if the range has an end. */
+  readonly failing?: readonly OpenDifference[];
   /** The number of messages that were skipped because their input, state or steps are no longer in the journal. */
   readonly missing: number;
   /** If part of the range was pruned: the time before which messages are gone, in milliseconds since the epoch. */
@@ -75,7 +79,7 @@ const aTime = is.rule('a valid Date, or milliseconds since the epoch', (value) =
 
 /**
  * Runs a flow's recorded messages through the given agents, with the recorded state, time and step results, and compares the
- * outcomes. The stored flow is not changed, and may be running.
+ * outcomes. Open messages are replayed as far as they have come. The stored flow is not changed, and may be running.
  *
  * @throws InvalidOptionError if an option is invalid.
  * @throws StoreError if the flow has no readable store.
@@ -136,7 +140,15 @@ export async function replayWith(
     const { id: message, type: took } = payload.message;
     first ??= { agent, took, message, at: payload.now, ...aroundDifference(expected, actual) };
   }
-  return { ...sum, first, ...(prunedBefore > range.from ? { prunedBefore } : {}) };
+  const store: OpenMessageStore = {
+    host: hostAddress(FLOW_REALM, name).slice('host:'.length),
+    blobs: files,
+    records: async (query) =>
+      queryStore(join(directory, 'store.db'), [query])[0]!.map(({ key, value }) => ({ key, value: JSON.parse(value) as Json })),
+  };
+  const { failing } = options.to === undefined ? await checkOpenMessages(store, agents, services, false) : { failing: [] };
+  sum.differing += failing.length;
+  return { ...sum, first, ...(failing.length === 0 ? {} : { failing }), ...(prunedBefore > range.from ? { prunedBefore } : {}) };
 }
 
 /** The agents that a module exports, alone or in lists. Rejects as `import` does. */

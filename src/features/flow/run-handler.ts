@@ -3,7 +3,9 @@ import {
   canonicalJson,
   checkArgument,
   copyJson,
+  CancelledError,
   InvalidDataError,
+  InvalidOptionError,
   type Json,
   messageOf,
   sha256Hex,
@@ -16,24 +18,29 @@ import type { AgentContext, AgentRuntime, SpendReport } from './context.ts';
 import {
   type AgentPayload,
   type Emitted,
+  COMPENSATIONS,
   EMITTED,
+  errorInfo,
+  type Failure,
   findUndeclared,
   type FlowAgent,
   type RunOutcome,
   type Said,
   type StatePart,
 } from './core/index.ts';
-import { Execution, type StepLink } from './execution.ts';
-import { asFinal, isFinal } from './failures.ts';
-import { offlineBlobs, offlineLink } from './offline.ts';
+import { Execution, type RunEnd, type StepLink } from './execution.ts';
+import { asFinal, isFinal, storedError } from './failures.ts';
+import { offlineLink } from './offline.ts';
 import { draw, Operations, partsOf } from './operations.ts';
 import { acceptPayload, loadPayload, staysInline, storePayload } from './payloads.ts';
-import { RunSignal } from './run-signal.ts';
+import { RunEnvironment } from './run-environment.ts';
 import { NO_STATE, readState, stateChange, type StoredState } from './state-text.ts';
 import type { RunTrace } from './tracing.ts';
 import { acceptSpend } from './usage.ts';
+import { decodeValue, encodeValue } from './values.ts';
 
 const AUDITED_STEPS_MAX = 100;
+const KEPT_FROM_ENTRIES = 32; // a shorter log is replayed, and that costs little
 const UNSTAGED_MAX = 2; // messages that fit into an outcome without being measured
 
 export type AnyHandler = (data: never, ctx: never) => unknown;
@@ -41,10 +48,14 @@ export type AnyHandler = (data: never, ctx: never) => unknown;
 export interface RunIo {
   readonly idempotencyKey: string;
   readonly signal: AbortSignal;
+  /** Moves the run's deadline to this many milliseconds from now. */
+  readonly renew?: ((ms: number) => void) | undefined;
   /** Where large values are read and put when there is no flow. Default: in memory. */
   readonly blobs?: Blobs;
   /** Without a host: a step that has no stored result runs. Otherwise that is an error. */
   readonly dry?: boolean;
+  /** Without a host: the message is open, and the run only checks that the handler still matches its steps. */
+  readonly isCheck?: boolean;
   /** Without a host: as in `FlowServices`. */
   readonly extendContext?: FlowServices['extendContext'];
   readonly systemOutputs?: readonly Contract[];
@@ -59,6 +70,19 @@ export interface FlowServices {
   readonly trace: RunTrace | null;
   readonly isCancelled: () => boolean;
   readonly blobs: Blobs;
+  /** The time on the wall clock. */
+  readonly now: () => number;
+  readonly after: (ms: number, callback: () => void) => () => void;
+  readonly onStorageFailure: (error: Error) => void;
+  /** Whether a budget covers the agent. */
+  readonly hasBudget: boolean;
+  /** In a cluster: whether the reservations of all nodes fit, by a reading that begins after this call. */
+  readonly confirmReservation: (() => Promise<boolean>) | undefined;
+  /** By idempotency key: the results of this message's steps that the store has not confirmed. Null stands for `undefined`. */
+  readonly unstored: Pick<Map<string, string | null>, 'get' | 'set' | 'delete'>;
+  /** The handler as the last run left it, if it has stayed in memory. */
+  readonly suspended: HandlerRun | undefined;
+  readonly keep: (suspended: HandlerRun) => void;
   readonly readState: (owner: string) => Promise<readonly StatePart[]>;
   readonly findUncallable: (contract: Contract) => string | null;
   readonly onSignalContract: (contract: Contract) => void;
@@ -81,10 +105,9 @@ export async function runHandler(agent: Definition, payload: AgentPayload, io: R
   const closers: (() => Promise<void>)[] = [];
   try {
     const runtime = flow?.runtime ?? runtimeOf(agent.plan, (close) => void closers.push(close));
-    return await new HandlerRun(agent, payload, io, flow).run(runtime);
+    return await (flow?.suspended?.resume(payload, io, flow) ?? new HandlerRun(agent, payload, io, flow).run(runtime));
   } catch (error) {
-    if (isActivityError(error)) throw error;
-    throw new ActivityError(messageOf(error), { retryable: !isFinal(error), cause: error });
+    throw failureOf({ is: 'threw', error });
   } finally {
     if (closers.length > 0) await Promise.allSettled(closers.map(async (close) => await close()));
   }
@@ -94,83 +117,146 @@ export function runtimeOf({ name, says, offers = [] }: FlowAgent, onClose: Agent
   return { name, outputs: says, offers, onClose };
 }
 
-function isActivityError(thrown: unknown): boolean {
+/** A step that has used up its own attempts is not given more by the handler's. */
+function failureOf({ error, failed, isMismatch }: Extract<RunEnd, { is: 'threw' }>): unknown {
   try {
-    return thrown instanceof ActivityError;
+    if (error instanceof ActivityError) return error;
   } catch {
-    return false; // a revoked proxy
+    // A revoked proxy.
   }
+  const stored = storedError(error);
+  const retryAfterMs = stored.retryAfterMs ?? failed?.error?.retryAfterMs;
+  const failure: Failure = {
+    error: errorInfo(stored),
+    ...(retryAfterMs === undefined ? {} : { retryAfterMs }),
+    ...(failed === undefined ? {} : { step: failed.name }),
+    ...(isMismatch === undefined ? {} : { isMismatch }),
+  };
+  const retryable = !isFinal(error) && failed?.error?.isExhausted !== true;
+  return new ActivityError(messageOf(error), { retryable, cause: error, data: failure as unknown as Json });
 }
 
-class HandlerRun {
+export class HandlerRun {
   readonly #agent: Definition;
   readonly #plan: FlowAgent;
-  readonly #payload: AgentPayload;
-  readonly #io: RunIo;
-  readonly #flow: FlowServices | undefined;
-  readonly #blobs: Blobs;
-  readonly #link: StepLink;
+  readonly #idempotencyKey: string;
   readonly #execution: Execution;
   readonly #operations: Operations;
-  readonly #signal: RunSignal;
   readonly #emitted: { readonly contract: Contract; readonly data: Json }[] = [];
   readonly #beforeCommit: (() => Promise<void>)[] = [];
+  #payload: AgentPayload;
+  #environment: RunEnvironment;
+  #link: StepLink;
+  #storedState: StoredState = NO_STATE;
+  #isFormerState = false;
   #newState: Json | undefined = undefined;
   #spends = 0;
   #draws = 0;
+  /** The handler holds the signal that a suspension aborts. */
+  #hasSignal = false;
+  /** Ends the suspension of the time limit of a handler that waits in memory. */
+  #restoreTimeLimit: (() => void) | null = null;
 
   constructor(agent: Definition, payload: AgentPayload, io: RunIo, flow: FlowServices | undefined) {
-    const { idempotencyKey, signal } = io;
+    const idempotencyKey =
+      payload.restart === undefined ? io.idempotencyKey : `${io.idempotencyKey}~${payload.restart.slice(-12)}`;
+    // An at-most-once handler must not be run again from the top, so it waits in memory.
+    const canSuspend = flow === undefined || agent.plan.kind !== 'once';
     this.#agent = agent;
     this.#plan = flow?.plan ?? { ...agent.plan, says: [...agent.plan.says, ...(io.systemOutputs ?? [])] };
     this.#payload = payload;
-    this.#io = io;
-    this.#flow = flow;
-    this.#blobs = flow?.blobs ?? io.blobs ?? offlineBlobs(undefined);
+    this.#idempotencyKey = idempotencyKey;
+    this.#environment = new RunEnvironment(agent.plan, io, flow);
     this.#link = flow?.link ?? offlineLink(payload.steps ?? []);
-    // An at-most-once handler must not be run again from the top, so it waits in memory.
-    this.#execution = new Execution(this.#link, signal, flow === undefined || agent.plan.kind !== 'once');
-    this.#signal = new RunSignal(signal, flow?.isCancelled ?? ((): boolean => false));
-    this.#operations = new Operations({
-      execution: this.#execution,
-      blobs: this.#blobs,
-      idempotencyKey,
-      signal: this.#signal,
-      retry: agent.plan.retry,
-      trace: flow?.trace ?? null,
-      findUncallable: flow?.findUncallable ?? ((): null => null),
-      onSignalContract: flow?.onSignalContract,
-    });
+    const execution = (this.#execution = new Execution(this.#link, io.signal, canSuspend));
+    const environment = (): RunEnvironment => this.#environment;
+    this.#operations = new Operations({ execution, environment, payload, idempotencyKey, retry: agent.plan.retry });
+    execution.onProgress = (): void => {
+      this.#restoreTimeLimit?.();
+      this.#restoreTimeLimit = !canSuspend && execution.hasPaused ? this.#environment.extend(Infinity) : null;
+      this.#environment.renew();
+    };
   }
 
   async run(runtime: AgentRuntime): Promise<RunOutcome> {
-    const { message, stateOf, stateParts, memory } = this.#payload;
+    const { message, compensating } = this.#payload;
+    const { blobs, io } = this.#environment;
     const following = this.#link.follow(this.#execution.receive);
-    if (following !== null) await following;
-    const parts = stateParts ?? (stateOf === undefined ? undefined : await this.#flow?.readState(stateOf));
-    const stored = parts === undefined ? NO_STATE : await readState(this.#blobs, parts, this.#stateName);
-    const state =
-      stored.text === null ? copyJson(memory ?? this.#agent.initialState, this.#stateName) : (JSON.parse(stored.text) as Json);
+    if (following !== null) await following.catch(interrupted);
+    const { unknownStep } = this.#execution.log;
+    if (unknownStep !== null)
+      throw asFinal(
+        new InvalidOptionError(`the retry was to start from ${JSON.stringify(unknownStep)}, but this message has no such step`),
+      );
+    const state = await this.#readState();
     // The fields beside a blob come back sorted from the store, so every run gets them sorted.
     const data =
       blobOf(message.data) === null
         ? copyJson(message.data, message.type)
-        : await loadPayload(this.#blobs, JSON.parse(canonicalJson(message.data)) as Json, message.type);
-    if (blobOf(message.data) !== null) this.#checkInput(data);
-    const ctx = this.#context(data, state, runtime);
-    const end = await this.#execution.run(() => this.#agent.handler(data as never, ctx as never));
-    if (!this.#execution.hasSettled || this.#operations.running > 0) this.#signal.abandon();
-    if (end.is === 'returned') {
-      if (this.#beforeCommit.length === 0 || this.#flow === undefined) return this.#complete(end.value, stored);
-      const outcome = await this.#complete(end.value, stored);
-      this.#io.signal.throwIfAborted();
-      await Promise.all(this.#beforeCommit.map((task) => task()));
-      return outcome;
+        : await loadPayload(blobs, JSON.parse(canonicalJson(message.data)) as Json, message.type);
+    if (blobOf(message.data) !== null || io.isCheck === true) this.#checkInput(data);
+    const cancelled = compensating === true || io.isCheck === true ? new AbortController() : null;
+    const ctx = this.#context(data, state, runtime, cancelled?.signal);
+    const handler = (): unknown => this.#agent.handler(data as never, ctx as never);
+    return this.#finish(await this.#execution.run(cancelled === null ? handler : () => this.#compensate(handler, cancelled)));
+  }
+
+  /** Continues the suspended handler where it stands. Undefined if it has to run again from the top. */
+  resume(payload: AgentPayload, io: RunIo, flow: FlowServices): Promise<RunOutcome> | undefined {
+    const { attempt, edition, run = 0 } = this.#payload;
+    const isNext = payload.run === run + 1 && payload.attempt === attempt && payload.edition === edition;
+    if (!isNext || payload.compensating === true || !this.#canContinue) return undefined;
+    this.#payload = payload;
+    this.#environment = new RunEnvironment(this.#agent.plan, io, flow);
+    this.#link = flow.link;
+    return this.#execution.resume(flow.link, io.signal).then((end) => this.#finish(end));
+  }
+
+  get #canContinue(): boolean {
+    return !this.#hasSignal && !this.#execution.isSpoiled && this.#payload.compensating === undefined;
+  }
+
+  async #finish(end: RunEnd): Promise<RunOutcome> {
+    const environment = this.#environment;
+    const { flow, io, signal } = environment;
+    if (!this.#execution.hasSettled || this.#operations.steps.running > 0) signal.abandon();
+    if (end.is === 'threw') throw failureOf(end);
+    if (end.is === 'lost') interrupted(end.error);
+    if (end.is === 'suspended') {
+      if (flow === undefined) throw new Error(`the handler waits for a ${end.outcome.waiting[0]!.kind} that never ended`);
+      if (this.#canContinue && this.#execution.log.length >= KEPT_FROM_ENTRIES) flow.keep(this);
+      return { ...end.outcome, spends: this.#spends };
     }
-    if (end.is === 'threw') throw end.error;
-    if (end.is !== 'suspended') throw new InterruptedError(`a step could not be stored: ${messageOf(end.error)}`);
-    if (this.#flow === undefined) throw new Error(`the handler waits for a ${end.outcome.waiting[0]!.kind} that never ended`);
-    return { ...end.outcome, spends: this.#spends };
+    if (this.#payload.compensating === true || io.isCheck === true) return { said: [], steps: this.#stepNames(COMPENSATIONS) };
+    const outcome = await this.#complete(end.value);
+    if (this.#beforeCommit.length === 0 || flow === undefined) return outcome;
+    io.signal.throwIfAborted();
+    await Promise.all(this.#beforeCommit.map((task) => environment.despiteStorage(task)));
+    return outcome;
+  }
+
+  /** Replays the handler as far as it had come, which registers its compensations, and runs those. A check ends before them. */
+  async #compensate(handler: () => unknown, cancelled: AbortController): Promise<void> {
+    const { isCheck } = this.#environment.io;
+    const end = await this.#execution.replay(handler, () => cancelled.abort(new CancelledError('the message was cancelled')));
+    if (end?.is === 'threw' && this.#execution.isBehindStored) throw end.error;
+    if (isCheck !== true) return this.#operations.compensate();
+    if (end?.is === 'threw' && end.failed === undefined && end.error !== cancelled.signal.reason) throw end.error;
+  }
+
+  async #readState(): Promise<unknown> {
+    const { stateOf, formerStateOf, stateParts, memory } = this.#payload;
+    const { flow, blobs } = this.#environment;
+    let parts = stateParts ?? (stateOf === undefined ? undefined : await flow?.readState(stateOf).catch(interrupted));
+    if (parts?.length === 0 && formerStateOf !== undefined && flow !== undefined) {
+      parts = await flow.readState(formerStateOf).catch(interrupted);
+      this.#isFormerState = parts.length > 0;
+    }
+    if (parts !== undefined) this.#storedState = await readState(blobs, parts, this.#stateName);
+    const { text } = this.#storedState;
+    return decodeValue(
+      text === null ? copyJson(memory ?? this.#agent.initialState, this.#stateName) : (JSON.parse(text) as Json),
+    );
   }
 
   /** The host cannot check the part of a message that is in a blob. */
@@ -184,16 +270,29 @@ class HandlerRun {
     return `the state of ${this.#plan.name}`;
   }
 
-  #context(data: Json, state: Json, runtime: AgentRuntime): AgentContext {
+  /** `cancelled` replaces the handler's signal while it is only replayed. */
+  #context(data: Json, state: unknown, runtime: AgentRuntime, cancelled: AbortSignal | undefined): AgentContext {
     const operations = this.#operations;
     const { message, now, attempt } = this.#payload;
-    const { idempotencyKey, dry } = this.#io;
-    const abort = this.#signal;
-    const isReplay = this.#flow === undefined && dry !== true;
+    const { io, flow } = this.#environment;
+    const { dry } = io;
+    const isReplay = flow === undefined && dry !== true;
     const emit = (contract: Contract, value: unknown): void => this.#emit(contract, value);
     const setState = (value: unknown): void => {
-      operations.refuseInStep('setState');
-      this.#newState = value === undefined ? undefined : acceptPayload(value, this.#stateName);
+      operations.steps.refuseInStep('setState');
+      try {
+        this.#newState = value === undefined ? undefined : encodeValue(value, this.#stateName);
+      } catch (error) {
+        throw asFinal(error as Error);
+      }
+    };
+    const step: AgentContext['step'] = (name, run, options) =>
+      operations.step(name, isReplay ? (): never => notRecorded(name) : run, options) as never;
+    const signal = (): AbortSignal => {
+      const { scope } = operations.steps;
+      if (scope !== null) return scope.step.signal;
+      this.#hasSignal = true;
+      return cancelled ?? this.#environment.signal.signal;
     };
     const ctx = {
       emit,
@@ -202,7 +301,14 @@ class HandlerRun {
       setState,
       memory: state,
       remember: setState,
-      step: (name, run, options) => operations.step(name, isReplay ? (): never => notRecorded(name) : run, options),
+      step,
+      onAbort: (name, run, options) => {
+        if (this.#plan.kind === 'once')
+          throw asFinal(new InvalidOptionError('onAbort cannot be used with atMostOnce: it runs the handler again'));
+        operations.onAbort(name, run, options);
+      },
+      patched: (name) => operations.patched(name, isReplay && io.isCheck !== true),
+      currentTime: () => step('current time', () => this.#environment.now()),
       sleep: (duration) => operations.sleep(duration),
       waitForSignal: (name: Contract | string, options?: object) => operations.waitForSignal(name, options),
       call: (contract, value) => operations.call(contract, value),
@@ -217,19 +323,24 @@ class HandlerRun {
       message: { ...message, data, approvals: [...message.approvals] },
       now,
       attempt,
-      idempotencyKey,
+      idempotencyKey: this.#idempotencyKey,
       runtime,
       get signal() {
-        return abort.signal;
+        return signal();
       },
     } as AgentContext;
-    const extend = this.#flow?.extendContext ?? this.#io.extendContext;
-    return extend === undefined ? ctx : { ...ctx, ...extend(ctx, this.#plan, (task) => void this.#beforeCommit.push(task)) };
+    const extend = flow?.extendContext ?? io.extendContext;
+    return extend === undefined
+      ? ctx
+      : Object.assign(
+          ctx,
+          extend(ctx, this.#plan, (task) => void this.#beforeCommit.push(task)),
+        );
   }
 
   #emit(contract: Contract, data: unknown): void {
     const { name, says } = this.#plan;
-    this.#operations.refuseInStep('emit');
+    this.#operations.steps.refuseInStep('emit');
     checkArgument('emit', 'contract', contract, aContract);
     const declared = says.find(({ type }) => type === contract.type);
     if (declared === undefined) throw new InvalidDataError(findUndeclared(this.#plan, contract.type)!);
@@ -238,20 +349,20 @@ class HandlerRun {
 
   #spend(report: SpendReport): void {
     const spend = acceptSpend(report);
-    const isRepeated = this.#operations.scope === null && (this.#spends += 1) <= (this.#payload.spends ?? 0);
-    if (isRepeated) return;
-    this.#execution.send({ do: 'spend', spend });
-    this.#flow?.trace?.spend({ ...report, ...spend });
+    const { spends = 0, compensating } = this.#payload;
+    if (this.#operations.steps.scope === null && ((this.#spends += 1) <= spends || compensating === true)) return;
+    void this.#execution.send({ do: 'spend', spend });
+    this.#environment.flow?.trace?.spend({ ...report, ...spend });
   }
 
   /** A step has a sequence of its own, because it does not run again. */
   #draw(): string {
-    const { scope } = this.#operations;
-    return scope === null ? draw(this.#io.idempotencyKey, this.#draws++) : draw(scope.idempotencyKey, scope.draws++);
+    const { scope } = this.#operations.steps;
+    return scope === null ? draw(this.#idempotencyKey, this.#draws++) : draw(scope.step.idempotencyKey, scope.draws++);
   }
 
-  async #complete(returned: unknown, stored: StoredState): Promise<Said> {
-    const [blobs, flow, { name }] = [this.#blobs, this.#flow, this.#plan];
+  async #complete(returned: unknown): Promise<Said> {
+    const [{ blobs, flow, io }, { name }, stored] = [this.#environment, this.#plan, this.#storedState];
     const result = this.#resultOf(returned);
     let said: Emitted[] = [];
     for (const { contract, data } of this.#emitted.splice(0)) {
@@ -262,25 +373,37 @@ class HandlerRun {
     }
     const count = said.length;
     let digest = '';
-    if (this.#io.dry !== true && this.#payload.run !== undefined && said.length > UNSTAGED_MAX) {
+    if (io.dry !== true && this.#payload.run !== undefined && said.length > UNSTAGED_MAX) {
       const parts = partsOf(said as unknown as Json[]);
       said = parts.pop()!.part as unknown as Emitted[];
       for (const { part } of parts) digest = sha256Hex(digest + canonicalJson(part));
-      await Promise.all(parts.map(({ part, chars }) => this.#link.request({ do: 'stage', at: EMITTED, list: part }, chars)));
+      await Promise.all(
+        parts.map(({ part, chars }) => this.#link.request({ do: 'stage', at: EMITTED, list: part }, chars)),
+      ).catch(interrupted);
     }
     const done: { -readonly [K in keyof Said]: Said[K] } = { said };
     if (count > said.length) done.staged = { count: count - said.length, digest };
     if (stored.parts > 0) done.stateParts = stored.parts;
+    if (this.#isFormerState) done.isFormerState = true;
     if (this.#newState !== undefined) {
-      if (this.#payload.memory === undefined) done.state = await stateChange(blobs, stored, this.#newState, this.#stateName);
+      const before = this.#isFormerState ? NO_STATE : stored;
+      if (this.#payload.memory === undefined) done.state = await stateChange(blobs, before, this.#newState, this.#stateName);
       else done.memory = this.#newState;
     }
     if (result !== null) done.result = staysInline(result) ? result : await storePayload(blobs, result, `the result of ${name}`);
-    const steps = this.#execution.started.filter(({ kind }) => kind === 'step');
-    if (steps.length > 0) done.steps = steps.slice(0, AUDITED_STEPS_MAX).map((step) => step.name);
-    if (steps.length > AUDITED_STEPS_MAX) done.steps = [...done.steps!, `and ${steps.length - AUDITED_STEPS_MAX} more`];
-    if (this.#operations.results.length > 0) done.results = this.#operations.results;
+    const steps = this.#stepNames(0);
+    if (steps.length > 0) done.steps = steps;
+    const { results } = this.#operations.steps;
+    if (results.length > 0) done.results = results;
     return done;
+  }
+
+  #stepNames(from: number): string[] {
+    const names = [...this.#execution.started.values()].flatMap(({ kind, at, name }) =>
+      kind === 'step' && at >= from ? [name] : [],
+    );
+    const more = names.length - AUDITED_STEPS_MAX;
+    return more > 0 ? [...names.slice(0, AUDITED_STEPS_MAX), `and ${more} more`] : names;
   }
 
   #resultOf(returned: unknown): Json {
@@ -294,6 +417,11 @@ class HandlerRun {
       return null; // a handler of a plain input may return anything, such as the value of its last expression
     }
   }
+}
+
+/** The host has reloaded or cannot store anything. The run is repeated, and spends no attempt. */
+function interrupted(error: unknown): never {
+  throw new InterruptedError(`a step could not be stored or read: ${messageOf(error)}`);
 }
 
 function needsFleet(method: string, part = 'memory'): never {

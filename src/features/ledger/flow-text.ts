@@ -1,4 +1,5 @@
 /** Formats what a flow records about a message for `skein explain`: its waits, steps, approvals, usage and outputs. */
+import type { ErrorInfo } from '../../kernel/index.ts';
 import type { Outcome } from '../../ports/index.ts';
 
 type Body = Readonly<Record<string, unknown>>;
@@ -26,10 +27,17 @@ export function formatFlowDecision(body: Body): string | null {
   if (typeof body['discarded'] === 'string')
     return `agent ${agent} discarded a signal (message ${message}): ${body['discarded']}`;
   if (Array.isArray(body['on'])) return `agent ${agent} waits for ${body['on'].join(', ')} (message ${message})`;
+  if (typeof body['resumed'] === 'string') return `agent ${agent} resumed message ${message} from ${String(body['at'])}`;
+  if (Array.isArray(body['compensated']))
+    return `agent ${agent} compensated message ${message}: ${body['compensated'].join(', ')}`;
   const subject = `${String(took)} (message ${message})`;
+  const thrown = body['error'] === undefined ? [] : [formatError(body['error'] as ErrorInfo)];
+  if (typeof body['failed'] === 'string' && thrown.length > 0)
+    return `agent ${agent} failed attempt ${String(body['attempt'])} of ${subject}: ${thrown[0]}`;
   if (typeof body['gave_up'] === 'string')
     return [
       `agent ${agent} gave up on ${subject}: ${String(body['detail'])} (${body['gave_up']})`,
+      ...thrown,
       ...formatUsage(body['usage']),
     ].join('; ');
   return Array.isArray(body['said'])
@@ -55,6 +63,8 @@ export function formatFlowOutcome(outcome: Outcome): string | null {
 export function formatHandlerRequest({ do: action, kind, name, value, error, spend }: Body): string | null {
   if (action === 'spend') return formatUsage(spend)[0] ?? null;
   if (action === 'call') return `called ${String(name)}`;
+  if (action === 'pause' && error !== undefined)
+    return `step ${String(name)} failed, and is retried: ${preview((error as Body)['message'])}`;
   if (action !== 'store') return null;
   const operation = `${String(kind)} ${String(name)}`;
   if (error !== undefined) return `${operation} failed: ${preview((error as Body | null)?.['message'] ?? error)}`;
@@ -62,6 +72,13 @@ export function formatHandlerRequest({ do: action, kind, name, value, error, spe
   return value === undefined
     ? `${operation} ended`
     : `${operation} returned ${typeof value === 'string' ? clip(value) : preview(value)}`;
+}
+
+/** With the first frame of each stack that is not Node's. */
+function formatError({ name, message, stack = '', cause }: ErrorInfo): string {
+  const frame = stack.split('\n').find((line) => /^\s+at /.test(line) && !/[( ]node:/.test(line));
+  const text = `${name}: ${clip(message)}${frame === undefined ? '' : ` ${frame.trim()}`}`;
+  return cause === undefined ? text : `${text}, caused by ${formatError(cause)}`;
 }
 
 function formatCompletion(

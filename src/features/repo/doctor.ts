@@ -198,8 +198,8 @@ export async function examineHome(
       ? [
           less(
             'clock',
-            `the clock is ${Math.round((last - now) / 60_000)} min behind the newest record, so time limits will be wrong`,
-            'correct the system clock, or enable NTP',
+            `the clock is ${Math.round((last - now) / 60_000)} min behind the newest record`,
+            'if the clock is wrong, correct it or enable NTP; if it was ahead before, only the times in the history stay ahead',
           ),
         ]
       : []),

@@ -26,7 +26,7 @@ it('builds the same agent from either spelling, or from both', () => {
   const next = { edition: '2', handler, costMax: 4 };
   expect(agent('a', old, handler, { next }).plan).toEqual(plan);
   expect(agent('a', { ...current, ...old }, handler, { canary: next, next }).plan).toEqual(plan);
-  expect(GiveUp).toBe(NonRetryableError);
+  expect(new NonRetryableError()).toBeInstanceOf(GiveUp);
 });
 
 it('keeps one history when a program switches spelling', async () => {

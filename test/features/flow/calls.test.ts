@@ -220,7 +220,7 @@ it.each<[object, string]>([
   [{ concurency: 2 }, 'did you mean "concurrency"'],
   [{ timeoutMs: Number.NaN }, '"timeoutMs" must be'],
   [{ rateLimit: { max: 1 } }, '"rateLimit.perMs" is required'],
-  [{ state: new Map() }, 'is not JSON'],
+  [{ state: { run() {} } }, 'cannot be stored'],
 ])('rejects the agent options %o', (options, text) => {
   expect(() => agent('a', { inputs: [Outer], ...options }, () => {})).toThrow(text);
 });

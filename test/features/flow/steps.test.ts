@@ -155,7 +155,7 @@ it.each([
 it.each<[string, Parameters<typeof agent<readonly [typeof Job]>>[2]]>([
   ['step cannot be used inside step "outer"', (_, ctx) => ctx.step('outer', () => ctx.step('inner', () => 1))],
   ['setState cannot be used inside step "outer"', (_, ctx) => ctx.step('outer', () => ctx.setState(null))],
-  ['the result of step "date" is not JSON', (_, ctx) => ctx.step('date', () => new Date())],
+  ['the result of step "code" cannot be stored', (_, ctx) => ctx.step('code', () => ({ run() {} }))],
   ['never', (_, ctx) => ctx.step('final', () => Promise.reject(new NonRetryableError('never')))],
   ['no agent offers test.event.answer.v1', (_, ctx) => ctx.call(Answer, { yes: true })],
 ])('gives up at once with "%s"', async (detail, handler) => {

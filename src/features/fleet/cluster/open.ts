@@ -9,7 +9,7 @@ import { CommandServer } from '../command-server.ts';
 import { answerFlags, flagControl } from '../flags/control.ts';
 import { systemClock } from '../mesh/alarm.ts';
 import { MeshService } from '../mesh/service.ts';
-import { metricsOf } from '../monitoring.ts';
+import { metricsOf, storeFailures } from '../monitoring.ts';
 import { type Partitions, startPartitions } from '../partition/start.ts';
 import { subscribe } from '../subscriptions.ts';
 import type { FleetDefinition, OpenFleetOptions, RunningFleet } from '../types.ts';
@@ -118,7 +118,9 @@ export async function startClusterFleet(
           if (!(error instanceof ClosedError && stopping.signal.aborted)) throw error;
         }),
       ...control.expose({
-        metrics: async () => (await metricsOf(local, telemetry, memory.metrics())) + exposition(node.metrics()),
+        metrics: async () =>
+          (await metricsOf(local, telemetry, memory.metrics(), storeFailures(local.host.alerts).length > 0)) +
+          exposition(node.metrics()),
         readiness: async () => nodeReadiness(node, local.host.alerts),
       }),
       async drain(options: DrainOptions = {}) {

@@ -2,12 +2,16 @@
 import type { Alert } from '../../../governance/index.ts';
 import { messageOf } from '../../../kernel/index.ts';
 import type { Readiness } from '../health.ts';
-import { haltsOf } from '../monitoring.ts';
+import { haltsOf, storeFailures } from '../monitoring.ts';
 import type { Node } from './node.ts';
 
 export function nodeReadiness(node: Node, alerts: readonly Alert[]): Readiness {
   try {
-    const reasons = [...node.notReady(), ...haltsOf(node.home, ['global', `agent/${node.fleet.name}`])];
+    const reasons = [
+      ...node.notReady(),
+      ...new Set(storeFailures(alerts)),
+      ...haltsOf(node.home, ['global', `agent/${node.fleet.name}`]),
+    ];
     if (reasons.length > 0) return { status: 'not-ready', reasons };
   } catch (error) {
     return { status: 'not-ready', reasons: [messageOf(error)] };

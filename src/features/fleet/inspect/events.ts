@@ -1,8 +1,8 @@
 /** Turns the facts about a message into the events of its timeline, in time order. Pure. */
 import { basename } from 'node:path';
-import type { Json } from '../../../kernel/index.ts';
+import type { ErrorInfo, Json } from '../../../kernel/index.ts';
 import type { Outcome } from '../../../ports/index.ts';
-import type { RunOutcome } from '../../flow/core/index.ts';
+import { errorInfo, type Failure, type RunOutcome } from '../../flow/core/index.ts';
 import { type EntryFact, type Facts, type MessageFact, nameOf, type Place, type StepFact } from './facts.ts';
 import type { StoredValue } from './values.ts';
 
@@ -19,6 +19,8 @@ export interface TimelineEvent {
   status: string;
   /** An error, a reason or a person. */
   detail: string;
+  /** The class, the stack and the cause of what was thrown. */
+  error?: ErrorInfo;
   usage: { readonly tokens: number; readonly usd: number } | null;
   readonly ledger: string;
   /** Its index in that ledger. */
@@ -42,6 +44,8 @@ export class Timeline {
   readonly events: readonly TimelineEvent[];
   /** `<agent>/<message id>` of the items that completed or became dead letters. */
   readonly ended: Set<string> = new Set();
+  /** The keys of the dead letters whose messages have continued. */
+  readonly resumed: Set<string> = new Set();
   readonly #facts: Facts;
   readonly #events: TimelineEvent[] = [];
   readonly #items = new Map<string, Progress>();
@@ -100,12 +104,13 @@ export class Timeline {
       const { status, detail = '', result } = outcome === undefined ? { status: String(fact.body['status']) } : describe(outcome);
       const value = result == null ? null : { stored: result, blobs: fact.partition.blobs };
       Object.assign(attempt, { durationMs: fact.at - attempt.at, entry: fact.index, status, detail, value });
+      if (outcome?.status === 'failed' && outcome.data !== undefined) attempt.error = (outcome.data as unknown as Failure).error;
     }
   }
 
   #addStep(fact: StepFact): void {
     const { item, index, step, at, partition } = fact;
-    if (step.is !== 'begun' && step.is !== 'ended') return;
+    if (step.is !== 'begun' && step.is !== 'ended' && step.is !== 'paused') return;
     const progress = this.#progressOf(item);
     const kind = step.kind === 'callAll' ? 'call' : step.kind;
     // Only the end of a step is recorded. It is taken to begin where its handler last did something else.
@@ -119,13 +124,17 @@ export class Timeline {
       at: start,
     };
     const event = (step.is === 'ended' ? progress.waits.get(step.at) : undefined) ?? this.#add(fact, fields);
+    if (step.is === 'paused' && step.error === undefined)
+      return void Object.assign(event, { at, status: 'paused', detail: 'it waits for room in its budget' });
     if (step.is === 'begun') return void progress.waits.set(step.at, event);
-    const { value, error } = step;
+    const { error } = step;
+    const value = step.is === 'ended' ? step.value : undefined;
     progress.waits.delete(step.at);
     progress.since = at;
     event.durationMs = at - event.at;
     event.status = error !== undefined ? 'failed' : kind === 'signal' && value === undefined ? 'timed-out' : 'completed';
     event.detail = error?.message ?? '';
+    if (error?.kind === 'step') event.error = errorInfo(error);
     event.value = value === undefined ? null : { stored: value, blobs: partition.blobs, isText: kind === 'step' };
   }
 
@@ -138,6 +147,11 @@ export class Timeline {
     const usage = (body['usage'] ?? null) as TimelineEvent['usage'];
     const by = text('by') && `by ${text('by')}`;
     if ('said' in body || 'gave_up' in body) this.ended.add(item);
+    if ('resumed' in body) {
+      this.ended.delete(item);
+      this.resumed.add(`own/${text('resumed')}`);
+      this.#addEntry(fact, { kind: 'message', name: '', ...about, status: 'resumed', detail: `from ${text('at')}` });
+    }
     if ('said' in body && attempt !== undefined) Object.assign(attempt, { usage, entry: fact.index });
     // A handler that returns fails all the same if it emitted something invalid.
     if (('failed' in body || 'gave_up' in body) && attempt?.status === 'completed')
@@ -151,6 +165,7 @@ export class Timeline {
         detail: text('detail'),
         usage,
       });
+    if ('gave_up' in body && 'error' in body) this.#events.at(-1)!.error = body['error'] as ErrorInfo;
     if ('gave_up' in body) this.#gaveUp.add(nameOf(fact, text('took')));
     const input = 'sent_by' in body ? this.#events.find(({ id }) => id === about.message) : undefined;
     if (input !== undefined) Object.assign(input, { detail: `${input.detail}, by ${text('sent_by')}`, entry: fact.index });

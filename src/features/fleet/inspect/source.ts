@@ -1,6 +1,6 @@
 /** Read access to what the partitions of a fleet or flow have committed, in SQLite or PostgreSQL. It needs no running host. */
 import { existsSync } from 'node:fs';
-import { join } from 'node:path';
+import { basename, join } from 'node:path';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { Json } from '../../../kernel/index.ts';
 import type { History } from '../../../ports/history.ts';
@@ -17,6 +17,8 @@ import { partitionDirectory } from '../names.ts';
 export interface PartitionReader {
   /** As `skein verify` and `skein dlq` name it. */
   readonly ledger: string;
+  /** `<realm>/<host>` */
+  readonly host: string;
   /** Its inputs come with the writes of their commits. */
   readonly history: History;
   readonly blobs: Pick<Blobs, 'get'>;
@@ -51,6 +53,7 @@ export function embeddedSource(home: string, name: string): FleetSource | null {
   if (!existsSync(path)) return null;
   const partition: PartitionReader = {
     ledger: `host/flow/${name}`,
+    host: `flow/${basename(directory)}`,
     history: new SqliteHistory(path, { withWrites: true }),
     blobs: fileBlobs(join(directory, 'blobs')),
     records: (query) =>
@@ -71,6 +74,7 @@ export async function clusterSource(link: ClusterClient): Promise<FleetSource> {
     const decrypt = (text: string): string => cipher?.decrypt(text) ?? text;
     return {
       ledger: postgres.ledgerName(head),
+      host: `flow/${head.host}`,
       history: new postgres.PostgresHistory(database, head, { withWrites: true }),
       blobs: postgres.postgresBlobs(database, link.fleet.name, AbortSignal.abort(), cipher),
       records: async (query) =>

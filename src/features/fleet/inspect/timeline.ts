@@ -1,6 +1,6 @@
 /** The history and the present state of one input and everything that it caused. */
 import { basename } from 'node:path';
-import { DEAD_TABLE, type DeadLetter, HOST_ROOM } from '../../../contracts/host.ts';
+import { DEAD_TABLE, type DeadLetter, HOST_ROOM, resumes } from '../../../contracts/host.ts';
 import { fromHistory } from '../../../runtime/embedded/store/history.ts';
 import { FLOW_ROOM, ITEM_TABLE, OUTPUT_AGENT } from '../../flow/core/index.ts';
 import { Timeline, type TimelineEvent } from './events.ts';
@@ -18,7 +18,9 @@ export interface MessageHistory {
   /** The signals that handlers wait for. */
   readonly awaited: readonly string[];
   /** Those that nobody has retried or dropped. */
-  readonly deadLetters: readonly Readonly<Record<'ledger' | 'key' | 'agent' | 'type' | 'detail', string>>[];
+  readonly deadLetters: readonly Readonly<
+    Record<'ledger' | 'key' | 'agent' | 'type' | 'detail', string> & { resumes: boolean }
+  >[];
   readonly events: readonly TimelineEvent[];
   /** What is missing, in sentences. */
   readonly notes: readonly string[];
@@ -28,7 +30,7 @@ export interface MessageHistory {
 export async function readHistory(source: FleetSource, outline: StoredOutline, subject: string): Promise<MessageHistory | null> {
   const facts = new Facts(source);
   await facts.follow(subject, [OUTPUT_AGENT, ...outline.agents.map(({ name }) => name)]);
-  const { events, ended } = new Timeline(facts);
+  const { events, ended, resumed } = new Timeline(facts);
   if (events.length === 0) return null;
   const unfinished = new Set([
     ...[...facts.messages].flatMap(([id, { receivers }]) => [...receivers].map((agent) => `${agent}/${id}`)),
@@ -62,7 +64,7 @@ export async function readHistory(source: FleetSource, outline: StoredOutline, s
   const deadLetters = stored.flatMap(({ ledger, letters }) =>
     letters.map(({ value }) => {
       const { key, audience, type, detail } = value as unknown as DeadLetter;
-      return { ledger, key, agent: basename(audience), type, detail };
+      return { ledger, key, agent: basename(audience), type, detail, resumes: resumes(value as unknown as DeadLetter) };
     }),
   );
   const input = [...facts.correlations].find((id) => facts.messages.has(id));
@@ -70,7 +72,8 @@ export async function readHistory(source: FleetSource, outline: StoredOutline, s
   const isPruned = prunedBefore > 0 && (input === undefined || events[0]!.at < prunedBefore);
   // A message may be between two partitions, or have moved on since the history was read.
   const isMoving = facts.isComplete && !isPruned && !isCancelled && [...unfinished].some((item) => !isCall(item.slice(-32)));
-  const hasFailed = [...facts.letters.keys()].some((key) => !facts.messages.has(key.slice(-32))) || deadLetters.length > 0;
+  const hasFailed =
+    [...facts.letters.keys()].some((key) => !resumed.has(key) && !facts.messages.has(key.slice(-32))) || deadLetters.length > 0;
   const final = isMoving ? 'running' : hasFailed ? 'failed' : isCancelled ? 'cancelled' : 'completed';
   const correlation = input ?? [...facts.correlations][0]!;
   const key = facts.envelopes.get(correlation)?.idempotencyKey ?? correlation;

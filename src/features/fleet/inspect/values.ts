@@ -3,6 +3,7 @@ import { type Json, StorageError } from '../../../kernel/index.ts';
 import { blobOf } from '../../../protocol/index.ts';
 import type { Blobs } from '../../../runtime/embedded/blobs.ts';
 import { loadPayload } from '../../flow/payloads.ts';
+import { readableValue } from '../../flow/values.ts';
 
 const INLINE_BYTES_MAX = 4096;
 const HIDDEN = '[encrypted]';
@@ -48,5 +49,9 @@ function shown(value: Json, isText: boolean | undefined, encrypted: readonly str
     }
   };
   const text = isText === true ? (value as string) : JSON.stringify(value);
-  return { state: 'shown', json: encrypted.length === 0 ? JSON.parse(text) : JSON.parse(text, hide), hidden: [...hidden] };
+  return {
+    state: 'shown',
+    json: readableValue(encrypted.length === 0 ? JSON.parse(text) : JSON.parse(text, hide)),
+    hidden: [...hidden],
+  };
 }

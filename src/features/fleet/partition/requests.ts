@@ -2,7 +2,7 @@
 import type { Json } from '../../../kernel/index.ts';
 import type { Input } from '../../flow/client.ts';
 import type { TransferBatch } from '../../flow/core/index.ts';
-import type { OnBehalf } from '../../flow/index.ts';
+import type { OnBehalf, RetryOptions } from '../../flow/index.ts';
 import type { FlagChange } from '../core/index.ts';
 import type { WireError } from '../wire.ts';
 
@@ -21,7 +21,7 @@ export type PartitionRequest =
   | { readonly op: 'results'; readonly ids: readonly string[] }
   | ({ readonly op: 'signal'; readonly id: string; readonly name: string; readonly data: Json; readonly key: string } & OnBehalf)
   | ({ readonly op: 'cancel'; readonly id: string; readonly key: string } & OnBehalf)
-  | { readonly op: 'retry'; readonly letter: string; readonly key: string }
+  | { readonly op: 'retry'; readonly letter: string; readonly key: string; readonly options?: RetryOptions | undefined }
   | { readonly op: 'ask'; readonly room: string; readonly question: unknown }
   | { readonly op: 'status' | 'settled' | 'approvals' | 'dead-letters' | 'flush-outputs' }
   | ({ readonly op: 'transfer'; readonly from: number } & TransferBatch)

@@ -4,13 +4,14 @@ import type { host as own } from '../../../contracts/index.ts';
 import { checkArgument, ClosedError, is, MessageFailedError } from '../../../kernel/index.ts';
 import { type Contract, isContract } from '../../../protocol/index.ts';
 import type { ApprovalRequest } from '../../flow/approval-store.ts';
-import { acceptInput, anId, type FlowClient, inputFor, inputsOf } from '../../flow/client.ts';
+import { acceptInput, acceptRetryOptions, anId, type FlowClient, inputFor, inputsOf } from '../../flow/client.ts';
 import { FLOW_ROOM, type FlowPlan, type FlowStatus, type Layout, OUTPUT_PARTITION } from '../../flow/core/index.ts';
-import type { Flow, FlowOutput, OnBehalf, Receipt, ResultOptions, SendOptions } from '../../flow/index.ts';
+import type { Flow, FlowOutput, OnBehalf, Receipt, ResultOptions, RetryOptions, SendOptions } from '../../flow/index.ts';
 import { warnOfConflict } from '../../flow/key-conflict.ts';
 import { aName } from '../../flow/operations.ts';
 import { acceptPayload } from '../../flow/payloads.ts';
 import { newId, resultWithin } from '../../flow/real-time.ts';
+import { encodeValue } from '../../flow/values.ts';
 import { unlessAborted } from '../abort.ts';
 import type { OutputLog } from '../subscriptions.ts';
 import type { PartitionLink } from './link.ts';
@@ -71,7 +72,7 @@ export class FleetRouter {
       outputs: (after?: number, limit?: number) => this.#outputs(after, limit),
       approvals: async () => (await this.#askAll<ApprovalRequest[]>({ op: 'approvals' })).flat(),
       deadLetters: async () => (await this.#askAll<own.DeadLetter[]>({ op: 'dead-letters' })).flat().slice(0, DEAD_LETTERS_MAX),
-      retry: (letter: string) => this.#retry(letter),
+      retry: (letter: string, options?: RetryOptions) => this.#retry(letter, options),
     };
     this.methods = methods as RoutedMethods;
   }
@@ -107,7 +108,8 @@ export class FleetRouter {
     checkArgument('signal', 'id', id, anId);
     checkArgument('signal', 'signal', name, aName);
     checkArgument('signal', 'key', key, is.string);
-    const value = acceptPayload(data, `the signal ${name}`, isContract(signal) ? signal : undefined);
+    const what = `the signal ${name}`;
+    const value = encodeValue(isContract(signal) ? acceptPayload(data, what, signal) : data, what);
     const send = (): Promise<boolean> => this.#whereOpen(id, { op: 'signal', id, name, data: value, key, person });
     const sent = this.#signals.get(id)?.then(send, send) ?? send();
     this.#signals.set(id, sent);
@@ -146,9 +148,10 @@ export class FleetRouter {
     }
   }
 
-  async #retry(letter: string): Promise<void> {
+  async #retry(letter: string, options?: RetryOptions): Promise<void> {
     checkArgument('retry', 'letter', letter, is.text);
-    const request = { op: 'retry', letter, key: randomUUID() } as const;
+    const from = acceptRetryOptions(options);
+    const request = { op: 'retry', letter, key: randomUUID(), options: from === undefined ? undefined : options } as const;
     const answers = await Promise.allSettled(this.#link.all.map((one) => this.#link.request(one, request)));
     const errors = answers.flatMap((one) => (one.status === 'rejected' ? [one.reason as unknown] : []));
     if (errors.length < answers.length) return;

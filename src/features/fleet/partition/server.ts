@@ -6,6 +6,7 @@ import type { Blobs, ControlAnswer, ControlRequest } from '../../../runtime/embe
 import type { FlowClient } from '../../flow/client.ts';
 import { FLOW_ROOM, type FlowStatus, OUTPUT_PARTITION, type StreamTotals } from '../../flow/core/index.ts';
 import type { Flow, Receipt } from '../../flow/index.ts';
+import { decodeValue } from '../../flow/values.ts';
 import { hostFlags } from '../flags/store.ts';
 import type { OutputLog } from '../subscriptions.ts';
 import { decodeError, encodeError } from '../wire.ts';
@@ -82,11 +83,11 @@ export class PartitionServer {
       case 'blob':
         return receiveBlob(this.#served.blobs, request.value);
       case 'signal':
-        return client.signal(request.id, request.name, request.data, request.key, request.person);
+        return client.signal(request.id, request.name, decodeValue(request.data), request.key, request.person);
       case 'cancel':
         return client.cancel(request.id, request.key, request.person);
       case 'retry':
-        return client.retry(request.letter, request.key);
+        return client.retry(request.letter, request.options, request.key);
       case 'flag':
         return client.guard(() => hostFlags(Promise.resolve(flow)).change(request.change, request.token));
       case 'ask':

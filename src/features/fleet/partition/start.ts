@@ -17,6 +17,7 @@ import { runTimetable } from '../schedule-timer.ts';
 import type { OutputLog } from '../subscriptions.ts';
 import type { ComposedFleet, FleetDefinition, FleetEvent } from '../types.ts';
 import type { PartitionMemory } from '../uncommitted-learns.ts';
+import type { FlowInternals } from '../../flow/describe.ts';
 import { FleetCalls } from './fleet-calls.ts';
 import { PartitionLink } from './link.ts';
 import { NodeLimits } from './node-limits.ts';
@@ -37,7 +38,10 @@ export interface PartitionServices {
   /** Aborted when the node begins to stop. */
   readonly stopping: AbortSignal;
   /** Shares the budgets of an open partition with the others. */
-  readonly budgets?: (host: string, lost: AbortSignal) => PartitionOptions['budgets'];
+  readonly budgets?: (
+    host: string,
+    lost: AbortSignal,
+  ) => PartitionOptions['budgets'] & { readonly confirm: FlowInternals['confirmReservation'] };
   /** Connects to another fleet of the same database. */
   readonly connect: (fleet: string) => Promise<ClusterLink>;
   /** Further actors and commands of the first partition. */
@@ -113,6 +117,7 @@ export async function startPartitions(
     if (!lease.lost.aborted) measured.set(metrics, number);
     lease.lost.addEventListener('abort', () => measured.delete(metrics), { once: true });
     const own = memory.ofPartition(partitionHost(fleet, number));
+    const budgets = services.budgets?.(partitionHost(fleet, number), lease.lost);
     const partition = await openPartition({
       fleet,
       number,
@@ -121,13 +126,14 @@ export async function startPartitions(
       limits,
       compose: (until) => compose(until, own),
       onEvent,
-      budgets: services.budgets?.(partitionHost(fleet, number), lease.lost),
+      budgets,
       previousHolder: lease.wasAbandoned ? (lease.wasIsolating ? 'isolating' : 'died') : 'survived',
       options: { home: node.home, onFailed: (error) => lease.failed(error) },
       internals: {
         ...(number === 0 ? services.ofFirst : {}),
         backend: lease.backend,
         telemetry: metrics,
+        confirmReservation: budgets?.confirm,
         isHeld: () => lease.isHeld(),
         isolate: (run) => lease.isolate(run),
       },

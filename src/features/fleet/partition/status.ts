@@ -21,21 +21,25 @@ export function mergeStatus(parts: readonly FlowStatus[]): FlowStatus {
 function mergeAgent(parts: readonly AgentStatus[]): AgentStatus {
   const counts = ['waiting', 'running', 'suspended', 'awaitingApproval', 'done', 'failed', 'given_up'] as const;
   const sums = Object.fromEntries(counts.map((name) => [name, sum(parts, (part) => part[name])]));
-  return { ...parts[0]!, ...sums, ...latencies(parts), budget: mergeBudget(parts) };
+  const awaitingBudget = sum(parts, (part) => part.awaitingBudget ?? 0);
+  const [breaker] = parts.flatMap((part) => part.breaker ?? []).toSorted((a, b) => a.since - b.since);
+  const stalls = { ...(awaitingBudget === 0 ? {} : { awaitingBudget }), ...(breaker === undefined ? {} : { breaker }) };
+  return { ...parts[0]!, ...sums, ...stalls, ...latencies(parts), budget: mergeBudget(parts) };
 }
 
 function mergeBudget(parts: readonly { readonly budget: BudgetStatus | null }[]): BudgetStatus | null {
   const accounts = parts.flatMap(({ budget }) => budget ?? []);
-  const amount = (name: 'used' | 'total'): BudgetStatus['used'] => ({
-    tokens: sum(accounts, (account) => account[name].tokens),
-    usd: Math.round(sum(accounts, (account) => account[name].usd) * 1e9) / 1e9,
+  const amount = (name: 'used' | 'total' | 'reserved'): BudgetStatus['used'] => ({
+    tokens: sum(accounts, (account) => account[name]?.tokens ?? 0),
+    usd: Math.round(sum(accounts, (account) => account[name]?.usd ?? 0) * 1e9) / 1e9,
   });
   if (accounts.length === 0) return null;
   const [{ limit }, used, now] = [accounts[0]!, amount('used'), Date.now()];
   const { tokens = Infinity, usd = Infinity, perMs } = limit ?? {};
   const exhausted = used.tokens >= tokens || used.usd >= usd;
   const resumesAt = exhausted && perMs !== undefined && tokens > 0 && usd > 0 ? now - (now % perMs) + perMs : null;
-  return { limit, used, total: amount('total'), exhausted, resumesAt };
+  const reserved = accounts.some((account) => account.reserved !== undefined) ? { reserved: amount('reserved') } : {};
+  return { limit, used, total: amount('total'), ...reserved, exhausted, resumesAt };
 }
 
 function latencies(parts: readonly Pick<AgentStatus, 'p50' | 'p95'>[]): Pick<AgentStatus, 'p50' | 'p95'> {

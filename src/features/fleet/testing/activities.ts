@@ -1,7 +1,7 @@
 /** The activities of one simulated process: real handlers, with their deadlines in virtual time. */
-import { type Millis, messageOf } from '../../../kernel/index.ts';
+import type { Millis } from '../../../kernel/index.ts';
 import type { Activities, ActivityRequest, Outcome } from '../../../ports/index.ts';
-import { ActivityError, InterruptedError } from '../../../runtime/embedded/index.ts';
+import { failureOf } from '../../../runtime/embedded/activities.ts';
 import type { FlowEngine } from '../../flow/describe.ts';
 import type { Scheduler } from './scheduler.ts';
 
@@ -23,7 +23,13 @@ export class HandlerActivities implements Activities {
     const id = `${room}/${key}/${fence}`;
     const abort = new AbortController();
     const timedOut: Outcome = { status: 'timed-out', detail: `${name} of ${key} did not finish by its deadline` };
-    const timer = deadline === null ? null : timeline.after(Math.max(1, deadline - this.#now()), () => end(timedOut));
+    const arm = (ms: number): { cancel(): void } | null =>
+      ms === Infinity ? null : timeline.after(Math.max(1, ms), () => end(timedOut));
+    let timer = arm((deadline ?? Infinity) - this.#now());
+    const renew = (ms: number): void => {
+      timer?.cancel();
+      if (this.#running.get(id) === end) timer = arm(ms);
+    };
     const end = (outcome: Outcome | null): void => {
       if (this.#running.get(id) !== end) return;
       this.#running.delete(id);
@@ -36,7 +42,9 @@ export class HandlerActivities implements Activities {
     this.#running.set(id, end);
     this.#scheduler.running += 1;
     Promise.resolve()
-      .then(() => (abort.signal.aborted ? null : this.#table[name]!(payload as never, { idempotencyKey, signal: abort.signal })))
+      .then(() =>
+        abort.signal.aborted ? null : this.#table[name]!(payload as never, { idempotencyKey, signal: abort.signal, renew }),
+      )
       .then(
         (value) => end({ status: 'done', value: JSON.parse(JSON.stringify(value)) }),
         (error: unknown) => end(failureOf(error)),
@@ -51,9 +59,4 @@ export class HandlerActivities implements Activities {
   crash(): void {
     for (const end of this.#running.values()) end(null);
   }
-}
-
-function failureOf(error: unknown): Outcome {
-  if (error instanceof InterruptedError) return { status: 'cancelled', detail: error.message };
-  return { status: 'failed', retryable: error instanceof ActivityError && error.retryable, detail: messageOf(error) };
 }

@@ -57,6 +57,11 @@ export class SimulatedProcess {
         ask: (room, question) => this.#request((resolve, reject) => this.#host.query(room, question, resolve, reject)),
         read: (room, query) => this.#request((resolve, reject) => this.#host.read(room, query, resolve, reject)),
         defer: (callback) => void this.#request<void>((resolve) => timeline.after(0, resolve)).then(alive(callback)),
+        now: () => oscillator.now(),
+        after(ms, callback) {
+          const timer = timeline.after(Math.ceil(ms), alive(callback));
+          return () => timer.cancel();
+        },
         newId: () => this.#newId(),
         blobs: machine.blobs,
       },
@@ -100,6 +105,7 @@ export class SimulatedProcess {
         machine.onCommitted(writes, loaded);
         this.engine.onCommitted(writes, loaded);
       },
+      onStoreFailed: (error, input) => error.isRefusal && this.engine.onRefused(error, input),
       onFailed: (error) => machine.onFailed(error),
     });
   }

@@ -2,7 +2,7 @@
 import { checkArgument, checkOptions, is, messageOf, SkeinError } from '../../../kernel/index.ts';
 import type { Contract } from '../../../protocol/index.ts';
 import { aValueOf } from '../../flow/flag.ts';
-import { acceptSendOptions, type SendOptions } from '../../flow/index.ts';
+import { acceptSendOptions, type RetryOptions, type SendOptions } from '../../flow/index.ts';
 import { isFleet } from '../brand.ts';
 import type { FleetDefinition } from '../types.ts';
 import type { SimulatedProcess } from './process.ts';
@@ -10,7 +10,7 @@ import type { SimulatedFleet, SimulatedRun, SimulateOptions } from './types.ts';
 import { World } from './world.ts';
 
 const ADVANCE_MS_MAX = 100 * 365 * 86_400_000;
-const someFaults = is.shape({ crashes: is.integer(0), duplicates: is.boolean, delays: is.boolean });
+const someFaults = is.shape({ crashes: is.integer(0), duplicates: is.boolean, delays: is.boolean, storageErrors: is.integer(0) });
 
 /**
  * Runs `scenario` against the fleet's real handlers and policy, on a simulated store and clock. Sleeps take no real time, and crashes,
@@ -99,7 +99,10 @@ function handleOf(world: World): SimulatedFleet {
     status: () => ask('status', (client) => client.status()),
     outputs: (after?: number, limit?: number) => ask('outputs', (client) => client.outputs(after, limit)),
     deadLetters: () => ask('deadLetters', (client) => client.deadLetters()),
-    retry: (letter: string) => ask('retry', (client) => client.retry(letter)),
+    retry(letter: string, options?: RetryOptions) {
+      const key = newKey();
+      return ask('retry', (client) => client.retry(letter, options, key));
+    },
     approvals: () => ask('approvals', async () => world.approvals()),
     approve: (id: string) => scheduler.drive('approve()', world.decide(id, 'approve', '')),
     reject: (id: string, comment: string) => scheduler.drive('reject()', world.decide(id, 'reject', comment)),

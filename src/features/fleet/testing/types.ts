@@ -9,6 +9,8 @@ export interface FaultOptions {
   readonly duplicates?: boolean;
   /** Whether commits, timers and restarts are delayed, which changes the order of concurrent work. Default: true. */
   readonly delays?: boolean;
+  /** The most commits that fail, at random points. Default: 0. */
+  readonly storageErrors?: number;
 }
 
 /** The options of `simulateFleet`. */

@@ -28,6 +28,7 @@ const CRASHES_MAX = 3;
 const CRASH_CHANCES = [0.005, 0.02, 0.05];
 const DELAYS_MS = [0, 5, 200];
 const DUPLICATE_CHANCE = 0.2;
+const STORAGE_ERROR_CHANCE = 0.03;
 
 export class World {
   readonly scheduler: Scheduler = new Scheduler();
@@ -46,7 +47,9 @@ export class World {
   constructor(definition: FleetDefinition, seed: number, { faults = {}, startAt, onCall, flags = {} }: SimulateOptions) {
     const { timeline } = this.scheduler;
     const random = seededRandom(`fleet/${seed}`);
-    const { crashes = CRASHES_MAX, duplicates = true, delays = true } = faults === false ? NO_FAULTS : faults;
+    const { crashes = CRASHES_MAX, duplicates = true, delays = true, storageErrors = 0 } = faults === false ? NO_FAULTS : faults;
+    const storageFaults = random.stream('storage');
+    let storageErrorsLeft = storageErrors;
     const call = async (type: string, data: unknown): Promise<{ result: unknown; by: string }> => {
       if (onCall === undefined)
         throw new NonRetryableError(`no agent of the fleet offers ${type}: answer it with the option onCall`);
@@ -83,6 +86,8 @@ export class World {
         host,
         random: random.stream('store'),
         commitDelayMax: () => 1 + delayMsMax,
+        commitFailed: () =>
+          Number(storageErrorsLeft > 0 && storageFaults.chance(STORAGE_ERROR_CHANCE) && storageErrorsLeft-- > 0),
       }),
       oscillator: new Oscillator(timeline, (startAt?.getTime() ?? EPOCH) - EPOCH),
       blobs: synchronousBlobs(join(home, 'hosts', host, 'blobs')),
@@ -205,7 +210,7 @@ export class World {
   }
 }
 
-const NO_FAULTS = { crashes: 0, duplicates: false, delays: false };
+const NO_FAULTS = { crashes: 0, duplicates: false, delays: false, storageErrors: 0 };
 
 /** Asynchronous file operations would finish in an order that the seed does not decide. */
 function synchronousBlobs(directory: string): Blobs {

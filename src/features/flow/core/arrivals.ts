@@ -42,17 +42,21 @@ export class Arrivals {
       case 'output':
         return work.archive.publish(messageFrom(transfer.message), out);
       case 'ended': {
-        const standIn = work.items.get(transfer.key); // gone if it was cancelled
-        return standIn === undefined ? undefined : work.finish(standIn, transfer.ending, context, out);
+        const standIn = work.items.get(transfer.key);
+        if (standIn?.record.remote !== from) return;
+        if (standIn.record.cancelled === true) return work.cancellation.end(standIn, transfer.ending, context, out);
+        return work.finish(standIn, transfer.ending, context, out);
       }
       case 'cancel-item': {
         const item = work.items.get(transfer.key);
-        return item === undefined ? undefined : void work.cancel([item], context, out);
+        return item === undefined ? undefined : void work.cancellation.cancel([item], context, out);
       }
       case 'cancel':
-        return void work.cancelInput(transfer.id, context, out);
+        return void work.cancellation.cancelInput(transfer.id, context, out);
       case 'release':
-        return spans.released(transfer.id, from);
+        return spans.released(transfer.id, from, transfer.heir);
+      case 'release-callees':
+        return work.recovery.releaseOwner(transfer.owner);
       case 'want': {
         const { id, name } = transfer;
         const kept = work.waits.take(id, name, out);
@@ -74,7 +78,7 @@ export class Arrivals {
   #take(from: number, transfer: MessageTransfer, context: Context, out: ColdEffects): void {
     const work = this.#work;
     const { spans } = this.#partition;
-    const { agent, root, isAwaited, callers, followed } = transfer;
+    const { agent, root, isAwaited, owner, callers, followed } = transfer;
     const message = this.#partition.unpack(transfer.message);
     const { correlation } = message;
     spans.received(correlation, from, root, out);
@@ -83,9 +87,19 @@ export class Arrivals {
       if (followed.since > known.since || (followed.since === known.since && followed.looped > known.looped))
         Object.assign(known, { looped: followed.looped, since: followed.since });
     }
-    const item = work.enqueueNew(agent, message, context.now, out);
+    // A call that is made again may find its callee finished, or open because its dead letter was retried.
+    const key = `${agent}/${message.id}`;
+    const { ending } = work.recovery.retained.get(key) ?? {};
+    if (ending !== undefined) {
+      work.recovery.retained.put(key, null, out);
+      return this.#partition.streams.send(from, { is: 'ended', key, ending }, out);
+    }
+    const item = work.items.get(key) ?? work.enqueueNew(agent, message, context.now, out);
     item.record.callers = callers;
+    if (owner !== undefined) item.record.owner = owner;
     if (isAwaited === true) item.record.origin = from;
-    if (spans.isCancelled(correlation)) work.cancel([item], context, out);
+    work.items.save(item);
+    work.recovery.adopt(item, context, out);
+    if (spans.isCancelled(correlation)) work.cancellation.cancel([item], context, out);
   }
 }

@@ -1,6 +1,6 @@
 /**
- * Token and cost accounts of a flow: one for each agent and one for the whole. An agent starts nothing while its own budget or the
- * flow's is exhausted. Windows are fixed and aligned to the Unix epoch, so a window of one day starts at midnight UTC.
+ * Token and cost accounts of a flow: one for each agent and one for the whole. An agent starts no handler, step or call while its
+ * own budget or the flow's is exhausted. Windows are fixed and aligned to the Unix epoch, so a window of one day starts at midnight UTC.
  */
 import type { Json, Millis } from '../../../kernel/index.ts';
 import type { Effects } from '../../../ports/index.ts';
@@ -35,7 +35,9 @@ export interface BudgetStatus {
   readonly used: Required<Spend>;
   /** Everything that was ever reported. */
   readonly total: Required<Spend>;
-  /** Whether a limit is reached, so that no handler starts. */
+  /** What running steps have reserved. Absent if they have reserved nothing. */
+  readonly reserved?: Required<Spend>;
+  /** Whether a limit is reached, so that no handler, step or call starts. */
   readonly exhausted: boolean;
   /** When the next window lifts the pause, in milliseconds since the epoch. Null if not exhausted, or if only a higher limit does. */
   readonly resumesAt: number | null;
@@ -51,6 +53,7 @@ export interface Account {
   readonly total: Amount;
   /** Spent in the window that contains `at`. */
   readonly window: Amount;
+  readonly reserved?: Amount;
   /** The time of the last spending. */
   readonly at: Millis;
   readonly exhausted: boolean;
@@ -61,8 +64,8 @@ export interface Account {
 export interface SharedBudgets {
   /** This partition's account has changed. The change is not durable yet. */
   update(who: string, account: Account): void;
-  /** Null if a handler may start under this budget. Otherwise when to ask again, which may be `Infinity`. */
-  pausedUntil(who: string, limit: Budget, now: Millis): Millis | null;
+  /** Null if a handler, or an operation that reserves `wanted`, may start. Otherwise when to ask again, which may be `Infinity`. */
+  pausedUntil(who: string, limit: Budget, now: Millis, wanted?: Spend): Millis | null;
 }
 
 const ZERO: Amount = { tokens: 0, nanoUsd: 0 };
@@ -75,6 +78,9 @@ export class Budgets {
   #rollsAt = Infinity;
   readonly #shared: SharedBudgets | undefined;
   #asksAgainAt = Infinity;
+  /** By the key of the item, then by position. They end with the runs of this process. */
+  readonly #reservations = new Map<string, Map<number, Amount>>();
+  #mayHaveRoom = true;
 
   /** `agents`: those that budgets apply to, so not the system agents. `whole`: the budget of the flow. */
   constructor(
@@ -88,7 +94,8 @@ export class Budgets {
   }
 
   load(who: string, value: Json): void {
-    this.#accounts.set(who, value as unknown as Account);
+    const { reserved: _, ...account } = value as unknown as Account;
+    this.#accounts.set(who, account);
   }
 
   /** Call at the end of loading: applies the limits of this program to the stored accounts. */
@@ -102,8 +109,8 @@ export class Budgets {
   }
 
   /** Adds to the accounts of the agent and of the flow. `spend` has passed `findInvalidSpend`. */
-  spend(agent: string, { tokens = 0, usd = 0 }: Spend, now: Millis, out: Effects): void {
-    const amount = { tokens, nanoUsd: Math.round(usd * NANO) };
+  spend(agent: string, spend: Spend, now: Millis, out: Effects): void {
+    const amount = amountOf(spend);
     for (const who of [agent, WHOLE]) {
       const before = evaluate(this.#accounts.get(who) ?? EMPTY, now);
       const window = before.limit?.perMs === undefined ? ZERO : sum(before.window, amount);
@@ -123,9 +130,57 @@ export class Budgets {
     if (now >= this.#rollsAt) {
       for (const [who, account] of this.#accounts) if (windowEnd(account) <= now) this.#put(who, evaluate(account, now), out);
       this.#schedule(out);
+      this.#mayHaveRoom = true;
     }
     if (!this.#limits.has(agent)) return false;
     return [agent, WHOLE].some((who) => this.#accounts.get(who)?.exhausted === true || this.#isSpentElsewhere(who, now, out));
+  }
+
+  /** Whether an operation of an item may start. If so, `reserve` is set aside until `release`. */
+  admit(agent: string, itemKey: string, at: number, reserve: Spend | undefined, now: Millis, out: Effects): boolean {
+    if (this.isPaused(agent, now, out)) return false;
+    if (!this.#limits.has(agent) || this.#reservations.get(itemKey)?.has(at) === true) return true;
+    const wanted = reserve ?? {};
+    const fits = (who: string): boolean => {
+      const account = this.#accounts.get(who);
+      if (account?.limit == null) return true;
+      return hasRoom(budgetStatus(account as unknown as Json), wanted) && !this.#isSpentElsewhere(who, now, out, wanted);
+    };
+    if (!fits(agent) || !fits(WHOLE)) return false;
+    if (reserve === undefined) return true;
+    const held = this.#reservations.get(itemKey) ?? new Map<number, Amount>();
+    this.#reservations.set(itemKey, held.set(at, amountOf(reserve)));
+    this.#reserve(agent, amountOf(reserve), out);
+    return true;
+  }
+
+  /** Ends one reservation of an item, or all. */
+  release(itemKey: string, at: number | undefined, out: Effects): void {
+    const held = this.#reservations.get(itemKey);
+    if (held === undefined) return;
+    for (const [position, { tokens, nanoUsd }] of held) {
+      if (position !== (at ?? position)) continue;
+      held.delete(position);
+      this.#reserve(itemKey.slice(0, itemKey.indexOf('/')), { tokens: -tokens, nanoUsd: -nanoUsd }, out);
+      this.#mayHaveRoom = true;
+    }
+    if (held.size === 0) this.#reservations.delete(itemKey);
+  }
+
+  /** Call for each timer. */
+  fire(timer: string): void {
+    if (timer === SHARED_TIMER || timer === BUDGET_TIMER) this.#mayHaveRoom = true;
+  }
+
+  /** Whether operations that were refused may fit since `takeChange` was last called. */
+  get hasChanged(): boolean {
+    return this.#mayHaveRoom;
+  }
+
+  takeChange(): boolean {
+    const hasChanged = this.#mayHaveRoom;
+    this.#mayHaveRoom = false;
+    return hasChanged;
   }
 
   /** By agent, and under `WHOLE` for the flow. An account exists once it has a budget or something was spent. */
@@ -133,11 +188,18 @@ export class Budgets {
     return new Map([...this.#accounts].map(([who, account]) => [who, budgetStatus(account as unknown as Json)]));
   }
 
-  #isSpentElsewhere(who: string, now: Millis, out: Effects): boolean {
+  #reserve(agent: string, amount: Amount, out: Effects): void {
+    for (const who of [agent, WHOLE]) {
+      const account = this.#accounts.get(who);
+      if (account?.limit != null) this.#put(who, { ...account, reserved: sum(account.reserved ?? ZERO, amount) }, out);
+    }
+  }
+
+  #isSpentElsewhere(who: string, now: Millis, out: Effects, wanted?: Spend): boolean {
     const limit = this.#limits.get(who) ?? null;
-    const until = limit === null ? null : (this.#shared?.pausedUntil(who, limit, now) ?? null);
+    const until = limit === null ? null : (this.#shared?.pausedUntil(who, limit, now, wanted) ?? null);
     if (until === null) return false;
-    if (this.#asksAgainAt <= now) this.#asksAgainAt = Infinity;
+    if (this.#asksAgainAt <= now) [this.#asksAgainAt, this.#mayHaveRoom] = [Infinity, true]; // its timer is replaced below
     if (until < this.#asksAgainAt) out.timer(SHARED_TIMER, (this.#asksAgainAt = until));
     return true;
   }
@@ -158,18 +220,41 @@ export class Budgets {
 /** Reads a record of `BUDGET_TABLE`. */
 export function budgetStatus(record: Json): BudgetStatus {
   const account = record as unknown as Account;
-  const { limit, total, exhausted, resumesAt } = account;
-  return { limit, used: inDollars(usedOf(account)), total: inDollars(total), exhausted, resumesAt };
+  const { limit, total, reserved = ZERO, exhausted, resumesAt } = account;
+  const status = { limit, used: inDollars(usedOf(account)), total: inDollars(total), exhausted, resumesAt };
+  return reserved.tokens + reserved.nanoUsd === 0 ? status : { ...status, reserved: inDollars(reserved) };
+}
+
+/** Whether something is left beside what is used and reserved, and at least `wanted`. */
+export function hasRoom(status: BudgetStatus, wanted: Spend): boolean {
+  const [left, needed] = [roomIn(status), amountOf(wanted)];
+  return left.tokens >= Math.max(1, needed.tokens) && left.nanoUsd >= Math.max(1, needed.nanoUsd);
+}
+
+/** Whether what is used and reserved is within the limit. */
+export function coversReservations(status: BudgetStatus): boolean {
+  const { tokens, nanoUsd } = roomIn(status);
+  return tokens >= 0 && nanoUsd >= 0;
+}
+
+function roomIn({ limit, used, reserved }: BudgetStatus): Amount {
+  const [most, taken] = [amountOf({ tokens: Infinity, usd: Infinity, ...limit }), sum(amountOf(used), amountOf(reserved ?? {}))];
+  return { tokens: most.tokens - taken.tokens, nanoUsd: most.nanoUsd - taken.nanoUsd };
+}
+
+function amountOf({ tokens = 0, usd = 0 }: Spend): Amount {
+  return { tokens, nanoUsd: Math.round(usd * NANO) };
 }
 
 /** The accounts that several partitions keep for one agent, or for the whole fleet, as one account under `limit`. */
 export function totalBudget(accounts: Iterable<Account>, limit: Budget | null, now: Millis): BudgetStatus {
-  let [total, window] = [ZERO, ZERO];
+  let [total, window, reserved] = [ZERO, ZERO, ZERO];
   for (const account of accounts) {
     total = sum(total, account.total);
+    reserved = sum(reserved, account.reserved ?? ZERO);
     window = sum(window, evaluate({ ...account, limit }, now).window);
   }
-  return budgetStatus(evaluate({ ...EMPTY, limit, total, window, at: now }, now) as unknown as Json);
+  return budgetStatus(evaluate({ ...EMPTY, limit, total, window, reserved, at: now }, now) as unknown as Json);
 }
 
 /** Why a value is not a `Budget`, or null if it is one. */
@@ -184,6 +269,11 @@ export function findInvalidBudget(budget: unknown): string | null {
 /** Why a value is not an argument of `ctx.spend`, or null if it is one. */
 export function findInvalidSpend(spend: unknown): string | null {
   return findInvalidAmounts(spend, 'spend', ['tokens', 'usd', 'inputTokens', 'outputTokens', 'model', 'provider']);
+}
+
+/** Why a value is not the `reserve` of a step, or null if it is one. */
+export function findInvalidReserve(reserve: unknown): string | null {
+  return findInvalidAmounts(reserve, 'reserve', ['tokens', 'usd']);
 }
 
 function findInvalidAmounts(value: unknown, what: string, fields: readonly string[]): string | null {

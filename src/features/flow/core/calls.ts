@@ -40,19 +40,22 @@ export class Calls {
     call.add(callee);
   }
 
-  get(callerKey: string, at: number): Call {
-    return this.#calls.get(callerKey)!.get(at)!;
+  get(callerKey: string, at: number): Call | undefined {
+    return this.#calls.get(callerKey)?.get(at);
   }
 
-  /** Forgets one call of an item, or all. Returns the callees that were still open, which no longer have a caller. */
-  detach(callerKey: string, at?: number): Item[] {
+  /** Of one call of an item, or of all. */
+  openCallees(callerKey: string, at?: number): Item[] {
     const calls = this.#calls.get(callerKey);
     if (calls === undefined) return [];
-    const callees = (at === undefined ? [...calls.values()] : [calls.get(at)!]).flatMap(({ open }) => [...open]);
-    if (at !== undefined) calls.delete(at);
-    if (at === undefined || calls.size === 0) this.#calls.delete(callerKey);
-    for (const callee of callees) callee.record.caller = undefined;
-    return callees;
+    return (at === undefined ? [...calls.values()] : [calls.get(at)!]).flatMap(({ open }) => [...open]);
+  }
+
+  /** Forgets one call of an item, or all. */
+  detach(callerKey: string, at?: number): void {
+    const calls = this.#calls.get(callerKey);
+    if (at !== undefined) calls?.delete(at);
+    if (calls !== undefined && (at === undefined || calls.size === 0)) this.#calls.delete(callerKey);
   }
 
   /** Whether `agent` is the caller or one of those that wait for it. */

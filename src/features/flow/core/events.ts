@@ -1,13 +1,26 @@
 /** What happens to messages, for log lines. Events are records in a ring, so that a listener hears of them only once they are durable. */
-import type { Id } from '../../../kernel/index.ts';
+import type { ErrorInfo, Id } from '../../../kernel/index.ts';
 
 export const EVENT_TABLE = 'event';
 
 const RING = 1_024; // more than one commit usually has
 
-/** Something that happened to a message. `failed` is one attempt, `waiting` a sleep, signal or call, `paused` a halt or an approval. */
+/**
+ * Something that happened to a message. `failed` is one attempt of the handler or of a step, `waiting` a sleep, signal or call,
+ * `paused` a halt, an approval or a budget, and `resumed` a retried dead letter. The breaker's events name the message that caused them.
+ */
 export interface FlowEvent {
-  readonly kind: 'completed' | 'failed' | 'dead-letter' | 'waiting' | 'paused' | 'cancelled' | 'signal-discarded';
+  readonly kind:
+    | 'completed'
+    | 'failed'
+    | 'dead-letter'
+    | 'waiting'
+    | 'paused'
+    | 'cancelled'
+    | 'signal-discarded'
+    | 'resumed'
+    | 'breaker-opened'
+    | 'breaker-closed';
   readonly agent: string;
   /** The id of the message. */
   readonly id: Id;
@@ -19,9 +32,15 @@ export interface FlowEvent {
   readonly attempt: number;
   /** The error, or what it waits for. */
   readonly detail?: string;
+  /** The class, the stack and the cause of the error. */
+  readonly error?: ErrorInfo;
+  /** The step or call that failed. If the step is retried by itself, `attempt` counts its attempts. */
+  readonly step?: string;
   /** For a traced message: the W3C `traceparent` of the handler's span, or else that of the message. */
   readonly traceparent?: string;
 }
+
+export type EventDetails = { readonly [K in 'detail' | 'error' | 'step' | 'attempt']?: FlowEvent[K] | undefined };
 
 export function eventKey(count: number): string {
   return String(count % RING);

@@ -3,23 +3,26 @@
  * activity, and what it emits is committed with the completion of its input, so that a crash neither loses nor duplicates it. This
  * file loads the records and dispatches the inputs; `workload.ts` and `runs.ts` act on them.
  */
-import { flow } from '../../../contracts/index.ts';
-import { assert, type Id, isId, type Json, type Millis } from '../../../kernel/index.ts';
+import { flow, host } from '../../../contracts/index.ts';
+import { assert, type Id, isId, type Json, type Millis, sha256Hex } from '../../../kernel/index.ts';
 import type { ColdEffects, ColdRoom, ColdRoomInput, Context, RecordsInput, StoredRecord } from '../../../ports/index.ts';
 import { unpackTrace } from '../../../ports/index.ts';
-import type { Contract, Envelope } from '../../../protocol/index.ts';
+import { type Contract, deedOf, type Envelope } from '../../../protocol/index.ts';
 import { personOf } from './person.ts';
 import { APPROVAL_TABLE, type ApprovalDecision } from './approvals.ts';
 import { EXPIRY, OUTPUT_TABLE, RANGE_TABLE, RESULT_AGE_TABLE, RESULT_TABLE } from './archive.ts';
 import { Arrivals } from './arrivals.ts';
+import { BREAKER_TABLE } from './breaker.ts';
 import { BUDGET_TABLE } from './budgets.ts';
 import type { Release } from './canary.ts';
+import { COMPENSATING_TABLE } from './cancellation.ts';
 import { RELEASE_TABLE } from './editions.ts';
 import { EVENT_TABLE } from './events.ts';
 import { type Item, ITEM_TABLE, messageFrom, PAYLOAD_TABLE } from './items.ts';
 import { ADDRESSED_PREFIX, findAmbiguity, FLOW_ROOM, misfits } from './plan.ts';
 import { Rate, RATE_TABLE } from './rate.ts';
 import { receiptOf } from './receipt.ts';
+import { RETAINED_TABLE } from './retained.ts';
 import { Runs } from './runs.ts';
 import { SPAN_TABLE, SPAN_TIMER, WANT_TABLE } from './spans.ts';
 import type { FlowMessage } from './speech.ts';
@@ -62,7 +65,7 @@ type FlowAnswer = FlowStatus | SignalState | TransferBatch | StreamTotals | read
 
 export class FlowRoom implements ColdRoom<FlowQuestion, FlowAnswer> {
   readonly name: string = FLOW_ROOM;
-  readonly recordVersion = 2;
+  readonly recordVersion = 3;
   readonly contracts: readonly Contract[];
   readonly coldTables: readonly string[] = COLD_TABLES;
   readonly #options: FlowRoomOptions;
@@ -88,6 +91,7 @@ export class FlowRoom implements ColdRoom<FlowQuestion, FlowAnswer> {
     const releases = new Map<string, Release>();
     const rates = new Map<string, Json>();
     let wasClosed = false;
+    work.waits.followClock(now, out);
     for (const { table, key, value } of records)
       if (table === ITEM_TABLE) items.push(work.items.load(key, value, (agent, type) => work.contractFor(agent, type), out));
       else if (table === WAIT_TABLE) work.waits.loadWait(key, value, out);
@@ -99,6 +103,9 @@ export class FlowRoom implements ColdRoom<FlowQuestion, FlowAnswer> {
       else if (table === STATEFUL_TABLE) runs.states.load(key);
       else if (table === APPROVAL_TABLE) work.approvals.load(key, value);
       else if (table === BUDGET_TABLE) runs.budgets.load(key, value);
+      else if (table === RETAINED_TABLE) work.recovery.retained.load(key, value);
+      else if (table === COMPENSATING_TABLE) work.cancellation.load(key);
+      else if (table === BREAKER_TABLE) out.put(table, key, null);
       else if (table === STOPPED_TABLE) wasClosed = true;
       else if (table === OUTBOUND_TABLE || table === STREAM_TABLE) this.#loadStream(table, key, value);
       else if (table === SPAN_TABLE) work.partition!.spans.loadSpan(key, value, now, out);
@@ -122,11 +129,14 @@ export class FlowRoom implements ColdRoom<FlowQuestion, FlowAnswer> {
   }
 
   handle(input: ColdRoomInput, context: Context, out: ColdEffects): void {
+    this.#work.waits.followClock(context.now, out);
     if (input.kind === 'message') this.#receive(input.envelope, context, out);
     else if (input.kind === 'activity') this.#runs.ended(input.key, input.outcome, context, out);
     else if (input.kind === 'records') this.#read(input, context, out);
     else this.#fire(input.key, context.now, out);
+    this.#work.recovery.flush(out);
     this.#runs.startAll(context, out);
+    this.#work.recovery.flush(out);
     this.#work.items.flush(out);
     this.#flushPartition(context.now, out);
   }
@@ -160,6 +170,7 @@ export class FlowRoom implements ColdRoom<FlowQuestion, FlowAnswer> {
           releases: this.#runs.editions.releases,
           approvals: approvals.waiting(),
           budgets: this.#runs.budgets.status(),
+          breakers: this.#runs.breakers,
           outputs: archive.range,
         });
     }
@@ -173,9 +184,14 @@ export class FlowRoom implements ColdRoom<FlowQuestion, FlowAnswer> {
   }
 
   #flushPartition(now: Millis, out: ColdEffects): void {
-    const { partition, items, waits, lines } = this.#work;
+    const { partition, items, waits, lines, recovery } = this.#work;
     if (partition === undefined) return;
-    for (const id of partition.spans.flush((one) => items.hasCausedBy(one), out)) waits.expire(id, now, out);
+    const hasLetter = (id: string): boolean => recovery.retained.hasLetterFor(id);
+    for (const [id, heir] of partition.spans.flush((one) => items.hasCausedBy(one), hasLetter, out))
+      if (heir === undefined) waits.expire(id, now, out);
+      else
+        for (const { name, data } of waits.takeAll(id, out))
+          partition.streams.send(heir, { is: 'signal-returned', id, name, data }, out);
     partition.streams.flush(out);
     for (const { agent, running } of lines.values()) this.#options.partition!.limits.settle(agent, running, now);
   }
@@ -186,7 +202,8 @@ export class FlowRoom implements ColdRoom<FlowQuestion, FlowAnswer> {
     if (timer.startsWith(SPAN_TIMER)) return work.partition!.spans.fire(timer);
     const retried = work.items.get(timer);
     if (retried !== undefined) return work.requeue(retried);
-    const woken = work.waits.fire(timer, out);
+    this.#runs.budgets.fire(timer);
+    const woken = work.waits.fire(timer, now, out);
     // A loop that waits for a timer in each round is meant to go on.
     const input = woken === null ? undefined : work.followed.get(woken.record.correlation);
     if (input !== undefined) Object.assign(input, { looped: 0, since: now });
@@ -199,10 +216,10 @@ export class FlowRoom implements ColdRoom<FlowQuestion, FlowAnswer> {
     if (item === undefined) return; // cancelled meanwhile
     assert(records.length === 1, `the message of ${key} is missing from the store`);
     item.message = messageFrom(records[0]!.value);
-    const { refusal } = item.record;
-    if (item.record.remote !== undefined) work.delegate(item, out);
-    else if (refusal === undefined) this.#runs.start(item, context, out);
-    else work.giveUp(item, refusal, context, out);
+    const { refusal, unsent, running } = item.record;
+    if (unsent === true) work.delegate(item, out);
+    else if (refusal !== undefined) work.recovery.giveUp(item, refusal, context, out);
+    else if (!running && work.lineOf(item).isRunning(key)) this.#runs.start(item, context, out); // else it lost its slot meanwhile
   }
 
   #receive(envelope: Envelope, context: Context, out: ColdEffects): void {
@@ -230,7 +247,7 @@ export class FlowRoom implements ColdRoom<FlowQuestion, FlowAnswer> {
         out.audit({ kind: 'decision', body: { message: id, signal: name, ...(by === undefined ? {} : { by }) } });
       out.answer(envelope.idempotencyKey === envelope.id ? outcome : receiptOf(outcome, name, value as Json));
     } else if (type === flow.CancelIntent.type) {
-      out.answer(work.cancelInput((data as flow.Cancel).id as Id, context, out, by));
+      out.answer(work.cancellation.cancelInput((data as flow.Cancel).id as Id, context, out, by));
     } else if (type === flow.TransferIntent.type) {
       const { from, ...batch } = data as TransferBatch & { readonly from: number };
       out.answer(new Arrivals(work, work.partition!).receive(from, batch, context, out) as unknown as Json);
@@ -273,6 +290,10 @@ export class FlowRoom implements ColdRoom<FlowQuestion, FlowAnswer> {
     if (to !== undefined && offerers?.includes(to) !== true) return out.answer({ refused: `no agent ${to} offers ${type}` });
     const ambiguity = isOwn || to !== undefined ? null : findAmbiguity(type, offerers);
     if (ambiguity !== null) return out.answer({ refused: ambiguity });
+    const digest = isOwn ? null : digestOfKey(contract!, envelope);
+    const first = digest === null ? undefined : work.items.withInputKey(digest);
+    // The host has forgotten the key, but its message is still open.
+    if (first !== undefined) return out.answer(`${first.id} ${first.record.inputKey!.split(' ')[1]}`);
     if (!isOwn) work.follow(correlation, context.now);
     const person = personOf(envelope, address);
     if (person !== undefined) out.audit({ kind: 'decision', body: { message: id, sent_by: person } });
@@ -282,11 +303,14 @@ export class FlowRoom implements ColdRoom<FlowQuestion, FlowAnswer> {
     const trace = unpackTrace(envelope.traceparent);
     const message: FlowMessage = { id, type, data: data as Json, source, time, correlation, causation, approvals, ...trace };
     if (only === undefined) {
-      if (!isOwn) out.answer(envelope.idempotencyKey === id ? id : receiptOf(id, type, data as Json)); // a duplicate gets the same answer, and so the id of the first
-      return work.route(message, { from, only: to, resultId: isOwn ? undefined : id }, context, out);
+      const receipt = digest === null ? id : receiptOf(id, type, data as Json);
+      if (!isOwn) out.answer(receipt); // a duplicate gets the same answer, and so the id of the first
+      const inputKey = digest === null ? undefined : `${digest} ${receipt.split(' ')[1]}`;
+      return work.route(message, { from, only: to, resultId: isOwn ? undefined : id, inputKey }, context, out);
     }
-    if (work.lines.has(only)) return work.route(message, { only, resultId: resultIdOf(envelope) }, context, out);
-    return work.bury(
+    if (work.lines.has(only))
+      return work.recovery.retry(only, message, resultIdOf(envelope), host.retriedFrom(envelope), context, out);
+    work.recovery.bury(
       only,
       message,
       { reason: 'not-found', detail: `this flow no longer has an agent ${only}` },
@@ -295,6 +319,11 @@ export class FlowRoom implements ColdRoom<FlowQuestion, FlowAnswer> {
       out,
     );
   }
+}
+
+/** Null for an input without an idempotency key. */
+function digestOfKey(contract: Contract, envelope: Envelope): string | null {
+  return envelope.idempotencyKey === envelope.id ? null : sha256Hex(deedOf(contract, envelope)).slice(0, 24);
 }
 
 /** A dead letter of an input has the input's id at the end of its idempotency key. */

@@ -23,14 +23,21 @@ export {
   budgetStatus,
   type Account,
   type SharedBudgets,
+  coversReservations,
+  findInvalidReserve,
+  hasRoom,
   totalBudget,
 } from './budgets.ts';
+export type { BreakerStatus } from './breaker.ts';
+export { messageIdIn, RETAINED_TABLE, type Retained } from './retained.ts';
+export { type Ended, type Logged, StepLog } from './step-log.ts';
 export { type Decided, decideRelease, type Release, type Tally } from './canary.ts';
 export { EVENT_TABLE, type FlowEvent } from './events.ts';
 export { type FlowQuestion, FlowRoom } from './flow-room.ts';
 export { ITEM_TABLE, type ItemRecord, messageFrom, PAYLOAD_TABLE } from './items.ts';
 export {
   FLOW_ROOM,
+  type BreakerOptions,
   type FlowAgent,
   type FlowPlan,
   isSystemAgent,
@@ -55,10 +62,15 @@ export {
   type Said,
   type Suspended,
 } from './speech.ts';
-export { STATE_TABLE, type StateChange, type StatePart, statePrefix } from './state.ts';
+export { STATE_TABLE, type StateChange, stateOwner, type StatePart, statePrefix } from './state.ts';
 export { type AgentStatus, type Counts, type FlowStatus, readStatus, STATUS_TABLES } from './status.ts';
 export {
+  COMPENSATIONS,
   EMITTED,
+  errorInfo,
+  type Failure,
+  operationOf,
+  type RepeatedCall,
   type Ending,
   type Operation,
   type OperationKind,

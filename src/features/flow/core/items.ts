@@ -7,7 +7,7 @@ import { type Effects, NO_TRACE, type TraceContext, traceOf, type Tried, unpackT
 import { blobOf, type Contract, type Refusal } from '../../../protocol/index.ts';
 import { orderingKeyOf } from './layout.ts';
 import type { FlowMessage } from './speech.ts';
-import { STEP_TABLE, type StepEntry, stepKey } from './steps.ts';
+import { type Failure, STEP_TABLE, type StepEntry, stepKey } from './steps.ts';
 
 export const ITEM_TABLE = 'item';
 export const PAYLOAD_TABLE = 'payload';
@@ -51,7 +51,7 @@ export class ItemRecord {
   unlisted: number | undefined = undefined;
   /** The canary version of the last attempt. */
   edition: string | undefined = undefined;
-  /** Failed attempts of the other version, which do not count against this one. */
+  /** Failed attempts that no longer count: those before its last progress, and those of the other version. */
   before: number | undefined = undefined;
   /** The canary gave up, so the stable version takes over. */
   returned: true | undefined = undefined;
@@ -70,7 +70,7 @@ export class ItemRecord {
   caller: Caller | undefined = undefined;
   /** A call of a `callAll` that is not queued yet, because of its concurrency. */
   deferred: true | undefined = undefined;
-  /** Cancelled while running: only its outcome is still awaited. */
+  /** Cancelled, and still stopping or compensating. */
   cancelled: true | undefined = undefined;
   crashes: Crashes | undefined = undefined;
   /** It becomes a dead letter as soon as its message has been read. */
@@ -85,6 +85,30 @@ export class ItemRecord {
   callers: readonly string[] | undefined = undefined;
   /** The packed trace context of its latest run, once that has reported one. */
   trace: string | undefined = undefined;
+  /** It first ran under record version 3 or later: its steps are retried in place, and their keys do not depend on positions. */
+  named: true | undefined = undefined;
+  /** Of an input with an idempotency key: a digest of the key, then the checksum of its receipt. */
+  inputKey: string | undefined = undefined;
+
+  // Most items never have these, so they take no memory until they are set.
+  /** Why its last run failed, while `refusal` is set. */
+  declare failure?: Failure | undefined;
+  /** Added to all its idempotency keys since it was started again. */
+  declare restart?: string | undefined;
+  /** Added to the idempotency keys of its steps since it was retried from one of them. */
+  declare repeat?: string | undefined;
+  /** A retried dead letter that did not match its handler. It starts again if it still does not. */
+  declare restartsOnMismatch?: true | undefined;
+  /** The key of its caller, if that is in another partition or no longer waits for it. The caller may make the call again. */
+  declare owner?: string | undefined;
+  /** It owns callees that failed or were cancelled, here and in these partitions. */
+  declare leftIn?: readonly number[] | undefined;
+  /** Its next runs only find and run its compensations. */
+  declare compensating?: true | undefined;
+  /** It does not start before its cancelled callees have stopped. */
+  declare awaitsCallees?: true | undefined;
+  /** Suspended, and an operation waits for room in a budget. */
+  declare overBudget?: true | undefined;
 }
 
 export class Item {
@@ -93,7 +117,7 @@ export class Item {
   readonly record: ItemRecord;
   /** Null while it is only in the store. */
   message: FlowMessage | null = null;
-  /** The length of the step log when an operation last ended. */
+  /** The length of the step log when an operation last ended, or its pause did. */
   endedAt = 0;
   /** Lists that the current run has staged, by position. */
   staged: Map<number, Json[]> | null = null;
@@ -106,6 +130,11 @@ export class Item {
 
   get failures(): number {
     return this.record.tries.length + (this.record.unlisted ?? 0);
+  }
+
+  /** The failed attempts that count against its agent's `maxAttempts`. */
+  get recentFailures(): number {
+    return this.failures - (this.record.before ?? 0);
   }
 
   /** The trace context for what it emits and calls, and for its log entries. */
@@ -124,6 +153,7 @@ export class Items {
   readonly #agents: readonly string[];
   readonly #byKey = new PassingMap<string, Item>();
   readonly #byCorrelation = new PassingMap<Id, Item | Set<Item>>();
+  readonly #byInputKey = new PassingMap<string, Item>();
   readonly #changed = new Set<Item>();
   #order = 0;
 
@@ -150,6 +180,16 @@ export class Items {
     return found === undefined ? this.ofMessage(id) : found instanceof Item ? [found] : found;
   }
 
+  /** An open item of the input with this digest of an idempotency key. */
+  withInputKey(digest: string): Item | undefined {
+    return this.#byInputKey.get(digest);
+  }
+
+  setInputKey(item: Item, inputKey: string | undefined): void {
+    item.record.inputKey = inputKey;
+    if (inputKey !== undefined) this.#byInputKey.set(digestIn(inputKey), item);
+  }
+
   hasCausedBy(id: string): boolean {
     return this.causedBy(id)[Symbol.iterator]().next().done !== true;
   }
@@ -165,6 +205,7 @@ export class Items {
     if (record.resultId === item.id) record.resultId = item.id;
     if (record.tries.length === 0) record.tries = NO_TRIES;
     if (message !== undefined) this.#attach(item, message, contract, out);
+    this.setInputKey(item, record.inputKey);
     this.#order = Math.max(this.#order, record.order);
     this.#index(item);
     return item;
@@ -190,22 +231,27 @@ export class Items {
     const index = item.record.log ?? 0;
     out.put(STEP_TABLE, stepKey(item.key, index), entry as unknown as Json);
     item.record.log = index + 1;
-    if (entry.is === 'ended') item.endedAt = index + 1;
+    if (entry.is === 'ended' || entry.is === 'due') item.endedAt = index + 1;
     this.save(item);
   }
 
   clearLog(item: Item, out: Effects): void {
-    for (let index = 0; index < (item.record.log ?? 0); index++) out.put(STEP_TABLE, stepKey(item.key, index), null);
+    deleteLog(item.key, item.record.log, out);
     item.record.log = undefined;
     item.endedAt = 0;
     this.save(item);
   }
 
-  remove(item: Item, out: Effects): void {
-    const { correlation } = item.record;
-    this.clearLog(item, out);
+  remove(item: Item, keepsLog: boolean, out: Effects): void {
+    const { correlation, inputKey } = item.record;
+    if (!keepsLog) this.clearLog(item, out);
+    this.save(item);
     out.put(PAYLOAD_TABLE, item.key, null);
     this.#byKey.delete(item.key);
+    if (inputKey !== undefined && this.#byInputKey.get(digestIn(inputKey)) === item) {
+      this.#byInputKey.delete(digestIn(inputKey));
+      for (const other of this.ofMessage(item.id)) this.setInputKey(other, other.record.inputKey);
+    }
     const group = this.#byCorrelation.get(correlation);
     if (group instanceof Set) group.delete(item);
     if (!(group instanceof Set) || group.size === 0) this.#byCorrelation.delete(correlation);
@@ -236,6 +282,14 @@ export class Items {
     if (group instanceof Set) group.add(item);
     else this.#byCorrelation.set(correlation, group === undefined ? item : new Set([group, item]));
   }
+}
+
+export function deleteLog(itemKey: string, length: number | undefined, out: Effects): void {
+  for (let index = 0; index < (length ?? 0); index++) out.put(STEP_TABLE, stepKey(itemKey, index), null);
+}
+
+function digestIn(inputKey: string): string {
+  return inputKey.split(' ', 1)[0]!;
 }
 
 /** A record of `PAYLOAD_TABLE`. As text it keeps the order of its fields, which a handler that runs again may depend on. */

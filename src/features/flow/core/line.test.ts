@@ -2,7 +2,7 @@ import { expect, it } from 'vitest';
 import { Line } from './line.ts';
 import type { FlowAgent } from './plan.ts';
 
-const agent = { name: 'a', atOnce: 3, timeoutMs: 1_000 } as FlowAgent;
+const agent = { name: 'a', atOnce: 3, timeoutMs: 1_000, retry: { triesMax: 1 } } as FlowAgent;
 const line = (lanes: readonly string[]): Line => {
   const made = new Line(agent);
   for (const [n, lane] of lanes.entries()) made.add(`${n}`, lane, 'waiting', 0);
@@ -10,7 +10,7 @@ const line = (lanes: readonly string[]): Line => {
 };
 const begun = (of: Line, now: number): string[] => {
   const keys: string[] = [];
-  for (let key = of.begin(now); key !== null; key = of.begin(now)) keys.push(key);
+  for (let key = of.begin(now, false); key !== null; key = of.begin(now, false)) keys.push(key);
   return keys;
 };
 
@@ -48,10 +48,10 @@ it('while it is halted one goes ahead, ever more seldom, and all go on when that
 
 it('who takes over begins at once, however often the one before failed', () => {
   const made = line(Array.from({ length: 20 }, (_, n) => `${n}`));
-  for (let n = 0; n < 10; n++) made.end(made.begin(n)!, 'failed', n);
-  expect([made.begin(10), made.restsUntil(10)]).toEqual([null, 1_009]);
+  for (let n = 0; n < 10; n++) made.end(made.begin(n, false)!, 'failed', n);
+  expect([made.begin(10, false), made.wakesAt(10)]).toEqual([null, 1_009]);
   made.changeHands(11);
-  expect([made.restsUntil(11), begun(made, 11)]).toEqual([0, ['10', '11', '12']]);
+  expect([made.wakesAt(11), begun(made, 11)]).toEqual([0, ['10', '11', '12']]);
 });
 
 it.each([
@@ -61,8 +61,8 @@ it.each([
   ['failed', 0],
 ] as const)('when the one that went ahead of a rest ends as %s, %i begin without waiting for its time-out', (how, count) => {
   const made = line(Array.from({ length: 20 }, (_, n) => `${n}`));
-  for (let n = 0; n < 10; n++) made.end(made.begin(0)!, 'failed', 0);
-  expect(begun(made, 1_000)).toEqual(['10']);
-  made.end('10', how, 1_001);
+  for (let n = 0; n < 10; n++) made.end(made.begin(0, false)!, 'failed', 0);
+  expect(begun(made, 1_000)).toEqual(['19']);
+  made.end('19', how, 1_001);
   expect(begun(made, 1_501)).toHaveLength(count);
 });

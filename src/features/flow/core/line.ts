@@ -3,24 +3,9 @@
  * circuit breaker. It is rebuilt from the items, keeps no time and starts nothing.
  */
 import { PassingMap } from '../../../kernel/index.ts';
-import { type BreakerRules, CircuitBreaker } from '../../../structures/index.ts';
+import { AgentCircuit, NO_PERMIT } from './breaker.ts';
 import type { FlowAgent } from './plan.ts';
 import type { Rate } from './rate.ts';
-
-const PROBE_MS_MAX = 3_600_000; // an agent without a timeout still gets another probe
-
-/** Of what is called by an agent: a model, a venue. One message that nobody can handle uses up its tries before this opens. */
-const CALLS: Omit<BreakerRules, 'probeMs'> = {
-  windowMs: 10_000,
-  buckets: 10,
-  failuresMax: null,
-  failurePermilleMax: 500,
-  volumeMin: 20,
-  consecutiveMax: 10,
-  openMs: 1_000,
-  openMsMax: 30_000,
-  probes: 1,
-};
 
 const [HALTED_MS, HALTED_MS_MAX] = [500, 5_000]; // each look is two entries of the ledger, and a halt may last for days
 
@@ -40,13 +25,17 @@ export interface SharedLimits {
 
 export class Line {
   readonly agent: FlowAgent;
+  readonly breaker: AgentCircuit;
   rate: Rate | null = null;
   /** Keys of items, by ordering key: the first of each may start. */
   readonly #lanes = new PassingMap<string, string[]>();
   readonly #ready = new KeyQueue();
   /** Attempts that continue after a wait. They go first, and the rate limit has counted them already. */
   readonly #resumed = new KeyQueue();
-  readonly #breaker: CircuitBreaker;
+  /** Cancelled items that run their compensations. They go before all others. */
+  readonly #cleanups = new KeyQueue();
+  /** The failed attempts of those in `#ready` that have any. */
+  readonly #failures = new Map<string, number>();
   readonly #shared: SharedLimits | undefined;
   readonly #permits = new PassingMap<string, number>();
   #restsUntil = 0;
@@ -56,11 +45,13 @@ export class Line {
   size = 0;
   /** Items that wait for a timer, a signal, a call or an approval. They do not fill the queue. */
   suspended = 0;
+  /** Those of them that wait for room in a budget. */
+  overBudget = 0;
 
   constructor(agent: FlowAgent, shared?: SharedLimits) {
     this.agent = agent;
     this.#shared = shared;
-    this.#breaker = new CircuitBreaker({ ...CALLS, probeMs: Math.min(agent.timeoutMs, PROBE_MS_MAX) });
+    this.breaker = new AgentCircuit(agent);
   }
 
   get running(): number {
@@ -80,14 +71,15 @@ export class Line {
     return this.#lanes.get(lane)?.[0];
   }
 
-  /** The end of a pause after a halt or failures; 0 if there is none. */
+  /** The end of a pause after a halt; 0 if there is none. */
   restsUntil(now: number): number {
     return this.#restsUntil > now ? this.#restsUntil : 0;
   }
 
   /** When to call `begin` again although nothing has happened; 0 if there is no need. */
   wakesAt(now: number): number {
-    return this.restsUntil(now) || (this.#limitedUntil > now ? this.#limitedUntil : 0);
+    const until = Math.max(this.#limitedUntil, this.#ready.size > 0 ? this.breaker.waitsUntil : 0);
+    return this.restsUntil(now) || (until > now ? until : 0);
   }
 
   /** running: an earlier process started it, and its outcome will come. resting: it waits for `again`, `resume` or `admit`. */
@@ -97,47 +89,38 @@ export class Line {
     if (before === undefined) this.#lanes.set(lane, [key]);
     else before.push(key);
     if (state === 'waiting' && before === undefined) this.#ready.push(key);
-    if (state !== 'running') return;
-    const admitted = this.#breaker.admit(now);
-    this.#permits.set(key, admitted.ok ? admitted.permit : 0);
+    if (state === 'running') this.#permits.set(key, this.breaker.admit(true, now) ?? NO_PERMIT);
   }
 
-  /** The item that starts now, or null. */
-  begin(now: number): string | null {
-    const queue = this.#resumed.size > 0 ? this.#resumed : this.#ready;
-    if (queue.size === 0 || !this.admit(queue.first, now, queue === this.#resumed)) return null;
-    return queue.shift();
+  /** The item that starts now, or null. `isHeldBack`: only compensations may start. */
+  begin(now: number, isHeldBack: boolean): string | null {
+    const continuing = this.#cleanups.size > 0 || isHeldBack ? this.#cleanups : this.#resumed;
+    if (continuing.size > 0) return this.admit(continuing.first, now, true) ? continuing.shift() : null;
+    if (isHeldBack || this.#ready.size === 0 || !this.#hasSlot(now, false)) return null;
+    const hasUntried = this.#ready.size > this.#failures.size;
+    const permit = this.breaker.admit(hasUntried, now);
+    if (permit === null || !this.#takeLimits(permit, now, false)) return null;
+    const key = this.breaker.isOpen ? this.#chooseProbe(hasUntried) : this.#ready.first;
+    this.#ready.delete(key);
+    this.#failures.delete(key);
+    this.#permits.set(key, permit);
+    return key;
   }
 
-  /** Starts this item if the limits allow. */
+  /** Starts this item if the limits allow, whatever the breaker says. */
   admit(key: string, now: number, isResumed: boolean): boolean {
-    if (this.running >= (this.#haltedMs > 0 ? 1 : this.agent.atOnce) || this.restsUntil(now) > 0) return false;
-    if (!isResumed && now < this.#limitedUntil) return false;
-    const admitted = this.#breaker.admit(now);
-    if (!admitted.ok) {
-      this.#restsUntil = now + admitted.retryAfterMs;
-      return false;
-    }
-    if (this.#shared?.take(this.agent, this.running, isResumed, now) === false) {
-      this.#breaker.withdraw(admitted.permit, now);
-      return false;
-    }
-    const waitMs = isResumed ? 0 : (this.rate?.take(now) ?? 0);
-    if (waitMs === 0) this.#permits.set(key, admitted.permit);
-    else {
-      this.#breaker.withdraw(admitted.permit, now);
-      this.#limitedUntil = now + waitMs;
-    }
-    return waitMs === 0;
+    if (!this.#hasSlot(now, isResumed)) return false;
+    const permit = this.breaker.isOpen ? NO_PERMIT : this.breaker.admit(true, now)!;
+    if (!this.#takeLimits(permit, now, isResumed)) return false;
+    this.#permits.set(key, permit);
+    return true;
   }
 
   /** A run is over. After a halt one message goes ahead of the others, ever more seldom while it lasts. */
   end(key: string, how: Ended, now: number): void {
-    const permit = this.#permits.get(key)!;
+    this.breaker.end(this.#permits.get(key)!, how === 'worked' || how === 'failed' ? how === 'worked' : null, now);
     this.#permits.delete(key);
-    if (how === 'worked' || how === 'failed') this.#breaker.report(permit, how === 'worked', now);
-    else this.#breaker.withdraw(permit, now);
-    if (this.#haltedMs === 0) this.#restsUntil = 0; // the breaker is asked anew: this may be the try that it waited for
+    if (this.#haltedMs === 0) this.#restsUntil = 0;
     if (how !== 'halted') this.#haltedMs = 0;
     else if (now >= this.#restsUntil) {
       this.#haltedMs = Math.min(HALTED_MS_MAX, Math.max(HALTED_MS, this.#haltedMs * 2));
@@ -147,22 +130,51 @@ export class Line {
 
   /** Another version does the work from now on, and the failures of the one before do not count against it. */
   changeHands(now: number): void {
-    this.#breaker.reset(now);
-    if (this.#haltedMs === 0) this.#restsUntil = 0;
+    this.breaker.reset(now);
   }
 
-  again(key: string): void {
+  again(key: string, failures = 0): void {
     this.#ready.push(key);
+    if (failures > 0) this.#failures.set(key, failures);
   }
 
   resume(key: string): void {
     this.#resumed.push(key);
   }
 
+  cleanUp(key: string): void {
+    this.#cleanups.push(key);
+  }
+
   /** Takes an item that is not running out of the items that are about to start. */
   withdraw(key: string): void {
     this.#ready.delete(key);
+    this.#failures.delete(key);
     this.#resumed.delete(key);
+    this.#cleanups.delete(key);
+  }
+
+  #hasSlot(now: number, isResumed: boolean): boolean {
+    if (this.running >= (this.#haltedMs > 0 ? 1 : this.agent.atOnce) || this.restsUntil(now) > 0) return false;
+    return isResumed || now >= this.#limitedUntil;
+  }
+
+  /** Gives the permit back if a limit refuses. */
+  #takeLimits(permit: number, now: number, isResumed: boolean): boolean {
+    const isShared = this.#shared?.take(this.agent, this.running, isResumed, now) !== false;
+    const waitMs = !isShared || isResumed ? 0 : (this.rate?.take(now) ?? 0);
+    if (waitMs > 0) this.#limitedUntil = now + waitMs;
+    if (isShared && waitMs === 0) return true;
+    this.breaker.end(permit, null, now);
+    return false;
+  }
+
+  /** The newest untried message, which has the least to do with the failures, or else the one that has failed least. */
+  #chooseProbe(hasUntried: boolean): string {
+    if (hasUntried) return this.#ready.findLast((key) => !this.#failures.has(key));
+    let [best, least] = ['', Infinity];
+    for (const [key, failures] of this.#failures) if (failures <= least) [best, least] = [key, failures];
+    return best;
   }
 
   /** The item is finished: the next one with its ordering key may start. */
@@ -191,6 +203,10 @@ class KeyQueue {
 
   push(key: string): void {
     this.#keys.push(key);
+  }
+
+  findLast(matches: (key: string) => boolean): string {
+    return this.#keys.findLast(matches)!;
   }
 
   shift(): string {

@@ -31,12 +31,25 @@ export interface FlowAgent {
   readonly waitingMax: number;
   readonly timeoutMs: number;
   readonly retry: RetryPolicy;
+  readonly breaker?: BreakerOptions | false;
+  /** The source of its handler mentions `onAbort`. */
+  readonly compensates?: true;
   /** What a halt may name to stop it, besides `agent/<name>`. */
   readonly scopes: readonly string[];
   /** ms in which 95 of 100 messages are to be done. */
   readonly slo?: number;
   /** The edition after the one that works now, on its way to take over. */
   readonly next?: NextEdition;
+}
+
+/** When the circuit breaker of an agent opens, and how long it then holds back the messages that have failed. */
+export interface BreakerOptions {
+  /** It opens after this many failed attempts in a row. Default: 10. */
+  readonly failures?: number;
+  /** The first pause between two retries while it is open, in milliseconds. It doubles with each failure. Default: 1,000. */
+  readonly pauseMs?: number;
+  /** The longest pause, in milliseconds. Default: 30,000. */
+  readonly maxPauseMs?: number;
 }
 
 export interface NextEdition {

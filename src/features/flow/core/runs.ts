@@ -12,6 +12,7 @@ import {
 import type { Refusal } from '../../../protocol/index.ts';
 import { nextRetry } from '../../../structures/index.ts';
 import { OUTPUT_AGENT } from './approvals.ts';
+import { BREAKER_TABLE, type BreakerStatus } from './breaker.ts';
 import { Budgets, type Spend } from './budgets.ts';
 import { Editions } from './editions.ts';
 import type { Item } from './items.ts';
@@ -19,8 +20,8 @@ import type { Line } from './line.ts';
 import { isSystemAgent, WHOLE } from './plan.ts';
 import { RATE_TABLE } from './rate.ts';
 import { type AgentPayload, type Emitted, findUndeclared, type RunOutcome, type Said, type Suspended } from './speech.ts';
-import { States } from './state.ts';
-import { EMITTED, type Report } from './steps.ts';
+import { stateOwner, States } from './state.ts';
+import { EMITTED, errorInfo, type Failure, type Report } from './steps.ts';
 import { countCrash, needsIsolation } from './suspects.ts';
 import type { Workload } from './workload.ts';
 
@@ -29,11 +30,16 @@ const FAULTS: ReadonlySet<string> = new Set(['unavailable', 'timed-out', 'invali
 const TRIES_DETAILED = 16; // an item's record lists its failed attempts, and has to stay small
 const TRIES_LISTED = 1_000;
 const AUDITED_TYPES_MAX = 256;
+const BREAKER_ERROR_CHARS_MAX = 500;
+/** Only causes another input. */
+const BUDGET_CHECK_TIMER = '#budget-check';
 
 export class Runs {
   readonly editions: Editions;
   readonly budgets: Budgets;
   readonly states: States = new States();
+  /** By agent: the breakers that are open. */
+  readonly breakers: Map<string, BreakerStatus> = new Map();
   /** The flow is closing: nothing starts. */
   isStopped = false;
   /** Counts the gated messages that were emitted. Each is in no queue until the host's next turn. */
@@ -58,12 +64,13 @@ export class Runs {
       budget,
       work.options.partition?.budgets,
     );
+    work.onWithdrawn = ({ key }, out) => this.budgets.release(key, undefined, out);
   }
 
   inherit(running: readonly Item[], wasClosed: boolean): void {
     for (const item of running) this.#inherited.add(item);
     const holder = this.#work.options.partition?.previousHolder ?? 'isolating';
-    if (wasClosed || holder === 'survived') this.#lastEnd = 'closed';
+    if (wasClosed || holder === 'survived' || this.#work.options.isReloading?.() === true) this.#lastEnd = 'closed';
     else this.#lastEnd = running.length === 1 && holder === 'isolating' ? 'alone' : 'crashed';
   }
 
@@ -78,17 +85,18 @@ export class Runs {
     if (this.isStopped) return;
     const { now } = context;
     const { lines, items } = this.#work;
+    this.#admitWaiting(now, out);
     const isIsolating = this.#startSuspect(context, out);
     for (const line of lines.values()) {
-      if (!this.budgets.isPaused(line.agent.name, now, out) && !isIsolating)
-        while (!this.#isHeldBack(line)) {
-          const key = line.begin(now);
-          if (key === null) break;
+      const isPaused = this.budgets.isPaused(line.agent.name, now, out);
+      if (!isIsolating)
+        for (let key; (key = line.begin(now, isPaused || this.#isHeldBack(line))) !== null;)
           this.start(items.get(key)!, context, out);
-        }
+      if (!line.breaker.isOpen && this.breakers.delete(line.agent.name)) out.put(BREAKER_TABLE, line.agent.name, null);
       const wakesAt = line.wakesAt(now);
       if (wakesAt > 0) out.timer(line.agent.name, wakesAt);
     }
+    if (this.budgets.hasChanged) out.timer(BUDGET_CHECK_TIMER, now);
   }
 
   /** Starts an item that has its slot. If its message is not in memory, this is called again once it is. */
@@ -97,16 +105,22 @@ export class Runs {
     const { now } = context;
     const { record, message } = item;
     const line = work.lineOf(item);
+    if (record.awaitsCallees === true && work.cancellation.hasStoppingCallees(item)) {
+      line.end(item.key, 'unclear', now);
+      return work.suspend(item, 'suspended');
+    }
     if (message === null) return work.readMessage(item, out);
+    if (record.awaitsCallees === true) record.awaitsCallees = undefined;
     const { name, kind, timeoutMs, scopes, order } = line.agent;
     const lane = work.laneOf(item);
-    const edition = this.editions.choose(item, order === 'all' ? item.id : lane);
+    const edition = record.compensating === true ? record.edition : this.editions.choose(item, order === 'all' ? item.id : lane);
     if (edition !== record.edition) {
       record.before = item.failures;
       if (edition === undefined && this.editions.hasCanary(name)) this.#startOver(item, context, out);
     }
     if (line.rate !== null) out.put(RATE_TABLE, name, line.rate.record(now));
-    if (record.log === undefined) record.now = now;
+    if (record.log === undefined) record.now = now - work.waits.clockOffset;
+    if (record.run === undefined && item.failures === 0) record.named = true;
     record.edition = edition;
     record.running = true;
     record.from = now;
@@ -125,10 +139,18 @@ export class Runs {
     if (edition !== undefined) payload.edition = edition;
     if (record.trace !== undefined) payload.trace = record.trace;
     if (record.log !== undefined) payload.hasSteps = true;
+    if (record.named === true) payload.named = true;
+    if (record.restart !== undefined) payload.restart = record.restart;
+    if (record.repeat !== undefined) payload.repeat = record.repeat;
+    if (record.compensating === true) payload.compensating = true;
     if (record.spends !== undefined) payload.spends = record.spends;
     if (record.resultId !== undefined || record.caller !== undefined || record.origin !== undefined) payload.hasResult = true;
     if (work.partition !== undefined && needsIsolation(item)) payload.isSuspect = true;
-    if (lane !== item.id && this.states.isUsedBy(name)) payload.stateOf = `${name}/${lane}`;
+    if (lane !== item.id && this.states.isUsedBy(name)) {
+      const { owner, former } = stateOwner(name, lane);
+      payload.stateOf = owner;
+      if (former !== undefined) payload.formerStateOf = former;
+    }
     const activity: Activity = {
       name: `flow.${name}`,
       kind,
@@ -151,21 +173,48 @@ export class Runs {
       if (item !== undefined) this.#addUsage(item, report.spend);
       return this.budgets.spend(report.key.slice(0, report.key.indexOf('/')), report.spend, now, out);
     }
-    if (item?.record.running !== true || item.record.run !== report.run) return;
-    if (item.record.cancelled === true || this.#inherited.has(item)) return;
+    if (report.do === 'discard') return work.recovery.discardLetter(report.letter, now, out);
+    if (item === undefined) return;
+    if (report.do === 'compensates') return work.cancellation.noteCompensation(item.record.agent, out);
+    if (!item.record.running || item.record.run !== report.run || this.#inherited.has(item)) return;
+    // A step that succeeds after the cancellation may need its compensation.
+    const isWanted = (report.do === 'store' && report.error === undefined) || report.do === 'patch';
+    if (isStopping(item) && !isWanted) return;
     item.record.trace = report.trace ?? item.record.trace;
     switch (report.do) {
       case 'trace':
         return;
       case 'store': {
         const { value, error } = report;
+        this.budgets.release(item.key, report.at, out);
         return work.endOperation(item, report, error === undefined ? (value === undefined ? {} : { value }) : { error }, out);
       }
       case 'wait':
-        return work.waits.begin(item, report, report.until ?? (report.ms === null ? null : now + report.ms), out);
+        return work.waits.begin(item, report, now, out);
+      case 'admit':
+        if (this.budgets.admit(item.record.agent, item.key, report.at, report.reserve, now, out)) return;
+        this.budgets.release(item.key, report.at, out);
+        work.event(item, 'paused', { detail: 'it waits for room in its budget', step: report.name }, out);
+        return work.waits.awaitBudget(item, report, report.reserve, out);
+      case 'pause': {
+        const { error, name: step, attempt } = report;
+        this.budgets.release(item.key, report.at, out);
+        if (error !== undefined) {
+          out.put('count', item.record.agent, work.counters.add(item.record.agent, 'failed') as unknown as Json);
+          work.event(item, 'failed', { detail: error.message, error: errorInfo(error), step, attempt }, out);
+        }
+        return work.waits.pause(item, report, now + report.ms, error, out);
+      }
+      case 'return':
+        work.items.append(item, { is: 'returned', at: report.at, awaits: report.awaits }, out);
+        return void work.waits.signal(report.isDirect ? item.id : item.record.correlation, report.name, report.value, out, true);
+      case 'blame':
+        return work.items.append(item, { is: 'blamed', positions: report.positions }, out);
+      case 'patch':
+        return work.items.append(item, { is: 'patched', name: report.name }, out);
       case 'call':
         if (work.lineOf(item).agent.kind === 'once') this.#blocking.add(item);
-        return work.call(item, report, report.concurrency, context, out);
+        return work.call(item, report, context, out);
       case 'stage': {
         const list = (item.staged ??= new Map<number, Json[]>()).get(report.at) ?? [];
         list.push(...report.list);
@@ -174,7 +223,7 @@ export class Runs {
       case 'forget':
         if (report.discarded !== undefined) {
           out.audit({ kind: 'decision', body: { agent: item.record.agent, message: item.id, discarded: report.discarded } });
-          work.event(item, 'signal-discarded', report.discarded, out);
+          work.event(item, 'signal-discarded', { detail: report.discarded }, out);
         }
         return work.items.append(item, { is: 'forgotten', at: report.at }, out);
     }
@@ -184,7 +233,21 @@ export class Runs {
     const work = this.#work;
     const item = work.items.get(key);
     if (item === undefined) assert(false, `${key} ended but was never started`);
-    const { record } = item;
+    const { agent, breaker } = work.lineOf(item);
+    const [wasOpen, attempt] = [breaker.isOpen, item.failures + 1];
+    this.budgets.release(key, undefined, out);
+    this.#ended(item, outcome, context, out);
+    if (breaker.isOpen === wasOpen) return;
+    if (wasOpen) return work.event(item, 'breaker-closed', { attempt }, out);
+    const error = ('detail' in outcome ? outcome.detail : 'it emitted an invalid message').slice(0, BREAKER_ERROR_CHARS_MAX);
+    this.breakers.set(agent.name, { since: context.now, error });
+    out.put(BREAKER_TABLE, agent.name, { since: context.now, error });
+    work.event(item, 'breaker-opened', { detail: error, attempt }, out);
+  }
+
+  #ended(item: Item, outcome: Outcome, context: Context, out: ColdEffects): void {
+    const work = this.#work;
+    const { record, key } = item;
     const { now } = context;
     const line = work.lineOf(item);
     const staged = item.takeStaged(EMITTED) as unknown as Emitted[];
@@ -195,9 +258,9 @@ export class Runs {
     work.items.save(item);
     work.suspects.remove(item);
     this.#blocking.delete(item);
-    if (record.cancelled === true) {
+    if (isStopping(item)) {
       line.end(key, 'unclear', now);
-      return work.remove(item, out);
+      return work.cancellation.stopped(item, context, out);
     }
     const value = outcome.status === 'done' ? (outcome.value as RunOutcome) : null;
     record.trace = value?.trace ?? record.trace;
@@ -218,6 +281,7 @@ export class Runs {
       case 'done': {
         if ('waiting' in value!) return this.#suspended(item, value, now, out);
         const done = value as Said;
+        if (record.compensating === true) return this.#compensated(item, done, context, out);
         const emitted = staged.length === 0 ? done.said : [...staged, ...done.said];
         const problem = this.#findInvalid(item, emitted, done);
         line.end(key, problem === null ? 'worked' : fault, now);
@@ -225,6 +289,8 @@ export class Runs {
       }
       case 'failed':
         line.end(key, outcome.retryable ? fault : 'unclear', now);
+        if (outcome.data !== undefined) record.failure = outcome.data as unknown as Failure;
+        if (record.failure?.isMismatch === true && record.restartsOnMismatch === true) return this.#restart(item, context, out);
         return failed({ reason: 'unavailable', detail: outcome.detail }, !outcome.retryable);
       case 'timed-out':
         line.end(key, fault, now);
@@ -246,11 +312,40 @@ export class Runs {
         const waits = !isSpent && refusal.reason === 'halted' && work.contracts.get(record.type)!.risk !== 'gated';
         line.end(key, waits ? 'halted' : 'unclear', now);
         if (!waits) return failed(refusal, refusal.reason !== 'overloaded');
-        if (!wasPaused) work.event(item, 'paused', refusal.detail, out);
+        if (!wasPaused) work.event(item, 'paused', { detail: refusal.detail }, out);
         this.#paused.add(item);
         return work.requeue(item);
       }
     }
+  }
+
+  /** Wakes the handlers whose operations fit into their budgets now. */
+  #admitWaiting(now: Millis, out: ColdEffects): void {
+    const { lines, waits } = this.#work;
+    if (!this.budgets.takeChange()) return;
+    for (const agent of lines.keys()) {
+      if (this.budgets.isPaused(agent, now, out)) continue;
+      waits.admitWaiting(agent, (key, at, reserve) => this.budgets.admit(agent, key, at, reserve, now, out), out);
+    }
+  }
+
+  #compensated(item: Item, { steps = [] }: Said, context: Context, out: ColdEffects): void {
+    const work = this.#work;
+    work.lineOf(item).end(item.key, 'unclear', context.now);
+    if (steps.length > 0)
+      out.audit({ kind: 'decision', body: { agent: item.record.agent, message: item.id, compensated: steps } });
+    work.waits.clear(item, context.now, out);
+    work.cancellation.end(item, { value: steps.length > 0 }, context, out);
+  }
+
+  /** A retried dead letter still does not match its handler. */
+  #restart(item: Item, context: Context, out: ColdEffects): void {
+    const work = this.#work;
+    item.record.failure = undefined;
+    work.dropOperations(item, context, out);
+    work.recovery.restart(item, context.nextId(), out);
+    work.event(item, 'resumed', { detail: 'from the start, because its stored steps do not match the handler' }, out);
+    work.requeue(item);
   }
 
   #addUsage(item: Item, { tokens = 0, usd = 0 }: Spend): void {
@@ -288,6 +383,7 @@ export class Runs {
   /** The stable version takes over from a canary, whose steps it need not match. */
   #startOver(item: Item, context: Context, out: ColdEffects): void {
     this.#work.dropOperations(item, context, out);
+    this.#work.recovery.release(item);
     this.#work.items.clearLog(item, out);
     item.record.spends = undefined;
   }
@@ -305,7 +401,8 @@ export class Runs {
   #suspended(item: Item, { waiting, seen, spends }: Suspended, now: Millis, out: ColdEffects): void {
     const work = this.#work;
     const { record } = item;
-    work.lineOf(item).end(item.key, 'worked', now);
+    // A step that waits for its next attempt, or for a budget, does not show that the agent works.
+    work.lineOf(item).end(item.key, waiting.some(({ kind }) => kind === 'step') ? 'unclear' : 'worked', now);
     record.spends = spends === 0 ? undefined : spends;
     if (item.endedAt > seen) {
       record.wait = 'resumed';
@@ -315,7 +412,7 @@ export class Runs {
     const on = waiting.map(({ kind, name }) => `${kind} ${name}`.trim());
     const ids = sampledIds(item.trace);
     out.audit({ kind: 'decision', body: { agent: record.agent, message: item.id, wait: waiting[0]!.kind, on, ...ids } });
-    work.event(item, 'waiting', on.join(', '), out);
+    work.event(item, 'waiting', { detail: on.join(', ') }, out);
   }
 
   #findInvalid(item: Item, emitted: readonly Emitted[], { state }: Said): string | null {
@@ -338,7 +435,11 @@ export class Runs {
     const { address, until } = work.options;
     const { agent, correlation, edition, type: took, from, at } = item.record;
     this.editions.judge(item, now - from, true, now, out);
-    if (done.state !== undefined) this.states.change(`${agent}/${work.laneOf(item)}`, done.state, done.stateParts ?? 0, out);
+    if (done.state !== undefined) {
+      const { owner, former } = stateOwner(agent, work.laneOf(item));
+      if (done.isFormerState === true) this.states.delete(former!, done.stateParts!, out);
+      this.states.change(owner, done.state, done.isFormerState === true ? 0 : (done.stateParts ?? 0), out);
+    }
     const said = emitted.slice(0, AUDITED_TYPES_MAX).map(({ type }) => type);
     const { trace } = item;
     const ids = sampledIds(trace);
@@ -349,7 +450,7 @@ export class Runs {
     if (done.steps !== undefined) body['steps'] = done.steps;
     if (done.results !== undefined) body['results'] = done.results;
     out.audit({ kind: 'decision', body });
-    work.event(item, 'completed', undefined, out);
+    work.event(item, 'completed', {}, out);
     if (agent === OUTPUT_AGENT) work.publish(item.message!, out);
     work.finish(item, { value: done.result ?? null }, context, out);
     const source = work.sourceOf(agent);
@@ -386,18 +487,23 @@ export class Runs {
     const { now, random } = context;
     const { record } = item;
     const { agent } = work.lineOf(item);
-    const failure = { failures: item.failures - (record.before ?? 0) + 1, now, deadline: Infinity, retryAfterMs: null };
+    const { error, step, retryAfterMs = null } = record.failure ?? {};
+    const failure = { failures: item.recentFailures + 1, now, deadline: Infinity, retryAfterMs };
     const retry = isFinal ? null : nextRetry(agent.retry, failure, random);
     const isLast = retry?.ok !== true;
     const isFault = FAULTS.has(refusal.reason);
     out.put('count', agent.name, work.counters.add(agent.name, 'failed') as unknown as Json);
     if (isFault) this.editions.judge(item, null, isLast, now, out);
-    const fallsBack = isLast && isFault && this.editions.isTrial(item) && agent.kind !== 'once';
-    if (isLast && !fallsBack) return work.giveUp(item, refusal, context, out);
+    const fallsBack = isLast && isFault && this.editions.isTrial(item) && agent.kind !== 'once' && record.cancelled === undefined;
+    if (isLast && !fallsBack) return work.recovery.giveUp(item, refusal, context, out);
     const about = { agent: agent.name, took: record.type, message: item.id, attempt: item.failures + 1 };
     const ids = sampledIds(item.trace);
-    out.audit({ kind: 'decision', body: { ...about, failed: refusal.reason, detail: refusal.detail, ...ids } });
-    work.event(item, 'failed', refusal.detail, out);
+    out.audit({
+      kind: 'decision',
+      body: { ...about, failed: refusal.reason, detail: refusal.detail, ...ids, ...(error && { error }) },
+    });
+    work.event(item, 'failed', { detail: refusal.detail, error, step }, out);
+    record.failure = undefined;
     listFailure(item, { ...refusal, at: now });
     record.spends = undefined;
     record.from = isLast ? now : retry.at;
@@ -410,6 +516,11 @@ export class Runs {
     out.put('count', who, this.#work.counters.done(who, ms) as unknown as Json);
     out.measure(`skein_flow_ms{class="${who}"}`, ms);
   }
+}
+
+/** Cancelled, and its run is not yet the one that compensates. */
+function isStopping({ record }: Item): boolean {
+  return record.cancelled === true && record.compensating === undefined;
 }
 
 /** Keeps the details of the first and the latest attempts. */

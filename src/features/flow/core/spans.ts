@@ -20,6 +20,8 @@ interface Span {
   /** By partition: the messages that it has not released. */
   readonly sent: Record<string, number>;
   cancelled?: true;
+  /** A partition with a dead letter of this input. It gets the signals that are left when the span ends. */
+  heir?: number;
 }
 
 interface Want {
@@ -80,8 +82,9 @@ export class Spans implements RemoteWaits {
     else this.#save(id, { root, parent: from, sent: {} });
   }
 
-  released(id: Id, by: number): void {
+  released(id: Id, by: number, heir: number | undefined): void {
     const span = this.#spans.get(id)!;
+    if (heir !== undefined) span.heir = heir;
     if ((span.sent[by]! -= 1) === 0) delete span.sent[by];
     this.#save(id, span);
   }
@@ -141,21 +144,23 @@ export class Spans implements RemoteWaits {
     if (this.#spans.has(id)) this.#touched.add(id);
   }
 
-  /** Writes the spans that have changed, and ends those without work. Returns the ids of these. */
-  flush(hasItems: (id: string) => boolean, out: Effects): string[] {
-    const ended: string[] = [];
+  /** Writes the spans that have changed, and ends those without work. Returns the ids of these, with their heirs at the root. */
+  flush(hasItems: (id: string) => boolean, hasLetter: (id: string) => boolean, out: Effects): [Id, number | undefined][] {
+    const ended: [Id, number | undefined][] = [];
     for (const id of this.#touched) {
       const span = this.#spans.get(id)!;
       if (Object.keys(span.sent).length > 0 || this.#lingering.has(id) || hasItems(id)) {
         if (this.#changed.has(id)) out.put(SPAN_TABLE, id, { ...span, sent: { ...span.sent } });
         continue;
       }
-      if (span.parent !== null) this.#streams.send(span.parent, { is: 'release', id: id as Id }, out);
+      const heir = hasLetter(id) ? this.#self : span.heir;
+      const release = { is: 'release', id: id as Id, ...(heir === undefined ? {} : { heir }) } as const;
+      if (span.parent !== null) this.#streams.send(span.parent, release, out);
       for (const want of this.#wants.get(id) ?? []) out.put(WANT_TABLE, wantKey(want), null);
       out.put(SPAN_TABLE, id, null);
       this.#wants.delete(id);
       this.#spans.delete(id);
-      ended.push(id);
+      ended.push([id as Id, span.parent === null && heir !== this.#self ? heir : undefined]);
     }
     this.#touched.clear();
     this.#changed.clear();

@@ -38,6 +38,13 @@ export interface AgentPayload {
   readonly hasSteps?: true;
   /** The owner of the state to read. Absent: there is none. */
   readonly stateOf?: string;
+  /** Where to read the state if `stateOf` has none. */
+  readonly formerStateOf?: string;
+  /** These are copied from `ItemRecord`. */
+  readonly named?: true;
+  readonly restart?: string;
+  readonly repeat?: string;
+  readonly compensating?: true;
   /** The number of `spend` calls outside steps that earlier runs of this attempt have reported. */
   readonly spends?: number;
   /** The handler's return value is kept. */
@@ -69,6 +76,8 @@ export interface Said {
   readonly state?: StateChange;
   /** The number of parts of the state that the handler started with. */
   readonly stateParts?: number;
+  /** Those parts were read from `AgentPayload.formerStateOf`. */
+  readonly isFormerState?: true;
   /** See `AgentPayload.memory`. */
   readonly memory?: Json;
   readonly result?: Json;

@@ -2,7 +2,7 @@
  * The state of each agent and ordering key, as cold records: a snapshot followed by patches, so that a state that grows is not
  * written again with every message. The handler's side reads and computes them; the actor only stores them.
  */
-import type { Json } from '../../../kernel/index.ts';
+import { type Json, sha256Hex } from '../../../kernel/index.ts';
 import type { Effects } from '../../../ports/index.ts';
 
 export const STATE_TABLE = 'state';
@@ -26,6 +26,14 @@ export type StatePart =
 export interface StateChange {
   readonly index: number;
   readonly part?: StatePart;
+}
+
+const LANE_CHARS_MAX = 512; // PostgreSQL indexes keys of at most 2,704 bytes
+
+/** The owner of the state of an agent and a lane. Record version 2 stored that of a long lane under `former`. */
+export function stateOwner(agent: string, lane: string): { readonly owner: string; readonly former?: string } {
+  const plain = `${agent}/${lane}`;
+  return lane.length <= LANE_CHARS_MAX ? { owner: plain } : { owner: `${agent}/#${sha256Hex(lane)}`, former: plain };
 }
 
 /** `owner` is `<agent>/<lane>`. A lane is canonical JSON, so it has no line break. */
@@ -52,6 +60,11 @@ export class States {
 
   isUsedBy(agent: string): boolean {
     return this.#stateful.has(agent);
+  }
+
+  /** Deletes the parts of a state that has moved. */
+  delete(owner: string, count: number, out: Effects): void {
+    for (let index = 0; index < count; index++) out.put(STATE_TABLE, stateKey(owner, index), null);
   }
 
   /** `count`: the number of parts that are stored now. */

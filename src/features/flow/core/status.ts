@@ -8,6 +8,7 @@ import { QuantileSketch } from '../../../structures/quantile.ts';
 import { APPROVAL_TABLE, type ApprovalRecord, countWaiting } from './approvals.ts';
 import { NO_OUTPUTS, type OutputRange, RANGE_TABLE } from './archive.ts';
 import { BUDGET_TABLE, type BudgetStatus, budgetStatus } from './budgets.ts';
+import { BREAKER_TABLE, type BreakerStatus } from './breaker.ts';
 import type { Release } from './canary.ts';
 import type { ItemRecord } from './items.ts';
 import { type FlowPlan, isSystemAgent, WHOLE } from './plan.ts';
@@ -31,8 +32,12 @@ export interface AgentStatus extends Counts {
   /** Messages in its queue. */
   readonly waiting: number;
   readonly running: number;
-  /** Handlers that wait for a timer, a signal or a call. */
+  /** Handlers that wait for a timer, a signal, a call or a budget. */
   readonly suspended: number;
+  /** Those of them that wait for room in a budget. Absent if there are none. */
+  readonly awaitingBudget?: number;
+  /** Present while its circuit breaker is open. */
+  readonly breaker?: BreakerStatus;
   /** Messages that wait for approval. */
   readonly awaitingApproval: number;
   /** Its account, or null if it has no budget and has spent nothing. */
@@ -94,6 +99,7 @@ export interface Queue {
   readonly running: number;
   /** Includes those that wait for approval. */
   readonly suspended: number;
+  readonly overBudget: number;
 }
 
 /** What a status is computed from. The maps are by agent. */
@@ -103,10 +109,11 @@ export interface StatusParts {
   readonly releases: ReadonlyMap<string, Release>;
   readonly approvals: ReadonlyMap<string, number>;
   readonly budgets: ReadonlyMap<string, BudgetStatus>;
+  readonly breakers: ReadonlyMap<string, BreakerStatus>;
   readonly outputs: OutputRange;
 }
 
-const EMPTY: Queue = { size: 0, running: 0, suspended: 0 };
+const EMPTY: Queue = { size: 0, running: 0, suspended: 0, overBudget: 0 };
 
 /** The tables that `readStatus` reads. */
 export const STATUS_TABLES: readonly string[] = [
@@ -116,6 +123,7 @@ export const STATUS_TABLES: readonly string[] = [
   'item',
   APPROVAL_TABLE,
   BUDGET_TABLE,
+  BREAKER_TABLE,
   RANGE_TABLE,
 ];
 
@@ -125,11 +133,12 @@ export function placesLeft(size: number, waitingMax: number): number {
 }
 
 export function statusOf({ agents, slo }: Outline, parts: StatusParts): FlowStatus {
-  const { queues, counts, releases, approvals, budgets, outputs } = parts;
+  const { queues, counts, releases, approvals, budgets, breakers, outputs } = parts;
   const { done, p50, p95 } = counts.get(WHOLE) ?? NONE;
   let pressed = false;
   const each = agents.map(({ name, waitingMax, slo: own }): AgentStatus => {
-    const { size, running, suspended } = queues.get(name) ?? EMPTY;
+    const breaker = breakers.get(name);
+    const { size, running, suspended, overBudget } = queues.get(name) ?? EMPTY;
     const awaitingApproval = Math.min(suspended, approvals.get(name) ?? 0);
     pressed ||= placesLeft(size - suspended, waitingMax) <= 0;
     return {
@@ -138,6 +147,8 @@ export function statusOf({ agents, slo }: Outline, parts: StatusParts): FlowStat
       running,
       suspended: suspended - awaitingApproval,
       awaitingApproval,
+      ...(overBudget === 0 ? {} : { awaitingBudget: overBudget }),
+      ...(breaker === undefined ? {} : { breaker }),
       ...(counts.get(name) ?? NONE),
       slo: own,
       release: releases.get(name) ?? null,
@@ -154,12 +165,18 @@ export function readStatus(records: Iterable<StoredRecord>): { readonly name: st
   const counts = new Map<string, Counts>();
   const releases = new Map<string, Release>();
   const budgets = new Map<string, BudgetStatus>();
+  const breakers = new Map<string, BreakerStatus>();
   const requests: ApprovalRecord[] = [];
   let outline: Outline | null = null;
   let outputs = NO_OUTPUTS;
-  const add = (agent: string, size: number, running: number, suspended: number): void => {
+  const add = ({ agent, running, wait, overBudget }: ItemRecord): void => {
     const sum = queues.get(agent) ?? EMPTY;
-    queues.set(agent, { size: sum.size + size, running: sum.running + running, suspended: sum.suspended + suspended });
+    queues.set(agent, {
+      size: sum.size + 1,
+      running: sum.running + Number(running),
+      suspended: sum.suspended + Number(wait === 'suspended' || wait === 'approval'),
+      overBudget: sum.overBudget + Number(overBudget === true),
+    });
   };
   for (const { table, key, value } of records)
     if (table === 'outline') outline = value as unknown as Outline;
@@ -168,13 +185,11 @@ export function readStatus(records: Iterable<StoredRecord>): { readonly name: st
     else if (table === BUDGET_TABLE) budgets.set(key, budgetStatus(value));
     else if (table === APPROVAL_TABLE) requests.push(value as unknown as ApprovalRecord);
     else if (table === RANGE_TABLE) outputs = value as unknown as OutputRange;
-    else if (table === 'item') {
-      const { agent, running, wait, remote } = value as unknown as ItemRecord;
-      if (remote === undefined) add(agent, 1, Number(running), Number(wait === 'suspended' || wait === 'approval'));
-    }
+    else if (table === BREAKER_TABLE) breakers.set(key, value as unknown as BreakerStatus);
+    else if (table === 'item' && (value as unknown as ItemRecord).remote === undefined) add(value as unknown as ItemRecord);
   if (outline === null) return null;
   const approvals = countWaiting(requests);
-  return { name: outline.name, status: statusOf(outline, { queues, counts, releases, approvals, budgets, outputs }) };
+  return { name: outline.name, status: statusOf(outline, { queues, counts, releases, approvals, budgets, breakers, outputs }) };
 }
 
 /** Counts for the room; each change is the record to keep. */

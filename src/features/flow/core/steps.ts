@@ -2,7 +2,7 @@
  * What a running handler and the flow actor exchange. The handler sends requests, and the actor appends entries to the message's
  * step log. A handler numbers its operations in the order in which it starts them; the log has the order in which they ended.
  */
-import type { Json, Millis } from '../../../kernel/index.ts';
+import type { ErrorInfo, Id, Json, Millis } from '../../../kernel/index.ts';
 import type { Spend } from './budgets.ts';
 
 export type OperationKind = 'step' | 'sleep' | 'signal' | 'call' | 'callAll';
@@ -13,6 +13,8 @@ export interface Operation {
   readonly kind: OperationKind;
   /** The name of the step or signal, or the type of the called contract. Empty for a sleep. */
   readonly name: string;
+  /** The indexes of the `Promise.all` branches that started it, such as `2.0`. */
+  readonly branch?: string;
 }
 
 export interface StoredError {
@@ -24,6 +26,23 @@ export interface StoredError {
   readonly fields?: Readonly<Record<string, Json>>;
   /** A step threw an error that forbids a retry. */
   readonly isFinal?: true;
+  /** A step has used up attempts of its own. */
+  readonly isExhausted?: true;
+  /** The name of its class, if that is not its `name`. */
+  readonly className?: string;
+  readonly stack?: string;
+  readonly cause?: StoredError;
+  readonly retryAfterMs?: number;
+}
+
+/** What a failed run reports beside its message. */
+export interface Failure {
+  readonly error: ErrorInfo;
+  readonly retryAfterMs?: number;
+  /** The step or call whose failure the handler did not deal with. */
+  readonly step?: string;
+  /** The handler does not match the step log. */
+  readonly isMismatch?: true;
 }
 
 /** How an operation or a message ended. Without either field it has no value, like a sleep or a signal that did not come. */
@@ -33,24 +52,63 @@ export interface Ending {
 }
 
 export type StepEntry =
-  | (Operation & { readonly is: 'begun' })
-  /** `until`: the deadline of a wait that a signal ended. */
-  | (Operation & Ending & { readonly is: 'ended'; readonly until?: Millis })
+  /** `until`: the deadline of a wait for a duration. */
+  | (Operation & { readonly is: 'begun'; readonly until?: Millis })
+  /** Of a wait that a signal ended: its deadline, and whether the signal was sent to this message and not to its input. */
+  | (Operation & Ending & { readonly is: 'ended'; readonly until?: Millis; readonly isDirect?: true })
   /** One result of a `callAll`. */
   | { readonly is: 'part'; readonly at: number; readonly index: number; readonly value: Json }
   /** A failed step that the next attempt runs again, or a wait that starts again because its signal was invalid. */
-  | { readonly is: 'forgotten'; readonly at: number };
+  | { readonly is: 'forgotten'; readonly at: number }
+  /** A step that waits for its next attempt, or without `error` an operation that waits for room in a budget. */
+  | (Operation & { readonly is: 'paused'; readonly error?: StoredError; readonly until?: Millis })
+  /** Its pause is over. */
+  | { readonly is: 'due'; readonly at: number }
+  /** A wait that had lost its races gave its signal back. It starts again if it is awaited more than `awaits` times. */
+  | { readonly is: 'returned'; readonly at: number; readonly awaits: number }
+  /** A callee that failed or was cancelled. If the call is made again, this message continues. */
+  | { readonly is: 'left'; readonly at: number; readonly index: number; readonly id: Id }
+  /** The failures that ended an attempt. They stay stored until the message is resumed. */
+  | { readonly is: 'blamed'; readonly positions: readonly number[] }
+  /** A dead letter was retried: what had not ended, or was blamed, starts again. `from` also discards that step and all later entries. */
+  | { readonly is: 'resumed'; readonly from?: string }
+  /** The marker of `ctx.patched`. */
+  | { readonly is: 'patched'; readonly name: string };
+
+/** One call of a `call` or `callAll` that is made again. */
+export interface RepeatedCall {
+  readonly index: number;
+  readonly data: Json;
+  readonly id?: Id;
+}
 
 export type StepRequest =
   | (Operation & Ending & { readonly do: 'store' })
-  | (Operation & { readonly do: 'wait'; readonly ms: number | null; readonly until?: Millis })
-  /** The arguments were staged before. */
-  | (Operation & { readonly do: 'call'; readonly concurrency: number })
+  /** Either for `ms`, or `until` an earlier deadline or a `date`. A signal goes to the wait with the highest `rank`. */
+  | (Operation & {
+      readonly do: 'wait';
+      readonly ms: number | null;
+      readonly until?: Millis;
+      readonly date?: number;
+      readonly rank?: number;
+    })
+  /** The arguments were staged before, as `RepeatedCall`s if it `isRepeated`. */
+  | (Operation & { readonly do: 'call'; readonly concurrency: number; readonly isRepeated?: true })
+  /** Asks for room in the budgets. The operation is paused if there is none. */
+  | (Operation & { readonly do: 'admit'; readonly reserve?: Spend })
+  | (Operation & { readonly do: 'pause'; readonly ms: number; readonly error?: StoredError; readonly attempt?: number })
   /** Part of a list that may be too long for one message. The actor keeps it in memory until the list is used. */
   | { readonly do: 'stage'; readonly at: number; readonly list: readonly Json[] }
   /** `discarded`: why the signal that ended this wait is invalid. */
   | { readonly do: 'forget'; readonly at: number; readonly discarded?: string }
+  | (Operation & { readonly do: 'return'; readonly value: Json; readonly awaits: number; readonly isDirect: boolean })
+  | { readonly do: 'blame'; readonly positions: readonly number[] }
+  | { readonly do: 'patch'; readonly name: string }
   | { readonly do: 'spend'; readonly spend: Spend }
+  /** The handler has called `onAbort`. */
+  | { readonly do: 'compensates' }
+  /** Not from a run: the dead letter of this item no longer exists. */
+  | { readonly do: 'discard'; readonly letter: string }
   /** Only delivers `Report.trace`. */
   | { readonly do: 'trace' };
 
@@ -66,6 +124,25 @@ export type Report = StepRequest & { readonly key: string; readonly run: number;
 
 /** The position under which a handler stages the messages that it emits. */
 export const EMITTED = -1;
+
+/** The position of a handler's first compensation. */
+export const COMPENSATIONS = 50_000_000;
+
+/** Only the fields that identify it. */
+export function operationOf({ at, kind, name, branch }: Operation): Operation {
+  return branch === undefined ? { at, kind, name } : { at, kind, name, branch };
+}
+
+/** How a step's error is shown to people. */
+export function errorInfo({ message, fields, className, stack, cause }: StoredError): ErrorInfo {
+  const name = className ?? (typeof fields?.['name'] === 'string' ? fields['name'] : 'Error');
+  return {
+    name,
+    message,
+    ...(stack === undefined ? {} : { stack }),
+    ...(cause === undefined ? {} : { cause: errorInfo(cause) }),
+  };
+}
 
 export const STEP_TABLE = 'step';
 

@@ -31,6 +31,8 @@ export interface MessageTransfer {
   readonly root: number;
   /** An item at the source waits for `ended`. */
   readonly isAwaited?: true;
+  /** The key of the caller. */
+  readonly owner?: string;
   readonly callers?: readonly string[];
   readonly followed?: Readonly<Followed>;
 }
@@ -40,8 +42,10 @@ export type Transfer =
   | { readonly is: 'output'; readonly message: Json }
   | { readonly is: 'ended'; readonly key: string; readonly ending: Ending }
   | { readonly is: 'cancel-item'; readonly key: string }
+  /** This caller will make none of its calls again. */
+  | { readonly is: 'release-callees'; readonly owner: string }
   /** See `spans.ts`. */
-  | { readonly is: 'release' | 'cancel'; readonly id: Id }
+  | { readonly is: 'release' | 'cancel'; readonly id: Id; readonly heir?: number }
   | { readonly is: 'want'; readonly id: Id; readonly name: string }
   | { readonly is: 'signal' | 'signal-returned'; readonly id: Id; readonly name: string; readonly data: Json };
 

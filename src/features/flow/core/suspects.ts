@@ -51,7 +51,7 @@ export function countCrash(item: Item, wasAlone: boolean, maxAttempts: number): 
   const before = record.crashes?.log === log ? record.crashes : { count: 0, alone: 0 };
   const alone = before.alone + Number(wasAlone);
   record.crashes = { count: before.count + 1, alone, log };
-  if (alone < Math.max(CRASHES_MIN, maxAttempts - item.failures)) return null;
+  if (alone < Math.max(CRASHES_MIN, maxAttempts - item.recentFailures)) return null;
   const detail = `the process ended ${alone} times while ${record.agent} was handling this message and nothing else was running: check the handler for process.exit(), uncaught errors and memory use`;
   return { reason: 'unavailable', detail };
 }

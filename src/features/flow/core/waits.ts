@@ -1,19 +1,30 @@
-/** The sleeps and signal waits of handlers, and the signals that arrived before their wait. */
+/** What handlers wait for: sleeps, signals, the next attempt of a step and room in a budget. Also keeps signals that came early. */
 import { type Id, type Json, type Millis, PassingMap } from '../../../kernel/index.ts';
 import type { Effects } from '../../../ports/index.ts';
+import type { Spend } from './budgets.ts';
 import type { Item, Items } from './items.ts';
-import type { Ending, Operation, SignalState } from './steps.ts';
+import { type Operation, operationOf, type SignalState, type StepEntry, type StepRequest, type StoredError } from './steps.ts';
 
 export const WAIT_TABLE = 'wait';
 export const SIGNAL_TABLE = 'signal';
 
 const WAIT_TIMER = '#wait ';
 const SIGNAL_TIMER = '#signal ';
+const CLOCK_TIMER = '#clock';
 const EARLY_SIGNALS_MAX = 10_000; // for one message; they are held in memory
+const FIRST_RETURNED = -1e9; // signals that came back are numbered from here, so that they go before the others
+const CLOCK_NOISE_MS = 100;
+const CLOCK_CHECK_MS = 5000;
 export const LINGER_MS = 1_000; // a gated message is briefly in no queue while it passes the gate
 
 interface Wait extends Operation {
   readonly until: Millis | null;
+  /** `until` is a time on the wall clock. Otherwise it is host time, which goes on when that clock is set back. */
+  readonly isDate?: true;
+  readonly rank?: number;
+  /** The operation starts again when the wait is over. Without `until` it waits for a budget. */
+  readonly isPause?: true;
+  readonly reserve?: Spend;
 }
 
 export interface Signal {
@@ -23,8 +34,15 @@ export interface Signal {
   readonly data: Json;
 }
 
-/** Ends an operation of an item, and resumes the item if it is suspended. */
-export type EndOperation = (item: Item, operation: Operation, ending: Ending, out: Effects) => void;
+export interface WaitsOptions {
+  readonly items: Items;
+  /** Adds to the item's step log, and wakes the item if the entry lets it go on. */
+  readonly append: (item: Item, entry: StepEntry, out: Effects) => void;
+  /** The signals of a dead letter are kept for its retry. */
+  readonly hasLetterFor: (id: string) => boolean;
+  readonly remote: RemoteWaits | undefined;
+  readonly wallClock: (() => number) | undefined;
+}
 
 /** The work of an input in the other partitions of a fleet. */
 export interface RemoteWaits {
@@ -37,18 +55,32 @@ export interface RemoteWaits {
 }
 
 export class Waits {
+  /** How far host time is ahead of the wall clock. */
+  clockOffset = 0;
   readonly #items: Items;
-  readonly #end: EndOperation;
+  readonly #options: WaitsOptions;
   /** By the key of the item. */
   readonly #waits = new PassingMap<string, Wait[]>();
+  /** By agent: the waits for a budget with the keys of their items, the oldest first. */
+  readonly #overBudget = new Map<string, Map<Wait, string>>();
   /** By the id that they were sent to, the oldest first. */
   readonly #early = new Map<string, Signal[]>();
   readonly #remote: RemoteWaits | undefined;
 
-  constructor(items: Items, end: EndOperation, remote?: RemoteWaits) {
-    this.#remote = remote;
-    this.#items = items;
-    this.#end = end;
+  constructor(options: WaitsOptions) {
+    this.#options = options;
+    this.#remote = options.remote;
+    this.#items = options.items;
+  }
+
+  /** Call before loading and before each input. Moves the timers of dates when the wall clock has been set. */
+  followClock(now: Millis, out: Effects): void {
+    const ahead = now - (this.#options.wallClock?.() ?? now);
+    const offset = ahead < CLOCK_NOISE_MS ? 0 : ahead;
+    if (offset > 0) out.timer(CLOCK_TIMER, now + CLOCK_CHECK_MS);
+    if (Math.abs(offset - this.clockOffset) < CLOCK_NOISE_MS) return;
+    this.clockOffset = offset;
+    for (const [key, waits] of this.#waits) for (const wait of waits) if (wait.isDate === true) this.#arm(key, wait, out);
   }
 
   loadWait(key: string, value: Json, out: Effects): void {
@@ -63,28 +95,63 @@ export class Waits {
     out.timer(SIGNAL_TIMER + signal.id, now + LINGER_MS);
   }
 
-  /** `until` is null for a signal without a deadline. */
-  begin(item: Item, { at, kind, name }: Operation, until: Millis | null, out: Effects): void {
-    const operation = { at, kind, name };
+  begin(item: Item, request: Extract<StepRequest, { do: 'wait' }>, now: Millis, out: Effects): void {
+    const { kind, name, ms, date, rank } = request;
+    const operation = operationOf(request);
+    const until = date ?? request.until ?? (ms === null ? null : now + ms);
     const signal = kind === 'signal' ? (this.take(item.id, name, out) ?? this.take(item.record.correlation, name, out)) : null;
-    if (signal !== null) return this.#end(item, operation, { value: signal.data }, out);
-    this.#items.append(item, { is: 'begun', ...operation }, out);
-    const wait = { at, kind, name, until };
-    out.put(WAIT_TABLE, waitKey(item.key, wait), wait);
-    this.#add(item.key, wait, out);
+    if (signal !== null) return this.#receive(item, { ...operation, until }, signal.id, signal.data, out);
+    this.#items.append(item, { is: 'begun', ...operation, ...(until === null || date !== undefined ? {} : { until }) }, out);
+    this.#store(
+      item,
+      { ...operation, until, ...(date === undefined ? {} : { isDate: true }), ...(rank === undefined ? {} : { rank }) },
+      out,
+    );
     if (kind === 'signal') this.#remote?.want(item.record.correlation, name, out);
   }
 
+  /** The operation starts again at `until`. */
+  pause(item: Item, operation: Operation, until: Millis, error: StoredError | undefined, out: Effects): void {
+    this.#items.append(item, { is: 'paused', ...operationOf(operation), until, ...(error === undefined ? {} : { error }) }, out);
+    this.#store(item, { ...operationOf(operation), until, isPause: true }, out);
+  }
+
+  /** The operation starts again when `admitWaiting` finds room for it. */
+  awaitBudget(item: Item, operation: Operation, reserve: Spend | undefined, out: Effects): void {
+    this.#items.append(item, { is: 'paused', ...operationOf(operation) }, out);
+    this.#store(
+      item,
+      { ...operationOf(operation), until: null, isPause: true, ...(reserve === undefined ? {} : { reserve }) },
+      out,
+    );
+  }
+
+  isOverBudget({ key }: Item): boolean {
+    return this.#overBudget.size > 0 && this.#waits.get(key)?.some(isForBudget) === true;
+  }
+
+  /** Ends the agent's waits for a budget that `admit` accepts, the oldest first. */
+  admitWaiting(agent: string, admit: (key: string, at: number, reserve: Spend | undefined) => boolean, out: Effects): void {
+    for (const [wait, key] of this.#overBudget.get(agent) ?? []) {
+      if (!admit(key, wait.at, wait.reserve)) continue;
+      this.#remove(key, wait, out);
+      this.#options.append(this.#items.get(key)!, { is: 'due', at: wait.at }, out);
+    }
+  }
+
   /**
-   * Gives a signal to the oldest handler that waits for it, or keeps it for the first that will. `isReturned`: another partition no
-   * longer waited for it, so it is older than those that are kept.
+   * Gives a signal to the oldest handler that waits for it, or keeps it for the first that will. `isReturned`: it came back from a
+   * wait that no longer wanted it, so it is older than those that are kept.
    */
   signal(id: string, name: string, data: Json, out: Effects, isReturned = false): 'taken' | 'not-open' | 'full' {
     if (this.deliver(id, name, data, out) || this.#remote?.pass(id, name, data, out) === true) return 'taken';
-    if (!this.isOpen(id)) return 'not-open';
+    if (!this.isOpen(id) && !(isReturned && this.#options.hasLetterFor(id))) return 'not-open';
     const early = this.#early.get(id) ?? [];
     if (early.length >= EARLY_SIGNALS_MAX && !isReturned) return 'full';
-    const signal = { id, number: isReturned ? (early[0]?.number ?? 2) - 1 : (early.at(-1)?.number ?? 0) + 1, name, data };
+    const last = isReturned
+      ? (early.findLast(({ number }) => number < FIRST_RETURNED / 2)?.number ?? FIRST_RETURNED)
+      : Math.max(0, early.at(-1)?.number ?? 0);
+    const signal = { id, number: last + 1, name, data };
     this.#keep(signal);
     out.put(SIGNAL_TABLE, signalKey(signal), signal);
     return 'taken';
@@ -93,9 +160,13 @@ export class Waits {
   /** Gives a signal to the oldest handler here that waits for it. False if none does. */
   deliver(id: string, name: string, data: Json, out: Effects): boolean {
     for (const item of this.#items.causedBy(id)) {
-      const wait = this.#waits.get(item.key)?.find((one) => one.kind === 'signal' && namesSignal(name, one.name));
+      let wait: Wait | undefined;
+      for (const one of this.#waits.get(item.key) ?? [])
+        if (one.kind === 'signal' && (wait === undefined || (one.rank ?? 0) > (wait.rank ?? 0)) && namesSignal(name, one.name))
+          wait = one;
       if (wait === undefined) continue;
-      this.#finish(item, wait, { value: data }, out);
+      this.#remove(item.key, wait, out);
+      this.#receive(item, wait, id, data, out);
       return true;
     }
     return false;
@@ -112,6 +183,14 @@ export class Waits {
     return signal;
   }
 
+  /** Removes all kept signals of `id`. */
+  takeAll(id: string, out: Effects): readonly Signal[] {
+    const signals = this.#early.get(id) ?? [];
+    for (const signal of signals) out.put(SIGNAL_TABLE, signalKey(signal), null);
+    this.#early.delete(id);
+    return signals;
+  }
+
   /** The signals that were sent to `id` and not received yet, and those that its handlers wait for. */
   describe(id: string): SignalState {
     const awaited = [...this.#items.causedBy(id)].flatMap(({ key }) => this.#waits.get(key) ?? []);
@@ -122,8 +201,8 @@ export class Waits {
     };
   }
 
-  /** Handles a timer if it is one of these. Returns the item whose wait has ended. */
-  fire(timer: string, out: Effects): Item | null {
+  /** Handles a timer if it is one of these. Returns the item whose sleep or deadline has ended. */
+  fire(timer: string, now: Millis, out: Effects): Item | null {
     if (timer.startsWith(SIGNAL_TIMER)) this.#dropSignals(timer.slice(SIGNAL_TIMER.length), out);
     if (!timer.startsWith(WAIT_TIMER)) return null;
     const split = timer.lastIndexOf('/');
@@ -131,13 +210,18 @@ export class Waits {
     const at = Number(timer.slice(split + 1));
     const [item, wait] = [this.#items.get(key), this.#waits.get(key)?.find((one) => one.at === at)];
     if (item === undefined || wait === undefined) return null;
-    this.#finish(item, wait, {}, out);
+    if (wait.isDate === true && wait.until! + this.clockOffset > now) {
+      this.#arm(key, wait, out);
+      return null;
+    }
+    this.#remove(key, wait, out);
+    this.#options.append(item, wait.isPause === true ? { is: 'due', at } : { is: 'ended', ...operationOf(wait) }, out);
     return item;
   }
 
   /** The item no longer waits for anything. */
   clear(item: Item, now: Millis, out: Effects): void {
-    for (const wait of this.#waits.get(item.key) ?? []) this.#forget(item, wait, out);
+    for (const wait of this.#waits.get(item.key) ?? []) this.#forget(item.key, wait, out);
     this.#waits.delete(item.key);
     if (this.#early.size === 0) return;
     for (const id of [item.id, item.record.correlation]) this.expire(id, now, out);
@@ -154,25 +238,43 @@ export class Waits {
     return this.#remote?.isOpen(id) === true;
   }
 
+  #store(item: Item, wait: Wait, out: Effects): void {
+    out.put(WAIT_TABLE, waitKey(item.key, wait), wait as unknown as Json);
+    this.#add(item.key, wait, out);
+  }
+
   #add(itemKey: string, wait: Wait, out: Effects): void {
     const waits = this.#waits.get(itemKey);
     if (waits === undefined) this.#waits.set(itemKey, [wait]);
     else waits.push(wait);
-    if (wait.until !== null) out.timer(WAIT_TIMER + waitKey(itemKey, wait), wait.until);
+    if (wait.until !== null) this.#arm(itemKey, wait, out);
+    if (!isForBudget(wait)) return;
+    const agent = agentIn(itemKey);
+    this.#overBudget.set(agent, (this.#overBudget.get(agent) ?? new Map<Wait, string>()).set(wait, itemKey));
   }
 
-  #finish(item: Item, wait: Wait, ending: Ending, out: Effects): void {
-    const waits = this.#waits.get(item.key)!;
-    waits.splice(waits.indexOf(wait), 1);
-    if (waits.length === 0) this.#waits.delete(item.key);
-    this.#forget(item, wait, out);
-    this.#end(item, wait, ending, out);
+  #arm(itemKey: string, wait: Wait, out: Effects): void {
+    out.timer(WAIT_TIMER + waitKey(itemKey, wait), wait.until! + (wait.isDate === true ? this.clockOffset : 0));
   }
 
-  #forget(item: Item, wait: Wait, out: Effects): void {
-    const key = waitKey(item.key, wait);
+  #receive(item: Item, wait: Wait, sentTo: string, value: Json, out: Effects): void {
+    const deadline = wait.until === null ? {} : { until: wait.until };
+    const direct = sentTo === item.record.correlation ? {} : ({ isDirect: true } as const);
+    this.#options.append(item, { is: 'ended', ...operationOf(wait), value, ...deadline, ...direct }, out);
+  }
+
+  #remove(itemKey: string, wait: Wait, out: Effects): void {
+    const waits = this.#waits.get(itemKey)!;
+    waits.splice(waits.lastIndexOf(wait), 1);
+    if (waits.length === 0) this.#waits.delete(itemKey);
+    this.#forget(itemKey, wait, out);
+  }
+
+  #forget(itemKey: string, wait: Wait, out: Effects): void {
+    const key = waitKey(itemKey, wait);
     out.put(WAIT_TABLE, key, null);
     if (wait.until !== null) out.timer(WAIT_TIMER + key, null);
+    else if (isForBudget(wait)) this.#overBudget.get(agentIn(itemKey))!.delete(wait);
   }
 
   #keep(signal: Signal): void {
@@ -182,10 +284,17 @@ export class Waits {
   }
 
   #dropSignals(id: string, out: Effects): void {
-    if (this.#items.hasCausedBy(id) || this.#remote?.isOpen(id) === true) return;
-    for (const signal of this.#early.get(id) ?? []) out.put(SIGNAL_TABLE, signalKey(signal), null);
-    this.#early.delete(id);
+    if (this.#items.hasCausedBy(id) || this.#remote?.isOpen(id) === true || this.#options.hasLetterFor(id)) return;
+    this.takeAll(id, out);
   }
+}
+
+function isForBudget({ isPause, until }: Wait): boolean {
+  return isPause === true && until === null;
+}
+
+function agentIn(itemKey: string): string {
+  return itemKey.slice(0, itemKey.indexOf('/'));
 }
 
 /** Whether `sent` is `awaited`, or the name in that contract type: `answer` for `shop.event.answer.v1`. */

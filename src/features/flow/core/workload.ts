@@ -1,26 +1,29 @@
 /**
- * The life of an item apart from its runs: queueing, suspension, calls, cancellation and its end as a result or a dead letter.
+ * The life of an item apart from its runs: queueing, suspension, calls and its end. `cancellation.ts` and `recovery.ts` have the
+ * ends without a result.
  *
  *   queued ─▶ running ─▶ done, dead letter or cancelled
  *               ▲ └─▶ suspended (sleep, signal, call or approval): keeps its ordering key, holds no slot
  *               └───────┘
  */
 import { assert, type Id, type Json, type Millis, PassingMap } from '../../../kernel/index.ts';
-import { type ColdEffects, type Context, type Effects, packTrace, sampledIds } from '../../../ports/index.ts';
-import { carryingBlobs, type Contract, makeEnvelope, type Refusal } from '../../../protocol/index.ts';
+import type { ColdEffects, Context, Effects } from '../../../ports/index.ts';
+import { carryingBlobs, type Contract, type Refusal } from '../../../protocol/index.ts';
 import { Approvals, type Held, isHeld, OUTPUT_AGENT } from './approvals.ts';
 import { Archive } from './archive.ts';
 import type { Budget } from './budgets.ts';
 import { Calls, laneName } from './calls.ts';
-import { EVENT_TABLE, eventKey, type FlowEvent } from './events.ts';
+import { Cancellation } from './cancellation.ts';
+import { EVENT_TABLE, type EventDetails, eventKey, type FlowEvent } from './events.ts';
 import { type Item, Items, PAYLOAD_TABLE } from './items.ts';
 import { destinationOf, orderingKeyOf } from './layout.ts';
 import { Line } from './line.ts';
 import { Partition, type PartitionOptions } from './partition.ts';
-import { consumersOf, FLOW_ROOM, type FlowAgent, type FlowPlan, offerersOf } from './plan.ts';
+import { consumersOf, FLOW_ROOM, type FlowPlan, offerersOf } from './plan.ts';
+import { failureOf, Recovery } from './recovery.ts';
 import type { FlowMessage } from './speech.ts';
 import { Counters } from './status.ts';
-import type { Ending, Operation, StoredError } from './steps.ts';
+import { type Ending, type Operation, operationOf, type RepeatedCall, type StepEntry, type StoredError } from './steps.ts';
 import type { Followed } from './streams.ts';
 import { Suspects } from './suspects.ts';
 import { Waits } from './waits.ts';
@@ -46,6 +49,10 @@ export interface FlowRoomOptions extends FlowPlan {
   readonly hasEvents?: boolean;
   /** Present if the flow is a partition of a fleet in a cluster. */
   readonly partition?: PartitionOptions | undefined;
+  /** The machine's clock, which host time is ahead of after that was set back. Default: host time. */
+  readonly wallClock?: (() => number) | undefined;
+  /** Whether this process has loaded the actor before, so that the handlers which were running have not crashed it. */
+  readonly isReloading?: () => boolean;
 }
 
 /** How a message is routed. */
@@ -55,6 +62,8 @@ export interface Route {
   /** The only agent that gets it: that of a gather's call, or the one that failed on a retried dead letter. */
   readonly only?: string | undefined;
   readonly resultId?: Id | undefined;
+  /** `ItemRecord.inputKey` */
+  readonly inputKey?: string | undefined;
   /** If it is an output of the flow, it needs approval. */
   readonly isHeld?: boolean;
 }
@@ -70,6 +79,8 @@ export class Workload {
   readonly archive: Archive;
   readonly approvals: Approvals;
   readonly suspects: Suspects = new Suspects();
+  readonly recovery: Recovery = new Recovery(this);
+  readonly cancellation: Cancellation = new Cancellation(this);
   readonly counters: Counters = new Counters();
   readonly partition: Partition | undefined;
   /** Recent inputs. */
@@ -78,6 +89,8 @@ export class Workload {
   readonly offerers: ReturnType<typeof offerersOf>;
   readonly #takers = new Map<string, string[]>();
   #events = 0;
+  /** Called when an item is taken out of its queue without running. */
+  onWithdrawn: (item: Item, out: Effects) => void = () => {};
 
   constructor(options: FlowRoomOptions) {
     const { agents } = options;
@@ -88,11 +101,13 @@ export class Workload {
     this.partition = options.partition === undefined ? undefined : new Partition(options.partition, options.address);
     this.consumers = consumersOf(agents);
     this.items = new Items(agents.map(({ name }) => name));
-    this.waits = new Waits(
-      this.items,
-      (item, operation, ending, out) => this.endOperation(item, operation, ending, out),
-      this.partition?.spans,
-    );
+    this.waits = new Waits({
+      items: this.items,
+      append: (item, entry, out) => this.#append(item, entry, out),
+      hasLetterFor: (id) => this.recovery.retained.hasLetterFor(id),
+      remote: this.partition?.spans,
+      wallClock: options.wallClock,
+    });
     this.calls = new Calls(this.items);
     this.archive = new Archive(options.keepOutputs, options.keepResultsMs);
     this.approvals = new Approvals(options.address);
@@ -132,6 +147,7 @@ export class Workload {
     for (const item of items.toSorted((a, b) => rank(a) - rank(b) || a.record.order - b.record.order)) {
       const { record, key } = item;
       if (record.caller !== undefined) this.calls.add(item);
+      if (record.cancelled === true) this.cancellation.resume(item);
       if (record.unsent === true) this.readMessage(item, out);
       if (!isQueued(item)) continue;
       const [line, lane] = [this.lineOf(item), this.laneOf(item)];
@@ -140,9 +156,10 @@ export class Workload {
       if (record.running) continue;
       if (record.refusal !== undefined) this.readMessage(item, out);
       else if (!isFirst) record.wait = undefined; // the agent's `order` has changed: it runs again in its turn
-      else if (record.wait === 'suspended' || (record.wait === 'approval' && this.approvals.isWaiting(record.agent, item.id)))
+      else if (record.wait === 'suspended' || (record.wait === 'approval' && this.approvals.isWaiting(record.agent, item.id))) {
         line.suspended += 1;
-      else if (record.from > now) out.timer(key, record.from);
+        if (record.overBudget === true) line.overBudget += 1;
+      } else if (record.from > now) out.timer(key, record.from);
       else this.requeue(item);
     }
   }
@@ -162,14 +179,16 @@ export class Workload {
 
   /** Gives a message to each agent that receives it, and publishes it if it is an output of the flow. */
   route(message: FlowMessage, route: Route, context: Context, out: ColdEffects): void {
-    const { from, only, resultId } = route;
+    const { from, only, resultId, inputKey } = route;
     for (const agent of only === undefined ? (this.#takers.get(message.type) ?? []) : [only]) {
       if (this.items.get(`${agent}/${message.id}`) !== undefined) continue; // an ephemeral message that arrived twice
       const isCyclic = from !== undefined && this.consumers.get(from)?.cyclic.has(agent) === true;
       const refusal = isCyclic ? this.#countLoop(message.correlation, message.type, agent, context.now) : null;
-      if (refusal !== null) this.bury(agent, message, refusal, null, context, out);
+      if (refusal !== null) this.recovery.bury(agent, message, refusal, null, context, out);
       else if (only !== undefined || !this.#forward(agent, message, resultId, context.now, out))
         this.enqueueNew(agent, message, context.now, out).record.resultId = resultId;
+      const item = inputKey === undefined ? undefined : this.items.get(`${agent}/${message.id}`);
+      if (item !== undefined) this.items.setInputKey(item, inputKey);
     }
     if (only !== undefined || !this.options.says.some(({ type }) => type === message.type)) return;
     if (route.isHeld === true || isHeld(message)) this.enqueueNew(OUTPUT_AGENT, message, context.now, out);
@@ -190,8 +209,21 @@ export class Workload {
     if (record.wait === 'approval') record.wait = undefined;
     if (this.lineOf(item).first(this.laneOf(item)) !== item.key) return; // the agent's `order` has changed
     if (record.crashes !== undefined) this.suspects.add(item);
+    else if (record.compensating === true) this.lineOf(item).cleanUp(item.key);
     else if (record.wait === 'resumed') this.lineOf(item).resume(item.key);
-    else this.lineOf(item).again(item.key);
+    else this.lineOf(item).again(item.key, item.recentFailures);
+  }
+
+  /** Takes an item that is not running out of everything that would start it. */
+  withdraw(item: Item, now: Millis, out: Effects): void {
+    const { record, key } = item;
+    const line = this.lineOf(item);
+    if (line.isRunning(key)) line.end(key, 'unclear', now); // its message was being read
+    if (isQueued(item) && record.wait !== 'suspended') line.withdraw(key);
+    if (record.from > now || item.failures > 0) out.timer(key, null);
+    this.suspects.remove(item);
+    this.#unsuspend(item);
+    this.onWithdrawn(item, out);
   }
 
   /** The actor gets a `records` input under the item's key. */
@@ -208,7 +240,8 @@ export class Workload {
     this.items.save(standIn);
     if (message === null) return this.readMessage(standIn, out);
     const caller = this.items.get(record.caller?.key ?? '');
-    const callers = caller === undefined ? {} : { callers: this.calls.chainOf(caller, (one) => this.laneOf(one)) };
+    const callers =
+      caller === undefined ? {} : { owner: caller.key, callers: this.calls.chainOf(caller, (one) => this.laneOf(one)) };
     const about = { agent: record.agent, isAwaited: true, ...callers, ...this.#followedOf(message) } as const;
     this.partition!.forward(record.remote!, message, about, out);
     standIn.message = null;
@@ -245,36 +278,44 @@ export class Workload {
   // ---- waits and calls ----------------------------------------------------------------------------------------------
 
   suspend(item: Item, wait: 'suspended' | 'approval'): void {
+    const line = this.lineOf(item);
     item.record.wait = wait;
     item.message = null;
-    this.lineOf(item).suspended += 1;
+    line.suspended += 1;
+    if (this.waits.isOverBudget(item)) {
+      item.record.overBudget = true;
+      line.overBudget += 1;
+    }
     this.items.save(item);
   }
 
-  endOperation(item: Item, operation: Operation & { readonly until?: Millis | null }, ending: Ending, out: Effects): void {
-    const { at, kind, name, until } = operation;
-    const deadline = until == null || ending.value === undefined ? {} : { until };
-    this.items.append(item, { is: 'ended', at, kind, name, ...ending, ...deadline }, out);
+  /** Lets the item continue if it is suspended. */
+  wake(item: Item): void {
     if (item.record.wait !== 'suspended') return;
-    this.#wake(item);
+    this.#unsuspend(item);
     item.record.wait = 'resumed';
     this.requeue(item);
   }
 
+  endOperation(item: Item, operation: Operation, ending: Ending, out: Effects): void {
+    this.#append(item, { is: 'ended', ...operationOf(operation), ...ending }, out);
+  }
+
   /** Applies what became of an approval request to an item that is not running. */
   applyApproval(item: Item, held: Held, context: Context, out: ColdEffects): void {
-    this.#wake(item);
+    this.#unsuspend(item);
     if (held === 'wait') {
       this.suspend(item, 'approval');
-      this.event(item, 'paused', 'it waits for approval', out);
+      this.event(item, 'paused', { detail: 'it waits for approval' }, out);
     } else if (held === 'start') this.requeue(item);
-    else this.giveUp(item, held, context, out);
+    else this.recovery.giveUp(item, held, context, out);
   }
 
   /** Starts a `call` or `callAll` with the arguments that the caller has staged. */
-  call(caller: Item, { at, kind, name: type }: Operation, concurrency: number, context: Context, out: ColdEffects): void {
+  call(caller: Item, request: Operation & { concurrency: number; isRepeated?: true }, context: Context, out: ColdEffects): void {
     const { now } = context;
-    const operation = { at, kind, name: type };
+    const { at, kind, name: type, concurrency } = request;
+    const operation = operationOf(request);
     const { correlation } = caller.record;
     const agent = this.offerers.get(type)![0]!;
     const list = caller.takeStaged(at);
@@ -284,15 +325,29 @@ export class Workload {
     this.items.append(caller, { is: 'begun', ...operation }, out);
     const source = this.sourceOf(caller.record.agent);
     const about = { source, time: now, correlation, causation: caller.id, approvals: [], ...caller.trace };
-    for (const [index, data] of list.entries()) {
-      const callee = this.#add(agent, { id: context.nextId(), type, data, ...about }, now, out);
+    for (const [place, staged] of list.entries()) {
+      const { index, data, id } =
+        request.isRepeated === true ? (staged as unknown as RepeatedCall) : { index: place, data: staged };
+      // A callee is open if its own dead letter was retried first.
+      const open = id === undefined ? undefined : this.items.get(`${agent}/${id}`);
+      const callee = open ?? this.#add(agent, { id: id ?? context.nextId(), type, data, ...about }, now, out);
       callee.record.caller = kind === 'call' ? { key: caller.key, at } : { key: caller.key, at, index };
-      callee.record.deferred = true;
-      if (index >= concurrency) callee.message = null;
+      if (open === undefined) callee.record.deferred = true;
+      else this.recovery.adopt(open, context, out);
+      if (open === undefined && place >= concurrency) callee.message = null;
+      this.items.save(callee);
       this.calls.add(callee);
     }
     const count = Math.min(concurrency, list.length);
     for (let started = 0; started < count && this.#startCall(caller, operation, context, out);) started += 1;
+  }
+
+  /** Detaches the open callees of one call, or of all, and notes them in the step log. The caller of this cancels them. */
+  leaveCalls(caller: Item, at: number | undefined, out: Effects): Item[] {
+    const callees = this.calls.openCallees(caller.key, at);
+    for (const callee of callees) this.#leave(caller, callee, out);
+    this.calls.detach(caller.key, at);
+    return callees;
   }
 
   sourceOf(agent: string): string {
@@ -301,7 +356,7 @@ export class Workload {
 
   /** Queues the next deferred callee. False if that would deadlock, which fails the whole operation. */
   #startCall(caller: Item, operation: Operation, context: Context, out: ColdEffects): boolean {
-    const callee = this.calls.get(caller.key, operation.at).nextDeferred();
+    const callee = this.calls.get(caller.key, operation.at)?.nextDeferred();
     if (callee === undefined) return true;
     const { record } = callee;
     const blocker = this.#findBlocker(caller, callee);
@@ -313,7 +368,11 @@ export class Workload {
     }
     record.deferred = undefined;
     record.remote = this.#elsewhere(record.agent, record.orderingKey, callee.id);
-    if (record.remote === undefined) this.items.save(this.#enqueue(callee, context.now));
+    const ending = this.recovery.adopt(callee, context, out);
+    if (ending !== undefined) {
+      record.deferred = true; // it is in no queue
+      this.finish(callee, ending, context, out);
+    } else if (record.remote === undefined) this.items.save(this.#enqueue(callee, context.now));
     else this.delegate(callee, out);
     return true;
   }
@@ -331,7 +390,7 @@ export class Workload {
   }
 
   #failCall(caller: Item, operation: Operation, error: StoredError, context: Context, out: ColdEffects): void {
-    this.cancel(this.calls.detach(caller.key, operation.at), context, out);
+    this.cancellation.cancel(this.leaveCalls(caller, operation.at, out), context, out);
     this.endOperation(caller, operation, { error }, out);
   }
 
@@ -339,8 +398,9 @@ export class Workload {
     const { key, at, index } = callee.record.caller!;
     const caller = this.items.get(key)!;
     const operation: Operation = { at, kind: index === undefined ? 'call' : 'callAll', name: callee.record.type };
-    const { open } = this.calls.get(key, at);
+    const { open } = this.calls.get(key, at)!;
     open.delete(callee);
+    if (ending.error !== undefined) this.#leave(caller, callee, out);
     callee.record.caller = undefined;
     if (ending.error !== undefined) return this.#failCall(caller, operation, ending.error, context, out);
     if (index !== undefined) this.items.append(caller, { is: 'part', at, index, value: ending.value ?? null }, out);
@@ -349,107 +409,68 @@ export class Workload {
     this.endOperation(caller, operation, index === undefined ? ending : {}, out);
   }
 
+  #leave(caller: Item, callee: Item, out: Effects): void {
+    const { record, id } = callee;
+    const { at, index = 0 } = record.caller!;
+    record.caller = undefined;
+    if (record.deferred === true) return;
+    const { leftIn = [] } = caller.record;
+    record.owner = caller.key;
+    caller.record.leftIn = record.remote === undefined || leftIn.includes(record.remote) ? leftIn : [...leftIn, record.remote];
+    this.items.save(callee);
+    this.items.append(caller, { is: 'left', at, index, id }, out);
+  }
+
+  /** An operation that has succeeded is progress, which renews the item's attempts. */
+  #append(item: Item, entry: StepEntry, out: Effects): void {
+    this.items.append(item, entry, out);
+    if (entry.is === 'ended' && entry.error === undefined && item.recentFailures > 0) item.record.before = item.failures;
+    if (entry.is === 'ended' || entry.is === 'due') this.wake(item);
+  }
+
   // ---- the end of an item -------------------------------------------------------------------------------------------
 
   /** Removes an item that is not running, cancels its open calls, and passes on how it ended. */
   finish(item: Item, ending: Ending, context: Context, out: ColdEffects): void {
-    this.remove(item, out);
     this.dropOperations(item, context, out);
-    this.#passOn(item, ending, context, out);
+    this.recovery.finished(item, ending, out);
+    this.remove(item, false, out);
+    this.passOn(item, ending, context, out);
   }
 
   dropOperations(item: Item, context: Context, out: ColdEffects): void {
     this.waits.clear(item, context.now, out);
-    this.cancel(this.calls.detach(item.key), context, out);
+    this.cancellation.cancel(this.leaveCalls(item, undefined, out), context, out);
   }
 
-  /** Cancels a message, or an input with all that it has caused. Returns 0 if nothing was open. */
-  cancelInput(id: Id, context: Context, out: ColdEffects, by?: string): number {
-    const count = this.cancel([...this.items.causedBy(id)], context, out);
-    const isOpenElsewhere = this.partition?.spans.cancel(id, out) === true;
-    if (count > 0 || isOpenElsewhere)
-      out.audit({ kind: 'decision', body: { message: id, cancelled: count, ...(by === undefined ? {} : { by }) } });
-    return Math.max(count, Number(isOpenElsewhere));
-  }
-
-  /** Cancels items and everything that they have called. Returns how many that were. */
-  cancel(items: Item[], context: Context, out: ColdEffects): number {
-    let count = 0;
-    // A list that grows instead of recursion: calls can be nested deeply.
-    for (const item of items) {
-      const { record, key } = item;
-      if (record.cancelled === true) continue;
-      count += 1;
-      record.cancelled = true;
-      for (const callee of this.calls.detach(key)) items.push(callee);
-      this.waits.clear(item, context.now, out);
-      if (record.running) {
-        out.cancel(key);
-        this.items.save(item);
-      } else {
-        const line = this.lineOf(item);
-        if (line.isRunning(key)) line.end(key, 'unclear', context.now); // its message was being read
-        if (isQueued(item) && record.wait !== 'suspended') line.withdraw(key);
-        if (record.remote !== undefined) this.partition!.streams.send(record.remote, { is: 'cancel-item', key }, out);
-        this.remove(item, out);
-      }
-      const message = `message ${item.id} (${record.type}) was cancelled`;
-      this.#passOn(item, { error: { kind: 'cancelled', message } }, context, out);
-      if (record.remote === undefined) this.event(item, 'cancelled', undefined, out);
-    }
-    return count;
-  }
-
-  /** Makes an item that is not running a dead letter. */
-  giveUp(item: Item, refusal: Refusal, context: Context, out: ColdEffects): void {
-    const { record, message } = item;
-    if (message === null) {
-      record.refusal = refusal;
-      this.items.save(item);
-      return this.readMessage(item, out);
-    }
-    this.bury(record.agent, message, refusal, item, context, out);
-    this.event(item, 'dead-letter', refusal.detail, out);
-    this.finish(item, { error: failureOf(record.agent, record.type, refusal) }, context, out);
-  }
-
-  /** The dead letter is for this agent alone: others may have finished the same message long ago. */
-  bury(agent: string, message: FlowMessage, refusal: Refusal, item: Item | null, context: Context, out: ColdEffects): void {
-    const { id, type, data, source, time, correlation, approvals } = message;
-    const letter = context.nextId();
-    out.put('count', agent, this.counters.add(agent, 'given_up') as unknown as Json);
-    const spoken = { id: letter, source, time, subject: agent, audience: this.sourceOf(agent) };
-    const idempotencyKey = `again ${letter}${item?.record.resultId === undefined ? '' : ` ${item.record.resultId}`}`;
-    const more = { correlation, causation: correlation, approvals, idempotencyKey, traceparent: packTrace(message) };
-    out.bury(makeEnvelope(this.contracts.get(type)!, data, { ...spoken, ...more }), refusal, item?.record.tries ?? []);
-    const ids = sampledIds(item?.trace ?? message);
-    const body = { agent, took: type, message: id, gave_up: refusal.reason, detail: refusal.detail, ...ids };
-    out.audit({ kind: 'decision', body: item?.record.usage === undefined ? body : { ...body, usage: item.record.usage } });
-  }
-
-  remove(item: Item, out: ColdEffects): void {
-    this.#wake(item);
+  /** `isRetained`: it may continue later, so its step log and its claim to its callees stay. */
+  remove(item: Item, isRetained: boolean, out: ColdEffects): void {
+    this.#unsuspend(item);
     if (isQueued(item)) this.lineOf(item).remove(this.laneOf(item), item.key);
     this.partition?.spans.touch(item.record.correlation);
-    this.items.remove(item, out);
+    if (!isRetained) this.recovery.release(item);
+    this.items.remove(item, isRetained, out);
     this.suspects.remove(item);
+    this.cancellation.removed(item);
     this.approvals.release(item.id, () => this.items.ofMessage(item.id).length > 0, out);
   }
 
-  event(item: Item, kind: FlowEvent['kind'], detail: string | undefined, out: Effects): void {
+  event(item: Item, kind: FlowEvent['kind'], details: EventDetails, out: Effects): void {
     if (this.options.hasEvents !== true) return;
     const { agent, type, correlation } = item.record;
     const { traceparent } = item.trace;
-    const traced = traceparent === undefined ? {} : { traceparent };
-    const event = { kind, agent, id: item.id, correlation, type, attempt: item.failures + 1, ...traced };
-    out.put(EVENT_TABLE, eventKey((this.#events += 1)), detail === undefined ? event : { ...event, detail });
+    const fields = { kind, agent, id: item.id, correlation, type, attempt: item.failures + 1, traceparent, ...details };
+    const event = Object.fromEntries(Object.entries(fields).filter(([, value]) => value !== undefined));
+    out.put(EVENT_TABLE, eventKey((this.#events += 1)), event as Json);
   }
 
-  #passOn(item: Item, ending: Ending, context: Context, out: ColdEffects): void {
+  /** Tells whoever waits for the item how it ended, once. */
+  passOn(item: Item, ending: Ending, context: Context, out: ColdEffects): void {
     const { record } = item;
     const { resultId, agent, type } = record;
     if (record.caller !== undefined) this.#answerCaller(item, ending, context, out);
     if (record.origin !== undefined) this.partition!.streams.send(record.origin, { is: 'ended', key: item.key, ending }, out);
+    record.origin = undefined;
     if (resultId === undefined) return;
     record.resultId = undefined;
     const takers = this.#takers.get(type) ?? [];
@@ -468,10 +489,14 @@ export class Workload {
     return item;
   }
 
-  #wake(item: Item): void {
+  #unsuspend(item: Item): void {
     const { record } = item;
     if (record.wait !== 'suspended' && record.wait !== 'approval') return;
     this.lineOf(item).suspended -= 1;
+    if (record.overBudget === true) {
+      this.lineOf(item).overBudget -= 1;
+      record.overBudget = undefined;
+    }
     record.wait = undefined;
     this.items.save(item);
   }
@@ -486,8 +511,4 @@ export class Workload {
 /** Whether the item is in its agent's line. */
 function isQueued({ record }: Item): boolean {
   return record.deferred === undefined && record.remote === undefined;
-}
-
-function failureOf(agent: FlowAgent['name'], type: string, { reason, detail }: Refusal): StoredError {
-  return { kind: 'failed', reason, message: `${agent} failed on ${type}: ${detail}` };
 }

@@ -4,11 +4,20 @@
  * near a limit instead of each using up the rest.
  */
 import type { Millis } from '../../../../kernel/index.ts';
-import { type Account, type Budget, type SharedBudgets, totalBudget } from '../../../flow/core/budgets.ts';
+import {
+  type Account,
+  type Budget,
+  coversReservations,
+  hasRoom,
+  type SharedBudgets,
+  type Spend,
+  totalBudget,
+} from '../../../flow/core/budgets.ts';
 
 export const READ_MS = 100;
 /** A node whose last reading is older starts no handler that a budget covers. */
 const AGE_MS_MAX = 1000;
+const CONFIRM_MS_MAX = 5000;
 
 /** By agent or `WHOLE`, then by partition. */
 export type Accounts = ReadonlyMap<string, ReadonlyMap<string, Account>>;
@@ -19,10 +28,32 @@ export class NodeBudgets {
   #read: Accounts = new Map();
   #readAt = -Infinity;
   #nodes = 1;
+  readonly #readers = new Set<() => void>();
 
   /** `readAt` is the `performance.now()` at which the reading began. `nodes` is the number of live nodes. */
   learn(accounts: Accounts, readAt: number, nodes: number): void {
     [this.#read, this.#readAt, this.#nodes] = [accounts, readAt, Math.max(1, nodes)];
+    for (const reader of this.#readers) reader();
+  }
+
+  /**
+   * Whether all reservations fit, by a reading that begins after this call. Each node commits its reservation and then reads, so of
+   * two that take the same room, at least one sees the other. False if there is no reading in time.
+   */
+  confirm(who: string, limit: Budget): Promise<boolean> {
+    const since = performance.now();
+    return new Promise((resolve) => {
+      const end = (fits: boolean): void => {
+        this.#readers.delete(reader);
+        clearTimeout(late);
+        resolve(fits);
+      };
+      const reader = (): void => {
+        if (this.#readAt >= since) end(coversReservations(totalBudget(this.#read.get(who)?.values() ?? [], limit, Date.now())));
+      };
+      const late = setTimeout(end, CONFIRM_MS_MAX, false);
+      this.#readers.add(reader);
+    });
   }
 
   /** For a partition, until `closed` is aborted. */
@@ -34,17 +65,19 @@ export class NodeBudgets {
     });
     return {
       update: (who, account) => void own.set(who, account),
-      pausedUntil: (who, limit, now) => this.#pausedUntil(who, limit, now),
+      pausedUntil: (who, limit, now, wanted) => this.#pausedUntil(who, limit, now, wanted),
     };
   }
 
-  #pausedUntil(who: string, limit: Budget, now: Millis): Millis | null {
+  #pausedUntil(who: string, limit: Budget, now: Millis, wanted: Spend | undefined): Millis | null {
     const accounts = new Map(this.#read.get(who));
     const { exhausted, resumesAt, used: seen } = totalBudget(accounts.values(), limit, now);
     if (exhausted) return resumesAt ?? Infinity;
     if (performance.now() - this.#readAt > AGE_MS_MAX) return now + READ_MS;
     for (const [partition, own] of this.#live) if (own.has(who)) accounts.set(partition, own.get(who)!);
-    const { used, exhausted: isUsedUp } = totalBudget(accounts.values(), limit, now);
+    const total = totalBudget(accounts.values(), limit, now);
+    const { used } = total;
+    const isUsedUp = total.exhausted || (wanted !== undefined && !hasRoom(total, wanted));
     const hasSpentShare = (unit: 'tokens' | 'usd'): boolean =>
       (used[unit] - seen[unit]) * this.#nodes >= (limit[unit] ?? Infinity) - seen[unit];
     return isUsedUp || hasSpentShare('tokens') || hasSpentShare('usd') ? now + READ_MS : null;

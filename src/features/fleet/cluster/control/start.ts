@@ -32,7 +32,7 @@ export interface NodeControl extends NodePlugin {
   /** Lets `skein status` and `skein metrics` ask for these. Returns its argument. */
   readonly expose: (health: Health) => Health;
   /** The `budgets` of a partition that is being opened. */
-  readonly budgets: (host: string, closed: AbortSignal) => SharedBudgets;
+  readonly budgets: (host: string, closed: AbortSignal) => SharedBudgets & Pick<NodeBudgets, 'confirm'>;
   /** The same host, with a policy gate that can read large payloads and knows the cluster's operators. */
   readonly govern: (host: LeasedHost) => LeasedHost;
 }
@@ -152,7 +152,11 @@ function shareBudgets(
     ended,
     of(host, closed) {
       const shared = budgets.of(host, closed);
-      return { ...shared, pausedUntil: (...asked) => ((isNeeded = true), shared.pausedUntil(...asked)) };
+      return {
+        ...shared,
+        confirm: (who, limit) => budgets.confirm(who, limit),
+        pausedUntil: (...asked) => ((isNeeded = true), shared.pausedUntil(...asked)),
+      };
     },
   };
 }

@@ -1,0 +1,76 @@
+/** What retrying a dead letter of a fleet or flow will skip, and what it will repeat. */
+import { basename } from 'node:path';
+import type { DeadLetter } from '../../../contracts/host.ts';
+import { FLOW_ROOM, StepLog } from '../../flow/core/index.ts';
+import { readSteps, type RecordReader } from '../../flow/open-messages.ts';
+import type { FleetSource } from './source.ts';
+
+export interface RetryPlan {
+  /** The finished steps and calls that keep their results. */
+  readonly keeps: readonly string[];
+  /** Those that run again under new idempotency keys. Null if all do, because they were not kept. */
+  readonly repeats: readonly string[] | null;
+  /** All of this as a sentence. */
+  readonly summary: string;
+}
+
+const NAMES_MAX = 12;
+
+/**
+ * Null for a letter that no handler of a fleet or flow has had. A string says why it cannot be retried from `from`, which is as in
+ * `RestartDead`. `host` names the letter's ledger.
+ */
+export async function retryPlanOf(
+  open: () => Promise<FleetSource | null>,
+  host: string,
+  letter: DeadLetter,
+  from?: string,
+): Promise<RetryPlan | string | null> {
+  const isOfHandler = host.startsWith('host/flow/') && letter.kind === 'own' && letter.audience.includes(`/${FLOW_ROOM}/`);
+  const partition = isOfHandler ? (await open())?.partitions.find(({ ledger }) => ledger === host) : undefined;
+  if (partition !== undefined) return readRetryPlan(partition, letter, from);
+  return from === undefined || from === '' ? null : `${letter.key} has no steps`;
+}
+
+async function readRetryPlan(store: RecordReader, letter: DeadLetter, from: string | undefined): Promise<RetryPlan | string> {
+  const { resume, key } = letter;
+  if (resume === undefined) {
+    if (from !== undefined && from !== '') return `${key} has no stored steps, so it can only start again`;
+    return {
+      keeps: [],
+      repeats: null,
+      summary: 'It starts again with new idempotency keys: no steps were kept, so any that finished will repeat.',
+    };
+  }
+  if (from !== undefined && resume.isCompensating === true)
+    return `${key} was cancelled, so a retry only finishes its compensations`;
+  const log = new StepLog();
+  for (const entry of await readSteps(store, `${basename(letter.audience)}/${resume.message}`)) log.add(entry);
+  const stored = log.finished().map(({ name }) => name);
+  if (from !== undefined && from !== '') log.add({ is: 'resumed', from });
+  if (log.unknownStep !== null) return `${key} has no step ${JSON.stringify(from)}: it has finished ${listOf(stored)}`;
+  const count = from === '' ? 0 : log.finished().length;
+  const [keeps, repeats] = [stored.slice(0, count), stored.slice(count)];
+  const kept = keeps.length === 0 ? '' : ` It keeps ${listOf(keeps)}.`;
+  if (from !== undefined) {
+    const start = from === '' ? 'starts again' : `starts from ${JSON.stringify(from)}`;
+    return { keeps, repeats, summary: `It ${start}, and repeats ${listOf(repeats)} under new idempotency keys.${kept}` };
+  }
+  if (resume.isMismatch === true) {
+    const summary = `Its steps did not match the handler. If they still do not, it starts again and repeats ${listOf(stored)} under new idempotency keys.`;
+    return { keeps: [], repeats: stored, summary };
+  }
+  const where = resume.step === undefined ? 'after its last finished step' : `at ${JSON.stringify(resume.step)}`;
+  return { keeps, repeats, summary: `It continues ${where}, and repeats nothing that has finished.${kept}` };
+}
+
+function listOf(names: readonly string[]): string {
+  if (names.length === 0) return 'no step';
+  const more = names.length > NAMES_MAX ? ` and ${names.length - NAMES_MAX} more` : '';
+  return (
+    names
+      .slice(0, NAMES_MAX)
+      .map((name) => JSON.stringify(name))
+      .join(', ') + more
+  );
+}

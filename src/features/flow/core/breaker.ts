@@ -1,0 +1,83 @@
+/**
+ * The circuit breaker of one agent. It opens when attempts keep failing, and then holds back the messages that have failed, so that an
+ * outage does not use up their attempts. Untried messages go on as probes, because the failures may be those of a few bad messages.
+ */
+import type { Millis } from '../../../kernel/index.ts';
+import { CircuitBreaker } from '../../../structures/index.ts';
+import type { FlowAgent } from './plan.ts';
+
+/** Has a record for each agent whose breaker is open. */
+export const BREAKER_TABLE = 'breaker';
+
+const DEFAULTS = { failures: 10, pauseMs: 1_000, maxPauseMs: 30_000 };
+const PROBE_MS_MAX = 3_600_000; // an agent without a timeout still gets another probe
+const UNTRIED_EVERY_MS = 100;
+const UNTRIED_BURST = 10;
+/** For a run that says nothing to the circuit unless it succeeds. */
+export const NO_PERMIT = 0;
+
+/** An open circuit breaker. */
+export interface BreakerStatus {
+  /** When it opened, in milliseconds since the epoch. */
+  readonly since: number;
+  /** The error of the attempt that opened it. */
+  readonly error: string;
+}
+
+export class AgentCircuit {
+  isOpen = false;
+  /** When a probe that was refused may start. */
+  waitsUntil: Millis = 0;
+  readonly #circuit: CircuitBreaker | null;
+  /** A failed probe makes its message a dead letter, so untried ones are spared like the others. */
+  readonly #isProbeFatal: boolean;
+  #untriedAt = -Infinity;
+
+  constructor({ breaker = {}, timeoutMs, kind, retry }: FlowAgent) {
+    const { failures, pauseMs, maxPauseMs } = { ...DEFAULTS, ...(breaker === false ? {} : breaker) };
+    const counting = {
+      windowMs: 1,
+      buckets: 1,
+      failuresMax: null,
+      failurePermilleMax: null,
+      volumeMin: 0,
+      consecutiveMax: failures,
+    };
+    const probing = {
+      openMs: pauseMs,
+      openMsMax: Math.max(pauseMs, maxPauseMs),
+      probes: 1,
+      probeMs: Math.min(timeoutMs, PROBE_MS_MAX),
+    };
+    this.#circuit = breaker === false ? null : new CircuitBreaker({ ...counting, ...probing });
+    this.#isProbeFatal = kind === 'once' || retry.triesMax === 1;
+  }
+
+  /** A permit for `end`, or null if the run has to wait. */
+  admit(isUntried: boolean, now: Millis): number | null {
+    if (this.isOpen && isUntried && !this.#isProbeFatal) {
+      this.waitsUntil = Math.max(this.#untriedAt + UNTRIED_EVERY_MS, now - (UNTRIED_BURST - 1) * UNTRIED_EVERY_MS);
+      if (this.waitsUntil > now) return null;
+      this.#untriedAt = this.waitsUntil;
+      return NO_PERMIT;
+    }
+    const admitted = this.#circuit?.admit(now);
+    if (admitted?.ok !== false) return admitted?.permit ?? NO_PERMIT;
+    this.waitsUntil = now + admitted.retryAfterMs;
+    return null;
+  }
+
+  /** `hasWorked` is null if the run says nothing about the agent. */
+  end(permit: number, hasWorked: boolean | null, now: Millis): void {
+    if (this.#circuit === null) return;
+    if (hasWorked === null) this.#circuit.withdraw(permit, now);
+    else if (hasWorked && this.isOpen) this.reset(now);
+    else this.isOpen = this.#circuit.report(permit, hasWorked, now) !== 'closed';
+  }
+
+  reset(now: Millis): void {
+    this.#circuit?.reset(now);
+    this.isOpen = false;
+    this.waitsUntil = 0;
+  }
+}

@@ -1,0 +1,141 @@
+/**
+ * Cancels items and what they have called. An item of an agent that registers compensations is not removed at once: when its run and
+ * its callees have stopped, it runs again to find and run them.
+ */
+import type { Id } from '../../../kernel/index.ts';
+import type { ColdEffects, Context } from '../../../ports/index.ts';
+import type { Item } from './items.ts';
+import { progressOf } from './retained.ts';
+import type { Ending } from './steps.ts';
+import type { Workload } from './workload.ts';
+
+/** The agents whose handlers have ever called `onAbort`. */
+export const COMPENSATING_TABLE = 'compensating';
+
+export class Cancellation {
+  readonly #work: Workload;
+  readonly #compensating = new Set<string>();
+  /** By the key of their caller: cancelled callees that have not stopped. */
+  readonly #stopping = new Map<string, Set<Item>>();
+
+  constructor(work: Workload) {
+    this.#work = work;
+  }
+
+  load(agent: string): void {
+    this.#compensating.add(agent);
+  }
+
+  compensates(agent: string): boolean {
+    const { compensates, kind } = this.#work.lines.get(agent)!.agent;
+    return kind !== 'once' && (compensates === true || this.#compensating.has(agent));
+  }
+
+  noteCompensation(agent: string, out: ColdEffects): void {
+    if (this.compensates(agent)) return;
+    this.#compensating.add(agent);
+    out.put(COMPENSATING_TABLE, agent, true);
+  }
+
+  /** Cancels a message, or an input with all that it has caused. Returns 0 if nothing was open. */
+  cancelInput(id: Id, context: Context, out: ColdEffects, by?: string): number {
+    const { items, partition } = this.#work;
+    const count = this.cancel([...items.causedBy(id)], context, out);
+    const isOpenElsewhere = partition?.spans.cancel(id, out) === true;
+    if (count > 0 || isOpenElsewhere)
+      out.audit({ kind: 'decision', body: { message: id, cancelled: count, ...(by === undefined ? {} : { by }) } });
+    return Math.max(count, Number(isOpenElsewhere));
+  }
+
+  /** Cancels items and everything that they have called. Returns how many that were. */
+  cancel(items: Item[], context: Context, out: ColdEffects): number {
+    const work = this.#work;
+    let count = 0;
+    // A list that grows instead of recursion: calls can be nested deeply.
+    for (const item of items) {
+      const { record, key } = item;
+      if (record.cancelled === true) continue;
+      count += 1;
+      if (record.caller !== undefined) record.owner = record.caller.key;
+      this.resume(item);
+      for (const callee of work.leaveCalls(item, undefined, out)) items.push(callee);
+      work.waits.clear(item, context.now, out);
+      work.items.save(item);
+      const isElsewhere = record.remote !== undefined && record.unsent === undefined;
+      if (record.remote === undefined) work.event(item, 'cancelled', {}, out);
+      if (record.running) out.cancel(key);
+      else if (isElsewhere) work.partition!.streams.send(record.remote!, { is: 'cancel-item', key }, out);
+      else {
+        work.withdraw(item, context.now, out);
+        this.stopped(item, context, out);
+        continue;
+      }
+      // Another partition hears of it only when it has stopped.
+      if (!this.compensates(record.agent) && record.origin === undefined) work.passOn(item, cancelled(item), context, out);
+    }
+    return count;
+  }
+
+  /** Marks an item as cancelled, also when it is loaded or retried. */
+  resume(item: Item): void {
+    const { owner } = item.record;
+    item.record.cancelled = true;
+    if (owner !== undefined) this.#stopping.set(owner, (this.#stopping.get(owner) ?? new Set<Item>()).add(item));
+  }
+
+  /** A cancelled item is no longer running. */
+  stopped(item: Item, context: Context, out: ColdEffects): void {
+    const work = this.#work;
+    const { record } = item;
+    const wasHeld = record.log === undefined && work.approvals.isWaiting(record.agent, item.id);
+    if (record.run === undefined || wasHeld || !this.compensates(record.agent)) return this.end(item, null, context, out);
+    Object.assign(record, { compensating: true, awaitsCallees: true, before: item.failures, refusal: undefined, from: 0 });
+    work.requeue(item);
+  }
+
+  /** Removes a cancelled item. `outcome`: how its compensations ended, or what the partition of a stand-in has reported. */
+  end(item: Item, outcome: Ending | null, context: Context, out: ColdEffects): void {
+    const work = this.#work;
+    const { record } = item;
+    const { recovery } = work;
+    const isHere = record.remote === undefined && record.deferred === undefined;
+    const isOwned = record.owner !== undefined || (isHere && recovery.retained.get(item.key) !== undefined);
+    // Compensated work must not continue, and its repetition needs new idempotency keys.
+    if (isOwned && isHere && outcome?.value === true) recovery.restart(item, context.nextId(), out);
+    const keepsLog = isOwned && isHere;
+    if (keepsLog) {
+      const { compensating: _, ...progress } = progressOf(record);
+      recovery.retain(item, { progress }, out);
+    } else if (isOwned && outcome?.value !== undefined) recovery.retain(item, { ending: outcome }, out);
+    work.remove(item, keepsLog, out);
+    work.passOn(item, cancelled(item), context, out);
+  }
+
+  /** Call when an item is removed. Its caller may have waited for that. */
+  removed(item: Item): void {
+    const { owner } = item.record;
+    const stopping = owner === undefined ? undefined : this.#stopping.get(owner);
+    if (stopping?.delete(item) !== true || stopping.size > 0) return;
+    this.#stopping.delete(owner!);
+    const caller = this.#work.items.get(owner!);
+    if (caller?.record.awaitsCallees === true) this.#work.wake(caller);
+  }
+
+  hasStoppingCallees({ key }: Item): boolean {
+    return this.#stopping.has(key);
+  }
+
+  /** The caller no longer needs anything of its callees that are still stopping. */
+  disown(owner: string): void {
+    const caller = this.#work.items.get(owner);
+    for (const item of this.#stopping.get(owner) ?? []) {
+      item.record.owner = undefined;
+      this.#work.items.save(item);
+    }
+    if (this.#stopping.delete(owner) && caller?.record.awaitsCallees === true) this.#work.wake(caller);
+  }
+}
+
+function cancelled({ id, record }: Item): Ending {
+  return { error: { kind: 'cancelled', message: `message ${id} (${record.type}) was cancelled` } };
+}

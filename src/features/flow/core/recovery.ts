@@ -1,0 +1,181 @@
+/** Dead letters, and how an item that ended unfinished continues: when its dead letter is retried, or its caller calls it again. */
+import type { Id, Json, Millis } from '../../../kernel/index.ts';
+import { type ColdEffects, type Context, type Diagnosis, packTrace, sampledIds } from '../../../ports/index.ts';
+import { makeEnvelope, type Refusal } from '../../../protocol/index.ts';
+import { deleteLog, type Item } from './items.ts';
+import { messageIdIn, progressOf, type Retained, RetainedItems } from './retained.ts';
+import type { FlowMessage } from './speech.ts';
+import type { Ending, StoredError } from './steps.ts';
+import type { Workload } from './workload.ts';
+
+export class Recovery {
+  readonly retained: RetainedItems = new RetainedItems();
+  readonly #work: Workload;
+  /** Callers that will make no call again, with the other partitions of their callees. */
+  readonly #released: (readonly [owner: string, partitions: readonly number[]])[] = [];
+
+  constructor(work: Workload) {
+    this.#work = work;
+  }
+
+  /** Makes an item that is not running a dead letter. */
+  giveUp(item: Item, refusal: Refusal, context: Context, out: ColdEffects): void {
+    const work = this.#work;
+    const { record, message } = item;
+    if (message === null) {
+      record.refusal = refusal;
+      work.items.save(item);
+      return work.readMessage(item, out);
+    }
+    const letter = this.bury(record.agent, message, refusal, item, context, out);
+    const { error, step, isMismatch } = record.failure ?? {};
+    work.event(item, 'dead-letter', { detail: refusal.detail, error, step }, out);
+    work.dropOperations(item, context, out);
+    work.onWithdrawn(item, out);
+    const about = { letter, message: { causation: message.causation }, ...(isMismatch === true ? { isMismatch } : {}) };
+    this.retain(item, { ...about, progress: progressOf(record) }, out);
+    work.remove(item, true, out);
+    work.passOn(item, { error: failureOf(record.agent, record.type, refusal) }, context, out);
+  }
+
+  /** The dead letter is for this agent alone: others may have finished the same message long ago. Returns its id. */
+  bury(agent: string, message: FlowMessage, refusal: Refusal, item: Item | null, context: Context, out: ColdEffects): Id {
+    const work = this.#work;
+    const { id, type, data, source, time, correlation, approvals } = message;
+    const letter = context.nextId();
+    out.put('count', agent, work.counters.add(agent, 'given_up') as unknown as Json);
+    const spoken = { id: letter, source, time, subject: agent, audience: work.sourceOf(agent) };
+    const idempotencyKey = `again ${letter}${item?.record.resultId === undefined ? '' : ` ${item.record.resultId}`}`;
+    const more = { correlation, causation: correlation, approvals, idempotencyKey, traceparent: packTrace(message) };
+    const envelope = makeEnvelope(work.contracts.get(type)!, data, { ...spoken, ...more });
+    out.bury(envelope, refusal, item?.record.tries ?? [], item === null ? {} : diagnosisOf(item));
+    const thrown = item?.record.failure === undefined ? {} : { error: item.record.failure.error };
+    const ids = sampledIds(item?.trace ?? message);
+    const body = { agent, took: type, message: id, gave_up: refusal.reason, detail: refusal.detail, ...ids, ...thrown };
+    out.audit({ kind: 'decision', body: item?.record.usage === undefined ? body : { ...body, usage: item.record.usage } });
+    return letter;
+  }
+
+  retain({ key, record }: Item, kept: Omit<Retained, 'correlation' | 'owner'>, out: ColdEffects): void {
+    const owner = record.caller?.key ?? record.owner ?? this.retained.get(key)?.owner;
+    this.retained.put(key, { ...kept, correlation: record.correlation, ...(owner === undefined ? {} : { owner }) }, out);
+  }
+
+  /** A callee whose dead letter was retried by itself keeps its result for its caller, which may be retried later. */
+  finished(item: Item, ending: Ending, out: ColdEffects): void {
+    if (item.record.remote === undefined && this.retained.get(item.key) !== undefined) this.retain(item, { ending }, out);
+  }
+
+  /** A retried dead letter. `message` has the letter's id. `from` is the step to start from, or empty for the start. */
+  retry(
+    agent: string,
+    message: FlowMessage,
+    resultId: Id | undefined,
+    from: string | undefined,
+    context: Context,
+    out: ColdEffects,
+  ): void {
+    const work = this.#work;
+    const key = this.retained.keyOfLetter(message.id);
+    // Its steps were not kept, so it starts again as a new message.
+    if (key === undefined) return work.route(message, { only: agent, resultId }, context, out);
+    const { letter: _, progress: __, message: original, isMismatch, ...rest } = this.retained.get(key)!;
+    const item = work.enqueueNew(agent, { ...message, ...original, id: messageIdIn(key) }, context.now, out);
+    item.record.resultId = resultId;
+    this.#continue(item, from, message.id, out);
+    if (isMismatch === true && from === undefined && item.record.compensating === undefined)
+      item.record.restartsOnMismatch = true;
+    this.retained.put(key, rest.owner === undefined ? null : rest, out);
+  }
+
+  /** For a callee that is about to be queued here. Returns its result if it has finished before. */
+  adopt(callee: Item, context: Context, out: ColdEffects): Ending | undefined {
+    const retained = this.retained.get(callee.key);
+    if (retained === undefined) return undefined;
+    if (retained.letter !== undefined) out.settleLetter?.(`own/${retained.letter}`);
+    if (retained.progress !== undefined) this.#continue(callee, undefined, retained.letter ?? context.nextId(), out);
+    this.retained.put(callee.key, null, out);
+    return retained.ending;
+  }
+
+  /** Discards the step log, and gives the item new idempotency keys. */
+  restart(item: Item, salt: string, out: ColdEffects): void {
+    this.release(item);
+    this.#work.items.clearLog(item, out);
+    Object.assign(item.record, { restart: salt, named: true, spends: undefined, restartsOnMismatch: undefined });
+  }
+
+  /** The item will make none of its calls again. */
+  release({ key, record }: Item): void {
+    if (record.leftIn === undefined) return;
+    this.releaseOwner(key, record.leftIn);
+    record.leftIn = undefined;
+  }
+
+  releaseOwner(owner: string, partitions: readonly number[] = []): void {
+    this.#released.push([owner, partitions]);
+  }
+
+  /** A dead letter was dropped or evicted. */
+  discardLetter(letter: string, now: Millis, out: ColdEffects): void {
+    const key = this.retained.keyOfLetter(letter);
+    if (key === undefined) return;
+    const { letter: _, ...rest } = this.retained.get(key)!;
+    if (rest.owner === undefined) this.#discard(key, out);
+    else this.retained.put(key, rest, out);
+    for (const id of [messageIdIn(key), rest.correlation]) this.#work.waits.expire(id, now, out);
+  }
+
+  /** Call after each input, when the callees of the released callers have been cancelled. */
+  flush(out: ColdEffects): void {
+    if (this.#released.length === 0) return;
+    for (const [owner, partitions] of this.#released) {
+      this.#work.cancellation.disown(owner);
+      for (const to of partitions) this.#work.partition!.streams.send(to, { is: 'release-callees', owner }, out);
+      for (const key of this.retained.ownedBy(owner)) {
+        const { owner: _, ...rest } = this.retained.get(key)!;
+        if (rest.letter === undefined) this.#discard(key, out);
+        else this.retained.put(key, rest, out);
+      }
+    }
+    this.#released.length = 0;
+  }
+
+  #discard(key: string, out: ColdEffects): void {
+    const { log, leftIn } = this.retained.get(key)!.progress ?? {};
+    deleteLog(key, log, out);
+    if (leftIn !== undefined) this.releaseOwner(key, leftIn);
+    this.retained.put(key, null, out);
+  }
+
+  #continue(item: Item, from: string | undefined, salt: Id, out: ColdEffects): void {
+    const { items, cancellation } = this.#work;
+    const { record } = item;
+    Object.assign(record, this.retained.get(item.key)!.progress);
+    items.setInputKey(item, record.inputKey);
+    record.awaitsCallees = true;
+    const step = record.compensating === true ? undefined : from;
+    if (record.compensating === true) cancellation.resume(item);
+    if (step === '') this.restart(item, salt, out);
+    else if (record.log !== undefined)
+      items.append(item, step === undefined ? { is: 'resumed' } : { is: 'resumed', from: step }, out);
+    if (step !== undefined && step !== '') record.repeat = salt;
+    const where = step === undefined ? 'the failed step' : step === '' ? 'the start' : `step ${JSON.stringify(step)}`;
+    out.audit({ kind: 'decision', body: { agent: record.agent, message: item.id, resumed: salt, at: where } });
+    this.#work.event(item, 'resumed', { detail: `from ${where}` }, out);
+  }
+}
+
+export function failureOf(agent: string, type: string, { reason, detail }: Refusal): StoredError {
+  return { kind: 'failed', reason, message: `${agent} failed on ${type}: ${detail}` };
+}
+
+function diagnosisOf({ id, record }: Item): Diagnosis {
+  const { error, step, isMismatch } = record.failure ?? {};
+  const resume = {
+    message: id,
+    ...(step === undefined ? {} : { step }),
+    ...(record.compensating === true ? { isCompensating: true as const } : isMismatch === true ? { isMismatch } : {}),
+  };
+  return error === undefined ? { resume } : { error, resume };
+}

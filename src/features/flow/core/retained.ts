@@ -1,0 +1,91 @@
+/**
+ * What is kept of items that ended unfinished, so that they can continue: a dead letter until it is retried or dropped, and a callee
+ * for as long as its caller may make the call again. The step log stays where it was.
+ */
+import type { Id, Json } from '../../../kernel/index.ts';
+import type { Effects } from '../../../ports/index.ts';
+import type { ItemRecord } from './items.ts';
+import type { FlowMessage } from './speech.ts';
+import type { Ending } from './steps.ts';
+
+/** Its keys are those of the items. */
+export const RETAINED_TABLE = 'retained';
+
+const PROGRESS = ['log', 'now', 'run', 'edition', 'named', 'restart', 'repeat', 'leftIn', 'inputKey', 'compensating'] as const;
+
+export interface Retained {
+  readonly correlation: Id;
+  /** The id of its dead letter. */
+  readonly letter?: Id;
+  /** The key of its caller. */
+  readonly owner?: string;
+  readonly progress?: Partial<Pick<ItemRecord, (typeof PROGRESS)[number]>>;
+  /** The fields of its message that the dead letter does not have. */
+  readonly message?: Pick<FlowMessage, 'causation'>;
+  readonly isMismatch?: true;
+  /** A callee that has finished while its caller was not waiting. Without this and `progress`, it is open again. */
+  readonly ending?: Ending;
+}
+
+export function progressOf(record: ItemRecord): NonNullable<Retained['progress']> {
+  return Object.fromEntries(PROGRESS.flatMap((name) => (record[name] === undefined ? [] : [[name, record[name]]])));
+}
+
+export class RetainedItems {
+  readonly #byKey = new Map<string, Retained>();
+  /** The keys under each letter, owner, and id that a dead letter receives signals by. */
+  readonly #index = new Map<string, Set<string>>();
+
+  load(key: string, value: Json): void {
+    this.#add(key, value as unknown as Retained);
+  }
+
+  get(key: string): Retained | undefined {
+    return this.#byKey.get(key);
+  }
+
+  keyOfLetter(letter: string): string | undefined {
+    return this.#keys(`letter ${letter}`)[0];
+  }
+
+  ownedBy(owner: string): string[] {
+    return this.#keys(`owner ${owner}`);
+  }
+
+  /** Whether this message, or one that this input has caused, is a dead letter. */
+  hasLetterFor(id: string): boolean {
+    return this.#index.size > 0 && this.#index.has(`id ${id}`);
+  }
+
+  /** Null deletes the record, but not the step log. */
+  put(key: string, retained: Retained | null, out: Effects): void {
+    for (const name of namesOf(key, this.#byKey.get(key))) {
+      const keys = this.#index.get(name);
+      if (keys?.delete(key) === true && keys.size === 0) this.#index.delete(name);
+    }
+    this.#byKey.delete(key);
+    if (retained !== null) this.#add(key, retained);
+    out.put(RETAINED_TABLE, key, retained as unknown as Json);
+  }
+
+  #add(key: string, retained: Retained): void {
+    this.#byKey.set(key, retained);
+    for (const name of namesOf(key, retained)) this.#index.set(name, (this.#index.get(name) ?? new Set<string>()).add(key));
+  }
+
+  #keys(name: string): string[] {
+    return [...(this.#index.get(name) ?? [])];
+  }
+}
+
+export function messageIdIn(itemKey: string): Id {
+  return itemKey.slice(itemKey.indexOf('/') + 1) as Id;
+}
+
+function namesOf(key: string, retained: Retained | undefined): string[] {
+  const { letter, owner, correlation } = retained ?? {};
+  return [
+    ...(letter === undefined ? [] : [`letter ${letter}`, `id ${correlation}`, `id ${messageIdIn(key)}`]),
+    ...(owner === undefined ? [] : [`owner ${owner}`]),
+  ];
+}

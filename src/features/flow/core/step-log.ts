@@ -1,0 +1,130 @@
+/** Folds the entries of a message's step log into the present state of each operation. */
+import type { Id, Json, Millis } from '../../../kernel/index.ts';
+import { COMPENSATIONS, type Operation, type OperationKind, type StepEntry } from './steps.ts';
+
+export type Ended = Extract<StepEntry, { is: 'ended' }>;
+
+export interface Logged {
+  readonly at: number;
+  readonly kind: OperationKind;
+  readonly name: string;
+  /** Empty outside `Promise.all`. */
+  readonly branch: string;
+  /** `void`: it has to start again, and need not match the handler. `dormant`: a wait that gave its signal back. */
+  state: 'begun' | 'paused' | 'due' | 'ended' | 'void' | 'dormant';
+  /** How often it was paused, and how many of those pauses followed a failed attempt. */
+  pauses: number;
+  failures: number;
+  until?: Millis | undefined;
+  /** Of a dormant wait: how often it had been awaited. */
+  awaits?: number;
+  /** Of a `callAll`, by index. */
+  parts?: Json[];
+  /** By index: the callees that continue if the call is made again. */
+  left?: Map<number, Id>;
+}
+
+export class StepLog {
+  /** By position. */
+  readonly operations: Map<number, Logged> = new Map();
+  /** The endings that the handler has not received, by position and in log order. */
+  readonly undelivered: Map<number, Ended> = new Map();
+  readonly patches: Set<string> = new Set();
+  /** The number of entries. */
+  length = 0;
+  /** One more than the highest position of the handler's own operations. */
+  extent = 0;
+  /** The step that a retry was to start from, if the log does not have it. */
+  unknownStep: string | null = null;
+  /** Only a rewind needs them, and none follows once a handler runs. */
+  #entries: StepEntry[] | null = [];
+  #blamed: readonly number[] = [];
+
+  add(entry: StepEntry): void {
+    this.length += 1;
+    if (entry.is === 'resumed') this.unknownStep = entry.from === undefined || this.#rewind(entry.from) ? null : entry.from;
+    this.#entries?.push(entry);
+    this.#apply(entry);
+  }
+
+  /** The stored entries have been added. */
+  loaded(): void {
+    this.#entries = null;
+  }
+
+  /** The steps and calls that have succeeded, in the order in which they did. Call it before any is delivered. */
+  finished(): Operation[] {
+    return [...this.undelivered.values()].filter(
+      ({ kind, error }) => error === undefined && kind !== 'sleep' && kind !== 'signal',
+    );
+  }
+
+  #rewind(step: string): boolean {
+    const entries = this.#entries ?? [];
+    const cut = entries.findIndex((one) => 'kind' in one && one.name === step);
+    if (cut < 0) return false;
+    entries.length = cut;
+    this.operations.clear();
+    this.undelivered.clear();
+    this.patches.clear();
+    this.extent = 0;
+    for (const entry of entries) this.#apply(entry);
+    return true;
+  }
+
+  #apply(entry: StepEntry): void {
+    if (entry.is === 'patched') return void this.patches.add(entry.name);
+    if (entry.is === 'blamed') return void (this.#blamed = entry.positions);
+    if (entry.is === 'resumed') return this.#resume();
+    const logged = 'kind' in entry ? this.#record(entry) : this.operations.get(entry.at);
+    if (logged === undefined) return;
+    switch (entry.is) {
+      case 'begun':
+        logged.until = entry.until;
+        return void (logged.state = 'begun');
+      case 'ended':
+        logged.until = entry.until;
+        this.undelivered.set(entry.at, entry);
+        return void (logged.state = 'ended');
+      case 'paused':
+        logged.pauses += 1;
+        if (entry.error !== undefined) logged.failures += 1;
+        return void (logged.state = 'paused');
+      case 'due':
+        return void (logged.state = 'due');
+      case 'forgotten':
+        return this.#reopen(logged, 'void');
+      case 'returned':
+        logged.awaits = entry.awaits;
+        return this.#reopen(logged, 'dormant');
+      case 'part':
+        return void ((logged.parts ??= [])[entry.index] = entry.value);
+      case 'left':
+        return void (logged.left ??= new Map()).set(entry.index, entry.id);
+    }
+  }
+
+  #record({ at, kind, name, branch = '' }: Operation): Logged {
+    const known = this.operations.get(at);
+    if (known?.kind === kind && known.name === name && (known.state !== 'void' || known.branch === branch)) return known;
+    const logged: Logged = { at, kind, name, branch, state: 'begun', pauses: 0, failures: 0 };
+    this.operations.set(at, logged);
+    if (known === undefined) this.#blamed = []; // the handler has gone on after those failures
+    if (at < COMPENSATIONS) this.extent = Math.max(this.extent, at + 1);
+    return logged;
+  }
+
+  #resume(): void {
+    for (const logged of this.operations.values()) {
+      const isOver = logged.state === 'dormant' || (logged.state === 'ended' && !this.#blamed.includes(logged.at));
+      if (!isOver) this.#reopen(logged, 'void');
+    }
+    this.#blamed = [];
+  }
+
+  #reopen(logged: Logged, state: 'void' | 'dormant'): void {
+    logged.state = state;
+    logged.failures = 0;
+    this.undelivered.delete(logged.at);
+  }
+}

@@ -1,0 +1,165 @@
+/** Tests the open messages of a stored flow against new code: each handler is replayed as far as it has come, and starts nothing. */
+import { type Json, messageOf } from '../../kernel/index.ts';
+import type { StoreQuery } from '../../ports/index.ts';
+import type { Blobs } from '../../runtime/embedded/index.ts';
+import type { Agent } from './agent.ts';
+import {
+  type AgentPayload,
+  FLOW_ROOM,
+  isSystemAgent,
+  ITEM_TABLE,
+  type ItemRecord,
+  messageFrom,
+  PAYLOAD_TABLE,
+  STATE_TABLE,
+  stateOwner,
+  type StatePart,
+  statePrefix,
+  STEP_TABLE,
+  type StepEntry,
+} from './core/index.ts';
+import { offlineBlobs } from './offline.ts';
+import type { RunIo } from './run-handler.ts';
+
+const PAGE = 1_000;
+const CHECK_MS_MAX = 30_000;
+
+type Row = { readonly key: string; readonly value: Json };
+
+export interface RecordReader {
+  records(query: StoreQuery): Promise<readonly Row[]>;
+}
+
+export interface OpenMessageStore extends RecordReader {
+  /** `<realm>/<host>`, with which its idempotency keys start. */
+  readonly host: string;
+  readonly blobs: Pick<Blobs, 'get'>;
+}
+
+/** An open message that would fail under the code that was tested. */
+export interface OpenDifference {
+  /** The agent's name. */
+  readonly agent: string;
+  /** The type of the message. */
+  readonly type: string;
+  /** The id of the message. */
+  readonly message: string;
+  /** Why it would fail. */
+  readonly error: string;
+}
+
+export interface OpenMessagesChecked {
+  readonly open: number;
+  readonly failing: readonly OpenDifference[];
+}
+
+type Services = Pick<RunIo, 'extendContext' | 'systemOutputs'>;
+
+/** `isWhole`: `agents` are all that the flow will have, so a message of another one would keep it from opening. */
+export async function checkOpenMessages(
+  store: OpenMessageStore,
+  agents: readonly Agent[],
+  services: Services,
+  isWhole: boolean,
+): Promise<OpenMessagesChecked> {
+  const known = new Map(agents.map((agent) => [agent.plan.name, agent]));
+  const failing: OpenDifference[] = [];
+  let open = 0;
+  for await (const { key, value } of rowsOf(store, ITEM_TABLE, '')) {
+    const record = value as unknown as ItemRecord;
+    const agent = known.get(record.agent);
+    if (isSystemAgent(record.agent) || record.remote !== undefined || (agent === undefined && !isWhole)) continue;
+    open += 1;
+    const error = await findProblem(store, key, record, agent, services);
+    if (error !== null) failing.push({ agent: record.agent, type: record.type, message: key.slice(key.indexOf('/') + 1), error });
+  }
+  return { open, failing };
+}
+
+export async function readSteps(store: RecordReader, itemKey: string): Promise<StepEntry[]> {
+  return (await valuesOf(store, STEP_TABLE, `${itemKey}/`)) as unknown as StepEntry[];
+}
+
+async function findProblem(
+  store: OpenMessageStore,
+  key: string,
+  record: ItemRecord,
+  agent: Agent | undefined,
+  services: Services,
+): Promise<string | null> {
+  if (record.type === undefined) return null; // record version 1, whose messages have no steps
+  if (agent === undefined) return `the code has no agent ${record.agent}`;
+  if (!agent.plan.takes.some(({ type }) => type === record.type)) return `${record.agent} no longer receives ${record.type}`;
+  if (record.log === undefined || agent.plan.kind === 'once') return null;
+  const payload = await readPayload(store, key, record, agent);
+  if (payload === null) return null;
+  const stop = new AbortController();
+  const io = {
+    ...services,
+    idempotencyKey: `${store.host}/${FLOW_ROOM}/${key}/1`,
+    signal: stop.signal,
+    blobs: offlineBlobs(store.blobs),
+    isCheck: true,
+  };
+  const { promise: late, reject } = Promise.withResolvers<never>();
+  const timer = setTimeout(
+    reject,
+    CHECK_MS_MAX,
+    new Error(`the handler did not reach its stored steps within ${CHECK_MS_MAX / 1000} s`),
+  );
+  try {
+    await Promise.race([agent.run(payload, io), late]);
+    return null;
+  } catch (error) {
+    // A running flow may have finished the message while its records were being read.
+    return (await readMessage(store, key)) === undefined ? null : messageOf(error);
+  } finally {
+    clearTimeout(timer);
+    stop.abort();
+  }
+}
+
+async function readPayload(store: RecordReader, key: string, record: ItemRecord, { plan }: Agent): Promise<AgentPayload | null> {
+  const stored = await readMessage(store, key);
+  if (stored === undefined) return null;
+  const { now = record.from, run = 1, edition, named, restart, repeat } = record;
+  const lane = plan.order === 'all' ? 'all' : record.orderingKey;
+  let state: Json[] = [];
+  for (const owner of lane === undefined ? [] : Object.values(stateOwner(plan.name, lane)))
+    // oxlint-disable-next-line no-await-in-loop -- the second is rarely needed
+    if (state.length === 0) state = await valuesOf(store, STATE_TABLE, statePrefix(owner));
+  const optional = Object.entries({ edition: edition && plan.next?.edition, named, restart, repeat }).filter(
+    ([, one]) => one !== undefined,
+  );
+  const attempt = record.tries.length + (record.unlisted ?? 0) + 1;
+  const steps = await readSteps(store, key);
+  return {
+    message: messageFrom(stored),
+    now,
+    attempt,
+    run,
+    stateParts: state as StatePart[],
+    steps,
+    ...Object.fromEntries(optional),
+  };
+}
+
+async function readMessage(store: RecordReader, key: string): Promise<Json | undefined> {
+  return (await store.records({ room: FLOW_ROOM, table: PAYLOAD_TABLE, keys: [key] }))[0]?.value;
+}
+
+async function valuesOf(store: RecordReader, table: string, prefix: string): Promise<Json[]> {
+  const values: Json[] = [];
+  for await (const { value } of rowsOf(store, table, prefix)) values.push(value);
+  return values;
+}
+
+async function* rowsOf(store: RecordReader, table: string, prefix: string): AsyncGenerator<Row> {
+  for (let position = {}; ;) {
+    // oxlint-disable-next-line no-await-in-loop -- page by page
+    const page = await store.records({ room: FLOW_ROOM, table, prefix, limit: PAGE, ...position });
+    yield* page;
+    if (page.length < PAGE) return;
+    position = { after: page.at(-1)!.key };
+  }
+}

@@ -1,0 +1,86 @@
+/** What the operations of a handler need from the run that is under way: its time limit, its abort signal and patient storage. */
+import { StorageError } from '../../kernel/index.ts';
+import type { Blobs } from '../../runtime/embedded/index.ts';
+import type { FlowAgent } from './core/index.ts';
+import { offlineBlobs } from './offline.ts';
+import type { FlowServices, RunIo } from './run-handler.ts';
+import { RunSignal } from './run-signal.ts';
+
+const STORAGE_WAIT_MS = 100; // doubles while the failure lasts
+const STORAGE_WAIT_MS_MAX = 4000;
+
+/** A handler that stays in memory while it is suspended gets a new one for each run. */
+export class RunEnvironment {
+  readonly io: RunIo;
+  readonly flow: FlowServices | undefined;
+  readonly signal: RunSignal;
+  /** They wait while the storage fails. */
+  readonly blobs: Blobs;
+  readonly #timeoutMs: number;
+  /** The time limits of the running steps that have their own. */
+  readonly #extensions: number[] = [];
+
+  constructor({ timeoutMs }: FlowAgent, io: RunIo, flow: FlowServices | undefined) {
+    const blobs = flow?.blobs ?? io.blobs ?? offlineBlobs(undefined);
+    this.io = io;
+    this.flow = flow;
+    this.#timeoutMs = timeoutMs;
+    this.signal = new RunSignal(io.signal, flow?.isCancelled ?? ((): boolean => false));
+    this.blobs = {
+      put: (content) => this.despiteStorage(() => blobs.put(content)),
+      get: (ref) => this.despiteStorage(() => blobs.get(ref)),
+    };
+  }
+
+  now(): number {
+    return this.flow?.now() ?? Date.now();
+  }
+
+  /** Returns a function that cancels the timer. */
+  after(ms: number, callback: () => void): () => void {
+    if (this.flow !== undefined) return this.flow.after(ms, callback);
+    const timer = setTimeout(callback, Math.min(ms, 2 ** 31 - 1));
+    return () => clearTimeout(timer);
+  }
+
+  /** Starts the handler's time limit again. */
+  renew(): void {
+    this.io.renew?.(this.#timeoutMs + Math.max(0, ...this.#extensions));
+  }
+
+  /** Lengthens the handler's time limit until the returned function is called. */
+  extend(ms: number): () => void {
+    this.#extensions.push(ms);
+    this.renew();
+    return () => {
+      this.#extensions.splice(this.#extensions.indexOf(ms), 1);
+      this.renew();
+    };
+  }
+
+  /** Repeats a task for as long as Skein's own storage fails, so that this costs the message neither an attempt nor finished work. */
+  async despiteStorage<T>(
+    task: () => T | Promise<T>,
+    isFailure: (error: unknown) => boolean = isPassingStorageError,
+  ): Promise<T> {
+    const { flow, io } = this;
+    for (let ms = STORAGE_WAIT_MS; ; ms = Math.min(2 * ms, STORAGE_WAIT_MS_MAX)) {
+      try {
+        // oxlint-disable-next-line no-await-in-loop -- until it succeeds
+        return await task();
+      } catch (error) {
+        if (flow === undefined || io.signal.aborted || !isFailure(error)) throw error;
+        flow.onStorageFailure(error as Error);
+      }
+      const restore = this.extend(ms);
+      // oxlint-disable-next-line no-await-in-loop -- until it succeeds
+      await new Promise<void>((resolve) => void this.after(ms, resolve));
+      restore();
+      io.signal.throwIfAborted();
+    }
+  }
+}
+
+function isPassingStorageError(error: unknown): boolean {
+  return error instanceof StorageError && (error.code === 'storage' || error.code === 'disk-full');
+}

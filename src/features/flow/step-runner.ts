@@ -1,0 +1,233 @@
+/** The steps of a handler: their idempotency keys, attempts, timeouts and results. */
+import { AsyncLocalStorage } from 'node:async_hooks';
+import { InvalidOptionError, type Json, seededRandom, TimeoutError } from '../../kernel/index.ts';
+import { blobOf } from '../../protocol/index.ts';
+import { nextRetry, type RetryPolicy } from '../../structures/index.ts';
+import { currentBranch } from './call-sites.ts';
+import type { Step, StepOptions } from './context.ts';
+import type { AgentPayload, Logged, Operation, Spend, StoredError } from './core/index.ts';
+import type { Execution } from './execution.ts';
+import { asFinal, errorFrom, isFinal, isStorageFailure, storedError } from './failures.ts';
+import { loadPayload, staysInline, storePayload } from './payloads.ts';
+import { retryPolicy } from './retry-options.ts';
+import type { RunEnvironment } from './run-environment.ts';
+import { decodeValue, encodeValue, readableValue } from './values.ts';
+
+const LEDGER_CHARS_MAX = 4_096; // for one step
+const LEDGER_RESULTS_MAX = 32;
+const CONTENDED_MS = 200; // after another node has reserved the same room, at most
+
+export type StepFunction = (step: Step) => unknown;
+
+/** The step whose function is running. */
+export interface StepScope {
+  readonly runner: StepRunner;
+  readonly name: string;
+  readonly step: Step;
+  /** The numbers that it has drawn. */
+  draws: number;
+}
+
+export interface StepRunnerOptions {
+  readonly execution: Execution;
+  readonly environment: () => RunEnvironment;
+  readonly payload: Pick<AgentPayload, 'named' | 'repeat'>;
+  /** That of the message. */
+  readonly idempotencyKey: string;
+  /** That of the agent. */
+  readonly retry: RetryPolicy;
+  readonly sleep: (ms: number) => Promise<unknown>;
+}
+
+/** How one step runs. */
+interface StepPlan extends StepOptions {
+  readonly name: string;
+  readonly run: StepFunction;
+  readonly idempotencyKey: string;
+  /** Null if its failures are left to the handler's attempts. */
+  readonly retry: RetryPolicy | null;
+}
+
+const scopes = new AsyncLocalStorage<StepScope>();
+
+export class StepRunner {
+  /** The results that steps have asked to be recorded in the ledger. */
+  readonly results: { readonly step: string; readonly value: Json }[] = [];
+  /** The number of steps whose function is running. */
+  running = 0;
+  /** Steps start only after this: a marker of `ctx.patched` is on its way to the store. */
+  barrier: Promise<unknown> | null = null;
+  readonly #options: StepRunnerOptions;
+  /** How many steps of each name and branch were started. */
+  readonly #counts = new Map<string, number>();
+
+  constructor(options: StepRunnerOptions) {
+    this.#options = options;
+  }
+
+  get scope(): StepScope | null {
+    const scope = scopes.getStore();
+    return scope?.runner === this ? scope : null;
+  }
+
+  /** A stored step does not run again, so whatever it did to the context would be missing from later runs. */
+  refuseInStep(what: string): void {
+    const { scope } = this;
+    if (scope !== null)
+      throw asFinal(new InvalidOptionError(`${what} cannot be used inside step "${scope.name}": move it after the step`));
+  }
+
+  /** `compensation`: its position, if it is one. */
+  start(name: string, run: StepFunction, options: StepOptions, compensation?: number): Promise<unknown> {
+    const { maxAttempts, backoff } = options;
+    const branch = compensation === undefined ? currentBranch() : '';
+    const retry =
+      maxAttempts === undefined && backoff === undefined ? null : retryPolicy(this.#options.retry, maxAttempts, backoff);
+    const plan = { ...options, name, run, retry, idempotencyKey: this.#keyFor(name, branch, compensation) };
+    if (retry === null || this.#options.payload.named === true || compensation !== undefined)
+      return this.#start(plan, branch, compensation);
+    const result = this.#startWithSleeps(plan, retry, 0);
+    result.catch(() => {}); // the handler may never await it
+    return result;
+  }
+
+  /** Resolves with whether there is room in the budgets. If not, the operation is paused. */
+  async admit(operation: Operation, reserve?: Spend): Promise<boolean> {
+    const { execution, environment } = this.#options;
+    const pauses = (): number => execution.log.operations.get(operation.at)?.pauses ?? 0;
+    const before = pauses();
+    await execution.send({ do: 'admit', ...operation, ...(reserve === undefined ? {} : { reserve }) });
+    if (execution.isOver || pauses() > before) return false;
+    if (reserve === undefined || (await environment().flow?.confirmReservation?.()) !== false) return !execution.isOver;
+    void execution.send({ do: 'pause', ...operation, ms: Math.ceil(Math.random() * CONTENDED_MS) });
+    return false;
+  }
+
+  /** Counting by name keeps a key the same when other steps are added before it, or start in another order. */
+  #keyFor(name: string, branch: string, compensation: number | undefined): string {
+    const { idempotencyKey, payload, execution } = this.#options;
+    const label = `${name.replaceAll(/[^\w.-]/g, '_').slice(0, 32)}${compensation === undefined ? '' : '~abort'}`;
+    const suffix = payload.repeat === undefined ? '' : `~${payload.repeat.slice(-12)}`;
+    if (payload.named !== true && compensation === undefined)
+      return `${idempotencyKey}/${execution.started.size}-${label}${suffix}`;
+    const place = branch === '' ? label : `${label}~${branch}`;
+    const count = this.#counts.get(place) ?? 0;
+    this.#counts.set(place, count + 1);
+    return `${idempotencyKey}/${count}-${place}${suffix}`;
+  }
+
+  /** For a message that started under record version 2, where each attempt and each backoff is an operation of its own. */
+  #startWithSleeps(plan: StepPlan, retry: RetryPolicy, failures: number): Promise<unknown> {
+    if (failures + 1 >= retry.triesMax) return this.#start({ ...plan, retry: { ...retry, triesMax: 1 } });
+    return this.#start({ ...plan, retry: null }).catch(async (error: unknown) => {
+      if (isFinal(error)) throw error;
+      await this.#options.sleep(pauseBeforeRetry(plan.idempotencyKey, retry, failures, storedError(error))!);
+      return this.#startWithSleeps(plan, retry, failures + 1);
+    });
+  }
+
+  #start(plan: StepPlan, branch?: string, at?: number): Promise<unknown> {
+    const { execution, environment } = this.#options;
+    const { name } = plan;
+    // Stored as text, so that every run sees the fields in the order in which the step returned them.
+    const parse = (text: Json): unknown => {
+      const isRecorded =
+        plan.ledger === true && (text as string).length <= LEDGER_CHARS_MAX && this.results.length < LEDGER_RESULTS_MAX;
+      if (isRecorded) this.results.push({ step: name, value: readableValue(JSON.parse(text as string)) as Json });
+      return decodeValue(JSON.parse(text as string) as Json);
+    };
+    const decode = ({ value, error }: { readonly value?: Json; readonly error?: StoredError }): unknown => {
+      if (error !== undefined) throw errorFrom(error);
+      if (value === undefined) return undefined;
+      return blobOf(value) === null ? parse(value) : loadPayload(environment().blobs, value, resultName(name)).then(parse);
+    };
+    return execution.start('step', name, (operation, logged) => this.#attempt(plan, operation, logged), decode, branch, at);
+  }
+
+  async #attempt(plan: StepPlan, operation: Operation, logged: Logged | undefined): Promise<void> {
+    const { execution } = this.#options;
+    const environment = this.#options.environment();
+    const { flow } = environment;
+    const { idempotencyKey, retry } = plan;
+    const what = resultName(plan.name);
+    let result = flow?.unstored.get(idempotencyKey);
+    if (result === undefined) {
+      if (this.barrier !== null) await this.barrier;
+      if (flow?.hasBudget === true ? !(await this.admit(operation, plan.reserve)) : execution.isOver) return;
+      let value: unknown;
+      this.running += 1;
+      try {
+        value = await this.#call(plan, environment);
+      } catch (thrown) {
+        if (execution.isOver) return;
+        const error = storedError(thrown);
+        const failures = logged?.failures ?? 0;
+        const ms = retry === null || error.isFinal === true ? null : pauseBeforeRetry(idempotencyKey, retry, failures, error);
+        if (ms !== null) void execution.send({ do: 'pause', ...operation, ms, error, attempt: failures + 1 }, errorChars(error));
+        else
+          void execution.send(
+            { do: 'store', ...operation, error: retry === null ? error : { ...error, isExhausted: true } },
+            errorChars(error),
+          );
+        return;
+      } finally {
+        this.running -= 1;
+      }
+      try {
+        result = value === undefined ? null : JSON.stringify(encodeValue(value, what));
+      } catch (error) {
+        return execution.fail(error, operation); // the step has succeeded, so the handler must not take it for failed
+      }
+      flow?.unstored.set(idempotencyKey, result);
+    }
+    const stored = result === null || staysInline(result) ? result : await storePayload(environment.blobs, result, what);
+    const request = { do: 'store', ...operation, ...(stored === null ? {} : { value: stored }) } as const;
+    void execution
+      .send(request, stored === result ? (result?.length ?? 0) : 0)
+      .then((isDurable) => isDurable && flow?.unstored.delete(idempotencyKey));
+  }
+
+  #call({ name, run, idempotencyKey, timeoutMs }: StepPlan, environment: RunEnvironment): unknown {
+    const timeout = timeoutMs === undefined ? null : new AbortController();
+    let signal: AbortSignal | undefined;
+    const step: Step = {
+      idempotencyKey,
+      get signal(): AbortSignal {
+        const own = environment.signal.signal;
+        return (signal ??= timeout === null ? own : AbortSignal.any([own, timeout.signal]));
+      },
+    };
+    const trace = environment.flow?.trace ?? null;
+    const scoped = (): unknown => scopes.run({ runner: this, name, step, draws: 0 }, run, step);
+    const call = (): Promise<unknown> =>
+      environment.despiteStorage(() => (trace === null ? scoped() : trace.step(name, scoped)), isStorageFailure);
+    if (timeout === null) return call();
+    const restore = environment.extend(timeoutMs!);
+    const { promise: late, reject } = Promise.withResolvers<never>();
+    const expire = (): void => {
+      const error = new TimeoutError(`step "${name}" did not finish within ${timeoutMs} ms`);
+      reject(error);
+      timeout.abort(error);
+    };
+    const cancel = timeoutMs === Infinity ? null : environment.after(timeoutMs!, expire);
+    return Promise.race([call(), late]).finally(() => {
+      cancel?.();
+      restore();
+    });
+  }
+}
+
+/** Null if the attempts are used up. `failures` does not count this one. */
+function pauseBeforeRetry(key: string, retry: RetryPolicy, failures: number, { retryAfterMs }: StoredError): number | null {
+  const failure = { failures: failures + 1, now: 0, deadline: Infinity, retryAfterMs: retryAfterMs ?? null };
+  const next = nextRetry(retry, failure, seededRandom(`${key} ${failures}`));
+  return next.ok ? next.waitMs : null;
+}
+
+function resultName(step: string): string {
+  return `the result of step "${step}"`;
+}
+
+function errorChars(error: StoredError): number {
+  return JSON.stringify(error).length;
+}
