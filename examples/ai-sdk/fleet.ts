@@ -20,7 +20,10 @@ export function durableCalls(ctx: Pick<AgentContext, 'step' | 'spend'>): Languag
   };
 }
 
-const assistant = agent('assistant', { offers: [Ask], timeoutMs: 120_000 }, async ({ question }, ctx) => {
+// These attempts outlast an outage of a minute.
+const retries = { maxAttempts: 8, backoff: { initialMs: 1000, maxMs: 60_000 } };
+
+const assistant = agent('assistant', { offers: [Ask], timeoutMs: 120_000, ...retries }, async ({ question }, ctx) => {
   const durable = wrapLanguageModel({ model, middleware: durableCalls(ctx) });
   const { text } = await orderAgent(durable).generate({ prompt: question, abortSignal: ctx.signal });
   return text;

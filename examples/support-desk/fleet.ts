@@ -18,7 +18,10 @@ const triage = agent('triage', { inputs: [Ticket], outputs: [Refund] }, async ({
 const quote = agent('quote', { offers: [Quote] }, ({ reports }) => (reports > 0 ? 79.9 : 19.99));
 
 const pay = agent('pay', { inputs: [Refund], outputs: [Paid] }, async ({ id, amount }, ctx) => {
-  await ctx.step('transfer', ({ idempotencyKey }) => console.error(`paying ${amount} for ${id} (${idempotencyKey})`));
+  await ctx.step('transfer', ({ idempotencyKey }) => console.error(`paying ${amount} for ${id} (${idempotencyKey})`), {
+    maxAttempts: 8,
+    backoff: { initialMs: 1000, maxMs: 60_000 }, // outlasts an outage of a minute
+  });
   ctx.emit(Paid, { id, amount });
 });
 

@@ -8,6 +8,7 @@ export interface Attention {
     | 'approval'
     | 'dead-letters'
     | 'budget'
+    | 'breaker'
     | 'alert'
     | 'failed'
     | 'unresponsive'

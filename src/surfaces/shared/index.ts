@@ -108,3 +108,4 @@ export {
   stateOfHost,
 } from './attention.ts';
 export { changeNotes } from './change-notes.ts';
+export { errorLines } from './error-text.ts';

@@ -2,6 +2,7 @@
 import { DEAD_TABLE, type DeadLetter, HOST_ROOM } from '../../../contracts/host.ts';
 import { tellPartition } from '../../../features/fleet/cluster/control/approvals.ts';
 import { readPartitions } from '../../../features/fleet/cluster/control/stored.ts';
+import { clusterSource } from '../../../features/fleet/inspect/source.ts';
 import { refuse } from '../../../platform/problem.ts';
 import { type Parsed, usage } from '../../shared/flags.ts';
 import type { ExitCode, Surface } from '../../shared/surface.ts';
@@ -27,11 +28,17 @@ export function dlq(flags: Parsed, surface: Surface): Promise<ExitCode | null> {
         run: PREFIX + name,
         letters: records.map(({ value }) => value as unknown as DeadLetter).toSorted((a, b) => a.at - b.at),
       }));
-      const settle: DeadLetters['settle'] = async (run, key, action) => {
-        const told = await tellPartition(link, run.slice(PREFIX.length), { verb: 'dead-letter', action, key }, 'skein dlq');
+      const settle: DeadLetters['settle'] = async (run, key, action, from) => {
+        const told = await tellPartition(
+          link,
+          run.slice(PREFIX.length),
+          { verb: 'dead-letter', action, key, from: from ?? null },
+          'skein dlq',
+        );
         return told.ok ? { ok: true, value: action === 'retry' ? 'handed-in' : 'dropped' } : told;
       };
-      return { ok: true, value: { place: `the fleet ${fleet}`, main: null, hosts, unreadable, settle } };
+      const source: DeadLetters['source'] = () => clusterSource(link);
+      return { ok: true, value: { place: `the fleet ${fleet}`, main: null, hosts, unreadable, settle, source } };
     }),
   );
 }

@@ -2,7 +2,11 @@
 import type { Fleet } from '../../../features/repo/index.ts';
 import type { host } from '../../../contracts/index.ts';
 import { listHosts } from '../../../platform/home-hosts.ts';
-import type { Outcome } from '../../../platform/index.ts';
+import type { RetryPlan } from '../../../features/fleet/index.ts';
+import type { FleetSource } from '../../../features/fleet/inspect/source.ts';
+import { settleLetter } from '../../../platform/dead-letters.ts';
+import type { DeadLetterDone, Outcome } from '../../../platform/index.ts';
+import { errorLines } from '../../shared/error-text.ts';
 import { findHost, unknownHost } from '../home/host-names.ts';
 import { type Parsed, usage } from '../../shared/flags.ts';
 import { hint } from '../../shared/nearest.ts';
@@ -23,7 +27,10 @@ export interface DeadLetters {
   readonly main: Source | null;
   readonly hosts: readonly Source[];
   readonly unreadable: readonly string[];
-  readonly settle: Fleet['settleDeadLetter'];
+  /** `from`: as in `RestartDead`. */
+  settle(run: string, key: string, action: 'retry' | 'drop', from?: string): Promise<Outcome<DeadLetterDone>>;
+  /** The records of the fleet or flow that has this host. */
+  source(run: string): Promise<FleetSource | null>;
 }
 
 export function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
@@ -32,10 +39,16 @@ export function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
     if (!here.ok) return here;
     const read = await sourcesOf(here.value, flags.text('run'));
     if (!read.ok) return read;
-    return {
-      ok: true,
-      value: { ...read.value, place: here.value.home, settle: (...what) => here.value.settleDeadLetter(...what) },
+    const { home } = here.value;
+    const settleHere: DeadLetters['settle'] = (run, key, action, from) => {
+      const store = from === undefined ? undefined : findHost(listHosts(home).hosts, run)?.store;
+      return store === undefined
+        ? here.value.settleDeadLetter(run, key, action)
+        : settleLetter({ run, store }, key, action, undefined, from);
     };
+    const source: DeadLetters['source'] = async (run) =>
+      (await import('../../../features/fleet/inspect/source.ts')).embeddedSource(home, run.slice('host/flow/'.length));
+    return { ok: true, value: { ...read.value, place: home, settle: settleHere, source } };
   });
 }
 
@@ -60,6 +73,16 @@ export async function deadLetterCommand(
       json,
       usage(`skein dlq ${action} requires the key of a dead letter, or a unique suffix of it`, 'skein dlq list').problem,
     );
+  const from = flags.on('restart') ? '' : (flags.text('from') ?? undefined);
+  const isDryRun = flags.on('dry-run');
+  if ((from !== undefined || isDryRun) && (action !== 'retry' || isAll))
+    return fail(
+      surface,
+      json,
+      usage('--restart, --from and --dry-run are for the retry of one dead letter', 'skein help dlq').problem,
+    );
+  if (flags.text('from') !== null && from === '')
+    return fail(surface, json, usage('pass either --restart, or --from with the name of a step', 'skein help dlq').problem);
   const read = await open();
   if (!read.ok) return fail(surface, json, read.problem);
   const { main, hosts, unreadable } = read.value;
@@ -92,12 +115,26 @@ export async function deadLetterCommand(
     return fail(surface, json, usage(what, `skein dlq list${only === null ? '' : ` --run ${only.run}`}`).problem);
   }
   const { run, letter } = found[0]!;
-  if (action === 'show') {
-    const document = { schema: 'skein.dead-letter.v1', run, letter: withTimes(letter) };
-    emit(surface, json, document, (style) => letterText(run, letter, style));
+  const plan = action === 'drop' ? null : await planOf(read.value, run, letter, from);
+  if (typeof plan === 'string') return fail(surface, json, usage(plan, `skein dlq show ${letter.key} --run ${run}`).problem);
+  if (action === 'show' || isDryRun) {
+    const document = { schema: 'skein.dead-letter.v1', run, letter: withTimes(letter), ...(plan && { retry: plan }) };
+    emit(surface, json, document, (style) =>
+      isDryRun ? [clean(plan?.summary ?? 'It is delivered again.')] : letterText(run, letter, plan, style),
+    );
     return 0;
   }
-  return settle(read.value, run, letter.key, action === 'retry' ? 'retry' : 'drop', json, surface);
+  return settle(read.value, { run, key: letter.key, from, plan }, action === 'retry' ? 'retry' : 'drop', json, surface);
+}
+
+async function planOf(
+  store: DeadLetters,
+  run: string,
+  letter: host.DeadLetter,
+  from?: string,
+): Promise<RetryPlan | string | null> {
+  const { retryPlanOf } = await import('../../../features/fleet/inspect/retry-plan.ts');
+  return retryPlanOf(() => store.source(run), run, letter, from);
 }
 
 interface Source {
@@ -131,21 +168,25 @@ async function sourcesOf(
 
 async function settle(
   store: DeadLetters,
-  run: string,
-  key: string,
+  {
+    run,
+    key,
+    from,
+    plan,
+  }: { readonly run: string; readonly key: string; readonly from: string | undefined; readonly plan: RetryPlan | null },
   action: 'retry' | 'drop',
   json: boolean,
   surface: Surface,
 ): Promise<ExitCode> {
-  const settled = await store.settle(run, key, action);
+  const settled = await store.settle(run, key, action, from);
   if (!settled.ok) return fail(surface, json, settled.problem);
   const words = {
     dropped: `${key} dropped and recorded in the ledger`,
     'handed-in': `${key} resubmitted; skein dlq list --run ${run} shows it if it fails again`,
     noted: `${key} will be retried when ${nextOpening(run)}`,
   } as const;
-  const document = { schema: 'skein.dead-letter-done.v1', run, key, done: settled.value };
-  emit(surface, json, document, () => [clean(words[settled.value])]);
+  const document = { schema: 'skein.dead-letter-done.v1', run, key, done: settled.value, ...(plan && { retry: plan }) };
+  emit(surface, json, document, () => [clean(words[settled.value]), ...(plan === null ? [] : [clean(plan.summary)])]);
   return 0;
 }
 
@@ -159,11 +200,19 @@ async function retryAll(
 ): Promise<ExitCode> {
   const retried: { readonly run: string; readonly key: string; readonly done: string }[] = [];
   const failed: { readonly run: string; readonly key: string; readonly error: string }[] = [];
+  const repeating: string[] = [];
   for (const { run, letters } of sources)
-    for (const { key } of letters) {
+    for (const letter of letters) {
+      const { key, resume } = letter;
+      // oxlint-disable-next-line no-await-in-loop -- in order
+      const plan = resume === undefined || resume.isMismatch === true ? await planOf(store, run, letter) : null;
       // oxlint-disable-next-line no-await-in-loop -- in order
       const settled = await store.settle(run, key, 'retry');
+      if (settled.ok && plan !== null && typeof plan !== 'string') repeating.push(`${key}: ${plan.summary}`);
       if (settled.ok) retried.push({ run, key, done: settled.value });
+      // A caller that was retried before it has taken it up.
+      else if (resume !== undefined && settled.problem.what.includes('does not exist'))
+        retried.push({ run, key, done: 'handed-in' });
       else failed.push({ run, key, error: settled.problem.what });
     }
   const problems = [...failed.map(({ key, error }) => `${key} was not retried: ${error}`), ...unreadable];
@@ -171,10 +220,16 @@ async function retryAll(
     const { run, done } = group[0]!;
     return `${nameOf(run)}: ${plural(group.length, 'dead letter')} ${done === 'noted' ? `will be retried when ${nextOpening(run)}` : 'resubmitted'}`;
   });
-  emit(surface, json, { schema: 'skein.dead-letters-retried.v1', retried, failed, unreadable }, (style) => [
-    ...(counts.length + problems.length === 0 ? ['there are no dead letters'] : counts.map(clean)),
-    ...problems.map((line) => style.paint('alarm', clean(line))),
-  ]);
+  emit(
+    surface,
+    json,
+    { schema: 'skein.dead-letters-retried.v1', retried, failed, unreadable, ...(repeating.length === 0 ? {} : { repeating }) },
+    (style) => [
+      ...(counts.length + problems.length === 0 ? ['there are no dead letters'] : counts.map(clean)),
+      ...repeating.map(clean),
+      ...problems.map((line) => style.paint('alarm', clean(line))),
+    ],
+  );
   return problems.length === 0 ? 0 : 1;
 }
 
@@ -215,7 +270,7 @@ function shortKey({ key, kind }: host.DeadLetter, all: readonly host.DeadLetter[
   return kind === 'timer' || length > key.length - `${kind}/`.length ? key : `${kind}/...${key.slice(-length)}`;
 }
 
-function letterText(run: string, letter: host.DeadLetter, style: Style): string[] {
+function letterText(run: string, letter: host.DeadLetter, plan: RetryPlan | null, style: Style): string[] {
   const { key, type, room, source, audience, history, triesTotal, bytes } = letter;
   const said = type === '' ? [] : [`${type} from ${source} to ${audience}`];
   const shown =
@@ -231,8 +286,10 @@ function letterText(run: string, letter: host.DeadLetter, style: Style): string[
     `${style.paint('strong', clean(key))}  actor ${clean(room)}, ${plural(triesTotal, 'attempt')}`,
     ...said.map((line) => clean(line)),
     ...history.map(({ at, reason, detail }) => `  ${iso(at)}  ${style.paint('alarm', reason)}  ${clean(detail)}`),
+    ...(letter.error === undefined ? [] : ['', ...errorLines(letter.error).map(clean)]),
     ...shown.map((line) => clean(line)),
     '',
+    ...(plan === null ? [] : [`On a retry: ${clean(plan.summary)}`]),
     `skein dlq retry ${clean(key)} --run ${run}`,
   ];
 }

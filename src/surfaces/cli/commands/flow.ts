@@ -188,7 +188,8 @@ async function replay(
   }
   if (range.from > range.to) return fail(surface, json, usage('--from is later than --to', example).problem);
   const again = await replayFlow({ home, name, agents: chosen, next, ...range });
-  const { messages, differing, missing, first, prunedBefore } = again;
+  const { messages, missing, first, prunedBefore, failing = [] } = again;
+  const differing = again.differing - failing.length;
   const document = { schema: 'skein.flow-replay.v1', flow: name, agents: chosen.map(({ plan }) => plan.name), next, ...again };
   emit(surface, json, document, (style) => [
     `${style.paint(differing === 0 ? 'strong' : 'alarm', name)}  ${plural(messages, 'message')} replayed: ${differing === 0 ? 'outputs and state are identical' : `${differing} had a different result`}`,
@@ -199,10 +200,13 @@ async function replay(
           `  recorded  ${clean(first.expected)}`,
           `  replayed  ${clean(first.actual)}`,
         ]),
+    ...failing.map(({ agent, message, error }) =>
+      style.paint('alarm', clean(`  the open message ${message} of ${agent} would fail: ${error}`)),
+    ),
     ...(missing === 0 ? [] : [style.paint('dim', `  ${plural(missing, 'message')} skipped: too old for the journal`)]),
     ...(prunedBefore === undefined ? [] : [style.paint('dim', `  history before ${iso(prunedBefore)} was pruned`)]),
   ]);
-  return differing === 0 ? 0 : 1;
+  return again.differing === 0 ? 0 : 1;
 }
 
 export function documentOf(flow: Reading): object {

@@ -2,6 +2,7 @@
 import type { FleetDefinition, FleetEvent } from '../../../features/fleet/index.ts';
 import type { Problem } from '../../../platform/index.ts';
 import { type TraceContext, traceIds } from '../../../ports/trace-context.ts';
+import { errorLines } from '../../shared/error-text.ts';
 import { styleOf, type Surface } from '../../shared/surface.ts';
 import { clean, plural, type Style, table } from '../../shared/terminal.ts';
 import { nameOf } from './running-fleet.ts';
@@ -39,7 +40,10 @@ export function eventLog(surface: Surface, json: boolean): EventLog {
     const time = new Date(surface.now());
     if (json) return surface.stdout.write(`${JSON.stringify({ time, level, event: event.kind, message, ...fields })}\n`);
     const text = style.paint(level === 'info' ? 'plain' : level === 'warn' ? 'conflict' : 'alarm', clean(message));
-    const more = event.kind === 'started' ? overview(event, style) : [];
+    // The first attempt and the last show where it failed; the others would only repeat that.
+    const error = event.kind === 'dead-letter' || (event.kind === 'failed' && event.attempt === 1) ? event.error : undefined;
+    const stack = error === undefined ? [] : errorLines(error).map((one) => style.paint('dim', `         ${clean(one)}`));
+    const more = event.kind === 'started' ? overview(event, style) : stack;
     surface.stdout.write([`${style.paint('dim', time.toTimeString().slice(0, 8))} ${text}`, ...more, ''].join('\n'));
   };
 }
@@ -90,20 +94,30 @@ function lineOf(event: Parameters<EventLog>[0]): Line | null {
       return line('info', `output ${event.number}: ${nameOf(event.type)} ${event.correlation}`);
     case 'alert':
       return line(
-        event.alert.state === 'firing' ? 'warn' : 'info',
+        event.alert.state === 'resolved' ? 'info' : event.alert.rule === 'store-failing' ? 'error' : 'warn',
         `alert ${event.alert.rule} ${event.alert.state}: ${event.alert.detail}`,
       );
     case 'approval': {
       const { id, type, reason, correlation } = event.request;
       return line('warn', `${nameOf(type)} needs approval (${reason}): skein approve ${id}`, { id, type, reason, correlation });
     }
+    case 'breaker-opened':
+      return line(
+        'warn',
+        `${event.agent}: the circuit breaker is open, so its failed messages are retried slowly: ${event.detail}`,
+      );
+    case 'breaker-closed':
+      return line('info', `${event.agent}: the circuit breaker is closed`);
     default: {
-      const { kind, agent, type, correlation, attempt, detail } = event;
+      const { kind, agent, type, correlation, attempt, detail, step } = event;
       const level = kind === 'dead-letter' ? 'error' : ['failed', 'paused', 'signal-discarded'].includes(kind) ? 'warn' : 'info';
       if (level === 'info' && agent.startsWith('skein-')) return null;
       const what =
         kind === 'failed' ? `failed attempt ${attempt}` : kind === 'dead-letter' ? 'is a dead letter (skein dlq)' : kind;
-      return line(level, `${agent}: ${nameOf(type)} ${correlation} ${what}${detail === undefined ? '' : `: ${detail}`}`);
+      return line(
+        level,
+        `${agent}: ${nameOf(type)} ${correlation} ${what}${step === undefined ? '' : ` at ${JSON.stringify(step)}`}${detail === undefined ? '' : `: ${detail}`}`,
+      );
     }
   }
 }

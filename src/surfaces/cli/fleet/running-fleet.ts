@@ -1,5 +1,6 @@
 /** What the commands that talk to a running fleet share: finding it, reading their arguments, and reporting its errors. */
-import { text as readAll } from 'node:stream/consumers';
+import { isUtf8 } from 'node:buffer';
+import { buffer as readAll } from 'node:stream/consumers';
 import { connectInHome, type FleetConnection } from '../../../features/fleet/connection.ts';
 import { copyJson, messageOf, SkeinError } from '../../../kernel/index.ts';
 import type { Outcome, Problem } from '../../../platform/index.ts';
@@ -54,12 +55,24 @@ export async function withFleet(
 
 /** `-` reads standard input. */
 export async function jsonArgument(word: string): Promise<Outcome<unknown>> {
-  const text = word === '-' ? await readAll(process.stdin) : word;
+  const text = word === '-' ? decodeJson(await readAll(process.stdin)) : word;
+  if (text === null)
+    return usage(
+      'the data on standard input is not UTF-8 or UTF-16',
+      'convert it, for example with iconv -f windows-1252 -t utf-8',
+    );
   try {
     return { ok: true, value: copyJson(parseExactJson(text), 'the value') };
   } catch (error) {
     return usage(`the data cannot be sent: ${messageOf(error)}`, `pass JSON, quoted for the shell: '{"name":"Ada"}' or '"yes"'`);
   }
+}
+
+/** PowerShell's `>` writes UTF-16 with a byte order mark. Null for other encodings, which could only be guessed. */
+function decodeJson(bytes: Buffer): string | null {
+  const mark = bytes.subarray(0, 2).toString('hex');
+  if (mark === 'fffe' || mark === 'feff') return new TextDecoder(mark === 'fffe' ? 'utf-16le' : 'utf-16be').decode(bytes);
+  return isUtf8(bytes) ? new TextDecoder().decode(bytes) : null;
 }
 
 export function messageId(word: string | undefined, command: string): Outcome<string> {

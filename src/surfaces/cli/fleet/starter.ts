@@ -17,10 +17,13 @@ async function askModel(question: string, notes: string[]): Promise<string> {
   return \`You asked "\${question}". Related notes: \${notes.length}.\`;
 }
 
+// These attempts outlast an outage of a minute.
+const retries = { maxAttempts: 8, backoff: { initialMs: 1000, maxMs: 60_000 } };
+
 const assistant = agent('assistant', { offers: [Ask] }, async ({ question }, ctx) => {
   const remembered = (await ctx.recall(question)).map((memory) => memory.text);
   // The result of a step is stored: a retry or a restart does not run it again.
-  const answer = await ctx.step('ask-model', () => askModel(question, remembered));
+  const answer = await ctx.step('ask-model', () => askModel(question, remembered), retries);
   ctx.learn(\`A user asked: \${question}\`);
   return { answer, remembered };
 });

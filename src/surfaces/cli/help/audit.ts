@@ -93,7 +93,7 @@ export const AUDIT: Commands = {
     subcommands: [
       ['list', 'List the dead letters (default)'],
       ['show <letter>', 'Show the content and the failed attempts'],
-      ['retry <letter>', 'Deliver it again'],
+      ['retry <letter>', 'Deliver it again; a message of a fleet continues at its failed step'],
       ['drop <letter>', 'Discard it, and record that in the ledger'],
     ],
     flags: {
@@ -104,6 +104,9 @@ export const AUDIT: Commands = {
         default: 'the newest run and all hosts',
       },
       all: { type: 'boolean', help: 'With `retry`: every dead letter, oldest first' },
+      restart: { type: 'boolean', help: 'With `retry`: start again, and repeat all finished steps' },
+      from: { type: 'string', value: 'STEP', help: 'With `retry`: repeat this step and those after it' },
+      'dry-run': { type: 'boolean', help: 'With `retry`: only say what would repeat' },
       ...HOME,
       ...ON_CLUSTER_FLEET,
     },

@@ -20,6 +20,10 @@ export const FLEET: Commands = {
       'Prints one line per event, as JSON lines when piped.',
     ],
     flags: {
+      check: {
+        type: 'boolean',
+        help: 'Do not run it: test the open messages against this code, and exit with 1 if one would fail',
+      },
       watch: { type: 'boolean', help: 'Reload when the file or one that it imports changes' },
       listen: {
         type: 'string',

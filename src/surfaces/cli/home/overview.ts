@@ -88,5 +88,19 @@ export function attentionOfFlow({ name, status }: FlowReading): readonly Attenti
       return [{ kind: 'budget', subject, what: `${who} is paused: budget exhausted${until}`, next }];
     },
   );
-  return [...approvals, ...budgets];
+  const stalls = status.agents.flatMap(({ name: agent, breaker, waiting, awaitingBudget = 0, budget }): Attention[] => {
+    const found: Attention[] = [];
+    if (breaker !== undefined && waiting > 0) {
+      const what = `the circuit breaker of ${agent} is open since ${iso(breaker.since)}, with ${plural(waiting, 'message')} waiting: ${breaker.error}`;
+      found.push({ kind: 'breaker', subject, what, next: 'fix the cause; the first success closes it' });
+    }
+    // Steps that wait for running ones to release their reservations need nobody.
+    const isStuck = [budget, status.budget].every((one) => one?.exhausted !== true && one?.reserved === undefined);
+    if (awaitingBudget > 0 && isStuck) {
+      const what = `${plural(awaitingBudget, 'message')} of ${agent} would reserve more than the budget has left`;
+      found.push({ kind: 'budget', subject, what, next: 'raise the budget and restart the fleet' });
+    }
+    return found;
+  });
+  return [...approvals, ...budgets, ...stalls];
 }

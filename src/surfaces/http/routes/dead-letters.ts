@@ -3,7 +3,7 @@ import { existsSync, readdirSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import type { Static } from 'typebox';
 import { host as own } from '../../../contracts/index.ts';
-import type { ClusterClient } from '../../../features/fleet/index.ts';
+import type { ClusterClient, FleetSource } from '../../../features/fleet/index.ts';
 import { loadPayload, readPayloadSync } from '../../../features/flow/payloads.ts';
 import type { Json } from '../../../kernel/index.ts';
 import { type DeadLetterDone, deadLettersOf, listHosts, type Outcome, settleLetter } from '../../../platform/index.ts';
@@ -11,9 +11,10 @@ import { Type } from '../../../protocol/index.ts';
 import { parsed } from '../../shared/calls.ts';
 import { iso } from '../../shared/summary.ts';
 import type { ApiContext } from '../context.ts';
-import { unwrap } from '../errors.ts';
+import { ApiError, unwrap } from '../errors.ts';
 import { Page, PAGE, paginate } from '../pagination.ts';
 import { type Route, route } from '../route.ts';
+import { Thrown } from './fleets-schemas.ts';
 import { Reading, Source, Unreadable } from './inbox-sources.ts';
 
 const FLOW = 'host/flow/';
@@ -33,13 +34,30 @@ export const LetterSummary = Type.Object({
   detail: Text,
   at: Text,
   attempts: Type.Integer(),
+  resumes: Type.Boolean({ description: 'A retry continues at the failed step, and repeats nothing that has finished' }),
   retryPending: Type.Boolean({ description: 'It will be retried when its host is next opened' }),
 });
 export type LetterSummary = Static<typeof LetterSummary>;
 
+const Plan = Type.Object({
+  keeps: Type.Array(Text, { description: 'The finished steps and calls that keep their results' }),
+  repeats: Type.Union([Type.Array(Text), Type.Null()], {
+    description: 'Those that run again; null if all do, because none were kept',
+  }),
+  summary: Text,
+});
+const Start = Type.Object({
+  restart: Type.Optional(Type.Boolean({ description: 'Start again, and repeat all finished steps' })),
+  from: Type.Optional(Type.String({ minLength: 1, maxLength: 200, description: 'Repeat this step and those after it' })),
+});
+
 const WholeLetter = Type.Object({
   ...LetterSummary.properties,
   history: Type.Array(Type.Object({ at: Text, reason: Text, detail: Text }), { description: 'The last 16 attempts' }),
+  error: Type.Optional(Thrown),
+  retry: Type.Optional(
+    Type.Object(Plan.properties, { description: 'What a retry with this query would do, for a message of a fleet or flow' }),
+  ),
   data: Type.Optional(Type.Unknown({ description: 'Absent for a timer, and for a message that was too large to keep' })),
 });
 
@@ -48,7 +66,8 @@ interface Holder {
   readonly fleet: string | null;
   readonly letters: readonly own.DeadLetter[];
   load(stored: Json): Json | Promise<Json>;
-  settle(key: string, action: 'retry' | 'drop', person: string): Promise<Outcome<DeadLetterDone>>;
+  source(): Promise<FleetSource | null>;
+  settle(key: string, action: 'retry' | 'drop', person: string, from?: string): Promise<Outcome<DeadLetterDone>>;
 }
 
 export const DEAD_LETTERS = new Source<LetterSummary>('the dead letters', 1000, async (context, reading) => {
@@ -83,15 +102,26 @@ export const DEAD_LETTER_ROUTES: readonly Route[] = [
     summary: 'Read a dead letter with its message and its attempts',
     role: 'viewer',
     params,
+    query: Start,
     response: WholeLetter,
-    async handle({ context, params: { host, key } }) {
+    async handle({ context, query, params: { host, key } }) {
       const { holder, letter } = await findLetter(context, host, key);
       const { data } = messageOf(letter);
       const history = letter.history.map(({ at, reason, detail }) => ({ at: iso(at), reason, detail }));
-      return { ...summaryOf(holder, letter), history, ...(data === undefined ? {} : { data: await holder.load(data) }) };
+      const retry = await planOf(holder, letter, startOf(query));
+      const about = { ...(letter.error && { error: letter.error }), ...(retry && { retry }) };
+      return {
+        ...summaryOf(holder, letter),
+        history,
+        ...about,
+        ...(data === undefined ? {} : { data: await holder.load(data) }),
+      };
     },
   }),
-  settleRoute('retry', 'Deliver a dead letter again, through the same policy and halt checks'),
+  settleRoute(
+    'retry',
+    'Deliver a dead letter again, through the same policy and halt checks; a message of a fleet continues at its failed step',
+  ),
   settleRoute('drop', 'Delete a dead letter, and record that in the ledger'),
 ];
 
@@ -103,6 +133,7 @@ function settleRoute(action: 'retry' | 'drop', summary: string): Route {
     summary,
     role: 'operator',
     params,
+    query: action === 'retry' ? Start : (Type.Object({}) as unknown as typeof Start),
     response: Type.Object({
       host: Host,
       key: Text,
@@ -110,12 +141,30 @@ function settleRoute(action: 'retry' | 'drop', summary: string): Route {
         description: '`noted`: the host is stopped, and retries it when it opens',
       }),
     }),
-    handle: ({ context, person, params: { host, key } }) =>
+    handle: ({ context, person, query, params: { host, key } }) =>
       DEAD_LETTERS.change(context, async () => {
-        const { holder } = await findLetter(context, host, key);
-        return { host, key, done: unwrap(await holder.settle(key, action, person.name)) };
+        const { holder, letter } = await findLetter(context, host, key);
+        const from = action === 'retry' ? startOf(query) : undefined;
+        if (from !== undefined) await planOf(holder, letter, from);
+        return { host, key, done: unwrap(await holder.settle(key, action, person.name, from)) };
       }),
   });
+}
+
+function startOf({ restart, from }: Static<typeof Start>): string | undefined {
+  if (restart === true && from !== undefined) throw new ApiError(422, 'invalid-request', 'pass either restart or from');
+  return restart === true ? '' : from;
+}
+
+async function planOf(
+  holder: Holder,
+  letter: own.DeadLetter,
+  from: string | undefined,
+): Promise<{ keeps: string[]; repeats: string[] | null; summary: string } | null> {
+  const { retryPlanOf } = await import('../../../features/fleet/index.ts');
+  const plan = await retryPlanOf(() => holder.source(), holder.host, letter, from);
+  if (typeof plan === 'string') throw new ApiError(422, 'invalid-request', plan);
+  return plan && { keeps: [...plan.keeps], repeats: plan.repeats && [...plan.repeats], summary: plan.summary };
 }
 
 function messageOf({ bytes }: own.DeadLetter): { readonly correlation?: string; readonly data?: Json } {
@@ -125,7 +174,7 @@ function messageOf({ bytes }: own.DeadLetter): { readonly correlation?: string; 
 function summaryOf({ host, fleet }: Holder, letter: own.DeadLetter): LetterSummary {
   const { key, type, source, audience, reason, detail, triesTotal: attempts } = letter;
   const more = { correlation: messageOf(letter).correlation ?? null, at: iso(letter.at), retryPending: letter.retry === true };
-  return { host, key, fleet, type, source, audience, reason, detail, attempts, ...more };
+  return { host, key, fleet, type, source, audience, reason, detail, attempts, resumes: own.resumes(letter), ...more };
 }
 
 async function readLetters(
@@ -157,7 +206,7 @@ async function readHolders(context: ApiContext, only: string | null): Promise<Re
   const { hosts, unreadable } = listHosts(context.home);
   reading.unreadable.push(...unreadable);
   for (const { label, store } of [...hosts, ...runStore(context.home, only)])
-    if (isWanted(label) && !clustered.has(label)) await reading.add(label, () => [holderOf(label, store)]);
+    if (isWanted(label) && !clustered.has(label)) await reading.add(label, () => [holderOf(context.home, label, store)]);
   return reading;
 }
 
@@ -170,26 +219,34 @@ function runStore(home: string, named: string | null): { readonly label: string;
   return existsSync(store) ? [{ label, store }] : [];
 }
 
-function holderOf(host: string, store: string): Holder {
+function holderOf(home: string, host: string, store: string): Holder {
   return {
     host,
     fleet: host.startsWith(FLOW) ? host.slice(FLOW.length) : null,
     letters: deadLettersOf(store),
     load: (stored) => readPayloadSync(join(dirname(store), 'blobs'), stored),
-    settle: (key, action, person) => settleLetter({ run: host, store }, key, action, person),
+    source: async () => (await import('../../../features/fleet/index.ts')).embeddedSource(home, host.slice(FLOW.length)),
+    settle: (key, action, person, from) => settleLetter({ run: host, store }, key, action, person, from),
   };
 }
 
 async function partitionsOf(link: ClusterClient, unreadable: string[]): Promise<Holder[]> {
-  const { readPartitions, storedBlobs, tellPartition, unreadRegions } = await import('../../../features/fleet/index.ts');
+  const { clusterSource, readPartitions, storedBlobs, tellPartition, unreadRegions } =
+    await import('../../../features/fleet/index.ts');
   unreadable.push(...(await unreadRegions(link)));
   return (await readPartitions(link, own.HOST_ROOM, [own.DEAD_TABLE])).map((partition) => ({
     host: FLOW + partition.name,
     fleet: link.fleet.name,
     letters: partition.records.map(({ value }) => value as unknown as own.DeadLetter),
     load: async (stored) => loadPayload(await storedBlobs(link, partition), stored, 'the message'),
-    async settle(key, action, person) {
-      const told = await tellPartition(link, partition.name, { verb: 'dead-letter', action, key, person }, 'skein dlq');
+    source: () => clusterSource(link),
+    async settle(key, action, person, from) {
+      const told = await tellPartition(
+        link,
+        partition.name,
+        { verb: 'dead-letter', action, key, person, from: from ?? null },
+        'skein dlq',
+      );
       return told.ok ? { ok: true, value: action === 'retry' ? 'handed-in' : 'dropped' } : told;
     },
   }));

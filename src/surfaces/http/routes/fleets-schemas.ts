@@ -15,6 +15,7 @@ const Budget = orNull(
     limit: orNull(Type.Object({ tokens: Type.Optional(Count), usd: Type.Optional(Count), perMs: Type.Optional(Count) })),
     used: Spend,
     total: Spend,
+    reserved: Type.Optional(Spend),
     exhausted: Type.Boolean(),
     resumesAt: MaybeCount,
   }),
@@ -93,6 +94,13 @@ export const Value = Type.Union([
   Type.Object({ state: Type.Literal('missing'), reason: Text }),
 ]);
 
+export const Thrown = Type.Object({
+  name: Text,
+  message: Text,
+  stack: Type.Optional(Text),
+  cause: Type.Optional(Type.Unknown({ description: 'Its cause, with the same fields' })),
+});
+
 const Event = Type.Object({
   id: Text,
   kind: Type.Enum(['message', 'attempt', 'step', 'sleep', 'signal', 'call', 'approval', 'dead-letter', 'cancel']),
@@ -103,6 +111,7 @@ const Event = Type.Object({
   durationMs: MaybeCount,
   status: Text,
   detail: Text,
+  error: Type.Optional(Thrown),
   usage: orNull(Spend),
   ledger: Text,
   entry: MaybeCount,
@@ -116,7 +125,9 @@ export const MessageTimeline = Type.Object({
   traceId: MaybeText,
   state: MessageState,
   awaited: Type.Array(Text, { description: 'The signals that its handlers wait for' }),
-  deadLetters: Type.Array(Type.Object({ ledger: Text, key: Text, agent: Text, type: Text, detail: Text })),
+  deadLetters: Type.Array(
+    Type.Object({ ledger: Text, key: Text, agent: Text, type: Text, detail: Text, resumes: Type.Boolean() }),
+  ),
   ...Page(Event).properties,
   notes: Notes,
 });

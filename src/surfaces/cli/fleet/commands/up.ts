@@ -25,12 +25,13 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
   if (unused !== undefined) return refused(usage(`--${unused} needs --listen`, 'skein help up').problem);
   const cluster = nodeOptions(flags, surface);
   if (!cluster.ok) return refused(cluster.problem);
-  const home = homeOf(flags, surface, { create: true });
-  if (!home.ok) return refused(home.problem);
   const file = flags.words[0] ?? defaultFleetFile(surface.cwd);
   const load = (): ReturnType<typeof loadFleet> => loadFleet(file, surface.cwd);
   const loaded = await load();
   if (!loaded.ok) return refused(loaded.problem);
+  if (flags.on('check')) return (await import('./up-check.ts')).checkOpenMessages(loaded.value, flags, surface, json);
+  const home = homeOf(flags, surface, { create: true });
+  if (!home.ok) return refused(home.problem);
 
   const log = eventLog(surface, json);
   const resource = { 'service.name': loaded.value.name, 'service.instance.id': cluster.value?.node };

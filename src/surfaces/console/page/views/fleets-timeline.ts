@@ -31,6 +31,7 @@ import {
   whole,
   withQuery,
 } from '../ui.ts';
+import { retryAction, stackTrace, type Thrown } from './retry-action.ts';
 import { parseJson } from './fleets-messages.ts';
 import { badge, duration, type FleetRow, notices, shortType, type Spend, toneOf, whyUnreachable } from './fleets-parts.ts';
 
@@ -46,9 +47,10 @@ interface Item extends Readonly<Record<'id' | 'kind' | 'name' | 'message' | 'sta
   readonly usage: Spend | null;
   readonly entry: number | null;
   readonly value: Value | null;
+  readonly error?: Thrown;
 }
 
-type Letter = Readonly<Record<'ledger' | 'key' | 'agent' | 'type' | 'detail', string>>;
+type Letter = Readonly<Record<'ledger' | 'key' | 'agent' | 'type' | 'detail', string> & { resumes: boolean }>;
 
 interface History extends Page<Item>, Readonly<Record<'type' | 'idempotencyKey' | 'traceId', string | null>> {
   readonly correlation: string;
@@ -130,14 +132,13 @@ function actions(fleet: string, { correlation, awaited }: History, disabled: str
     />`;
 }
 
-function retryNotice({ ledger, key, agent, type, detail }: Letter): View {
-  const retry = (): Promise<unknown> => api.post(path`/dead-letters/${ledger}/${key}/retry`);
+function retryNotice({ ledger, key, agent, type, detail, resumes }: Letter): View {
   const retried = ({ done }: { done: string }): string =>
     done === 'noted' ? 'It is retried when the fleet next starts' : 'Retried';
   return html`<${Notice} key=${key} tone="bad">
     <div class="row">
       <span class="fleets-error"><b>${agent} failed on ${shortType(type)}:</b> <${Clipped} text=${detail} chars=${300} /></span>
-      <${Action} label="Retry" role="operator" run=${retry} done=${retried} />
+      ${retryAction({ address: path`/dead-letters/${ledger}/${key}`, repeats: !resumes, done: retried })}
     </div>
   <//>`;
 }
@@ -204,7 +205,7 @@ function Details({ item, base }: { readonly item: Item; readonly base: string })
   return html`<div class="stack">
     <h2>${titleOf(item)}</h2>
     <${Facts} of=${facts} />
-    ${detail !== '' && kind !== 'message' && html`<${Code} label="Detail" text=${detail} />`}
+    ${detail !== '' && kind !== 'message' && html`<${Code} label="Detail" text=${detail} />`} ${stackTrace(item.error)}
     ${
       value !== null &&
       html`<h3>${label}</h3>

@@ -20,6 +20,7 @@ import {
   visible,
 } from '../ui.ts';
 import { type Halt, haltTitle, Resume } from './halt.ts';
+import { restartAction, retryAction, stackTrace, type Thrown } from './retry-action.ts';
 
 interface Approval {
   readonly id: string;
@@ -46,6 +47,7 @@ interface DeadLetter extends Attempt {
   readonly type: string;
   readonly audience: string;
   readonly attempts: number;
+  readonly resumes: boolean;
   readonly retryPending: boolean;
 }
 
@@ -177,10 +179,10 @@ function ApprovalCard({ item, since }: Props<Approval>): View {
 }
 
 function DeadLetterCard({ item, since }: Props<DeadLetter>): View {
-  const { host, key, fleet, type, audience, reason, detail, attempts, retryPending } = item;
+  const { host, key, fleet, type, audience, reason, detail, attempts, resumes, retryPending } = item;
   const address = path`/dead-letters/${host}/${key}`;
   const [isOpen, setOpen] = useState(false);
-  type Whole = { readonly history: readonly Attempt[]; readonly data?: unknown };
+  type Whole = { readonly history: readonly Attempt[]; readonly data?: unknown; readonly error?: Thrown };
   const whole = useData<Whole>(isOpen ? address : null);
   const retried = ({ done }: { readonly done: string }): string =>
     done === 'noted'
@@ -190,7 +192,9 @@ function DeadLetterCard({ item, since }: Props<DeadLetter>): View {
     title: 'Drop this dead letter?',
     body: 'The message is deleted and cannot be retried. The ledger records that you dropped it.',
   };
+  const retry = { address, done: retried, disabled: retryPending && 'A retry is already pending.' };
   const actions = [
+    ...(resumes ? [restartAction(retry)] : []),
     keyed(
       'x',
       html`<${Action}
@@ -202,17 +206,7 @@ function DeadLetterCard({ item, since }: Props<DeadLetter>): View {
         done="Dropped"
       />`,
     ),
-    keyed(
-      'r',
-      html`<${Action}
-        label="Retry"
-        role="operator"
-        kind="primary"
-        disabled=${retryPending && 'A retry is already pending.'}
-        run=${() => api.post(`${address}/retry`)}
-        done=${retried}
-      />`,
-    ),
+    keyed('r', retryAction({ ...retry, kind: 'primary', repeats: !resumes && audience.includes('/flow/') })),
   ];
   const title =
     type === '' ? `A timer of ${host}` : `${type} for ${fleet === null ? audience : `${fleet}/${audience.split('/').at(-1)}`}`;
@@ -220,8 +214,8 @@ function DeadLetterCard({ item, since }: Props<DeadLetter>): View {
     >${timeline(fleet, item.correlation)}`;
   const attempt = (one: Attempt): View =>
     html`<li><${Time} at=${one.at} /> <b>${` ${one.reason} `}</b><${Clipped} text=${one.detail} chars=${300} /></li>`;
-  const details = ({ history, data }: Whole): View =>
-    html`${data !== undefined && html`<${Json} value=${data} label="Message" />`}
+  const details = ({ history, data, error }: Whole): View =>
+    html`${stackTrace(error)}${data !== undefined && html`<${Json} value=${data} label="Message" />`}
       <ul>
         ${history.map(attempt)}
       </ul>`;
