@@ -1,4 +1,4 @@
-import { expect, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import { ClockReport, fleet } from '../../../src/features/fleet/index.ts';
 import { Timetable } from '../../../src/features/fleet/schedules.ts';
 import { agent, defineContract, Type } from '../../../src/index.ts';
@@ -34,18 +34,36 @@ test('a daily tick is due once on the days on which its time is skipped or repea
   expect(due({ ...berlin, catchUp: 'latest' }, '2030-10-27T00:30Z', '2030-10-27T01:45Z')).toEqual([]);
 });
 
-test('a long outage yields every tick once, however often the time is reported and the fleet reopened', async () => {
+test('each time of a list is due once on the days on which one of them is skipped or repeated', () => {
+  const twice = { cron: '0 2,14 * * *', timeZone: 'Europe/Berlin', catchUp: 'all' };
+  expect(due(twice, '2030-03-30T23:00Z', '2030-03-31T21:00Z')).toEqual(['03-31T01:00', '03-31T12:00']);
+  expect(due(twice, '2030-10-26T22:00Z', '2030-10-27T22:00Z')).toEqual(['10-27T00:00', '10-27T13:00']);
+});
+
+/** Opens the fleet once at each of these hours from now. Returns its ticks, as hours from the first. */
+async function ticksAt(hours) {
   const { ticks, definition } = clock({ catchUp: 'all' });
   const home = newHome();
-  const start = Date.now();
-  for (const hours of [0, 250, 250, 100, 251]) {
+  const [real, first] = [Date.now, (Math.floor(Date.now() / HOUR) + 1) * HOUR];
+  const base = first - HOUR / 2 - real();
+  const now = vi.spyOn(Date, 'now');
+  onTestFinished(() => now.mockRestore());
+  for (const hour of hours) {
+    now.mockImplementation(() => real() + base + hour * HOUR);
     const app = await opened(definition, { home });
-    await app.send(ClockReport, { schedule: Tick.type, now: start + hours * HOUR });
+    await app.send(ClockReport, { schedule: Tick.type, now: Date.now() });
     await app.settled();
     await app.close();
   }
-  const first = (Math.floor(start / HOUR) + 1) * HOUR;
-  expect(ticks).toEqual(Array.from({ length: 251 }, (_, i) => first + i * HOUR));
+  return ticks.map((at) => (at - first) / HOUR);
+}
+
+test('a long outage yields every tick once, however often the time is reported and the fleet reopened', async () => {
+  expect(await ticksAt([0, 250, 250, 248, 251])).toEqual(Array.from({ length: 251 }, (_, i) => i));
+});
+
+test('a schedule goes on after a clock that was days ahead is corrected', async () => {
+  expect(await ticksAt([100, 101, 0, 2])).toEqual([100, 0, 1]);
 });
 
 test('real time drives a schedule without a gap or a repeat across a restart', async ({ annotate }) => {
