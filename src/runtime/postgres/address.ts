@@ -1,25 +1,82 @@
-/** Reads a PostgreSQL URL. As in libpq it may list several servers, of which the one that accepts writes is used. */
+/**
+ * Reads a PostgreSQL URL. As in libpq it may list several servers, of which the one that accepts writes is used. No error quotes any
+ * part of it, because a password with an unescaped character spills into the other parts.
+ */
 import { InvalidOptionError } from '../../kernel/index.ts';
+import { tlsAttempts } from './ssl-mode.ts';
 
-const URL_PARTS = /^(postgres(?:ql)?:\/\/(?:[^/?]*@)?)([^/?]*)(.*)$/s;
+export const DEFAULT_SCHEMA = 'skein';
+
+const URL_PARTS = /^(postgres(?:ql)?:\/\/(?:[^/?]*@)?)([^/?]*)([^?]*)\??(.*)$/s;
+/** Any other `@` after the host ends a password that has a `/` or a `?`. */
+const MAY_HOLD_AT = /^(user|password|host|options|(fallback_)?application_name|ssl(cert|key|rootcert|password))=/;
+const SCHEMA = /^(?!pg_)[A-Za-z_][\w-]{0,62}$/;
+const POOL_SIZE_MIN = 2; // some transactions read through a second connection
+const POOL_SIZE_MAX = 1000;
+const IDLE_TRANSACTION = 'idle_in_transaction_session_timeout';
+
+export interface StoreAddress {
+  readonly servers: readonly ServerAddress[];
+  readonly schema: string;
+  /** Null where the URL does not set it. */
+  readonly poolSize: number | null;
+  readonly idleTransactionMs: number | null;
+}
 
 export interface ServerAddress {
-  /** With the credentials. */
-  readonly url: string;
-  /** For messages: host, port and database. */
+  /** For `pg`, with the credentials. Two if `sslmode` allows connections both with and without TLS, the preferred one first. */
+  readonly urls: readonly string[];
+  /** For messages: host, port and database, and the schema unless it is the default. */
   readonly name: string;
 }
 
-export function serverAddresses(text: string): readonly ServerAddress[] {
-  const [, start, servers, rest] = URL_PARTS.exec(text.trim()) ?? [];
-  return (servers?.split(',') ?? ['']).map((server) => {
-    const url = `${start}${server}${rest}`;
-    const parsed = start === undefined ? null : URL.parse(`postgres://${server || 'localhost'}${rest}`);
-    // The text is not quoted: a password with an unescaped character is the usual cause.
-    if (parsed === null || rest!.split('?')[0]!.includes('@'))
-      throw new InvalidOptionError(
-        'the store is not a valid PostgreSQL URL: expected postgres://user:password@host:5432/database, with special characters percent-encoded',
-      );
-    return { url, name: `${parsed.searchParams.get('host') ?? parsed.hostname}:${parsed.port || 5432}${parsed.pathname}` };
+/** `hasOwnTls`: the caller supplies the TLS settings, which replace `sslmode`. Throws `InvalidOptionError`. */
+export function parseAddress(text: string, hasOwnTls = false): StoreAddress {
+  const [, start, hosts = '', path = '', query = ''] = URL_PARTS.exec(text.trim()) ?? [];
+  const pairs = query.split('&').filter((pair) => pair !== '');
+  const spills =
+    text.includes('#') ||
+    /@|password=/i.test(hosts + path) ||
+    pairs.some((pair) => (pair.includes('@') && !MAY_HOLD_AT.test(pair)) || /^(?!password=).*[?;\s]password=/is.test(pair));
+  if (start === undefined || spills) throw malformedUrl();
+  const parameters = new URLSearchParams(query);
+  const schema = parameters.get('skein_schema') ?? DEFAULT_SCHEMA;
+  if (!SCHEMA.test(schema))
+    throw new InvalidOptionError(
+      `skein_schema in the store's URL must have 1 to 63 letters, digits, "_" and "-", and start with neither a digit, "-" nor "pg_"`,
+    );
+  const servers = hosts.split(',').map((server): ServerAddress => {
+    const parsed = URL.parse(`postgres://${server || 'localhost'}${path}`);
+    if (parsed === null) throw malformedUrl();
+    const host = parameters.get('host') ?? parsed.hostname;
+    const urls = tlsAttempts(parameters, { hasOwnTls, isSocket: /^(\/|%2f)/i.test(host) }).map((changes) => {
+      // A pooler refuses the timeout as a startup parameter, so each transaction sets it.
+      const kept = pairs.filter((pair) => ![IDLE_TRANSACTION, ...Object.keys(changes)].includes(pair.split('=')[0]!));
+      const added = Object.entries(changes).flatMap(([name, value]) => (value === null ? [] : `${name}=${encodeURI(value)}`));
+      return `${start}${server}${path || '/'}?${[...kept, ...added].join('&')}`;
+    });
+    const name = `${host}:${parsed.port || 5432}${parsed.pathname}`;
+    return { urls, name: schema === DEFAULT_SCHEMA ? name : `${name} (schema ${schema})` };
   });
+  const idleTransactionMs = Number.parseInt(parameters.get(IDLE_TRANSACTION) ?? '', 10);
+  return {
+    servers,
+    schema,
+    poolSize: parsePoolSize(parameters.get('skein_pool_size')),
+    idleTransactionMs: idleTransactionMs >= 0 ? idleTransactionMs : null,
+  };
+}
+
+export function malformedUrl(): InvalidOptionError {
+  return new InvalidOptionError(
+    'the store is not a valid PostgreSQL URL: expected postgres://user:password@host:5432/database, with special characters percent-encoded (@ as %40, / as %2F, ? as %3F, # as %23, % as %25)',
+  );
+}
+
+function parsePoolSize(text: string | null): number | null {
+  if (text === null) return null;
+  if (/^\d+$/.test(text) && Number(text) >= POOL_SIZE_MIN && Number(text) <= POOL_SIZE_MAX) return Number(text);
+  throw new InvalidOptionError(
+    `skein_pool_size in the store's URL must be a whole number from ${POOL_SIZE_MIN} to ${POOL_SIZE_MAX}`,
+  );
 }

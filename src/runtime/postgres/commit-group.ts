@@ -9,7 +9,7 @@ import type { MerkleRange } from '../../structures/index.ts';
 import { sha256 } from '../embedded/crypto/sha256.ts';
 import { type JournalTexts, type LedgerEnd, Packet, unpack } from '../embedded/store/packing.ts';
 import { byteaArray } from './array-parameter.ts';
-import type { Prepared } from './database.ts';
+import type { Prepared } from './session.ts';
 
 const COMMITS_MAX = 1000;
 const BYTES_MAX = 4 * 2 ** 20;

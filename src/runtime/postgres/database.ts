@@ -1,106 +1,120 @@
 /** A pool of connections to the PostgreSQL server that accepts writes. Every method rejects with `StoreError`. */
+import { setTimeout as sleep } from 'node:timers/promises';
 import type { ConnectionOptions } from 'node:tls';
 import type * as Pg from 'pg';
 import { StoreError } from '../../ports/index.ts';
-import { type ServerAddress, serverAddresses } from './address.ts';
-import { databaseError } from './errors.ts';
+import { fullJitter } from '../../structures/retry.ts';
+import { malformedUrl, parseAddress, type StoreAddress } from './address.ts';
+import { Connector } from './connector.ts';
+import { findDropped } from './dropped-connections.ts';
+import { databaseError, isConnectionLimit } from './errors.ts';
 import { Primary, sever } from './primary.ts';
+import { type Prepared, Session } from './session.ts';
 
 const CONNECT_MS = 5000;
 const QUERY_MS = 30_000;
-const IDLE_TRANSACTION_MS = 5000; // a paused process must not keep its locks from its successor
 const CONNECTIONS = 10;
 const OVERDUE_MS = 1000;
-// A plan that is cached while a table is small must still use its index. The penalty for a scan would trigger JIT compilation.
-const SESSION_SETTINGS = 'SET enable_seqscan = off; SET jit = off';
+const LIMIT_WAIT_MS = 300_000;
+const [RETRY_MS_FIRST, RETRY_MS_MAX] = [20, 1000];
 
 export interface DatabaseOptions {
   /** `postgres://user:password@host:5432/database`. Several `host:port` may be separated by commas. */
   readonly url: string;
   /** Called for each new connection, so that renewed certificates are used. Default: what the URL says. */
   readonly tls?: () => ConnectionOptions;
-  /** How long to wait for the answer to a query. */
+  /** How long to wait for the answer to a query, and for a connection while the server has none left. */
   readonly queryMs?: number;
-  /** The size of the pool. */
+  /** The size of the pool, unless the URL's `skein_pool_size` is smaller. Default: that parameter, else 10. */
   readonly connections?: number;
-}
-
-/** A statement that each connection parses and plans once. */
-export interface Prepared {
-  readonly name: string;
-  readonly text: string;
+  /**
+   * For a long-running process. While the server has no connection left, `open` calls this once and waits five minutes instead of
+   * five seconds. The pool then keeps one connection even when it is idle.
+   */
+  readonly onConnectionLimit?: (detail: string) => void;
 }
 
 export interface Queryable {
-  /** `bigint` columns arrive as strings. Without `values`, `text` may hold several statements and no rows are returned for them. */
+  /**
+   * `bigint` columns arrive as strings. Without `values`, `text` may hold several statements and no rows are returned for them.
+   * In `text`, `skein.`, `SCHEMA skein` and `'skein'` stand for the schema that the URL names.
+   */
   query<Row = Record<string, unknown>>(text: string | Prepared, values?: readonly unknown[]): Promise<Row[]>;
 }
 
 export class Database implements Queryable {
-  readonly #pool: Pg.Pool;
-  readonly #configured = new WeakSet<Pg.PoolClient>();
-  readonly #servers: readonly ServerAddress[];
+  readonly #address: StoreAddress;
+  readonly #connector: Connector;
   readonly #primary: Primary;
+  readonly #pool: Pg.Pool;
+  readonly #poolSize: number;
+  readonly #queryMs: number;
+  readonly #sessions = new Map<Pg.Client, Session>();
   /** The connections in use, and since when. */
   readonly #busy = new Map<Pg.Client, number>();
   /** Rejects a request that waits for a connection. A pool that ends would leave it waiting for ever. */
   readonly #waiting = new Set<(error: Error) => void>();
+  #regrowth: NodeJS.Timeout | undefined;
 
-  private constructor(pg: typeof Pg, { url, tls, queryMs = QUERY_MS, connections = CONNECTIONS }: DatabaseOptions) {
-    this.#servers = serverAddresses(url);
-    const configure = (server: number): Pg.ClientConfig => ({
-      connectionString: this.#servers[server]!.url,
+  private constructor(pg: typeof Pg, { url, tls, queryMs = QUERY_MS, connections, onConnectionLimit }: DatabaseOptions) {
+    this.#address = parseAddress(url, tls !== undefined);
+    const { servers, poolSize } = this.#address;
+    this.#queryMs = queryMs;
+    this.#poolSize = Math.min(connections ?? poolSize ?? CONNECTIONS, poolSize ?? Infinity);
+    const connector = new Connector(pg, servers, () => ({
       fallback_application_name: 'skein',
       connectionTimeoutMillis: CONNECT_MS,
       query_timeout: queryMs,
-      idle_in_transaction_session_timeout: IDLE_TRANSACTION_MS,
       keepAlive: true,
       ...(tls === undefined ? {} : { ssl: tls() }),
-    });
-    const primary = new Primary(this.#servers, (server) => new pg.Client(configure(server)).on('error', () => {}));
-    this.#primary = primary;
-    class Client extends pg.Client {
-      constructor() {
-        super(configure(primary.current));
-        primary.track(this);
-        this.on('error', () => {}); // the next query reports it
-      }
+    }));
+    const primary = new Primary(servers, connector, (probe) => this.#severDropped(probe));
+    [this.#connector, this.#primary] = [connector, primary];
+    // The pool calls it with `new`.
+    function Client(): Pg.Client {
+      const client = connector.client(primary.current);
+      primary.track(client);
+      return client;
     }
-    this.#pool = new pg.Pool({ Client, max: connections }).on('error', () => {}); // an idle connection was lost
+    const size = { max: this.#poolSize, min: onConnectionLimit === undefined ? 0 : 1 };
+    this.#pool = new pg.Pool({ Client: Client as unknown as typeof Pg.Client, ...size });
+    this.#pool.on('error', () => {}); // an idle connection was lost
   }
 
-  /** Resolves once a server has answered. */
+  /** Resolves once a server has answered. Rejects with `InvalidOptionError` for a malformed URL. */
   static async open(options: DatabaseOptions): Promise<Database> {
     const pg = await import('pg').catch((cause: unknown) => {
       throw new StoreError('failed', 'storing data in PostgreSQL requires an optional package: run npm install pg', { cause });
     });
     const database = new Database(pg, options);
+    const { onConnectionLimit } = options;
     try {
-      await database.query('SELECT 1');
+      const waitMs = onConnectionLimit === undefined ? CONNECT_MS : LIMIT_WAIT_MS;
+      const onLimit = ({ message }: Error): void => onConnectionLimit?.(`waiting up to ${waitMs / 1000} s: ${message}`);
+      (await database.#connect(waitMs, onLimit)).client.release();
       return database;
     } catch (error) {
       await database.close();
-      throw error;
+      throw (error as Error).cause instanceof URIError ? malformedUrl() : error;
     }
   }
 
   /** For messages; without the credentials. */
   get name(): string {
-    return this.#servers[this.#primary.current]!.name;
+    return this.#address.servers[this.#primary.current]!.name;
+  }
+
+  get schema(): string {
+    return this.#address.schema;
   }
 
   query<Row = Record<string, unknown>>(text: string | Prepared, values?: readonly unknown[]): Promise<Row[]> {
-    return this.#withConnection((connection) => connection.query<Row>(text, values));
+    return this.#withConnection(false, (connection) => connection.query<Row>(text, values));
   }
 
   /** Rolls back if `work` rejects. After an error with the code `busy` the transaction may have been committed. */
   transaction<T>(work: (transaction: Queryable) => Promise<T>): Promise<T> {
-    return this.#withConnection(async (connection) => {
-      await connection.query('BEGIN');
-      const result = await work(connection);
-      await connection.query('COMMIT');
-      return result;
-    });
+    return this.#withConnection(true, work);
   }
 
   /** Fails the requests that are overdue. After a network partition, TCP may take as long again to send them once more. */
@@ -109,6 +123,7 @@ export class Database implements Queryable {
   }
 
   close(): Promise<void> {
+    clearTimeout(this.#regrowth);
     return this.#pool.end().finally(() => {
       for (const reject of this.#waiting) reject(new Error('the connection pool is closed'));
       this.#primary.close();
@@ -116,47 +131,59 @@ export class Database implements Queryable {
   }
 
   /** A connection on which something failed is closed, which also rolls back its transaction. */
-  async #withConnection<T>(use: (connection: Queryable) => Promise<T>): Promise<T> {
+  async #withConnection<T>(isTransaction: boolean, use: (connection: Queryable) => Promise<T>): Promise<T> {
     const watch = setInterval(() => this.#primary.search(), OVERDUE_MS);
-    const client = await this.#connect().catch((error: unknown) => {
-      clearInterval(watch);
-      throw error;
-    });
-    this.#busy.set(client, performance.now());
-    const query = async <Row>(text: string | Prepared, values?: readonly unknown[]): Promise<Row[]> => {
-      try {
-        return (
-          ((await client.query(typeof text === 'string' ? text : { ...text }, values as unknown[])).rows as Row[] | undefined) ??
-          []
-        );
-      } catch (error) {
-        throw databaseError(this.name, error);
-      }
-    };
+    let client: Pg.PoolClient | undefined;
+    let hasFailed = true;
     try {
-      const result = await use({ query }).finally(() => {
-        clearInterval(watch);
-        this.#busy.delete(client);
-      });
-      client.release();
+      const session = await this.#connect(this.#queryMs);
+      client = session.client;
+      const query = <Row>(text: string | Prepared, values?: readonly unknown[]): Promise<Row[]> =>
+        session.query<Row>(text, values).catch((error: unknown) => Promise.reject(databaseError(this.name, error)));
+      const isWrapped = isTransaction || session.needsTransaction;
+      this.#busy.set(client, performance.now());
+      if (isWrapped) await query(session.begin);
+      const result = await use({ query });
+      if (isWrapped) await query('COMMIT');
+      hasFailed = false;
       return result;
-    } catch (error) {
-      client.release(true);
-      throw error;
+    } finally {
+      clearInterval(watch);
+      if (client !== undefined) this.#busy.delete(client);
+      client?.release(hasFailed);
     }
   }
 
-  async #connect(triesLeft: number = this.#servers.length): Promise<Pg.PoolClient> {
-    const [tried, name] = [this.#primary.current, this.name];
-    try {
-      return await this.#checkedWritable(await this.#take());
-    } catch (cause) {
-      const error = databaseError(name, cause);
-      if (!error.retryable) throw error;
-      this.#primary.skip(tried);
-      if (triesLeft === 1) throw error;
-      return this.#connect(triesLeft - 1);
+  /** Tries each server. While one of them has no connection left, it goes on for `waitMs`. */
+  async #connect(waitMs: number, onLimit?: (error: StoreError) => void): Promise<Session> {
+    const deadline = performance.now() + waitMs;
+    for (let round = 1; ; round++) {
+      const errors: StoreError[] = [];
+      while (errors.length < this.#address.servers.length) {
+        const [tried, name] = [this.#primary.current, this.name];
+        try {
+          return await this.#checkedWritable(await this.#connector.negotiate(() => this.#take()));
+        } catch (cause) {
+          const error = databaseError(name, cause);
+          if (!error.retryable) throw error;
+          this.#primary.skip(tried);
+          errors.push(error);
+        }
+      }
+      const limit = errors.find(({ cause }) => isConnectionLimit(cause));
+      if (limit === undefined || performance.now() >= deadline) throw limit ?? errors.at(-1)!;
+      if (round === 1) onLimit?.(limit);
+      this.#pauseGrowth();
+      await sleep(fullJitter(round, RETRY_MS_FIRST, RETRY_MS_MAX, Math.random()));
     }
+  }
+
+  /** For a moment, requests queue for the connections that the pool has instead of asking the server for more. */
+  #pauseGrowth(): void {
+    const { options, totalCount } = this.#pool;
+    options.max = Math.max(Math.min(2, this.#poolSize), totalCount);
+    clearTimeout(this.#regrowth);
+    this.#regrowth = setTimeout(() => (options.max = this.#poolSize), RETRY_MS_MAX).unref();
   }
 
   #take(): Promise<Pg.PoolClient> {
@@ -170,15 +197,26 @@ export class Database implements Queryable {
     });
   }
 
-  async #checkedWritable(client: Pg.PoolClient): Promise<Pg.PoolClient> {
+  async #checkedWritable(client: Pg.PoolClient): Promise<Session> {
+    const known = this.#sessions.get(client);
+    if (known !== undefined) return known;
     try {
-      if (!this.#configured.has(client)) await client.query(SESSION_SETTINGS);
-      this.#configured.add(client);
-      if (await this.#primary.accepts(client)) return client;
+      const session = new Session(client, this.#address);
+      this.#sessions.set(client, session);
+      client.once('end', () => this.#sessions.delete(client));
+      await session.configure();
+      if (await this.#primary.accepts(client)) return session;
       throw new StoreError('busy', `PostgreSQL at ${this.name} is a standby: add the primary to the URL`);
     } catch (error) {
       client.release(true);
       throw error;
     }
+  }
+
+  /** Whatever dropped one connection has probably dropped the idle ones too, and each would hold up another request. */
+  async #severDropped(probe: Pg.Client): Promise<void> {
+    const dropped = await findDropped(probe, this.#sessions.values());
+    if (dropped.length === 0) return;
+    for (const [client, session] of this.#sessions) if (dropped.includes(session) || !this.#busy.has(client)) sever(client);
   }
 }

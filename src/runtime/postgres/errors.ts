@@ -4,31 +4,60 @@ import { StoreError } from '../../ports/index.ts';
 
 type Known = readonly [pattern: RegExp, code: StoreError['code'], what: string];
 
-/** Matched against the SQLSTATE or Node's error code. The first match counts. */
+const CONNECTION_LIMIT = /^(53300 |08P01 no more connections)/;
+/** The server works, but not with this data: bad values, constraints, triggers, check options and size limits. */
+const REFUSAL = /^(22|23|27|44|54|P0)\w{3} /;
+const DENIED = 'denied a permission: the user needs';
+
+/**
+ * Matched against the SQLSTATE or Node's error code, a space and the message. The first match counts. PgBouncer reports everything
+ * as 08P01, and `pg` has no codes for its own errors.
+ */
 const KNOWN: readonly Known[] = [
-  [/^28/, 'failed', 'refused the login: check the user, the password and pg_hba.conf'],
-  [/^3D000$/, 'failed', 'has no such database: create it with createdb'],
-  [/^42501$/, 'failed', 'denied a permission: the user needs CREATE on the database, or must own the schema skein'],
-  [/^53100$/, 'full', 'has no disk space left'],
+  [
+    /^(28|08P01 .*(authentication failed|no such user|SSL required))/,
+    'failed',
+    'refused the login: check the user, the password and pg_hba.conf',
+  ],
+  [/^(3D000 |08P01 no such database)/, 'failed', 'has no such database: create it with createdb'],
+  [/^08P01 unsupported startup parameter/, 'failed', 'is behind a pooler that refuses a parameter: remove it from the URL'],
+  [/^08P01 transaction blocks not allowed/, 'failed', 'is behind a pooler in statement mode: use session or transaction mode'],
+  [/^42501 .* for database "/, 'failed', `${DENIED} CONNECT on the database`],
+  [/^42501 .* for database /, 'failed', `${DENIED} CREATE on the database, or ?skein_schema=NAME with a schema that it owns`],
+  [
+    /^42501 .* for schema /,
+    'failed',
+    `${DENIED} USAGE on the schema and CREATE for new tables, or ?skein_schema=NAME with a schema that it owns`,
+  ],
+  [/^42501 .* for table /, 'failed', `${DENIED} SELECT, INSERT, UPDATE and DELETE on Skein's tables`],
+  [/^42501 /, 'failed', "denied a permission: make the user the owner of Skein's schema and its tables"],
+  [/^53100 /, 'full', 'has no disk space left'],
+  [CONNECTION_LIMIT, 'busy', 'is out of connections: raise its limit, or lower skein_pool_size in the URL'],
   [/^53/, 'busy', 'is out of connections or memory'],
-  [/^25006$/, 'busy', 'is read-only: it may be a standby'],
-  [/^(08|57|40|55P03$|25P03$)/, 'busy', 'interrupted the request'],
-  [/^XX00[12]$/, 'corrupt', 'reports damaged data'],
-  [/CERT|^UNABLE_TO_|^ERR_(TLS|SSL)_/, 'failed', 'could not be reached over TLS: check the certificates'],
-  [/^ENOENT$/, 'failed', 'needs a file that does not exist'],
-  [/^E[A-Z_]+$/, 'busy', 'cannot be reached: check that it runs, and its address'],
+  [/^25006 /, 'busy', 'is read-only: it may be a standby'],
+  [/^(08|57|40|55P03 |25P03 )/, 'busy', 'interrupted the request'],
+  [/^XX00[12] /, 'corrupt', 'reports damaged data'],
+  [REFUSAL, 'failed', 'refused the data'],
+  [/^(\w*CERT|UNABLE_TO_|ERR_(TLS|SSL)_)/, 'failed', 'could not be reached over TLS: check the certificates'],
+  [/^ENOENT /, 'failed', 'needs a file that does not exist'],
+  [/^E[A-Z_]+ /, 'busy', 'cannot be reached: check that it runs, and its address'],
+  [/^ .*does not support SSL/, 'failed', 'has no TLS, which sslmode or SKEIN_TLS_* requires: set ssl = on in the server'],
+  [/^ .*(connection terminated|timeout|not queryable|connection error|establishing an SSL)/i, 'busy', 'did not answer'],
 ];
-/** `pg` has no codes for these. */
-const CONNECTION_LOST = /connection terminated|timeout|not queryable|connection error/i;
 
 export function databaseError(server: string, cause: unknown): StoreError {
   if (cause instanceof StoreError) return cause;
-  const state = String((cause as { code?: string | number } | null)?.code ?? '');
-  const message = messageOf(cause) || state;
-  const [, code, what] =
-    KNOWN.find(([pattern]) => pattern.test(state)) ??
-    (state === '' && CONNECTION_LOST.test(message)
-      ? [null, 'busy' as const, 'did not answer']
-      : [null, 'failed' as const, 'failed']);
-  return new StoreError(code, `PostgreSQL at ${server} ${what} (${message})`, { cause });
+  const text = codeAndMessage(cause);
+  const [, code, what] = KNOWN.find(([pattern]) => pattern.test(text)) ?? [null, 'failed' as const, 'failed'];
+  const message = `PostgreSQL at ${server} ${what} (${messageOf(cause) || text.trim()})`;
+  return new StoreError(code, message, { cause, isRefusal: REFUSAL.test(text) });
+}
+
+/** Whether the server, the role, the database or a pooler has no connection left. */
+export function isConnectionLimit(cause: unknown): boolean {
+  return CONNECTION_LIMIT.test(codeAndMessage(cause));
+}
+
+function codeAndMessage(cause: unknown): string {
+  return `${(cause as { code?: string | number } | null)?.code ?? ''} ${messageOf(cause)}`;
 }

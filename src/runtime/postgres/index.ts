@@ -1,5 +1,6 @@
 /** The ports on PostgreSQL. The optional package `pg` is loaded by `Database.open`. */
 export { Database, type DatabaseOptions, type Queryable } from './database.ts';
+export { checkEncoding, missingPrivileges, trialCommit } from './trial-commit.ts';
 export { migrate } from './migrate.ts';
 export { type PostgresBackend, postgresBackend } from './backend.ts';
 export { despiteOutage } from './outage.ts';

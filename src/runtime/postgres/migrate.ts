@@ -1,11 +1,19 @@
-/** Creates and upgrades the tables in the schema `skein`. Each component has its own version, the number of its steps. */
+/** Creates and upgrades the tables in Skein's schema. Each component has its own version, the number of its steps. */
 import { NewerStoreError } from '../../ports/index.ts';
 import type { Database, Queryable } from './database.ts';
 
 const LOCK = 0x736b65696e; // "skein": nodes that start together migrate one after the other
 
-/** Applies the `steps` that the database has not seen, in one transaction. A released step is never changed. */
-export async function migrate(database: Database, component: string, steps: readonly string[]): Promise<void> {
+/**
+ * Applies the `steps` that the database has not seen, in one transaction: `within`, or else its own. A released step is never
+ * changed.
+ */
+export async function migrate(
+  database: Database,
+  component: string,
+  steps: readonly string[],
+  within?: Queryable,
+): Promise<void> {
   const versionIn = async (where: Queryable): Promise<number> => {
     const exists = await where.query("SELECT 1 FROM pg_tables WHERE schemaname = 'skein' AND tablename = 'schema_version'");
     const query = 'SELECT version FROM skein.schema_version WHERE component = $1';
@@ -15,9 +23,7 @@ export async function migrate(database: Database, component: string, steps: read
       `the ${component} tables in PostgreSQL at ${database.name} have version ${version}, but this program reads up to version ${steps.length}: use a newer Skein`,
     );
   };
-  // Checked first, so that a user who may not create tables can use those that are there.
-  if ((await versionIn(database)) === steps.length) return;
-  await database.transaction(async (transaction) => {
+  const apply = async (transaction: Queryable): Promise<void> => {
     await transaction.query('SELECT pg_advisory_xact_lock($1)', [LOCK]);
     // `IF NOT EXISTS` would need the permission to create a schema even where it exists.
     const schemas = await transaction.query("SELECT 1 FROM pg_namespace WHERE nspname = 'skein'");
@@ -30,5 +36,8 @@ export async function migrate(database: Database, component: string, steps: read
       'INSERT INTO skein.schema_version VALUES ($1, $2) ON CONFLICT (component) DO UPDATE SET version = excluded.version',
       [component, steps.length],
     );
-  });
+  };
+  // Checked first, so that a user who may not create tables can use those that are there.
+  if ((await versionIn(within ?? database)) === steps.length) return;
+  await (within === undefined ? database.transaction(apply) : apply(within));
 }

@@ -4,6 +4,7 @@
  */
 import type * as Pg from 'pg';
 import type { ServerAddress } from './address.ts';
+import type { Connector } from './connector.ts';
 
 interface Connection {
   readonly server: number;
@@ -13,16 +14,18 @@ interface Connection {
 
 export class Primary {
   readonly #servers: readonly ServerAddress[];
-  readonly #connect: (server: number) => Pg.Client;
+  readonly #connector: Connector;
+  readonly #onReached: (probe: Pg.Client) => Promise<void>;
   readonly #connections = new Map<Pg.Client, Connection>();
   readonly #probes = new Map<number, Pg.Client>();
   #current = 0;
   #timeline = 0;
 
-  /** `connect` makes a client that is not connected yet. */
-  constructor(servers: readonly ServerAddress[], connect: (server: number) => Pg.Client) {
+  /** `onReached` may use the new connection over which a search has reached the primary. */
+  constructor(servers: readonly ServerAddress[], connector: Connector, onReached: (probe: Pg.Client) => Promise<void>) {
     this.#servers = servers;
-    this.#connect = connect;
+    this.#connector = connector;
+    this.#onReached = onReached;
   }
 
   /** The server that new connections go to. */
@@ -60,11 +63,16 @@ export class Primary {
 
   async #probe(server: number): Promise<void> {
     try {
-      const probe = this.#connect(server);
-      this.#probes.set(server, probe);
-      await probe.connect();
+      const probe = await this.#connector.negotiate(async () => {
+        const client = this.#connector.client(server);
+        this.#probes.set(server, client);
+        await client.connect();
+        return client;
+      });
       const timeline = await timelineOf(probe);
-      if (timeline !== null) this.#found(server, timeline);
+      if (timeline === null) return;
+      this.#found(server, timeline);
+      if (server === this.#current) await this.#onReached(probe);
     } catch {
       // The request that is overdue reports its own failure.
     } finally {

@@ -1,5 +1,5 @@
 /** The tables of the logical hosts. They are internal: the documented interface for SQL is the views. */
-import type { Database } from './database.ts';
+import type { Database, Queryable } from './database.ts';
 import { migrate } from './migrate.ts';
 
 // No foreign keys: each would cost a lookup for every row of a commit. Keys are bytes, because `text` cannot hold U+0000.
@@ -33,6 +33,6 @@ const STEPS = [
   )`,
 ];
 
-export function migrateStore(database: Database): Promise<void> {
-  return migrate(database, 'store', STEPS);
+export function migrateStore(database: Database, within?: Queryable): Promise<void> {
+  return migrate(database, 'store', STEPS, within);
 }

@@ -38,34 +38,36 @@ interface HostRow {
 }
 
 export function beginTenure(options: LogicalHost, holder: string): Promise<Tenure> {
+  return options.database.transaction((transaction) => takeOver(transaction, options, holder));
+}
+
+export async function takeOver(transaction: Queryable, options: LogicalHost, holder: string): Promise<Tenure> {
   const { database, realm, host, name, journal, mayOpen } = options;
-  return database.transaction(async (transaction) => {
-    const [setting] = await transaction.query<{ value: string }>("SELECT current_setting('synchronous_commit') AS value");
-    if (setting!.value === 'off')
-      throw new StoreError(
-        'failed',
-        `PostgreSQL at ${database.name} has synchronous_commit off, so a crash would lose acknowledged work: turn it on for this user`,
-      );
-    // The update changes nothing; it locks and returns the row that exists.
-    const [row] = (await transaction.query<HostRow>(
-      `INSERT INTO skein.host (realm, host, name, ledger_root) VALUES ($1, $2, $3, $4)
+  const [setting] = await transaction.query<{ value: string }>("SELECT current_setting('synchronous_commit') AS value");
+  if (setting!.value === 'off')
+    throw new StoreError(
+      'failed',
+      `PostgreSQL at ${database.name} has synchronous_commit off, so a crash would lose acknowledged work: turn it on for this user`,
+    );
+  // The update changes nothing; it locks and returns the row that exists.
+  const [row] = (await transaction.query<HostRow>(
+    `INSERT INTO skein.host (realm, host, name, ledger_root) VALUES ($1, $2, $3, $4)
        ON CONFLICT (realm, host) DO UPDATE SET name = skein.host.name RETURNING *`,
-      [realm, host, name, Buffer.from(emptyMerkleRoot(sha256))],
-    )) as [HostRow];
-    if (!((await mayOpen?.(transaction)) ?? (row.holder === null || row.holder === holder)))
-      throw new StoreError('busy', `${realm}/${name} in PostgreSQL at ${database.name} is held by another process`);
-    const { id } = row;
-    const incarnation = Number(row.incarnation) + 1;
-    const range = await resumedLedger(transaction, row, `${realm}/${name}`);
-    const advance = 'UPDATE skein.host SET incarnation = $2, holder = $3, commit_sequence = 0 WHERE id = $1';
-    await transaction.query(advance, [id, incarnation, holder]);
-    if (journal !== undefined) {
-      const opening = incarnation === 1 ? { records: [] } : { follows: [incarnation - 1, Number(row.commit_sequence)] };
-      const values = [id, incarnation, Buffer.from(JSON.stringify(opening))];
-      await transaction.query("INSERT INTO skein.journal VALUES ($1, $2, 0, 0, $3, '')", values);
-    }
-    return { id, incarnation, holder, range, ledger: { writer: ledgerWriter(options, incarnation), length: range.size } };
-  });
+    [realm, host, name, Buffer.from(emptyMerkleRoot(sha256))],
+  )) as [HostRow];
+  if (!((await mayOpen?.(transaction)) ?? (row.holder === null || row.holder === holder)))
+    throw new StoreError('busy', `${realm}/${name} in PostgreSQL at ${database.name} is held by another process`);
+  const { id } = row;
+  const incarnation = Number(row.incarnation) + 1;
+  const range = await resumedLedger(transaction, row, `${realm}/${name}`);
+  const advance = 'UPDATE skein.host SET incarnation = $2, holder = $3, commit_sequence = 0 WHERE id = $1';
+  await transaction.query(advance, [id, incarnation, holder]);
+  if (journal !== undefined) {
+    const opening = incarnation === 1 ? { records: [] } : { follows: [incarnation - 1, Number(row.commit_sequence)] };
+    const values = [id, incarnation, Buffer.from(JSON.stringify(opening))];
+    await transaction.query("INSERT INTO skein.journal VALUES ($1, $2, 0, 0, $3, '')", values);
+  }
+  return { id, incarnation, holder, range, ledger: { writer: ledgerWriter(options, incarnation), length: range.size } };
 }
 
 /** It must be the log that the host's row names: appending to a shortened ledger would hide the cut. */

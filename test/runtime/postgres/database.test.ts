@@ -19,12 +19,20 @@ describe.skipIf(!hasPostgres)('with PostgreSQL, a database', () => {
       [`${url}x`, 'failed', /no such database/],
       [url.replace(/:\d+\//, `:${await freePort()}/`), 'busy', /127\.0\.0\.1:\d+\/test1 cannot be reached/],
       [url.replace(PASSWORD, `${PASSWORD}/`), 'invalid-option', /percent-encoded/],
+      [url.replace(PASSWORD, `${PASSWORD}%ff`), 'invalid-option', /percent-encoded/],
       [url.replace('postgres', 'mysql'), 'invalid-option', /not a valid PostgreSQL URL/],
     ]) {
       const error = await Database.open({ url: wrong }).catch((thrown) => thrown);
       expect([error.code, error.message]).toEqual([code, expect.stringMatching(message)]);
       expect(error.message).not.toContain(PASSWORD);
     }
+  });
+
+  it('tells data that the server refuses from other failures', async () => {
+    const database = await open(await server().createDatabase());
+    const states = ['22021', '23505', '27000', '44000', '54000', 'P0001', '42501', '40001', '53100', '57014'];
+    const raise = (state) => database.query(`DO $$ BEGIN RAISE SQLSTATE '${state}'; END $$`).catch(({ isRefusal }) => isRefusal);
+    expect(await Promise.all(states.map(raise))).toEqual(states.map((_, index) => index < 6));
   });
 
   it('rejects the queries that wait for a connection when it is closed', async () => {

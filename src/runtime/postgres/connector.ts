@@ -1,0 +1,46 @@
+/** Creates the clients of a database's servers, and remembers for each server whether it took a connection with or without TLS. */
+import type * as Pg from 'pg';
+import type { ServerAddress } from './address.ts';
+import { lacksTls, mayAcceptOtherTransport } from './ssl-mode.ts';
+
+export class Connector {
+  readonly #pg: typeof Pg;
+  readonly #servers: readonly ServerAddress[];
+  readonly #config: () => Pg.ClientConfig;
+  /** By server, the index in its `urls` that the next client uses. */
+  readonly #choices: number[];
+  /** The errors after which the choice was changed. */
+  readonly #switched = new WeakSet<object>();
+
+  constructor(pg: typeof Pg, servers: readonly ServerAddress[], config: () => Pg.ClientConfig) {
+    [this.#pg, this.#servers, this.#config] = [pg, servers, config];
+    this.#choices = servers.map(() => 0);
+  }
+
+  /** It is not connected yet. */
+  client(server: number): Pg.Client {
+    const [{ urls }, choice] = [this.#servers[server]!, this.#choices[server]!];
+    const client = new this.#pg.Client({ ...this.#config(), connectionString: urls[choice]! });
+    const onError = (error: Error): void => {
+      if (urls.length === 1 || !mayAcceptOtherTransport(error)) return;
+      this.#choices[server] = 1 - choice;
+      this.#switched.add(error);
+    };
+    client.connection.on('error', onError).on('errorMessage', onError);
+    client.once('connect', () => client.connection.off('errorMessage', onError));
+    return client.on('error', () => {}); // the next query reports it
+  }
+
+  /** Repeats `connect`, which connects a new client, if the server refused the transport and `sslmode` allows the other one. */
+  async negotiate<T>(connect: () => Promise<T>): Promise<T> {
+    const errors: unknown[] = [];
+    do {
+      try {
+        return await connect();
+      } catch (error) {
+        errors.push(error);
+      }
+    } while (this.#switched.has(errors.at(-1) as object) && errors.length <= this.#servers.length);
+    throw errors.findLast((error) => !lacksTls(error)) ?? errors[0];
+  }
+}

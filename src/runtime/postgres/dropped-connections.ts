@@ -1,0 +1,36 @@
+/**
+ * Tells a connection that a NAT or load balancer has silently dropped from one whose statement is only slow: over a new connection,
+ * the server says whether it is working on that statement.
+ */
+import type * as Pg from 'pg';
+import type { Request, Session } from './session.ts';
+
+const SILENT_MS = 900; // an answer may be on its way, so one observation is not enough
+const UPLOAD_BYTES_PER_MS_MIN = 128; // the server shows a statement only once all of it has arrived
+const WORKING = `
+  SELECT tag FROM unnest($1::text[]) AS tag WHERE current_setting('track_activities') = 'off' OR EXISTS (
+    SELECT FROM pg_stat_activity
+    WHERE starts_with(query, tag) AND state = 'active' AND wait_event_type IS DISTINCT FROM 'Client')`;
+
+/** When the server was first seen not to work on a request, and how much its connection had received by then. */
+const suspects = new WeakMap<Request, { readonly since: number; readonly bytesRead: number }>();
+
+/** The sessions whose statement or answer is lost. It takes two calls, about a second apart, to find one. */
+export async function findDropped(probe: Pg.Client, sessions: Iterable<Session>): Promise<Session[]> {
+  const waiting = [...sessions].flatMap((session) => {
+    const { request, socket } = session;
+    if (request === null) return [];
+    const uploadMs = (socket.bytesWritten - request.bytesWrittenBefore) / UPLOAD_BYTES_PER_MS_MIN;
+    return performance.now() - request.sentAt < SILENT_MS + uploadMs ? [] : [{ session, request }];
+  });
+  if (waiting.length === 0) return [];
+  const { rows } = await probe.query<{ tag: string }>(WORKING, [waiting.map(({ session }) => session.tag)]);
+  const dropped: Session[] = [];
+  for (const { session, request } of waiting) {
+    const [suspect, { bytesRead }] = [suspects.get(request), session.socket];
+    if (session.request !== request || rows.some(({ tag }) => tag === session.tag)) suspects.delete(request);
+    else if (suspect?.bytesRead !== bytesRead) suspects.set(request, { since: performance.now(), bytesRead });
+    else if (performance.now() - suspect.since >= SILENT_MS) dropped.push(session);
+  }
+  return dropped;
+}

@@ -1,0 +1,77 @@
+/**
+ * Runs statements on one connection. A direct connection keeps settings and prepared statements. Behind a pooler the next statement
+ * may reach another server process, and other programs reach this one, so nothing there outlasts a transaction.
+ */
+import { randomBytes } from 'node:crypto';
+import type { Socket } from 'node:net';
+import type * as Pg from 'pg';
+import { DEFAULT_SCHEMA, type StoreAddress } from './address.ts';
+
+const IDLE_TRANSACTION_MS = 5000; // a paused process must not keep its locks from its successor
+// A plan that is cached while a table is small must still use its index. The penalty for a scan would trigger JIT compilation.
+const DIRECT_SETTINGS = "SET enable_seqscan = off; SET jit = off; SET default_transaction_isolation = 'read committed'";
+
+/** A statement that each direct connection parses and plans once. */
+export interface Prepared {
+  readonly name: string;
+  readonly text: string;
+}
+
+/** A statement that has not been answered. */
+export interface Request {
+  /** On the clock of `performance.now()`. */
+  readonly sentAt: number;
+  readonly bytesWrittenBefore: number;
+}
+
+export class Session {
+  readonly client: Pg.PoolClient;
+  /** A comment that starts every statement, by which `pg_stat_activity` shows it even through a pooler. */
+  readonly tag: string = `/* skein ${randomBytes(6).toString('hex')} */`;
+  /** Skein's locks and migrations rely on each statement seeing what was committed before it. */
+  readonly begin: string;
+  request: Request | null = null;
+  /** Whether a single statement gets READ COMMITTED only inside `begin`. */
+  needsTransaction = false;
+  readonly #schema: string;
+  #isPooled = true;
+
+  constructor(client: Pg.PoolClient, { schema, idleTransactionMs }: StoreAddress) {
+    [this.client, this.#schema] = [client, schema];
+    this.begin = `BEGIN ISOLATION LEVEL READ COMMITTED; SET LOCAL idle_in_transaction_session_timeout = ${idleTransactionMs ?? IDLE_TRANSACTION_MS}`;
+  }
+
+  get socket(): Socket {
+    return this.client.connection.stream as Socket;
+  }
+
+  /** Call it once, before the first statement. */
+  async configure(): Promise<void> {
+    const [server] = await this.query<{ pid: number; isolation: string }>(
+      "SELECT pg_backend_pid() AS pid, current_setting('default_transaction_isolation') AS isolation",
+    );
+    // A pooler makes up the process id in its greeting, because it must route cancellations itself.
+    this.#isPooled = server!.pid !== (this.client as Pg.PoolClient & { readonly processID: number }).processID;
+    if (this.#isPooled) this.needsTransaction = server!.isolation !== 'read committed';
+    else await this.query(DIRECT_SETTINGS);
+  }
+
+  async query<Row>(statement: string | Prepared, values?: readonly unknown[]): Promise<Row[]> {
+    const text = `${this.tag} ${inSchema(typeof statement === 'string' ? statement : statement.text, this.#schema)}`;
+    const config = typeof statement === 'string' || this.#isPooled ? { text } : { text, name: statement.name };
+    const request = (this.request = { sentAt: performance.now(), bytesWrittenBefore: this.socket.bytesWritten });
+    try {
+      return ((await this.client.query(config, values as unknown[])).rows as Row[] | undefined) ?? [];
+    } finally {
+      if (this.request === request) this.request = null;
+    }
+  }
+}
+
+/** `search_path` would be a session setting. The name was validated, and values are never part of a statement's text. */
+function inSchema(text: string, schema: string): string {
+  if (schema === DEFAULT_SCHEMA) return text;
+  return text.replaceAll(/'skein'|(?<=SCHEMA )skein\b|\bskein(?=\.)/g, (name) =>
+    name === 'skein' ? `"${schema}"` : `'${schema}'`,
+  );
+}
