@@ -52,7 +52,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, skein doctor', () => {
     const cluster = await servers.create();
     const { code, warnings, fine } = await doctor(cluster, ['--store', cluster.store, '--nats', cluster.nats]);
     expect(code).toBe(0);
-    expect(Object.keys(fine)).toEqual(['postgres', 'nats', 'clock', 'node']);
+    expect(Object.keys(fine)).toEqual(['postgres', 'nats', 'clock', 'commit', 'node']);
     expect(warnings).toEqual({
       durability: expect.stringContaining('fsync is off'),
       standby: expect.stringContaining('no synchronous standby'),
@@ -118,7 +118,29 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, skein doctor', () => {
     });
   });
 
-  it('fails with synchronous_commit off, and for a user who cannot create the schema', async () => {
+  it('names a wrong encoding, and each privilege that a node would miss', async () => {
+    const cluster = await servers.create();
+    const database = await connect(cluster.store);
+    await database.query("CREATE DATABASE latin ENCODING 'LATIN1' TEMPLATE template0");
+    const problemsOf = async (store) => (await doctor(cluster, ['--store', store])).problems;
+    expect(await problemsOf(servers.postgres.urlOf('latin'))).toEqual({ encoding: expect.stringContaining('encoding LATIN1') });
+
+    await database.query(`CREATE ROLE app LOGIN PASSWORD '${PASSWORD}'`);
+    const app = cluster.store.replace('//skein:', '//app:');
+    expect(await problemsOf(app)).toEqual({ permissions: expect.stringContaining('needs CREATE on the database') });
+    await database.query('CREATE SCHEMA skein; GRANT USAGE ON SCHEMA skein TO app');
+    expect(await problemsOf(app)).toEqual({ permissions: expect.stringContaining('CREATE for new tables') });
+    await (await cluster.open(desk)).close();
+    await database.query('GRANT SELECT, INSERT, UPDATE, DELETE ON ALL TABLES IN SCHEMA skein TO app');
+    expect(await problemsOf(app)).toEqual({});
+    await database.query('REVOKE DELETE ON skein.record FROM app; REVOKE INSERT, UPDATE ON skein.control FROM app');
+    expect(await problemsOf(app)).toEqual({
+      permissions: 'the PostgreSQL user lacks INSERT, UPDATE on skein.control; DELETE on skein.record',
+    });
+    await expect(cluster.open(desk, { store: app })).rejects.toThrow(/permission denied for table record/);
+  });
+
+  it('fails with synchronous_commit off', async () => {
     const cluster = await servers.create();
     const database = await connect(cluster.store);
     await database.query(`CREATE ROLE guest LOGIN PASSWORD '${PASSWORD}'`);
@@ -126,7 +148,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, skein doctor', () => {
     const { problems } = await doctor(cluster, ['--store', cluster.store.replace('//skein:', '//guest:')]);
     expect(problems).toEqual({
       durability: expect.stringContaining('synchronous_commit is off'),
-      permissions: expect.stringContaining('schema skein'),
+      commit: expect.stringContaining('synchronous_commit off'),
     });
   });
 
@@ -166,7 +188,7 @@ it.each([
   ['local', 's1', ['sync'], 'less'],
   ['on', '', ['async'], 'less'],
 ])('judges synchronous_commit %s with the standby names "%s" and the states %j as %s', (commit, names, standbys, state) => {
-  expect(databaseFindings({ commit, names, standbys, fsync: 'on', permitted: true })).toMatchObject([
+  expect(databaseFindings({ commit, names, standbys, fsync: 'on' })).toMatchObject([
     { about: 'durability', state: 'fit' },
     { about: 'standby', state },
   ]);

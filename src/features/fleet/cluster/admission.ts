@@ -1,12 +1,19 @@
-/** Enters a node in the roster, unless its name, its clock or its lack of NATS would break the cluster. */
+/** Enters a node in the roster, unless its database, its name, its clock or its lack of NATS would break the cluster. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { SkeinError } from '../../../kernel/index.ts';
-import type { Database } from '../../../runtime/postgres/index.ts';
+import { type Database, missingPrivileges, trialCommit } from '../../../runtime/postgres/index.ts';
 import { forgetDeadNodes, isLive, type NodeEntry, readRoster, removeNode, type Roster, writeNode } from './roster.ts';
 import type { FleetSettings, NodeInfo } from './types.ts';
 
 const SKEW_MS_MAX = 5000;
 const POLL_MS = 100;
+
+/** Throws if the database cannot store a commit. Other missing privileges are a warning, since the fleet may never need them. */
+export async function checkDatabase(database: Database, onWarning: (detail: string) => void): Promise<void> {
+  const missing = await missingPrivileges(database);
+  if (missing !== null) onWarning(`${missing}, in PostgreSQL at ${database.name}`);
+  await trialCommit(database);
+}
 
 /**
  * A node in the way may have died with its lease still running, so this waits until it either renews that lease or loses it.

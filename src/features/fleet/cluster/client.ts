@@ -1,6 +1,6 @@
 /** A link to a cluster for a process that is no node. It connects to NATS only when it first asks a node of another home. */
 import { SkeinError } from '../../../kernel/index.ts';
-import type { Database, FleetStores } from '../../../runtime/postgres/index.ts';
+import type { Database, DatabaseOptions, FleetStores } from '../../../runtime/postgres/index.ts';
 import { askSocket } from '../socket-request.ts';
 import { Asker, type Carrier } from './asker.ts';
 import { readRecord, recordPath } from './home.ts';
@@ -89,7 +89,7 @@ export async function connectCluster(options: ConnectClusterOptions): Promise<Cl
 export function openDatabase(
   url: string,
   security: SecurityOptions,
-  pool: { readonly connections?: number; readonly queryMs?: number } = {},
+  pool: Pick<DatabaseOptions, 'connections' | 'queryMs' | 'onConnectionLimit'> = {},
 ): Promise<Database> {
   return openSecureDatabase({ url, ...pool }, security);
 }

@@ -8,7 +8,7 @@ import { isMoved, markMoved, unmarkMoved } from '../../../runtime/embedded/store
 import { verifyLedger } from '../../../runtime/embedded/store/ledger-check.ts';
 import { lookAtStore, withSnapshot } from '../../../runtime/embedded/store/reading.ts';
 import { fleetHeads } from '../../../runtime/postgres/history-rows.ts';
-import { migrateHistory } from '../../../runtime/postgres/history-tables.ts';
+import { migrateHistory, trialCommit } from '../../../runtime/postgres/history-tables.ts';
 import { type ImportedStore, importStore, sourceOf } from '../../../runtime/postgres/import.ts';
 import type { Database } from '../../../runtime/postgres/index.ts';
 import { aFleetName, partitionDirectory } from '../names.ts';
@@ -38,6 +38,7 @@ export async function importFleet({ home, fleet, store, security = {} }: ImportO
   if (opened?.alive === true) throw refused(`the fleet ${fleet} is running in process ${opened.pid}: stop it first`);
   const database = await openDatabase(store, security, { connections: 2 });
   try {
+    await trialCommit(database);
     await migrateHistory(database);
     const isCopied = await isCopiedTo(database, fleet, path);
     if (!isCopied) {

@@ -7,7 +7,7 @@ import { askHost, serveCommands } from '../../../platform/host-commands.ts';
 import { StoreError } from '../../../ports/index.ts';
 import { type ControlAnswer, type ControlServer, makeHome } from '../../../runtime/embedded/index.ts';
 import { socketRequest } from '../socket-request.ts';
-import { enterRoster } from './admission.ts';
+import { checkDatabase, enterRoster } from './admission.ts';
 import { openDatabase } from './client.ts';
 import { readRecord, recordPath, touchRecord, writeRecord } from './home.ts';
 import { Messenger } from './messenger.ts';
@@ -39,11 +39,13 @@ export async function joinCluster(options: JoinOptions): Promise<Node> {
   const disconnect = async (): Promise<void> => void (await Promise.allSettled(opened.splice(0).map((part) => part.close())));
   let node: Node | null = null;
   try {
-    const database = keep(await openDatabase(store, security));
     const before = readRecord(home, options.fleet);
-    keep(await serveHome(home, options.fleet, () => node));
-    const fleet = await settleFleet(database, options.fleet, options);
     const [name, session] = [options.node ?? before?.node ?? newName(), randomUUID()];
+    const warn = (detail: string): void => onEvent({ kind: 'cluster', change: 'notice', level: 'warn', node: name, detail });
+    const database = keep(await openDatabase(store, security, { onConnectionLimit: warn }));
+    keep(await serveHome(home, options.fleet, () => node));
+    await checkDatabase(database, warn);
+    const fleet = await settleFleet(database, options.fleet, options);
     const admission = keep(
       await admitNode({
         database,
@@ -53,7 +55,7 @@ export async function joinCluster(options: JoinOptions): Promise<Node> {
         directory: dirname(recordPath(home, fleet.name)),
         security,
         fields: options.encryptedFields ?? [],
-        onWarning: (detail) => onEvent({ kind: 'cluster', change: 'notice', level: 'warn', node: name, detail }),
+        onWarning: warn,
         onFailed,
       }),
     );
@@ -62,7 +64,7 @@ export async function joinCluster(options: JoinOptions): Promise<Node> {
     await messenger?.serve(session, async (envelope) => node?.receive(envelope) ?? 'null');
     if (messenger?.problem != null) throw new SkeinError('unreachable', messenger.problem);
     const queryMs = Math.max(RENEWAL_MS_MIN, fleet.leaseMs / 3);
-    const heartbeatDatabase = keep(await openDatabase(store, security, { connections: 1, queryMs }));
+    const heartbeatDatabase = keep(await openDatabase(store, security, { connections: 1, queryMs, onConnectionLimit: warn }));
     const parts = {
       name,
       session,

@@ -1,5 +1,7 @@
-/** Judges whether PostgreSQL's settings keep acknowledged work through a crash and a failover. */
+/** Judges whether PostgreSQL takes a commit, and whether its settings keep acknowledged work through a crash and a failover. */
 import type { Finding } from '../../../features/repo/index.ts';
+import { messageOf } from '../../../kernel/index.ts';
+import { checkEncoding, type Database, missingPrivileges, trialCommit } from '../../../runtime/postgres/index.ts';
 
 export type DatabaseSettings = {
   readonly commit: string;
@@ -7,25 +9,41 @@ export type DatabaseSettings = {
   readonly names: string;
   /** The `sync_state` of each connected standby. Null for a user without `pg_monitor`. */
   readonly standbys: readonly (string | null)[];
-  readonly permitted: boolean;
 };
 
-export const DATABASE_SETTINGS = `
+const DATABASE_SETTINGS = `
   SELECT current_setting('synchronous_commit') AS commit, current_setting('fsync') AS fsync,
-    current_setting('synchronous_standby_names') AS names, ARRAY(SELECT sync_state FROM pg_stat_replication) AS standbys,
-    coalesce((SELECT has_schema_privilege(oid, 'USAGE') FROM pg_namespace WHERE nspname = 'skein'),
-      has_database_privilege(current_database(), 'CREATE')) AS permitted`;
+    current_setting('synchronous_standby_names') AS names, ARRAY(SELECT sync_state FROM pg_stat_replication) AS standbys`;
 
 const TURN_ON = 'ALTER ROLE CURRENT_USER SET synchronous_commit = on';
 
+export async function examineDatabase(database: Database): Promise<Finding[]> {
+  const [settings] = await database.query<DatabaseSettings>(DATABASE_SETTINGS);
+  const findings = databaseFindings(settings!);
+  // Without its synchronous standby, a commit would never end.
+  const isBlocked = findings.some(({ about, state }) => about === 'standby' && state === 'missing');
+  return [...(isBlocked ? [] : [await commitFinding(database)]), ...findings];
+}
+
 export function databaseFindings(settings: DatabaseSettings): Finding[] {
-  const denied: Finding = {
-    about: 'permissions',
-    state: 'missing',
-    what: 'the PostgreSQL user can neither create nor use the schema skein',
-    next: 'make the user the owner of the database, or of the schema skein',
-  };
-  return [...(settings.permitted ? [] : [denied]), durability(settings), standby(settings)];
+  return [durability(settings), standby(settings)];
+}
+
+async function commitFinding(database: Database): Promise<Finding> {
+  const problem = (about: string, what: string, next = ''): Finding => ({ about, state: 'missing', what, next });
+  const encoding = await checkEncoding(database).then(() => null, messageOf);
+  if (encoding !== null) return problem('encoding', encoding);
+  const missing = await missingPrivileges(database);
+  const grant = `GRANT SELECT, INSERT, UPDATE, DELETE ON ALL TABLES IN SCHEMA "${database.schema}" TO the user`;
+  if (missing !== null) return problem('permissions', missing, grant);
+  try {
+    await trialCommit(database);
+    return { about: 'commit', state: 'fit', what: `a test commit in the schema ${database.schema} succeeded`, next: '' };
+  } catch (error) {
+    const isDenied = (error as { cause?: { code?: string } }).cause?.code === '42501';
+    const what = `a test commit in the schema ${database.schema} failed: ${messageOf(error)}`;
+    return problem(isDenied ? 'permissions' : 'commit', what);
+  }
 }
 
 function durability({ commit, fsync }: DatabaseSettings): Finding {

@@ -1,4 +1,4 @@
-/** What `skein doctor` finds out about the databases of a cluster's regions. It only reads. */
+/** What `skein doctor` finds out about the databases of a cluster's regions. It changes no data. */
 import type { CheckClusterOptions } from '../../../features/fleet/cluster/checks.ts';
 import { openDatabase } from '../../../features/fleet/cluster/client.ts';
 import { checkRegion, missingUrl, readRegions, type Region } from '../../../features/fleet/cluster/regions/registry.ts';
@@ -6,7 +6,7 @@ import { storedFleets } from '../../../features/fleet/cluster/settings.ts';
 import type { FleetSettings } from '../../../features/fleet/cluster/types.ts';
 import type { Finding } from '../../../features/repo/index.ts';
 import { messageOf } from '../../../kernel/index.ts';
-import { DATABASE_SETTINGS, type DatabaseSettings, databaseFindings } from './doctor-database.ts';
+import { examineDatabase } from './doctor-database.ts';
 
 type Use = readonly [fleet: FleetSettings, region: Region];
 
@@ -53,9 +53,8 @@ async function examine(
   const database = await openDatabase(url, security, { connections: 1 });
   try {
     for (const [fleet, region] of uses) await checkRegion(database, database.name, fleet, region);
-    const [settings] = await database.query<DatabaseSettings>(DATABASE_SETTINGS);
     const what = `PostgreSQL at ${database.name} answers, and ${uses.length > 0 ? "is the region's database" : 'no node has used the region yet'}`;
-    return [{ state: 'fit', what, next: '' }, ...databaseFindings(settings!)];
+    return [{ state: 'fit', what, next: '' }, ...(await examineDatabase(database))];
   } finally {
     await database.close();
   }

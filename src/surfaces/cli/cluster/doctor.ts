@@ -1,4 +1,4 @@
-/** What `skein doctor` finds out about a cluster. It only reads. */
+/** What `skein doctor` finds out about a cluster. It changes no data. */
 import { X509Certificate } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { checkCluster, type CheckClusterOptions, type ClusterCheck } from '../../../features/fleet/cluster/checks.ts';
@@ -6,7 +6,7 @@ import { openDatabase } from '../../../features/fleet/cluster/client.ts';
 import type { Finding } from '../../../features/repo/index.ts';
 import { messageOf } from '../../../kernel/index.ts';
 import { examineRegions } from './doctor-regions.ts';
-import { DATABASE_SETTINGS, type DatabaseSettings, databaseFindings } from './doctor-database.ts';
+import { examineDatabase } from './doctor-database.ts';
 
 const HOUR_MS = 3_600_000;
 const NOTICE_MS_MAX = 14 * 24 * HOUR_MS;
@@ -26,16 +26,15 @@ export async function examineCluster(options: CheckClusterOptions, now: number):
       next: '',
     })),
     ...(passed('certificate') ? [...expiryWarning(tlsCert, 'first', now), ...expiryWarning(tlsCa, 'last', now)] : []),
-    ...(passed('postgres') ? [...(await examineDatabase(options)), ...(await examineRegions(options))] : []),
+    ...(passed('postgres') ? [...(await examineStore(options)), ...(await examineRegions(options))] : []),
   ];
 }
 
-async function examineDatabase({ store, security = {} }: CheckClusterOptions): Promise<Finding[]> {
+async function examineStore({ store, security = {} }: CheckClusterOptions): Promise<Finding[]> {
   try {
     const database = await openDatabase(store, security, { connections: 1 });
     // oxlint-disable-next-line typescript/no-misused-promises -- `finally` awaits it
-    const [settings] = await database.query<DatabaseSettings>(DATABASE_SETTINGS).finally(() => database.close());
-    return databaseFindings(settings!);
+    return await examineDatabase(database).finally(() => database.close());
   } catch (error) {
     return [{ about: 'durability', state: 'missing', what: messageOf(error), next: '' }];
   }

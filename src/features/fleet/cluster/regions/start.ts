@@ -3,6 +3,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { InvalidOptionError, messageOf } from '../../../../kernel/index.ts';
 import { type Database, type FleetStores, migrateHistory, postgresBackend } from '../../../../runtime/postgres/index.ts';
 import type { FleetDefinition } from '../../types.ts';
+import { checkDatabase } from '../admission.ts';
 import { openDatabase } from '../client.ts';
 import { READ_MS } from '../control/shared-budgets.ts';
 import { checkRegionUrls, type ClusterOptions } from '../options.ts';
@@ -35,7 +36,8 @@ export async function startRegions(
   const { database: main, fleet } = node;
   const [here, given] = [node.labels['region'], Object.keys(regionStores)];
   const placed = agents.map(({ plan }) => plan.placement?.['region']);
-  const stores = new RegionStores(main, fleet, regionStores, (url) => openDatabase(url, security));
+  const warn = (detail: string): void => node.report('warn', detail);
+  const stores = new RegionStores(main, fleet, regionStores, (url) => openDatabase(url, security, { onConnectionLimit: warn }));
   const regions: NodeRegions = { own: null, stores: () => stores.read(), place: (host) => host, close: () => stores.close() };
   try {
     const known = given.length === 0 ? [] : (await readRegions(main, fleet.name)).map(({ name }) => name);
@@ -44,9 +46,10 @@ export async function startRegions(
       throw new InvalidOptionError(
         `the region ${unknown} is given a database, but no agent of the fleet ${fleet.name} has the placement region=${unknown}`,
       );
+    const database = here === undefined ? null : await stores.connect(here);
+    if (database !== null) await checkDatabase(database, warn);
     for (const name of given) await settleRegion(main, fleet, name, await stores.connect(name));
     if (here === undefined) return regions;
-    const database = await stores.connect(here);
     const region = await settleRegion(main, fleet, here, database);
     if (database === null) {
       if (placed.includes(here))

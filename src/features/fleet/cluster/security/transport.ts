@@ -1,5 +1,5 @@
 /** Applies the security options to the connections to PostgreSQL and NATS. Every new connection reads the certificate files again. */
-import { InvalidOptionError, SkeinError } from '../../../../kernel/index.ts';
+import { SkeinError } from '../../../../kernel/index.ts';
 import type { NatsPlace } from '../../../../ports/index.ts';
 import { Database, type DatabaseOptions } from '../../../../runtime/postgres/index.ts';
 import { readCredentials, usesTls } from './certificate.ts';
@@ -20,7 +20,7 @@ export async function openSecureDatabase(options: DatabaseOptions, security: Sec
     }
     return { ...credentials.pem, minVersion: 'TLSv1.3', rejectUnauthorized: true };
   };
-  return Database.open({ ...options, url: withoutSslMode(options.url), tls }).catch((error: unknown) => {
+  return Database.open({ ...options, tls }).catch((error: unknown) => {
     if (!(error instanceof SkeinError) || !/certificate/.test(error.message)) throw error;
     const message = error.message.replace(OPENSSL_ERROR, '($1)');
     throw new SkeinError('certificate', credentials.untrusted === null ? message : `${message}; ${credentials.untrusted}`, {
@@ -34,18 +34,6 @@ export function securePlace(nats: string | NatsPlace, security: SecurityOptions 
   const place = typeof nats === 'string' ? { servers: nats } : nats;
   const tls = { ...defined({ ca, certificate, key }), ...place.tls, minVersion: 'TLSv1.3' } as const;
   return { ...defined({ creds, nkey }), ...place, ...(usesTls(security) ? { tls } : {}) };
-}
-
-/** `pg` lets any TLS parameter of the URL replace all of these settings. */
-function withoutSslMode(url: string): string {
-  const at = url.indexOf('?');
-  if (at === -1) return url;
-  const parameters = new URLSearchParams(url.slice(at + 1));
-  if (parameters.get('sslmode') !== 'disable') parameters.delete('sslmode');
-  const other = [...parameters.keys()].find((name) => name.startsWith('ssl'));
-  if (other !== undefined)
-    throw new InvalidOptionError(`the store's URL has the parameter ${other}, which conflicts with SKEIN_TLS_*: remove it`);
-  return `${url.slice(0, at)}?${parameters.toString()}`;
 }
 
 function defined(values: Readonly<Record<string, string | undefined>>): Record<string, string> {
