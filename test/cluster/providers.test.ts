@@ -74,7 +74,7 @@ describe.skipIf(!hasCluster || !hasPgBouncer)('with PgBouncer', () => {
     });
   });
 
-  it('a dropped connection is given up, and a slow statement is not', async () => {
+  it('a dropped connection to the pooler is given up, and a slow statement is not', async () => {
     const url = (await startPgBouncer(servers.postgres, ['pool_mode = transaction']))(servers.postgres.urlOf('postgres'));
     await expectDroppedToBeFound(url);
   });

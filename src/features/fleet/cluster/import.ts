@@ -8,9 +8,9 @@ import { isMoved, markMoved, unmarkMoved } from '../../../runtime/embedded/store
 import { verifyLedger } from '../../../runtime/embedded/store/ledger-check.ts';
 import { lookAtStore, withSnapshot } from '../../../runtime/embedded/store/reading.ts';
 import { fleetHeads } from '../../../runtime/postgres/history-rows.ts';
-import { migrateHistory, trialCommit } from '../../../runtime/postgres/history-tables.ts';
+import { migrateHistory } from '../../../runtime/postgres/history-tables.ts';
 import { type ImportedStore, importStore, sourceOf } from '../../../runtime/postgres/import.ts';
-import type { Database } from '../../../runtime/postgres/index.ts';
+import { type Database, trialCommit } from '../../../runtime/postgres/index.ts';
 import { aFleetName, partitionDirectory } from '../names.ts';
 import { openDatabase } from './client.ts';
 import { importControl } from './control/import.ts';

@@ -1,7 +1,6 @@
 /** Judges whether PostgreSQL takes a commit, and whether its settings keep acknowledged work through a crash and a failover. */
+import { checkCommit } from '../../../features/fleet/cluster/commit-check.ts';
 import type { Finding } from '../../../features/repo/index.ts';
-import { messageOf } from '../../../kernel/index.ts';
-import { checkEncoding, type Database, missingPrivileges, trialCommit } from '../../../runtime/postgres/index.ts';
 
 export type DatabaseSettings = {
   readonly commit: string;
@@ -17,33 +16,17 @@ const DATABASE_SETTINGS = `
 
 const TURN_ON = 'ALTER ROLE CURRENT_USER SET synchronous_commit = on';
 
-export async function examineDatabase(database: Database): Promise<Finding[]> {
+export async function examineDatabase(database: Parameters<typeof checkCommit>[0]): Promise<Finding[]> {
   const [settings] = await database.query<DatabaseSettings>(DATABASE_SETTINGS);
   const findings = databaseFindings(settings!);
   // Without its synchronous standby, a commit would never end.
-  const isBlocked = findings.some(({ about, state }) => about === 'standby' && state === 'missing');
-  return [...(isBlocked ? [] : [await commitFinding(database)]), ...findings];
+  if (findings.some(({ about, state }) => about === 'standby' && state === 'missing')) return findings;
+  const { name, ok, detail } = await checkCommit(database);
+  return [{ about: name, state: ok ? 'fit' : 'missing', what: detail, next: '' }, ...findings];
 }
 
 export function databaseFindings(settings: DatabaseSettings): Finding[] {
   return [durability(settings), standby(settings)];
-}
-
-async function commitFinding(database: Database): Promise<Finding> {
-  const problem = (about: string, what: string, next = ''): Finding => ({ about, state: 'missing', what, next });
-  const encoding = await checkEncoding(database).then(() => null, messageOf);
-  if (encoding !== null) return problem('encoding', encoding);
-  const missing = await missingPrivileges(database);
-  const grant = `GRANT SELECT, INSERT, UPDATE, DELETE ON ALL TABLES IN SCHEMA "${database.schema}" TO the user`;
-  if (missing !== null) return problem('permissions', missing, grant);
-  try {
-    await trialCommit(database);
-    return { about: 'commit', state: 'fit', what: `a test commit in the schema ${database.schema} succeeded`, next: '' };
-  } catch (error) {
-    const isDenied = (error as { cause?: { code?: string } }).cause?.code === '42501';
-    const what = `a test commit in the schema ${database.schema} failed: ${messageOf(error)}`;
-    return problem(isDenied ? 'permissions' : 'commit', what);
-  }
 }
 
 function durability({ commit, fsync }: DatabaseSettings): Finding {

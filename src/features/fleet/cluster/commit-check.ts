@@ -1,0 +1,24 @@
+/** The test commit that a node makes when it starts, with its outcome as a value, for `skein doctor`. */
+import { messageOf } from '../../../kernel/index.ts';
+import { checkEncoding, type Database, missingPrivileges, trialCommit } from '../../../runtime/postgres/index.ts';
+
+export interface CommitCheck {
+  readonly name: 'encoding' | 'permissions' | 'commit';
+  readonly ok: boolean;
+  readonly detail: string;
+}
+
+export async function checkCommit(database: Database): Promise<CommitCheck> {
+  const missing = await missingPrivileges(database);
+  if (missing !== null) return { name: 'permissions', ok: false, detail: missing };
+  const encoding = await checkEncoding(database).then(() => null, messageOf);
+  if (encoding !== null) return { name: 'encoding', ok: false, detail: encoding };
+  const what = `a test commit in the schema ${database.schema}`;
+  try {
+    await trialCommit(database);
+    return { name: 'commit', ok: true, detail: `${what} succeeded` };
+  } catch (error) {
+    const isDenied = (error as { cause?: { code?: string } }).cause?.code === '42501';
+    return { name: isDenied ? 'permissions' : 'commit', ok: false, detail: `${what} failed: ${messageOf(error)}` };
+  }
+}
