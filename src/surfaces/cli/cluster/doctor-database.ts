@@ -1,4 +1,5 @@
-/** Judges whether PostgreSQL's settings keep acknowledged work through a crash and a failover. */
+/** Judges whether PostgreSQL takes a commit, and whether its settings keep acknowledged work through a crash and a failover. */
+import { checkCommit } from '../../../features/fleet/cluster/commit-check.ts';
 import type { Finding } from '../../../features/repo/index.ts';
 
 export type DatabaseSettings = {
@@ -7,25 +8,25 @@ export type DatabaseSettings = {
   readonly names: string;
   /** The `sync_state` of each connected standby. Null for a user without `pg_monitor`. */
   readonly standbys: readonly (string | null)[];
-  readonly permitted: boolean;
 };
 
-export const DATABASE_SETTINGS = `
+const DATABASE_SETTINGS = `
   SELECT current_setting('synchronous_commit') AS commit, current_setting('fsync') AS fsync,
-    current_setting('synchronous_standby_names') AS names, ARRAY(SELECT sync_state FROM pg_stat_replication) AS standbys,
-    coalesce((SELECT has_schema_privilege(oid, 'USAGE') FROM pg_namespace WHERE nspname = 'skein'),
-      has_database_privilege(current_database(), 'CREATE')) AS permitted`;
+    current_setting('synchronous_standby_names') AS names, ARRAY(SELECT sync_state FROM pg_stat_replication) AS standbys`;
 
 const TURN_ON = 'ALTER ROLE CURRENT_USER SET synchronous_commit = on';
 
+export async function examineDatabase(database: Parameters<typeof checkCommit>[0]): Promise<Finding[]> {
+  const [settings] = await database.query<DatabaseSettings>(DATABASE_SETTINGS);
+  const findings = databaseFindings(settings!);
+  // Without its synchronous standby, a commit would never end.
+  if (findings.some(({ about, state }) => about === 'standby' && state === 'missing')) return findings;
+  const { name, ok, detail } = await checkCommit(database);
+  return [{ about: name, state: ok ? 'fit' : 'missing', what: detail, next: '' }, ...findings];
+}
+
 export function databaseFindings(settings: DatabaseSettings): Finding[] {
-  const denied: Finding = {
-    about: 'permissions',
-    state: 'missing',
-    what: 'the PostgreSQL user can neither create nor use the schema skein',
-    next: 'make the user the owner of the database, or of the schema skein',
-  };
-  return [...(settings.permitted ? [] : [denied]), durability(settings), standby(settings)];
+  return [durability(settings), standby(settings)];
 }
 
 function durability({ commit, fsync }: DatabaseSettings): Finding {
