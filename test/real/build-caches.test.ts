@@ -67,4 +67,29 @@ describe('real build caches', { timeout: 600_000 }, () => {
       expect(await run({ fill })).toEqual(['2\n', 'app']); // from the user's own target directory
     },
   );
+
+  it.skipIf(!has('cargo', '--version'))('cargo never gets crates from two different builds (tool: cargo)', async () => {
+    const manifest = (name: string, needs = '') =>
+      `[package]\nname = "${name}"\nversion = "0.1.0"\nedition = "2021"\n[dependencies]\n${needs}\n`;
+    const { machine, changed } = project({
+      // As in serde, each build of `base` holds the path of its target directory.
+      'dep/base/Cargo.toml': manifest('base'),
+      'dep/base/build.rs': 'fn main() {}\n',
+      'dep/base/src/lib.rs': 'pub const BUILT_IN: &str = env!("OUT_DIR");\n',
+      'dep/middle/Cargo.toml': manifest('middle', 'base = { path = "../base" }'),
+      'dep/middle/src/lib.rs': 'pub fn n() -> usize { base::BUILT_IN.len().min(1) }\n',
+      'repo/src/main.rs': 'fn main() { println!("{}", middle::n()) }\n',
+    });
+    machine.write({ 'repo/Cargo.toml': manifest('app', `middle = { git = "file://${machine.path('dep')}" }`) });
+    machine.git('add', '-A');
+    const env = { ...process.env, CARGO_HOME: machine.path('home/.cargo') };
+    const sh = (line: string) => execFileSync('sh', ['-c', line], { cwd: machine.path('repo'), env });
+    sh(
+      '(cd ../dep && git init -q && git add -A && git -c user.name=t -c user.email=t@example.invalid commit -qm a) && cargo fetch -q',
+    );
+    const seeded = await machine.run('cargo build --offline -p base', { baseline: true, fill: changed({}) });
+    sh('cargo build -q --offline');
+    const { out, err } = await machine.run('cargo run --offline', { fill: changed({}) });
+    expect([seeded.code, out], err).toEqual([0, '1\n']);
+  });
 });

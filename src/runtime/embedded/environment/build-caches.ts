@@ -2,6 +2,7 @@
  * Gives a program warm build caches without letting it change what any other program will read. It starts from the user's caches and
  * from a seed that only the baseline adds to; its own writes are discarded.
  */
+import { createHash } from 'node:crypto';
 import { constants, existsSync, mkdirSync, mkdtempSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { cp, readdir, rm } from 'node:fs/promises';
 import { homedir } from 'node:os';
@@ -10,7 +11,7 @@ import type { ActivityIo } from '../activity.ts';
 import type { CacheLayer, ExecOptions, Sandbox } from '../exec.ts';
 import { entryAt, namesIn, realPath, removeAbandoned, removeAll, within } from '../paths.ts';
 import { hasLayers, layersOnDisk } from '../warden/sandbox.ts';
-import { cargoRoot, copyCrates, thirdPartyCrates, vendorsCrates } from './cargo-cache.ts';
+import { cargoRoot, copyCrates, newestSeed, saveSeed, thirdPartyCrates, vendorsCrates } from './cargo-cache.ts';
 
 type Env = Readonly<Record<string, string | undefined>>;
 
@@ -198,21 +199,21 @@ async function cargoTarget(context: CacheContext, { sandbox, env, cwd }: Started
   const target = env.CARGO_TARGET_DIR ?? join(temp, 'target');
   if (top === undefined || root === null || !within(target, temp) || (await vendorsCrates(root, top))) return;
   warm.env.CARGO_TARGET_DIR = target;
-  const seed = join(context.store, 'cargo');
+  const seeds = join(context.store, 'cargo-seeds', createHash('sha256').update(relative(top, root)).digest('hex').slice(0, 16));
   if (sandbox.seedsCaches === true)
-    warm.afterwards.push(async () => copyCrates(target, seed, await thirdPartyCrates(cargoRoot(cwd, top) ?? root)));
+    warm.afterwards.push(async () => saveSeed(target, seeds, await thirdPartyCrates(cargoRoot(cwd, top) ?? root)));
   if (!claim(target)) return;
   // A library often ignores its lock file; the baseline's seed holds nothing but third-party crates in any case.
   const inRepository = join(context.repository, relative(top, root));
-  const seeded = namesIn(join(seed, 'debug', '.fingerprint')).map((unit) => unit.slice(0, unit.lastIndexOf('-')));
   const locked = await thirdPartyCrates(root);
+  const seed = newestSeed(seeds);
   try {
-    await copyCrates(seed, target, locked.size > 0 ? locked : new Set(seeded));
+    if (seed !== null) return await copyCrates(seed, target, locked.size > 0 ? locked : null);
     const users = context.env.CARGO_TARGET_DIR ?? join(inRepository, 'target');
     const theirs = [...(await thirdPartyCrates(inRepository))].filter((name) => locked.size === 0 || locked.has(name));
     await copyCrates(users, target, new Set(theirs));
   } catch {
-    await rm(target, { recursive: true, force: true }); // the user's own build changed a source meanwhile: start cold
+    await rm(target, { recursive: true, force: true }); // the user's own build or a newer seed changed the source meanwhile: start cold
   }
 }
 
