@@ -45,7 +45,7 @@ const SLOW = [
   'test/runtime/model-agent/run.test.ts',
   'test/runtime/repository/{commit-rules,filters,landing,open,take,trees,workspace}.test.ts',
   'test/runtime/store/kill.test.ts',
-  'test/runtime/warden/{host-death,probe,sandbox,sandbox-runtime}.test.ts',
+  'test/runtime/warden/{host-death,logins,probe,sandbox,sandbox-runtime}.test.ts',
   'test/surfaces/cli/{bad-input,signals}.test.ts',
   'test/tools/test-runner.test.ts',
 ];

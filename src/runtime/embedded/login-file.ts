@@ -6,6 +6,8 @@ type Entries = Readonly<Record<string, unknown>>;
 
 const REFRESH_TOKEN = /^refresh(?:_?token)?$/i;
 const EXPIRY = /^(?:expires|expiresAt|expiry_date)$/;
+/** What a refresh replaces. An address, such as `token_uri`, is not among it. */
+const RENEWED = /^(?:access|refresh|id)(?:_?token)?$|^token$|^expir/i;
 const DEPTH_MAX = 4;
 /** The programs refresh an access token this long before it expires. */
 const EARLY_MS = 5 * 60_000;
@@ -72,11 +74,23 @@ export class LoginMerge {
   }
 }
 
+/** `user` with the tokens and expiry of each account for which `agent` holds a refresh token that is not in `known`. Adds no field. */
+export function withRenewedTokens(user: unknown, agent: unknown, known: ReadonlySet<string>, depth: number = DEPTH_MAX): unknown {
+  if (depth === 0 || typeof user !== 'object' || user === null || typeof agent !== 'object' || agent === null) return user;
+  const isRenewed = refreshTokens(user, 1).length > 0 && refreshTokens(agent, 1).some((token) => !known.has(token));
+  const entries = Object.entries(user).map(([name, value]: [string, unknown]) => {
+    const theirs = (agent as Entries)[name];
+    const isTaken = isRenewed && RENEWED.test(name) && typeof theirs === typeof value && typeof value !== 'object';
+    return [name, isTaken ? theirs : withRenewedTokens(value, theirs, known, depth - 1)] as const;
+  });
+  return Array.isArray(user) ? entries.map(([, value]) => value) : Object.fromEntries(entries);
+}
+
 export function isSame(a: unknown, b: unknown): boolean {
   return JSON.stringify(a) === JSON.stringify(b);
 }
 
-function refreshTokens(value: unknown, depth = DEPTH_MAX): string[] {
+export function refreshTokens(value: unknown, depth: number = DEPTH_MAX): string[] {
   return fields(value, depth).flatMap(([name, token]) =>
     REFRESH_TOKEN.test(name) && typeof token === 'string' && token !== '' ? [token] : [],
   );

@@ -52,11 +52,12 @@ function unlock(path: string): void {
 }
 
 /** Removes the entries of `directory` that are named `<pid>-…` after a process that has ended. */
-export function removeAbandoned(directory: string): void {
+export function removeAbandoned(directory: string, salvage?: (path: string) => void): void {
   for (const name of namesIn(directory)) {
     const pid = /^(\d+)-/.exec(name)?.[1];
     if (pid === undefined || entryAt(`/proc/${pid}`) !== null) continue;
     try {
+      salvage?.(join(directory, name));
       removeAll(join(directory, name));
     } catch {
       // Another process is removing it too, or the next one will.

@@ -24,6 +24,7 @@ import type { AgentNeeds, Briefing } from './needs.ts';
 import { presetCommand } from './presets/preset-command.ts';
 import { presetBehind, presetStartedBy } from './presets/preset-table.ts';
 import { pathOf, prepareState } from './state-folders.ts';
+import { findUndeclaredLogins, type LoginFolder } from './undeclared-logins.ts';
 
 const CRITICAL_BID = '25'; // a quarter of a client's usual credits
 
@@ -37,6 +38,8 @@ export interface Launch {
   readonly session?: string;
   /** The files with its subscription logins. */
   readonly logins: readonly string[];
+  /** Folders that are not writable, but whose logins it may refresh. */
+  readonly loginFolders: readonly LoginFolder[];
   /** Where the program records its tokens while it runs. */
   readonly journal: { readonly folder: string; readonly pattern: string } | null;
 }
@@ -94,7 +97,10 @@ export async function prepareLaunch(
     home: given.HOME ?? homedir(),
   };
   const briefing = (await needs.briefing?.(payload)) ?? { prefix: '', delta: '' };
-  const common = { env, sandbox, logins: state.logins, journal: null };
+  const isUnknown = preset === undefined && agent.kind !== 'model' && payload.sandbox === 'full';
+  const loginFolders = isUnknown ? findUndeclaredLogins(agent.argv, given, state.writable) : [];
+  const logins = [...state.logins, ...loginFolders.flatMap(({ path, files }) => files.map((file) => join(path, file)))];
+  const common = { env, sandbox, logins, loginFolders, journal: null };
 
   return (isResuming) => {
     if (agent.kind === 'model')

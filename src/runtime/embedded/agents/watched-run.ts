@@ -8,6 +8,7 @@ import type { Launch } from './launch.ts';
 import { lineSplitter } from './lines.ts';
 import type { AgentNeeds } from './needs.ts';
 import { afterRefresh, type RefreshTurn, takeRefreshTurn } from './refresh-turn.ts';
+import { followLogins, type LoginLayers } from './undeclared-logins.ts';
 import { UsageReports } from './usage-reports.ts';
 import { journalReader, usageReader, type Usage } from './usage.ts';
 
@@ -28,9 +29,13 @@ export interface Ran {
 
 export async function runWatched(launch: Launch, payload: work.AgentPayload, io: ActivityIo, needs: AgentNeeds): Promise<Ran> {
   const turn = await takeRefreshTurn(launch.logins, io.signal);
+  let layers: LoginLayers | null = null;
   try {
-    return await watch(launch, payload, io, needs, turn);
+    layers = await followLogins(launch.loginFolders);
+    const sandbox = layers === null ? launch.sandbox : { ...launch.sandbox, caches: layers.caches };
+    return await watch({ ...launch, sandbox }, payload, io, needs, turn);
   } finally {
+    layers?.close();
     turn?.end(false);
   }
 }

@@ -43,6 +43,8 @@ export interface Execution {
   stop(why: Ending['ended']): void;
   /** SIGKILL now. `again`: the program is not to blame, the caller may run it again. */
   kill(why: Ending['ended'], error?: string, again?: boolean): void;
+  /** Saves the state of a killed program now, for a warden that exits without waiting for its end. */
+  abandon(): void;
 }
 
 // `read` takes one byte (a line end) from the warden and fails when the pipe breaks first.
@@ -190,6 +192,10 @@ export function begin(request: StartRequest, around: Surroundings): Execution {
       why ??= reason;
       retryable ||= again;
       group('SIGKILL');
+    },
+    abandon() {
+      release?.();
+      release = undefined;
     },
   };
 

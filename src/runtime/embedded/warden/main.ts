@@ -96,7 +96,13 @@ function leave(): void {
   if (inode !== null && inodeOf(settings.socket) === inode) rmSync(settings.socket, { force: true }); // else it is a successor's
   rmSync(pipes, { recursive: true, force: true });
   const ended = marks.size > 0 ? killMarked(marks) : Promise.resolve();
-  void Promise.allSettled([ended, watch?.close(), closeShellPool()]).then(() => process.exit(0));
+  void Promise.allSettled([ended, watch?.close(), closeShellPool()]).then(() => {
+    try {
+      for (const execution of executions.values()) execution.abandon();
+    } finally {
+      process.exit(0);
+    }
+  });
 }
 
 async function status(): Promise<WardenStatus> {

@@ -12,6 +12,7 @@ import * as fs from 'node:fs';
 import { join, relative, resolve } from 'node:path';
 import type { Sandbox } from '../exec.ts';
 import { entryAt, namesIn, removeAll, within } from '../paths.ts';
+import { recordCopies } from './login-copies.ts';
 import type { Wanted } from './mount-plan.ts';
 import { attempt, View } from './state-view.ts';
 
@@ -46,6 +47,10 @@ export function preserve(sandbox: Sandbox, store: string, layers: boolean): Pres
     for (const [path, names] of guarded) views.push(new View(path, join(home, String(views.length)), names));
     mounts.push(...views.map(({ real, view }): Wanted => ({ kind: 'writable', path: real, source: view })));
     mounts.push(...views.flatMap((view) => view.populate()).map((path): Wanted => ({ kind: 'writable', path, source: path })));
+    recordCopies(
+      home,
+      views.flatMap((view) => view.logins),
+    );
   } catch (error) {
     removeAll(home);
     throw error;

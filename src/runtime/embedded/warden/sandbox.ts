@@ -20,6 +20,7 @@ import type { Sandbox } from '../exec.ts';
 import { entryAt, removeAbandoned, removeAll, within } from '../paths.ts';
 import { cacheHome, socketHome } from '../places.ts';
 import { type Backend, DEVICE_LINKS, DEVICES, launcher } from './backends.ts';
+import { recoverLogins } from './login-copies.ts';
 import { mountPlan } from './mount-plan.ts';
 import { mountsOf } from './mount-table.ts';
 import type { PortRelay } from './port-relay.ts';
@@ -89,7 +90,7 @@ export async function sandboxed(
     // The package forbids writes to names such as .git/hooks and .vscode anywhere below this process's working directory.
     if (backend.kind === 'sandbox-runtime') process.chdir(join(fixtures(), 'dev', 'shm'));
     else if (sandbox.mode === 'full' && preserved.length > 0)
-      preservation = (await import('./preserved.ts')).preserve(sandbox, join(fixtures(), 'views'), backend.layers && layers);
+      preservation = (await import('./preserved.ts')).preserve(sandbox, viewStore(), backend.layers && layers);
     for (const path of caches.flatMap(({ scratch }) => [join(scratch, 'upper'), join(scratch, 'work')])) {
       removeAll(path); // an overlay refuses what an earlier try left
       mkdirSync(path);
@@ -124,6 +125,11 @@ async function wrap(
   return launcher(backend, { cwd, sandbox, plan, mounts, fixtures: own, prelude });
 }
 
+/** Holds programs' copies of logins, in directories named `<pid>-…`. No sandbox shows it. */
+export function viewStore(): string {
+  return join(fixtures(), 'views');
+}
+
 let made = '';
 
 /** A directory that stays and that all processes of this user share: what every sandbox mounts, and where the probe writes. */
@@ -137,7 +143,8 @@ function fixtures(): string {
       for (const [name, target] of Object.entries(DEVICE_LINKS)) link(target, join(directory, 'dev', name));
       for (const name of [...DEVICES.map((device) => `dev/${device}`), 'empty'])
         writeFileSync(join(directory, name), '', { flag: 'a' });
-      if (process.platform === 'linux') for (const name of ['views', 'probes']) removeAbandoned(join(directory, name));
+      if (process.platform === 'linux')
+        for (const name of ['views', 'probes']) removeAbandoned(join(directory, name), recoverLogins);
       return (made = realpathSync(directory));
     } catch {
       // a home that cannot be written to

@@ -19,7 +19,7 @@ const DATABASE = /\.(?:db|sqlite3?)$/;
 const DATABASE_FILE = /\.(?:db|sqlite3?)(?:-wal|-shm|-journal)?$/;
 
 /** Identifies a version of a regular file; null for anything else. */
-function versionOf(path: string): string | null {
+export function versionOf(path: string): string | null {
   const entry = entryAt(path);
   return entry?.isFile() === true ? `${entry.dev}:${entry.ino}:${entry.size}:${entry.mtimeMs}` : null;
 }
@@ -71,6 +71,14 @@ export class View {
     }
     this.#sync(false);
     return [...this.#mounted].map((name) => join(this.real, name));
+  }
+
+  /** The login files that were found so far. */
+  get logins(): { readonly real: string; readonly copy: string }[] {
+    return [...this.#logins.keys()].map((name) => ({
+      real: this.#targets.get(name) ?? join(this.real, name),
+      copy: join(this.view, name),
+    }));
   }
 
   /** Keeps both sides in step until `close`. */
@@ -163,14 +171,14 @@ export class View {
 
 type Side = 'real' | 'view';
 
-function entriesOf(path: string): ReturnType<typeof parseEntries> {
+export function entriesOf(path: string): ReturnType<typeof parseEntries> {
   let text = '';
   if ((entryAt(path)?.size ?? Infinity) <= COPY_BYTES_MAX)
     attempt(() => withFile(path, (fd) => (text = fs.readFileSync(fd, 'utf8'))));
   return parseEntries(text);
 }
 
-const isNewer = (path: string, other: string): boolean => (entryAt(path)?.mtimeMs ?? 0) > (entryAt(other)?.mtimeMs ?? 0);
+export const isNewer = (path: string, other: string): boolean => (entryAt(path)?.mtimeMs ?? 0) > (entryAt(other)?.mtimeMs ?? 0);
 
 function usesWriteAheadLog(path: string): boolean {
   const header = Buffer.alloc(20);
@@ -205,7 +213,7 @@ function put(from: string, to: string): string | null {
 }
 
 /** Atomically replaces `path` with the file that `write` creates. Returns the new version. */
-function replace(path: string, write: (temporary: string) => void): string | null {
+export function replace(path: string, write: (temporary: string) => void): string | null {
   incoming += 1;
   const temporary = join(dirname(path), `${INCOMING}${process.pid}-${incoming}`);
   try {
@@ -220,7 +228,7 @@ function replace(path: string, write: (temporary: string) => void): string | nul
 }
 
 /** Calls `use` with a path that leads to this directory even if another program replaces it with a link. */
-function inDirectory(path: string, use: (pinned: string) => void): void {
+export function inDirectory(path: string, use: (pinned: string) => void): void {
   const fd = fs.openSync(path, fs.constants.O_RDONLY | fs.constants.O_DIRECTORY | fs.constants.O_NOFOLLOW);
   try {
     use(`/proc/self/fd/${fd}`);
