@@ -1,10 +1,12 @@
 import { execFileSync, spawnSync } from 'node:child_process';
-import { rmSync, writeFileSync } from 'node:fs';
+import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { scaled } from '../seeds.ts';
 import { runCheck } from '../../src/features/run/io/checks/run.ts';
-import { direct } from '../../src/runtime/embedded/index.ts';
+import { confiner } from '../../src/features/run/workspace/confinement.ts';
+import { connectWarden } from '../../src/runtime/embedded/index.ts';
+import { canConfine } from '../runtime/warden/confined-machine.ts';
 import { check, Repository } from '../features/run/checks/repository.ts';
 
 // Only in CI: the build backends come from the registry.
@@ -35,11 +37,25 @@ describe.skipIf(!hasPip)('an editable install (needs pip and its registry)', () 
       writeFileSync(join(clone, directory, 'a.py'), 'value = "change"\n');
       rmSync(join(clone, directory, 'gone.py'));
 
-      const options = { ...repository.io('k'), exec: direct, sandbox: 'none' as const, env: process.env, passEnv: [] };
-      const run = (code: string) =>
-        runCheck(check(`python -c '${code}'`), { directory: clone, source: top, temp: home }, options);
-      expect((await run('import pkg.a; print(pkg.a.value)')).tail).toBe('change');
-      expect((await run('import pkg.gone')).tail).toContain("No module named 'pkg.gone'");
+      mkdirSync(join(clone, '.git'));
+      const temp = join(home, 'temp');
+      mkdirSync(temp);
+      const warden = await connectWarden({ run: '1', record: join(home, 'processes.jsonl'), sockets: join(home, 's') });
+      onTestFinished(() => warden.close());
+      const io = confiner({ places: repository.places })('test', top, repository.io('k', warden.exec));
+      const listing = () => execFileSync('find', ['.venv', '-type', 'f'], { cwd: top, encoding: 'utf8' });
+      const before = listing();
+
+      for (const sandbox of canConfine ? (['none', 'full'] as const) : (['none'] as const)) {
+        const options = { ...io, sandbox, env: process.env, passEnv: [] };
+        for (const python of ['python', 'python -I', 'env -i "$(command -v python)"']) {
+          const run = async (code: string) =>
+            (await runCheck(check(`${python} -c '${code}'`), { directory: clone, source: top, temp }, options)).tail;
+          expect(await run('import pkg.a; print(pkg.a.value)'), `${sandbox}: ${python}`).toBe('change');
+          expect(await run('import pkg.gone'), `${sandbox}: ${python}`).toContain("No module named 'pkg.gone'");
+        }
+      }
+      expect(listing()).toBe(before);
     },
     180_000,
   );

@@ -1,6 +1,7 @@
 /** Points a program that gets no throwaway layers at its checkout's private copies of the dependencies. */
 import { existsSync } from 'node:fs';
 import { basename, delimiter, dirname, isAbsolute, join } from 'node:path';
+import { hookIntoCopy } from '../../../runtime/embedded/environment/languages-editable.ts';
 import { currentCopies, needsCopies } from '../../../runtime/embedded/environment/private-copies.ts';
 import type { ExecOptions, Sandbox } from '../../../runtime/embedded/exec.ts';
 import { namesIn, realPath, within } from '../../../runtime/embedded/paths.ts';
@@ -33,6 +34,7 @@ export async function withPrivateCopies(
   const moved: (readonly [from: string, to: string])[] = [];
   // oxlint-disable-next-line no-await-in-loop -- they take turns anyway
   for (const path of new Set(installed)) moved.push([path, await copies.directory(path)]);
+  await Promise.all(moved.map(([, copy]) => hookIntoCopy(copy, tree, repository)));
   const redirect = (path: string): string => {
     const [from, to] = moved.find(([directory]) => within(path, directory)) ?? ['', ''];
     const copy = to + path.slice(from.length);

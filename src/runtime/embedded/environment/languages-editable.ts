@@ -1,11 +1,18 @@
 /**
  * Turns an editable Python install towards the checkout. PYTHONPATH alone leaves two ways into the user's working tree: a module
  * that the change deletes is still found there, and so is a package that the install maps to a directory of another name.
+ * A Python started with `-I` or an empty environment ignores PYTHONPATH, so the hook also goes into site-packages, wherever the
+ * checkout has a layer over that directory or a copy of it.
  */
 import { mkdtemp, realpath, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { singleQuoted } from '../../../kernel/shell-quote.ts';
+import { entryAt, realPath } from '../paths.ts';
+import { editableSites } from './languages.ts';
 
-/** Python imports `sitecustomize` after it has read the `.pth` files that editable installs consist of. */
+/** Python reads `.pth` files in alphabetical order, and editable installs consist of such files. */
+const PTH_NAME = 'zzz-skein-checkout.pth';
+
 const HOOK = `
 import importlib.machinery, importlib.util, os, sys
 
@@ -43,7 +50,10 @@ for name, module in list(sys.modules.items()):
             module.MAPPING[key] = moved(path)
         for paths in getattr(module, "NAMESPACES", {}).values():
             paths[:] = map(moved, paths)
+`;
 
+/** Python imports `sitecustomize` after the `.pth` files. Ours hides any other, so it runs that one too. */
+const NEXT_SITECUSTOMIZE = `
 here = os.path.dirname(__file__)
 sys.path[:] = [entry for entry in sys.path if entry != here]
 hidden = importlib.machinery.PathFinder.find_spec("sitecustomize")
@@ -55,7 +65,32 @@ if hidden is not None:
 /** A new directory in `temp`, to be put first on PYTHONPATH. It is new because earlier programs could write to `temp`. */
 export async function editableHook(clone: string, source: string, temp: string): Promise<string> {
   const directory = await mkdtemp(join(temp, 'python-'));
-  const places = `SOURCE = ${JSON.stringify(await realpath(source))}\nCLONE = ${JSON.stringify(await realpath(clone))}\n`;
-  await writeFile(join(directory, 'sitecustomize.py'), places + HOOK, { flag: 'wx' });
+  await writeFile(join(directory, 'sitecustomize.py'), (await hookFor(clone, source)) + NEXT_SITECUSTOMIZE, { flag: 'wx' });
+  await writeFile(join(directory, PTH_NAME), await pthFor(clone, source), { flag: 'wx' });
   return directory;
+}
+
+/** Shell text that copies the hook in `directory` into `sites`. Only for the full sandbox, which discards or refuses the write. */
+export function installHookCommand(directory: string, sites: readonly string[]): string {
+  return sites.map((site) => `/bin/cp ${singleQuoted(join(directory, PTH_NAME))} ${singleQuoted(site)} 2>/dev/null; `).join('');
+}
+
+/** Adds the hook to `copy`, the real path of a checkout's private copy of a virtual environment. */
+export async function hookIntoCopy(copy: string, clone: string, source: string): Promise<void> {
+  for (const site of await editableSites(copy, source)) {
+    // An earlier program may have left a link here.
+    if (realPath(site) !== site || entryAt(join(site, PTH_NAME)) !== null) continue;
+    await writeFile(join(site, PTH_NAME), await pthFor(clone, source), { flag: 'wx' }).catch((error: NodeJS.ErrnoException) => {
+      if (error.code !== 'EEXIST') throw error;
+    });
+  }
+}
+
+async function hookFor(clone: string, source: string): Promise<string> {
+  return `SOURCE = ${JSON.stringify(await realpath(source))}\nCLONE = ${JSON.stringify(await realpath(clone))}\n${HOOK}`;
+}
+
+/** Python runs a line that starts with `import`. Hexadecimal, because it may read the file as ASCII. */
+async function pthFor(clone: string, source: string): Promise<string> {
+  return `import sys; exec(bytes.fromhex("${Buffer.from(await hookFor(clone, source)).toString('hex')}"), {})\n`;
 }

@@ -22,8 +22,8 @@ export interface LanguageEnv {
   /** Directories to put before PATH. */
   readonly bins: readonly string[];
   readonly extra: Readonly<Record<string, string>>;
-  /** True when the user's Python has an editable install of their working tree; see languages-editable.ts. */
-  readonly isEditable: boolean;
+  /** The site-packages directories that hold an editable install of the user's working tree; see languages-editable.ts. */
+  readonly editableSites: readonly string[];
 }
 
 /** For commands started in `directory` (relative to the top) of `clone`, with what is installed in `source` or for the user of `env`. */
@@ -58,7 +58,7 @@ export async function languageEnv(
     Object.assign(extra, { npm_config_manage_package_manager_versions: 'false', pnpm_config_pm_on_fail: 'ignore' });
   // Additive: what a project's own settings ask for stays; names are read from `path::name PASSED` lines.
   extra.PYTEST_ADDOPTS = '-v -rpfEsxX --color=no';
-  return { bins, extra, isEditable: own.isEditable };
+  return { bins, extra, editableSites: own.editableSites };
 }
 
 /** `a/b` -> a/b, a, top. */
@@ -85,15 +85,15 @@ async function ownPython(
   source: string,
   directory: string,
   env: Env,
-): Promise<{ readonly paths: readonly string[]; readonly isEditable: boolean }> {
+): Promise<{ readonly paths: readonly string[]; readonly editableSites: readonly string[] }> {
   const venv = await virtualEnv(source, directory);
   const tops: string[] = [];
   for (const level of levels(directory)) if (namesIn(join(clone, level)).some((name) => PROJECT.test(name))) tops.push(level);
-  if (venv === null && tops.length === 0 && !hasPythonTests(clone)) return { paths: [], isEditable: false }; // no Python project
+  if (venv === null && tops.length === 0 && !hasPythonTests(clone)) return { paths: [], editableSites: [] }; // no Python project
   const [top = ''] = tops;
   const sites = await sitePackages(venv, env);
   const found = new Set(await editablePaths(sites, await realpath(source)));
-  const isEditable = found.size > 0;
+  const editable = found.size > 0 ? await editableSites(venv, source, env) : [];
   for (const base of ['src', '']) {
     const at = base === '' ? top : join(top, base);
     const packages = await packagesIn(join(clone, at));
@@ -114,7 +114,7 @@ async function ownPython(
     if (isRoot && !isCompiled) found.add(at);
   }
   // A package that is the repository itself has no directory above it in the clone: the hook finds it.
-  return { paths: [...found].filter((path) => !/^\.\.(?:\/|$)/.test(path)).toSorted(), isEditable };
+  return { paths: [...found].filter((path) => !/^\.\.(?:\/|$)/.test(path)).toSorted(), editableSites: editable };
 }
 
 function hasPythonTests(clone: string): boolean {
@@ -161,6 +161,14 @@ async function sitePackages(venv: string | null, env: Env): Promise<readonly str
     );
   asked.set(path, known);
   return known;
+}
+
+/** The site-packages of `venv`, or else of the Python on PATH, that hold an editable install of `source`. */
+export async function editableSites(venv: string | null, source: string, env: Env = {}): Promise<string[]> {
+  const found: string[] = [];
+  for (const site of await sitePackages(venv, env))
+    if ((await editablePaths([site], await realpath(source))).length > 0) found.push(site);
+  return found;
 }
 
 /** Paths of this repository that an editable install put on the module path. */

@@ -9,7 +9,7 @@ import type { Blobs } from '../../../../runtime/embedded/blobs.ts';
 import type { Exec, ExecResult, Sandbox } from '../../../../runtime/embedded/exec.ts';
 import { registryConfiguration } from '../../../../runtime/embedded/environment/credentials.ts';
 import { childEnv, freePort, languageEnv } from '../../../../runtime/embedded/environment/index.ts';
-import { editableHook } from '../../../../runtime/embedded/environment/languages-editable.ts';
+import { editableHook, installHookCommand } from '../../../../runtime/embedded/environment/languages-editable.ts';
 import { watchReports } from './junit-reports.ts';
 import { compileError } from './parse/crashes.ts';
 import { readFailures } from './parse/failures.ts';
@@ -102,14 +102,14 @@ export async function start(
     bins: language.bins,
     extra: { ...language.extra, ...checkout.dependencies?.env },
   });
-  if (language.isEditable)
-    env.PYTHONPATH = [await editableHook(checkout.directory, checkout.source, checkout.temp), env.PYTHONPATH ?? []]
-      .flat()
-      .join(delimiter);
-  const layers = checkout.dependencies?.directories ?? [];
+  const hook = language.editableSites.length > 0 ? await editableHook(checkout.directory, checkout.source, checkout.temp) : null;
+  if (hook !== null) env.PYTHONPATH = [hook, env.PYTHONPATH ?? []].flat().join(delimiter);
+  const sites = options.sandbox === 'full' ? language.editableSites : [];
+  const prelude = hook === null ? '' : installHookCommand(hook, sites);
+  const layers = [...(checkout.dependencies?.directories ?? []), ...sites];
   // A setup line may have to log in to a registry.
   const readable = [...layers, ...(options.network === true ? registryConfiguration(options.env) : [])];
-  return options.exec(['/bin/sh', '-c', command], {
+  return options.exec(['/bin/sh', '-c', prelude + command], {
     cwd: join(checkout.directory, directory),
     env,
     timeoutMs,
