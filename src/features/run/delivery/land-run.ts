@@ -1,4 +1,5 @@
 /** `skein land`: checks a run's commits against the branch that is checked out, then moves that branch. */
+import { realpathSync } from 'node:fs';
 import { join } from 'node:path';
 import { sha256Hex } from '../../../kernel/index.ts';
 import type { work } from '../../../contracts/index.ts';
@@ -89,11 +90,10 @@ export async function landRun(
     const next = `repair the check and run skein land ${run} again, or merge without checks: git merge skein/${run}`;
     return refuse('refused', `the changes of run ${run} could not be checked on the current ${report.branch}`, unjudged, next);
   }
-  const { provide } = await import('../../../runtime/embedded/environment/dependencies.ts');
   const final = await applyCommitRules(io, repository, plan, {
     hooks: options.hooks ?? true,
     scratch: join(site.places.workspaces(run), `hooks.${process.pid}`),
-    prepare: (tree) => provide(tree, repository),
+    prepare: (tree) => provideCopies(tree, repository, site.places),
     rebased: (message, later) => withVerdict(message, checked.verdicts, later),
   });
   if (!final.ok) return refuse('refused', final.message, final.paths, final.todo);
@@ -106,6 +106,15 @@ export async function landRun(
     plan.uncommitted === 0 ? [] : [`files with uncommitted edits, kept and not part of the checks: ${plan.uncommitted}`];
   const notes = [...final.notes, ...foreign, ...kept];
   return { ok: true, value: { ...report, to: final.to, how, verdicts: checked.verdicts, notes } };
+}
+
+/** Hooks run outside the sandbox, where a write through a link would change the user's own packages. */
+async function provideCopies(tree: string, repository: string, { prepared }: Places): Promise<void> {
+  const { provide } = await import('../../../runtime/embedded/environment/dependencies.ts');
+  const { freshCopies } = await import('../../../runtime/embedded/environment/private-copies.ts');
+  const copies = freshCopies({ clone: realpathSync.native(tree), repository: realpathSync.native(repository), prepared });
+  await provide(tree, repository, null, undefined, copies);
+  await copies.dropUnusedModules();
 }
 
 /** After a conflict, the tasks that neither have one nor need a task that has one can still land. */
