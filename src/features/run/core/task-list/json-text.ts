@@ -1,4 +1,5 @@
 /** What `JSON.parse` does not tell: the size of a text before it is parsed, the place of a syntax error, and the lines of entries. */
+import { isJson } from '../../../../kernel/index.ts';
 import { isRecord, NESTING_MAX, type TaskProblem } from './draft.ts';
 
 /** Objects and arrays. Parsing more takes seconds. */
@@ -114,15 +115,6 @@ function stringEnd(text: string, start: number): number {
     if ((at - before) % 2 === 1) return at;
   }
   return text.length;
-}
-
-function isJson(text: string): boolean {
-  try {
-    JSON.parse(text);
-    return true;
-  } catch {
-    return false;
-  }
 }
 
 function nameOf(char: string): string {

@@ -3,6 +3,7 @@ import { createHash } from 'node:crypto';
 import { readFile, realpath, stat } from 'node:fs/promises';
 import { join, relative } from 'node:path';
 import type { work } from '../../../../contracts/index.ts';
+import { isJson } from '../../../../kernel/index.ts';
 import type { ExecResult } from '../../../../runtime/embedded/exec.ts';
 import { readSarif, SARIF_LEVELS, type SarifResult } from './parse/sarif.ts';
 import { plain, relative as withoutDirectories } from './parse/text.ts';
@@ -149,15 +150,6 @@ function printedReport(stdout: Uint8Array): string {
   // Any other layout, and several reports, are left to the parser to accept or refuse.
   const start = text.search(/^[ \t]*\{/m);
   return reports.length === 1 && isJson(reports[0]!) ? reports[0]! : start < 0 ? '' : text.slice(start);
-}
-
-function isJson(text: string): boolean {
-  try {
-    JSON.parse(text);
-    return true;
-  } catch {
-    return false;
-  }
 }
 
 /** SARIF is UTF-8, but a redirection in PowerShell writes UTF-16. The byte-order mark is dropped. */
