@@ -17,15 +17,9 @@ export {
   runnerOf,
   testFiles,
 } from './affected.ts';
-export {
-  type ChecksConfig,
-  detectChecks,
-  NO_CHECKS,
-  type Detection,
-  onPath,
-  type PackageManager,
-  type Unavailable,
-} from './detect.ts';
+export { type ChecksConfig, detectChecks, NO_CHECKS, type Detection } from './detect.ts';
+export type { PackageManager } from './packages.ts';
+export { onPath, type Unavailable } from './tools.ts';
 export type { Tree } from './tree.ts';
 export { isSetAside } from './unusable.ts';
 export { readFindings, readTests } from './parse/index.ts';

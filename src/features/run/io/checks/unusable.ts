@@ -6,7 +6,7 @@ import type { work } from '../../../../contracts/index.ts';
 import type { ActivityIo } from '../../../../runtime/embedded/activity.ts';
 import { aboutMissing, childEnv, type IgnoredFile, missingIgnored } from '../../../../runtime/embedded/environment/index.ts';
 import type { Checks, TreeOfRun } from './checker.ts';
-import { onPath } from './detect.ts';
+import { onPath } from './tools.ts';
 import { isLoadFailure } from './parse/crashes.ts';
 import { missingProgram } from './run.ts';
 import { type Cause, causeOutsideCode } from './sandbox-causes.ts';

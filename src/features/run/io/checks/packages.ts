@@ -1,0 +1,153 @@
+/** A repository's JavaScript packages and their package manager. */
+import { stat } from 'node:fs/promises';
+import { join } from 'node:path';
+import { type Buildable, entryPoints } from './built-packages.ts';
+import { at, PACKAGES_MAX } from './projects.ts';
+import { INSTALL, onPath } from './tools.ts';
+import type { Tree } from './tree.ts';
+
+export interface PackageManager {
+  readonly name: 'npm' | 'pnpm' | 'yarn' | 'bun';
+  /** From the `packageManager` field; '' when nothing names one. */
+  readonly version: string;
+  /** What told it: `package-lock.json`, `packageManager`, `default`. */
+  readonly source: string;
+  readonly found: boolean;
+}
+
+export interface Package extends Buildable {
+  readonly needsInstall: boolean;
+  readonly packageManager: string;
+  /** Part of the workspace at the top, so that its links and lock file are there. */
+  readonly member: boolean;
+}
+
+/** The package at the top first, then its workspace members, then packages elsewhere with a lock file of their own. */
+export async function packagesOf(tree: Tree, files: ReadonlySet<string>, notes: string[]): Promise<Package[]> {
+  const globs: string[] = [];
+  const root = await packageAt('', false);
+  if (root !== null) {
+    const listed = root.workspaces;
+    globs.push(
+      ...(Array.isArray(listed) ? listed : isRecord(listed) && Array.isArray(listed.packages) ? listed.packages : []).filter(
+        isText,
+      ),
+    );
+    const pnpm = await tree.readFile('pnpm-workspace.yaml');
+    if (pnpm !== null) {
+      try {
+        const value: unknown = (await import('yaml')).parse(pnpm);
+        if (isRecord(value) && Array.isArray(value.packages)) globs.push(...value.packages.filter(isText));
+      } catch {
+        notes.push('pnpm-workspace.yaml is not readable as YAML: its packages are not checked');
+      }
+    }
+  }
+  const others = [...files]
+    .filter(
+      (file) =>
+        file.endsWith('/package.json') && !/(?:^|\/)(?:node_modules|fixtures?|__fixtures__|examples?|templates?)\//.test(file),
+    )
+    .map((file) => file.slice(0, -'/package.json'.length))
+    .toSorted();
+  const isMember = (directory: string): boolean =>
+    globs.some((glob) => !glob.startsWith('!') && matches(glob, directory)) &&
+    !globs.some((glob) => glob.startsWith('!') && matches(glob.slice(1), directory));
+  const chosen = others.filter(
+    (directory) =>
+      isMember(directory) ||
+      LOCKS.some(([file]) => files.has(at(directory, file))) ||
+      (root === null && directory.split('/').length <= 2),
+  );
+  if (chosen.length > PACKAGES_MAX)
+    notes.push(`${chosen.length} packages: only the first ${PACKAGES_MAX} are checked one by one`);
+  const found: Package[] = root === null ? [] : [root];
+  for (const directory of chosen.slice(0, PACKAGES_MAX)) {
+    const one = await packageAt(directory, isMember(directory));
+    if (one !== null) found.push(one);
+  }
+  return found;
+
+  async function packageAt(directory: string, member: boolean): Promise<(Package & { workspaces: unknown }) | null> {
+    const text = await tree.readFile(at(directory, 'package.json'));
+    if (text === null) return null;
+    try {
+      const value: unknown = JSON.parse(text.replace(/^\uFEFF/, ''));
+      if (!isRecord(value)) throw new Error('not an object');
+      const scripts = isRecord(value.scripts)
+        ? Object.fromEntries(Object.entries(value.scripts).filter((row): row is [string, string] => isText(row[1])))
+        : {};
+      const needsInstall = [value.dependencies, value.devDependencies].some(
+        (names) => isRecord(names) && Object.keys(names).length > 0,
+      );
+      const packageManager = isText(value.packageManager) ? value.packageManager : '';
+      const needs = [value.dependencies, value.devDependencies, value.peerDependencies].filter(isRecord).flatMap(Object.keys);
+      const identity = { directory, name: isText(value.name) ? value.name : '', entries: entryPoints(value), needs };
+      return { ...identity, scripts, needsInstall, packageManager, member, workspaces: value.workspaces };
+    } catch (error) {
+      notes.push(`${at(directory, 'package.json')} is not readable: ${(error as Error).message}`);
+      return null;
+    }
+  }
+}
+
+const LOCKS: readonly (readonly [string, PackageManager['name']])[] = [
+  ['pnpm-lock.yaml', 'pnpm'],
+  ['yarn.lock', 'yarn'],
+  ['bun.lock', 'bun'],
+  ['bun.lockb', 'bun'],
+  ['package-lock.json', 'npm'],
+  ['npm-shrinkwrap.json', 'npm'],
+];
+
+export async function packageManagerOf(
+  first: Package,
+  files: ReadonlySet<string>,
+  path: string,
+  notes: string[],
+): Promise<PackageManager> {
+  const named = /^(npm|pnpm|yarn|bun)@([^+\s]+)/.exec(first.packageManager);
+  const locks = LOCKS.filter(([file]) => files.has(at(first.directory, file)));
+  const name = named === null ? (locks[0]?.[1] ?? 'npm') : (named[1] as PackageManager['name']);
+  const different = locks.filter(([, other]) => other !== name);
+  if (different.length > 0) notes.push(`${different.map(([file]) => file).join(', ')} does not belong to ${name}, which is used`);
+  const source = named !== null ? `packageManager: ${named[0]}` : (locks[0]?.[0] ?? 'package.json');
+  return { name, version: named?.[2] ?? '', source, found: await onPath(name, path) };
+}
+
+export function installCommand(manager: PackageManager): string {
+  if (manager.name === 'npm' || manager.version === '') return INSTALL[manager.name]!;
+  return manager.name === 'yarn' && !manager.version.startsWith('1.')
+    ? 'corepack enable'
+    : `npm install --global ${manager.name}@${manager.version}`;
+}
+
+/** The first package directory whose dependencies are declared and nowhere installed. */
+export async function withoutDependencies(
+  top: string,
+  packages: readonly Package[],
+  files: ReadonlySet<string>,
+): Promise<string | null> {
+  for (const one of packages.filter((each) => !each.member && each.needsInstall)) {
+    if (files.has(at(one.directory, '.pnp.cjs'))) continue;
+    const there = await stat(join(top, one.directory, 'node_modules')).catch(() => null);
+    const pnp = await stat(join(top, one.directory, '.pnp.cjs')).catch(() => null);
+    if (there === null && pnp === null) return one.directory;
+  }
+  return null;
+}
+
+/** Workspace globs: `*` within a name, `**` across. */
+function matches(glob: string, directory: string): boolean {
+  const pattern = glob
+    .replaceAll(/^\.\/|\/+$/g, '')
+    .split('/')
+    .map((step) =>
+      step === '**' ? '(?:[^/]+/)*' : `${step.replaceAll(/[.+^${}()|[\]\\?]/g, '\\$&').replaceAll('*', '[^/]*')}/`,
+    );
+  return new RegExp(`^${pattern.join('')}$`).test(`${directory}/`);
+}
+
+const isText = (value: unknown): value is string => typeof value === 'string';
+const isRecord = (value: unknown): value is Record<string, unknown> =>
+  typeof value === 'object' && value !== null && !Array.isArray(value);

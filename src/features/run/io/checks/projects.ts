@@ -1,0 +1,38 @@
+/** Finds the projects among a repository's files, and names their files and checks. */
+
+/** More packages than this in one repository are named in a note instead of being checked one by one. */
+export const PACKAGES_MAX = 64;
+
+/** Directories that hold one of these files, without those below another such directory: the top of each project. */
+export function projects(files: ReadonlySet<string>, names: readonly string[]): string[] {
+  const found = [...files]
+    .filter(
+      (file) =>
+        names.includes(file.slice(file.lastIndexOf('/') + 1)) &&
+        !/(?:^|\/)(?:node_modules|vendor|testdata|fixtures?|examples?)\//.test(file),
+    )
+    .map((file) => (file.includes('/') ? file.slice(0, file.lastIndexOf('/')) : ''))
+    .toSorted((a, b) => a.length - b.length || (a < b ? -1 : 1));
+  const tops: string[] = [];
+  for (const directory of found)
+    if (!tops.some((top) => top === '' || top === directory || directory.startsWith(`${top}/`))) tops.push(directory);
+  return tops.slice(0, PACKAGES_MAX);
+}
+
+/** `./...` stops at a nested module, and matches nothing beside a lone go.work, so each module with tests is checked by itself. */
+export function goModules(files: ReadonlySet<string>): string[] {
+  const tops = projects(files, ['go.mod']);
+  const side = /(?:^|\/)(?:[._][^/]*|node_modules|vendor|testdata|fixtures?|examples?|bench(?:marks?)?|fuzz|tools|hack)\//;
+  const tested = new Set<string>();
+  for (const file of files) {
+    if (!file.endsWith('_test.go')) continue;
+    let directory = file;
+    do directory = directory.slice(0, Math.max(0, directory.lastIndexOf('/')));
+    while (directory !== '' && !files.has(`${directory}/go.mod`));
+    if (directory !== '' && !side.test(`${directory}/`)) tested.add(directory);
+  }
+  return [...new Set([...tops, ...[...tested].toSorted()])];
+}
+
+export const at = (directory: string, file: string): string => (directory === '' ? file : `${directory}/${file}`);
+export const label = (directory: string, name: string): string => (directory === '' ? name : `${directory}: ${name}`);

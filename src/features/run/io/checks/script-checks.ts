@@ -1,0 +1,150 @@
+/** Turns the scripts of JavaScript packages into checks. */
+import type { work } from '../../../../contracts/index.ts';
+import type { Package, PackageManager } from './packages.ts';
+import { at, label, PACKAGES_MAX } from './projects.ts';
+import { type Part, ending, expand, kindOf, program, splitChain, WRITER } from './script.ts';
+import type { Unavailable } from './tools.ts';
+import type { Tree } from './tree.ts';
+
+/** Script names in the order in which they run; of the names in one row the first that exists is taken. */
+const SCRIPTS: readonly (readonly string[])[] = [
+  ['typecheck', 'type-check', 'check-types', 'check:types', 'types:check', 'tsc', 'types'],
+  ['lint'],
+  ['format:check', 'fmt:check', 'prettier:check', 'check:format'],
+  ['check'],
+  ['test'],
+];
+
+/** A broken linter or formatter is no reason to refuse work that the tests can judge. */
+const STYLE_SCRIPT = /lint|format|fmt|prettier/;
+
+/** One of these in a root script means that it visits the packages itself. */
+const VISITS_PACKAGES =
+  /--workspaces?\b|\s-ws\b|\s-w\s|\s-r\b|--recursive|--filter|\b(?:turbo|nx|lerna|wsrun|workspaces|ultra|moon|bazel)\b/;
+/** Runners that find their files below the directory in which they are started. */
+const VISITS_FILES = /^(?:vitest|jest|tsc|eslint|oxlint|oxfmt|biome|prettier|ava|mocha|borp)$/;
+
+/** A runner's own `reporters:` are part of what the check does: an option on the command line would replace them. */
+export async function hasReporters(tree: Tree): Promise<boolean> {
+  const configs = tree.treeFiles.filter((file) => /(?:^|\/)(?:vite|vitest|jest)\.config\.[cm]?[jt]s(?:on)?$/.test(file));
+  for (const file of configs.slice(0, PACKAGES_MAX)) if (/\breporters\b/.test((await tree.readFile(file)) ?? '')) return true;
+  return false;
+}
+
+export function scriptChecks(
+  packages: readonly Package[],
+  built: readonly Package[],
+  manager: PackageManager,
+  files: ReadonlySet<string>,
+  nameTests: boolean,
+  add: (check: Omit<work.CheckSpec, 'timeout'>) => void,
+  unavailable: Unavailable[],
+  notes: string[],
+): { add(one: Package, script: string, optional: boolean): void; runs(one: Package, script: string): boolean } {
+  const taken = new Set<string>();
+  const root = packages.find((one) => one.directory === '');
+  const rootTest = root?.scripts.test === undefined ? [] : expand('test', root.scripts, '').parts;
+  // A type check needs the build as much as the tests do. Turborepo and Nx build what a task needs themselves.
+  if (built.length > 0 && rootTest.some(({ script }) => script === 'build')) addScript(root!, 'build');
+  else if (!rootTest.some(({ command }) => /\b(?:turbo|nx)\b/.test(command))) for (const one of built) addScript(one, 'build');
+  for (const row of SCRIPTS) {
+    const covered = root === undefined ? null : coveredBy(root, row);
+    for (const one of packages) {
+      if (one.member && covered !== null) continue;
+      const script = scriptIn(one, row);
+      if (script !== undefined) addScript(one, script, STYLE_SCRIPT.test(script));
+    }
+  }
+  // A compiler behind `build` is a type check where nothing else is one.
+  for (const one of packages) {
+    const build = one.scripts.build ?? '';
+    if (/^(?:tsc|vue-tsc)$/.test(program(build)[0] ?? '') && scriptIn(one, SCRIPTS[0]!) === undefined) addScript(one, 'build');
+  }
+
+  return {
+    add: addScript,
+    runs(one, script) {
+      const { parts } = expand(script, one.scripts, one.directory);
+      const isTaken = ({ directory, command }: Part): boolean => taken.has(`${directory}\0${command}`);
+      return taken.has(at(one.directory, script)) || (parts.length > 0 && parts.every(isTaken));
+    },
+  };
+
+  function addScript(one: Package, script: string, optional = false): void {
+    taken.add(at(one.directory, script));
+    const line = one.scripts[script]!;
+    const full = label(one.directory, script === 'test' ? `${manager.name} test` : `${manager.name} run ${script}`);
+    if (placeholder(line)) {
+      notes.push(`${full} is the placeholder that says "no test specified": it counts as no tests`);
+      return;
+    }
+    const source = `${at(one.directory, 'package.json')} scripts.${script}`;
+    if (files.has('.pnp.cjs')) {
+      add({
+        name: full,
+        command: `yarn run ${script}`,
+        directory: one.directory,
+        kind: kindOf(line, script),
+        source,
+        ...(optional ? { optional } : {}),
+      });
+      return;
+    }
+    const expansion = expand(script, one.scripts, one.directory);
+    for (const note of expansion.notes) notes.push(`${full}: ${note}`);
+    for (const part of expansion.parts) {
+      if (WRITER.test(part.script) && part.script !== script) continue;
+      taken.add(`${part.directory}\0${part.command}`);
+      const ends = ending(part.command, nameTests);
+      if (ends === null) {
+        unavailable.push({
+          check: full,
+          cause: `\`${part.command}\` runs a server or watcher and never exits`,
+          todo: 'name a command that exits under checks: in skein.yaml',
+        });
+        continue;
+      }
+      if (ends.note !== '') notes.push(`${full}: ${ends.note}`);
+      const whole = expansion.parts.length === 1 && splitChain(line)?.length === 1;
+      const whatever = /\bnpm_|\bINIT_CWD\b|^wireit$/.test(part.command);
+      add({
+        name: whole ? full : label(one.directory, nameOf(part, expansion.parts, manager.name)),
+        command: whatever ? `${manager.name} run ${part.script}` : ends.command,
+        directory: part.directory,
+        kind: kindOf(part.command, part.script),
+        source,
+        // What follows the tests often reports to a service.
+        ...(optional || part.script === 'posttest' ? { optional: true } : {}),
+      });
+    }
+  }
+}
+
+/** `test: borp` for `borp --timeout 60000 --coverage` of the script `test`: the options are told in the report, where no other part of it starts the same way. */
+function nameOf(part: Part, all: readonly Part[], manager: string): string {
+  if (part.command.startsWith(`${manager} `)) return part.command;
+  const bare = ({ command }: Part): string => command.replace(/(?<!^node) +-.*$|(?<=^node --test) .*$/s, '');
+  const short = bare(part);
+  const alone = !all.some((other) => other !== part && other.script === part.script && bare(other) === short);
+  if (alone && short === part.script) return short;
+  return `${part.script}: ${alone ? short : part.command}`;
+}
+
+/** A script named `types` may write declarations instead of checking them. */
+function scriptIn({ scripts }: Package, row: readonly string[]): string | undefined {
+  return row.find((name) => scripts[name] !== undefined && (name !== 'types' || scripts[name].includes('--noEmit')));
+}
+
+/** The root script that already visits the packages; null when they have to be checked one by one. */
+function coveredBy(root: Package, row: readonly string[]): string | null {
+  const script = scriptIn(root, row);
+  if (script === undefined || placeholder(root.scripts[script]!)) return null;
+  const parts = expand(script, root.scripts, '').parts;
+  return parts.some((part) => VISITS_PACKAGES.test(part.command) || VISITS_FILES.test(program(part.command)[0] ?? ''))
+    ? script
+    : null;
+}
+
+function placeholder(line: string): boolean {
+  return /^\s*echo\s+["']?(?:Error: )?no tests? (?:specified|yet|configured)?/i.test(line) || line.trim() === '';
+}

@@ -1,0 +1,38 @@
+/** Whether the program that a check needs is installed, and how to install it. */
+import { access, constants, stat } from 'node:fs/promises';
+import { delimiter, isAbsolute, join } from 'node:path';
+
+export interface Unavailable {
+  readonly check: string;
+  readonly cause: string;
+  /** What to type. */
+  readonly todo: string;
+}
+
+export const INSTALL: Readonly<Record<string, string>> = {
+  npm: 'install Node.js 22.18 or later (npm comes with it): https://nodejs.org/en/download',
+  pnpm: 'npm install --global pnpm',
+  yarn: 'npm install --global yarn',
+  bun: 'npm install --global bun',
+  go: 'install Go: https://go.dev/doc/install',
+  cargo: 'install Rust: https://rustup.rs',
+  mvn: 'install Maven: https://maven.apache.org/install.html',
+  make: 'install make with your system packages, for example: apt-get install make',
+  just: 'install just: https://just.systems/man/en/packages.html',
+  pytest: 'python3 -m pip install pytest',
+};
+
+/** True when `name` is an executable file on this PATH. */
+export async function onPath(name: string, path: string): Promise<boolean> {
+  for (const directory of path.split(delimiter)) {
+    if (!isAbsolute(directory)) continue;
+    try {
+      const file = join(directory, name);
+      await access(file, constants.X_OK);
+      if ((await stat(file)).isFile()) return true;
+    } catch {
+      // not here: the next directory
+    }
+  }
+  return false;
+}
