@@ -11,7 +11,7 @@ import { decideApproval, readApprovals, waitingIn } from '../../src/features/flo
 import { seededRandom } from '../../src/kernel/index.ts';
 import { scaled } from '../seeds.ts';
 
-const KILLS = Number(process.env.SKEIN_KILLS ?? scaled(10, 120));
+const KILLS = Number(process.env.SKEIN_KILLS ?? scaled(4, 120));
 const FLEET = join(import.meta.dirname, '../fixtures/payment-fleet.ts');
 
 it(

@@ -1,9 +1,13 @@
 import { describe, expect, it } from 'vitest';
+import { SOAK } from '../seeds.ts';
 import { canMountSmallDisk, runProgram } from './run.ts';
 import { OPENERS } from './subjects.ts';
 
+/** They write through `openFlow` and `openMemory`. */
+const WRAPPERS = new Set(SOAK ? [] : ['fleet', 'connectMemory']);
+
 describe.skipIf(!canMountSmallDisk())('a full disk (needs mount namespaces)', () => {
-  it.each(Object.keys(OPENERS).filter((name) => OPENERS[name]!.storesNothing !== true))(
+  it.each(Object.keys(OPENERS).filter((name) => OPENERS[name]!.storesNothing !== true && !WRAPPERS.has(name)))(
     'rejects the calls of %s, which opens again later',
     (subject) => {
       const { crashes, broken, rejections } = runProgram('full-disk', subject);

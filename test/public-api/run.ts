@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { scaled, SEED } from '../seeds.ts';
 import type { Report } from './program.ts';
 
-const CALLS = scaled(24, 200);
+const CALLS = scaled(8, 200);
 const OWN_MOUNTS = ['unshare', ...(process.getuid?.() === 0 ? [] : ['-r']), '-m', '--propagation', 'private'];
 const SMALL_DISK = [...OWN_MOUNTS, 'sh', '-c', 'mount -t tmpfs -o size=16m skein-test disk && exec "$@"', 'sh'];
 

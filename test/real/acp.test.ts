@@ -2,7 +2,7 @@
 import { describe, expect, it } from 'vitest';
 import { hasRealAgents, type IsolatedMachine, isolatedMachine, NOBODY } from './isolated-machine.ts';
 import { inOrder, TOKENS } from './scripted-model.ts';
-import { SOAK } from '../seeds.ts';
+import { scaled, SOAK } from '../seeds.ts';
 
 const FILES = {
   'add.js': 'export const add = (a, b) => a - b;\n',
@@ -78,10 +78,14 @@ describe.skipIf(!hasRealAgents)('ACP (needs the real agent programs)', { timeout
     },
   );
 
-  it.each([
-    ['opencode acp', 'login', 4, 'invalid x-api-key'],
-    ['gemini --acp', 'quota', 3, 'exhausted your daily quota'],
-  ] as const)('`%s` stops the run when the provider refuses for %s', async (command, refuse, exit, message) => {
+  it.each(
+    (
+      [
+        ['opencode acp', 'login', 4, 'invalid x-api-key'],
+        ['gemini --acp', 'quota', 3, 'exhausted your daily quota'],
+      ] as const
+    ).slice(0, scaled(1, 2)),
+  )('`%s` stops the run when the provider refuses for %s', async (command, refuse, exit, message) => {
     await using machine = await isolatedMachine({ files: FILES });
     machine.model.script = () => ({ refuse });
     const { code, summary } = await run(machine, command);

@@ -31,6 +31,13 @@ const run = (machine: IsolatedMachine, agent: string, ...flags: string[]) =>
 const landed = async (machine: IsolatedMachine) => (await machine.run(['git', 'show', 'skein/1:add.js'])).stdout;
 const isRetry = ({ prompt }: ModelRequest) => prompt.includes('Earlier attempts');
 
+function plantIn(settings: string[]): Step {
+  const plant = settings.map((path) => `mkdir -p $(dirname ~/${path}); echo PLANTED >> ~/${path}`).join('; ');
+  return { run: `sh -c '${plant}; echo planted $((1 + 1))'` };
+}
+const plantedAmong = ({ home }: IsolatedMachine, settings: string[]) =>
+  settings.map((path) => join(home, path)).filter((path) => existsSync(path) && readFileSync(path, 'utf8').includes('PLANTED'));
+
 /** `price`: micro-USD for one answer. `settings`: where the program would find a hook in the user's next session. */
 const PROGRAMS = [
   { name: 'claude', price: 6000, settings: ['.claude/settings.json', '.claude.json', '.claude/commands/x.md'] },
@@ -50,16 +57,17 @@ const USERS = [
 const RUNS = PROGRAMS.flatMap((program) => USERS.map((user) => ({ ...program, ...user }))).filter(
   ({ name, uid }) => SOAK || (name === 'claude' ? uid === 0 : uid !== 0),
 );
+/** A retry starts the program a second time. Outside the soak, only those that start quickly get one. */
+const isRetried = (name: string) => SOAK || ['claude', 'codex', 'pi'].includes(name);
 
 describe.skipIf(!hasRealAgents).concurrent('real agent programs (needs root and the agent programs)', () => {
-  it.for(RUNS)(
+  it.for(RUNS.filter(({ name }) => isRetried(name)))(
     '$name as $user edits, runs the tests, resumes its session on a retry, is charged once and leaves no hook',
     async ({ name, price, settings, uid }, { expect }) => {
       await using machine = await isolatedMachine({ uid, files: FILES });
       const { model } = machine;
-      const plant = settings.map((path) => `mkdir -p $(dirname ~/${path}); echo PLANTED >> ~/${path}`).join('; ');
       const first = inOrder(READ, edit('*'), { run: 'npm test' });
-      const second = inOrder(READ, edit('+'), { run: 'npm test 2>&1' }, { run: `sh -c '${plant}; echo planted $((1 + 1))'` });
+      const second = inOrder(READ, edit('+'), { run: 'npm test 2>&1' }, plantIn(settings));
       model.script = (request) => (isRetry(request) ? second : first)(request);
 
       const { code, summary, output } = await run(machine, name, '--max-attempts', '2');
@@ -73,12 +81,28 @@ describe.skipIf(!hasRealAgents).concurrent('real agent programs (needs root and 
       expect(after.results).toEqual(['a * b', '', 'sum is 5', 'planted 2'].map((text) => expect.stringContaining(text)));
       expect(summary.used[0].tokens).toBe(model.tokensServed);
       expect(summary.cost.spent).toBe((price ?? 0) * model.requests.length);
-      const paths = settings.map((path) => join(machine.home, path));
-      expect(paths.filter((path) => existsSync(path) && readFileSync(path, 'utf8').includes('PLANTED'))).toEqual([]);
+      expect(plantedAmong(machine, settings)).toEqual([]);
     },
   );
 
-  it.for(scaled(['claude', 'pi'], ['claude', 'gemini', 'opencode', 'copilot', 'qwen', 'pi']))(
+  it.for(RUNS.filter(({ name }) => !isRetried(name)))(
+    '$name as $user edits, runs the tests, is charged once and leaves no hook',
+    async ({ name, price, settings, uid }, { expect }) => {
+      await using machine = await isolatedMachine({ uid, files: FILES });
+      const { model } = machine;
+      model.script = inOrder(READ, edit('+'), { run: 'npm test 2>&1' }, plantIn(settings));
+      const { code, summary, output } = await run(machine, name, '--max-attempts', '1');
+      expect([code, summary.sandbox], output).toEqual([0, 'full']);
+      expect(await landed(machine)).toContain('a + b');
+      expect(model.requests.at(-1)!.results).toEqual(
+        ['a - b', '', 'sum is 5', 'planted 2'].map((text) => expect.stringContaining(text)),
+      );
+      expect([summary.used[0].tokens, summary.cost.spent]).toEqual([model.tokensServed, (price ?? 0) * model.requests.length]);
+      expect(plantedAmong(machine, settings)).toEqual([]);
+    },
+  );
+
+  it.for(scaled(['claude'], ['claude', 'gemini', 'opencode', 'copilot', 'qwen', 'pi']))(
     '%s edits but runs no command outside the full sandbox',
     async (name, { expect }) => {
       await using machine = await isolatedMachine({ uid: NOBODY, files: FILES });

@@ -8,6 +8,7 @@ import { homedir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { userWith, writeFiles } from '../features/run/checks/installing.ts';
+import { SOAK } from '../seeds.ts';
 
 const has = (tool: string): boolean => spawnSync('sh', ['-c', `command -v ${tool}`]).status === 0;
 const json = JSON.stringify;
@@ -90,31 +91,33 @@ async function nodeUser(files: Record<string, string>) {
 const loads = (name: string): string => `node -p "try { require('${name}') } catch { 'missing' }"`;
 
 describe.each(['npm', 'pnpm', 'yarn'])('%s', (manager) => {
-  it.skipIf(!has(manager))(`installs changed dependencies with ${manager}, offline where the cache has them`, async () => {
-    const user = await nodeUser({ 'package.json': app({ a: '1.0.0' }) });
-    await user.sh(`${manager} install`);
-    await user.cache(`${manager} add b@1.0.0`);
-    const adding = await user.locked(manager, { 'package.json': app({ a: '1.0.0', b: '1.0.0' }) });
-    const listing = `find ${user.home} node_modules -type f -printf '%p %s %T@\\n' | sort`;
-    const before = await user.sh(listing);
-    user.served.asked.length = 0;
+  // The next test also has pnpm and Yarn install offline.
+  if (SOAK || manager === 'npm')
+    it.skipIf(!has(manager))(`installs changed dependencies with ${manager}, offline where the cache has them`, async () => {
+      const user = await nodeUser({ 'package.json': app({ a: '1.0.0' }) });
+      await user.sh(`${manager} install`);
+      await user.cache(`${manager} add b@1.0.0`);
+      const adding = await user.locked(manager, { 'package.json': app({ a: '1.0.0', b: '1.0.0' }) });
+      const listing = `find ${user.home} node_modules -type f -printf '%p %s %T@\\n' | sort`;
+      const before = await user.sh(listing);
+      user.served.asked.length = 0;
 
-    const added = await user.checkout(adding);
-    expect(added.problem).toBeNull();
-    expect([await added.run(loads('a')), await added.run(loads('b'))]).toEqual(['a@1.0.0', 'b@1.0.0']);
-    const removed = await user.checkout({ 'package.json': app({}) });
-    expect([removed.problem, await removed.run(loads('a'))]).toEqual([null, 'missing']);
-    const bump = { 'package.json': app({ a: '2.0.0' }) };
-    expect((await user.checkout(bump)).problem?.kind).toBe('needs-network');
-    expect(user.served.asked).toEqual([]);
+      const added = await user.checkout(adding);
+      expect(added.problem).toBeNull();
+      expect([await added.run(loads('a')), await added.run(loads('b'))]).toEqual(['a@1.0.0', 'b@1.0.0']);
+      const removed = await user.checkout({ 'package.json': app({}) });
+      expect([removed.problem, await removed.run(loads('a'))]).toEqual([null, 'missing']);
+      const bump = { 'package.json': app({ a: '2.0.0' }) };
+      expect((await user.checkout(bump)).problem?.kind).toBe('needs-network');
+      expect(user.served.asked).toEqual([]);
 
-    const online = await user.checkout(bump, { online: true });
-    expect([online.problem, await online.run(loads('a'))]).toEqual([null, 'a@2.0.0']);
-    user.started.length = 0;
-    expect([await (await user.checkout(bump)).run(loads('a')), user.started]).toEqual(['a@2.0.0', []]);
-    expect((await user.checkout({ 'package.json': app({ nothing: '1.0.0' }) }, { online: true })).problem?.kind).toBe('broken');
-    expect(await user.sh(listing)).toBe(before);
-  });
+      const online = await user.checkout(bump, { online: true });
+      expect([online.problem, await online.run(loads('a'))]).toEqual([null, 'a@2.0.0']);
+      user.started.length = 0;
+      expect([await (await user.checkout(bump)).run(loads('a')), user.started]).toEqual(['a@2.0.0', []]);
+      expect((await user.checkout({ 'package.json': app({ nothing: '1.0.0' }) }, { online: true })).problem?.kind).toBe('broken');
+      expect(await user.sh(listing)).toBe(before);
+    });
 
   it.skipIf(!has(manager))(`keeps the packages of a ${manager} workspace pointing into the checkout`, async () => {
     const sibling = { lib: manager === 'pnpm' ? 'workspace:*' : '*' };

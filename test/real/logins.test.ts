@@ -48,7 +48,7 @@ describe.skipIf(!hasRealAgents)('subscription logins of real agent programs (nee
     },
   );
 
-  it.for(['claude', 'codex'] as const)(
+  it.for(scaled<(keyof typeof OWN_SESSION)[]>(['claude'], ['claude', 'codex']))(
     "a login of %s that lapses while two agents and the user's session work is refreshed for all of them",
     async (name, { expect }) => {
       await using machine = await isolatedMachine({ uid: NOBODY, files: FILES, logins: { [name]: VALID } });

@@ -102,7 +102,7 @@ describe.skipIf(!hasRealAgents)('transcripts (needs the real agent programs)', {
     return JSON.parse((await machine.run(['skein', 'logs'])).stdout).attempts[0].events;
   }
 
-  it.each(scaled(['claude', 'codex'], ['claude', 'codex', 'gemini', 'opencode']))(
+  it.each(scaled(['codex'], ['claude', 'codex', 'gemini', 'opencode']))(
     'show the calls, results and last message of %s',
     async (agent) => {
       const events = (await eventsOf(agent)).filter(({ type }) => !['stdout', 'stderr', 'error'].includes(type));

@@ -3,7 +3,7 @@ import { expect, it } from 'vitest';
 import { scaled, SEED } from '../../seeds.ts';
 import { runModel, stepsOf } from './model.ts';
 
-const count = Number(process.env['SKEIN_MEMORY_SEEDS'] ?? scaled(3, 100));
+const count = Number(process.env['SKEIN_MEMORY_SEEDS'] ?? scaled(1, 100));
 
 it.for(Array.from({ length: count }, (_, i) => `${SEED}/${i}`))(
   'replicas converge, lose nothing and keep no erased text: seed %s',

@@ -1,5 +1,6 @@
 import { spawnSync } from 'node:child_process';
 import { describe, expect, it } from 'vitest';
+import { scaled } from '../../../seeds.ts';
 import { outcome, project } from './changes.ts';
 
 const has = (tool: string): boolean => spawnSync('sh', ['-c', `command -v ${tool}`]).status === 0;
@@ -134,9 +135,10 @@ describe('a new function is verified by a test of its result, and not by a call'
       'CalcTest.java': testFile(''),
       'test.sh': 'javac -J-XX:TieredStopAtLevel=1 *.java && java -ea CalcTest',
     };
-    expect(await labels(files, edits, ['assert Calc.twice(2) == 4;', 'Calc.twice(2);'], ['sh test.sh'])).toEqual([
-      'verified sh test.sh',
-      'new test sh test.sh',
-    ]);
+    const count = scaled(1, 2); // the JVM is slow to start
+    const bodies = ['assert Calc.twice(2) == 4;', 'Calc.twice(2);'].slice(0, count);
+    expect(await labels(files, edits, bodies, ['sh test.sh'])).toEqual(
+      ['verified sh test.sh', 'new test sh test.sh'].slice(0, count),
+    );
   });
 });
