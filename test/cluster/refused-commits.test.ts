@@ -31,7 +31,9 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a fleet', { timeout: 180
     const app = await cluster.open(shop(handler));
     await refuse(cluster, 'forbidden');
     const results = await Promise.allSettled(range(8).map((n) => app.call(Job, { key: `k${n}` })));
-    expect(results.map(({ status }) => status === 'rejected')).toEqual(range(8).map((n) => n === 3));
+    expect(results.map(({ reason }) => reason?.message)).toEqual(
+      range(8).map((n) => (n === 3 ? expect.stringContaining('refused by a trigger') : undefined)),
+    );
     expect(await app.deadLetters()).toMatchObject([{ history: [{ detail: expect.stringContaining('refused by a trigger') }] }]);
     expect(ran.filter((key) => key === 'k3').length).toBeLessThanOrEqual(5);
   });

@@ -143,7 +143,8 @@ export class FlowClient {
       const { last, stop } = this.#watch(id);
       try {
         const { id: first } = await this.#send(contract, data, how, id, null);
-        return await (first === id ? this.#valueOf(id, await last) : this.result(first));
+        const record = first === id ? await last : null;
+        return await (record === null ? this.result(first) : this.#valueOf(id, record));
       } finally {
         stop();
       }
@@ -166,7 +167,8 @@ export class FlowClient {
         if (signal?.aborted === true || !(await this.isPending(id))) stop();
         const record = await last;
         signal?.throwIfAborted();
-        return await this.#valueOf(id, record);
+        // A reload may have ended the watch before the input was stored.
+        return await (record === null && sent !== undefined ? this.result(id, signal) : this.#valueOf(id, record));
       } finally {
         signal?.removeEventListener('abort', stop);
         stop();

@@ -71,7 +71,8 @@ export class Members {
   /** Lets a host or an agent in with the key that it signs with now, unless that one is active already. */
   async admit(member: string, key: Signer): Promise<void> {
     const now = this.#options.now();
-    if (this.ring.isActive(key.id, now)) return;
+    // A pending key was admitted while the clock was ahead.
+    if (this.ring.isActive(key.id, now) || this.ring.keyAt(key.id, now)?.state === 'pending') return;
     const refused = await this.append(
       admitMember({ member, from: now, until: now + KEY_LIFE_MAX, key }, this.#options.operator.key),
     );

@@ -169,7 +169,7 @@ describe('the commands', { timeout: 180_000 }, () => {
     await until(() => project.read('log').endsWith('mail'));
     expect(project.read('log')).toBe('reserve charge charge mail');
     const { stdout } = await running.stop();
-    expect(jsonLines(stdout).find(({ event }) => event === 'failed').stack).toMatch(/fleet\.ts:9[^]*socket closed/);
+    expect(jsonLines(stdout).find(({ event }) => event === 'dead-letter').error).toEqual(letter.error);
   });
 
   it('check the open messages against new code without running a step', async () => {
