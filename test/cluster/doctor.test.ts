@@ -15,12 +15,13 @@ import { hasCluster, until, useCluster } from './cluster.ts';
 import { hasOpenssl, issue } from './security/certificates.ts';
 
 const DAY_MS = 86_400_000;
+const SURFACE = processSurface(openFleet);
 
 async function doctor(cluster, args, env = {}, now = Date.now) {
   let said = '';
   const stream = (write) => ({ write, isTTY: false, columns: 100, rows: 24, colors: 1 });
   const streams = { stdout: stream((text) => void (said += text)), stderr: stream(() => {}) };
-  const code = await main(['doctor', ...args], { ...processSurface(openFleet), cwd: cluster.directory, env, now, ...streams });
+  const code = await main(['doctor', ...args], { ...SURFACE, cwd: cluster.directory, env, now, ...streams });
   return reportOf(code, said);
 }
 
@@ -140,7 +141,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, skein doctor', () => {
     await expect(cluster.open(desk, { store: app })).rejects.toThrow(/permission denied for table record/);
   });
 
-  it('fails with synchronous_commit off', async () => {
+  it('fails with synchronous_commit off, and for a user who cannot create the schema', async () => {
     const cluster = await servers.create();
     const database = await connect(cluster.store);
     await database.query(`CREATE ROLE guest LOGIN PASSWORD '${PASSWORD}'`);
@@ -148,7 +149,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, skein doctor', () => {
     const { problems } = await doctor(cluster, ['--store', cluster.store.replace('//skein:', '//guest:')]);
     expect(problems).toEqual({
       durability: expect.stringContaining('synchronous_commit is off'),
-      commit: expect.stringContaining('synchronous_commit off'),
+      permissions: expect.stringContaining('schema skein'),
     });
   });
 
