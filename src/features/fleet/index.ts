@@ -4,6 +4,7 @@ export { isFleet } from './brand.ts';
 export { clientOf, connectFleet, type ConnectOptions, type FleetClient, meshOf } from './client.ts';
 export type { ComposedFleet, FleetServices } from './types.ts';
 export { checkCluster, type CheckClusterOptions, type ClusterCheck } from './cluster/checks.ts';
+export { checkCommit } from './cluster/commit-check.ts';
 export { type ClusterClient, connectCluster, type ConnectClusterOptions, openDatabase } from './cluster/client.ts';
 export { connectToNodes } from './cluster/fleet-connection.ts';
 export { readRecord, recordPaths } from './cluster/home.ts';
