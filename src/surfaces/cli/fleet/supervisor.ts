@@ -11,6 +11,7 @@ import { FileWatcher } from './watch.ts';
 
 const SAME_SIGNAL_MS = 50; // npm forwards the Ctrl-C that its child has received already
 const CLOSE_MS = 1_000;
+const [OPEN_ATTEMPTS, IN_USE_MS] = [5, 200]; // a command such as `skein approve` holds a stopped fleet's store for a moment
 
 interface SupervisorOptions {
   readonly home: string;
@@ -85,7 +86,7 @@ export class Supervisor {
     this.#ended.resolve(1);
   }
 
-  async #open(definition: FleetDefinition): Promise<Outcome<null>> {
+  async #open(definition: FleetDefinition, attemptsLeft = OPEN_ATTEMPTS): Promise<Outcome<null>> {
     const { home, cluster, log } = this.#options;
     try {
       const fleet = await definition.open({
@@ -96,7 +97,9 @@ export class Supervisor {
       this.#current = { definition, fleet };
       return { ok: true, value: null };
     } catch (error) {
-      return { ok: false, problem: problemOf(error, definition.name, home) };
+      if (attemptsLeft === 1 || !isInUse(error)) return { ok: false, problem: problemOf(error, definition.name, home) };
+      await sleep(IN_USE_MS);
+      return this.#open(definition, attemptsLeft - 1);
     }
   }
 
@@ -122,12 +125,15 @@ export class Supervisor {
   }
 }
 
-/** By shape: the fleet's file may have loaded another copy of this package. */
+/** By shape: the fleet's file may have loaded another copy of this package. A database that is down is `busy` too. */
+function isInUse(error: unknown): boolean {
+  return (error as { readonly code?: string } | null)?.code === 'busy' && !messageOf(error).includes('PostgreSQL');
+}
+
 function problemOf(error: unknown, name: string, home: string): Problem {
   const { code, problem } = (error ?? {}) as { readonly code?: string; readonly problem?: Problem | null };
   if (problem != null) return problem;
-  // A database that is down is `busy` too.
-  if (code === 'busy' && !messageOf(error).includes('PostgreSQL'))
+  if (isInUse(error))
     return refuse(
       'refused',
       `the fleet ${name} is already up in ${home}`,
