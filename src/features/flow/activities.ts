@@ -27,7 +27,8 @@ import {
 import { findAmbiguity, isSystemAgent, offerersOf } from './core/plan.ts';
 import type { StepLink } from './execution.ts';
 import { type FlowPort, readAll } from './port.ts';
-import { type FlowServices, type HandlerRun, type RunIo, runtimeOf } from './run-handler.ts';
+import { runtimeOf } from './run-handler.ts';
+import type { FlowServices, RunIo, SuspendedRun } from './run-services.ts';
 import { RunTrace } from './tracing.ts';
 
 const BATCH_REQUESTS_MAX = 256;
@@ -82,7 +83,7 @@ export class FlowActivities {
   readonly #cancelled = new Set<string>();
   readonly #closers: (() => Promise<void>)[] = [];
   /** By item: suspended handlers with a long step log, which would be slow to replay. The oldest come first. */
-  readonly #kept = new Map<string, { readonly handler: HandlerRun; readonly listener: Listener }>();
+  readonly #kept = new Map<string, { readonly handler: SuspendedRun; readonly listener: Listener }>();
   /** By item: see `FlowServices.unstored`. A step whose commit failed is stored again instead of run again. */
   readonly #unstored = new Map<string, Map<string, string | null>>();
   /** By item: the errors of the commits that the store has refused. */
@@ -212,7 +213,7 @@ export class FlowActivities {
     };
   }
 
-  #keep(key: string, handler: HandlerRun, listener: Listener): void {
+  #keep(key: string, handler: SuspendedRun, listener: Listener): void {
     if (this.#inherited.has(key)) return; // it has missed entries
     this.#kept.set(key, { handler, listener });
     if (this.#kept.size > KEPT_HANDLERS_MAX) this.#kept.delete(this.#kept.keys().next().value!);

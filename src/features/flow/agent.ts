@@ -27,7 +27,8 @@ import {
 import { acceptPayload } from './payloads.ts';
 import { somePauses, aLimit, aPause, aTimeLimit, type Backoff, retryPolicy, timeLimit } from './retry-options.ts';
 import { encodeValue } from './values.ts';
-import { type AnyHandler, type FlowServices, runHandler, type RunIo } from './run-handler.ts';
+import { type AnyHandler, runHandler } from './run-handler.ts';
+import type { FlowServices, RunIo } from './run-services.ts';
 
 export type { AgentContext, CallAllOptions, SignalOptions, Step, StepOptions, Turn } from './context.ts';
 export { GiveUp, NonRetryableError } from './failures.ts';

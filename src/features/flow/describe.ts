@@ -27,7 +27,7 @@ import { findAmbiguity, offerersOf } from './core/plan.ts';
 import type { FlowDefinition } from './flow.ts';
 import { acceptPayload } from './payloads.ts';
 import type { FlowPort } from './port.ts';
-import type { FlowServices } from './run-handler.ts';
+import type { FlowServices } from './run-services.ts';
 
 const IN_FLIGHT_MAX = 4_096; // per host, for all agents together
 const OUTPUT_CONCURRENCY = 8;

@@ -19,7 +19,7 @@ import {
   type StepEntry,
 } from './core/index.ts';
 import { offlineBlobs } from './offline.ts';
-import type { RunIo } from './run-handler.ts';
+import type { RunIo } from './run-services.ts';
 
 const PAGE = 1_000;
 const CHECK_MS_MAX = 30_000;

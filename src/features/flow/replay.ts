@@ -17,7 +17,7 @@ import { offlineBlobs } from './offline.ts';
 import { checkOpenMessages, type OpenDifference, type OpenMessageStore } from './open-messages.ts';
 import { decisionsOf } from './recording.ts';
 import { completionsIn } from './replay-journal.ts';
-import type { RunIo } from './run-handler.ts';
+import type { RunIo } from './run-services.ts';
 
 /** The result of `replayFlow`. */
 export interface FlowReplayed {

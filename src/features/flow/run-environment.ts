@@ -3,7 +3,7 @@ import { StorageError } from '../../kernel/index.ts';
 import type { Blobs } from '../../runtime/embedded/index.ts';
 import type { FlowAgent } from './core/index.ts';
 import { offlineBlobs } from './offline.ts';
-import type { FlowServices, RunIo } from './run-handler.ts';
+import type { FlowServices, RunIo } from './run-services.ts';
 import { RunSignal } from './run-signal.ts';
 
 const STORAGE_WAIT_MS = 100; // doubles while the failure lasts

@@ -13,7 +13,6 @@ import {
 } from '../../kernel/index.ts';
 import { aContract, blobOf, type Contract } from '../../protocol/index.ts';
 import { ActivityError, InterruptedError } from '../../runtime/embedded/activity.ts';
-import type { Blobs } from '../../runtime/embedded/index.ts';
 import type { AgentContext, AgentRuntime, SpendReport } from './context.ts';
 import {
   type AgentPayload,
@@ -26,7 +25,6 @@ import {
   type FlowAgent,
   type RunOutcome,
   type Said,
-  type StatePart,
 } from './core/index.ts';
 import { Execution, type RunEnd, type StepLink } from './execution.ts';
 import { asFinal, isFinal, storedError } from './failures.ts';
@@ -34,8 +32,8 @@ import { offlineLink } from './offline.ts';
 import { draw, Operations, partsOf } from './operations.ts';
 import { acceptPayload, loadPayload, staysInline, storePayload } from './payloads.ts';
 import { RunEnvironment } from './run-environment.ts';
+import type { FlowServices, RunIo, SuspendedRun } from './run-services.ts';
 import { NO_STATE, readState, stateChange, type StoredState } from './state-text.ts';
-import type { RunTrace } from './tracing.ts';
 import { acceptSpend } from './usage.ts';
 import { decodeValue, encodeValue } from './values.ts';
 
@@ -44,55 +42,6 @@ const KEPT_FROM_ENTRIES = 32; // a shorter log is replayed, and that costs littl
 const UNSTAGED_MAX = 2; // messages that fit into an outcome without being measured
 
 export type AnyHandler = (data: never, ctx: never) => unknown;
-
-export interface RunIo {
-  readonly idempotencyKey: string;
-  readonly signal: AbortSignal;
-  /** Moves the run's deadline to this many milliseconds from now. */
-  readonly renew?: ((ms: number) => void) | undefined;
-  /** Where large values are read and put when there is no flow. Default: in memory. */
-  readonly blobs?: Blobs;
-  /** Without a host: a step that has no stored result runs. Otherwise that is an error. */
-  readonly dry?: boolean;
-  /** Without a host: the message is open, and the run only checks that the handler still matches its steps. */
-  readonly isCheck?: boolean;
-  /** Without a host: as in `FlowServices`. */
-  readonly extendContext?: FlowServices['extendContext'];
-  readonly systemOutputs?: readonly Contract[];
-}
-
-/** What a flow provides for one run. */
-export interface FlowServices {
-  /** The agent's plan within this flow. */
-  readonly plan: FlowAgent;
-  readonly runtime: AgentRuntime;
-  readonly link: StepLink;
-  readonly trace: RunTrace | null;
-  readonly isCancelled: () => boolean;
-  readonly blobs: Blobs;
-  /** The time on the wall clock. */
-  readonly now: () => number;
-  readonly after: (ms: number, callback: () => void) => () => void;
-  readonly onStorageFailure: (error: Error) => void;
-  /** Whether a budget covers the agent. */
-  readonly hasBudget: boolean;
-  /** In a cluster: whether the reservations of all nodes fit, by a reading that begins after this call. */
-  readonly confirmReservation: (() => Promise<boolean>) | undefined;
-  /** By idempotency key: the results of this message's steps that the store has not confirmed. Null stands for `undefined`. */
-  readonly unstored: Pick<Map<string, string | null>, 'get' | 'set' | 'delete'>;
-  /** The handler as the last run left it, if it has stayed in memory. */
-  readonly suspended: HandlerRun | undefined;
-  readonly keep: (suspended: HandlerRun) => void;
-  readonly readState: (owner: string) => Promise<readonly StatePart[]>;
-  readonly findUncallable: (contract: Contract) => string | null;
-  readonly onSignalContract: (contract: Contract) => void;
-  /** Whether an emitted output of the flow needs approval. */
-  readonly holds: ((agent: string, type: string, data: Json) => boolean) | undefined;
-  /** Tasks given to `beforeCommit` run after the handler has returned, and its completion waits for them. A replay skips them. */
-  readonly extendContext:
-    | ((ctx: AgentContext, agent: FlowAgent, beforeCommit: (task: () => Promise<void>) => void) => Partial<AgentContext>)
-    | undefined;
-}
 
 interface Definition {
   readonly plan: FlowAgent;
@@ -136,7 +85,7 @@ function failureOf({ error, failed, isMismatch }: Extract<RunEnd, { is: 'threw' 
   return new ActivityError(messageOf(error), { retryable, cause: error, data: failure as unknown as Json });
 }
 
-export class HandlerRun {
+class HandlerRun implements SuspendedRun {
   readonly #agent: Definition;
   readonly #plan: FlowAgent;
   readonly #idempotencyKey: string;

@@ -57,7 +57,7 @@ export function encodeValue(value: unknown, what: string): Json {
   }
   const copier = new ValueCopier(what);
   try {
-    const { json, meta = {} } = serializer.serialize(copier.copy(value) as never);
+    const { json, meta = {} } = serializer.serialize(copier.copy(value));
     return acceptPayload({ [TYPES_FIELD]: meta, value: json }, what);
   } catch (error) {
     if (error instanceof InvalidDataError || error instanceof PayloadTooLargeError) throw error;

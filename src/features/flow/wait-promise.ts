@@ -30,7 +30,7 @@ export class SignalPromise<T> extends WaitPromise<T> {
 
   static {
     // `Promise.resolve` wraps a promise of another class, which would hide the race.
-    Object.defineProperty(this.prototype, 'constructor', {
+    void Object.defineProperty(this.prototype, 'constructor', {
       get: function readConstructor(this: object): unknown {
         if (!(#caller in this) || this.#caller === 'self' || !isCalledByRace(readConstructor)) return SignalPromise;
         this.#caller = 'race';

@@ -17,13 +17,13 @@ const Think = defineContract('think', Type.Object({ name: Type.String() }));
 
 function shop(world) {
   /** A step is known to be stored once the handler has its result. */
-  const step = async (ctx, owner, name, effect = () => {}, options = undefined) => {
+  const step = async (ctx, owner, name, effect, options) => {
     const place = `${owner} ${name}`;
     const run = ({ idempotencyKey }) => {
       if (world.stored.has(place)) world.violations.add(`a stored step ran again: ${place}`);
       if ((world.keys.get(place) ?? idempotencyKey) !== idempotencyKey) world.violations.add(`a key changed: ${place}`);
       world.keys.set(place, idempotencyKey);
-      return effect();
+      return effect?.();
     };
     await ctx.step(name, run, options);
     world.stored.add(place);
@@ -35,7 +35,7 @@ function shop(world) {
     if (kind === 'poison') fail();
     await step(ctx, name, 'charge');
     ctx.onAbort('refund', () => void world.refunded.add(name));
-    for (let i = 0; kind === 'flaky' && i < 4; i++)
+    for (const i of kind === 'flaky' ? [0, 1, 2, 3] : [])
       await step(
         ctx,
         name,
@@ -45,7 +45,8 @@ function shop(world) {
       );
     if (kind === 'spender') await ctx.call(Think, { name });
     const heard = [];
-    while (kind === 'listener' && heard.at(-1) !== 'end') {
+    while (heard.at(-1) !== 'end') {
+      if (kind !== 'listener') break;
       const note = await Promise.race([ctx.waitForSignal('note'), ctx.sleep(2 * HOUR)]);
       if (note === undefined) await ctx.sleep(2 * HOUR);
       else heard.push(note);
@@ -123,7 +124,11 @@ async function play(seed) {
       if (isCancelled && result === 'cancelled')
         check(world.refunded.has(name) || !world.stored.has(`${name} charge`), `no refund: ${name}`);
       else if (kind === 'listener') check(String(result) === String(notes), `a signal was lost or doubled: ${name}`);
-      else check(Array.isArray(result) && !world.refunded.has(name), `a healthy key did not finish: ${name} is ${result}`);
+      else
+        check(
+          Array.isArray(result) && !world.refunded.has(name),
+          `a healthy key did not finish: ${name} is ${JSON.stringify(result)}`,
+        );
     }
   });
   // A step that is interrupted before its report is stored was in flight.

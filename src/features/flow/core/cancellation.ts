@@ -5,20 +5,20 @@
 import type { Id } from '../../../kernel/index.ts';
 import type { ColdEffects, Context } from '../../../ports/index.ts';
 import type { Item } from './items.ts';
+import type { Lifecycle } from './lifecycle.ts';
 import { progressOf } from './retained.ts';
 import type { Ending } from './steps.ts';
-import type { Workload } from './workload.ts';
 
 /** The agents whose handlers have ever called `onAbort`. */
 export const COMPENSATING_TABLE = 'compensating';
 
 export class Cancellation {
-  readonly #work: Workload;
+  readonly #work: Lifecycle;
   readonly #compensating = new Set<string>();
   /** By the key of their caller: cancelled callees that have not stopped. */
   readonly #stopping = new Map<string, Set<Item>>();
 
-  constructor(work: Workload) {
+  constructor(work: Lifecycle) {
     this.#work = work;
   }
 

@@ -3,18 +3,18 @@ import type { Id, Json, Millis } from '../../../kernel/index.ts';
 import { type ColdEffects, type Context, type Diagnosis, packTrace, sampledIds } from '../../../ports/index.ts';
 import { makeEnvelope, type Refusal } from '../../../protocol/index.ts';
 import { deleteLog, type Item } from './items.ts';
+import type { Lifecycle } from './lifecycle.ts';
 import { messageIdIn, progressOf, type Retained, RetainedItems } from './retained.ts';
 import type { FlowMessage } from './speech.ts';
 import type { Ending, StoredError } from './steps.ts';
-import type { Workload } from './workload.ts';
 
 export class Recovery {
   readonly retained: RetainedItems = new RetainedItems();
-  readonly #work: Workload;
+  readonly #work: Lifecycle;
   /** Callers that will make no call again, with the other partitions of their callees. */
   readonly #released: (readonly [owner: string, partitions: readonly number[]])[] = [];
 
-  constructor(work: Workload) {
+  constructor(work: Lifecycle) {
     this.#work = work;
   }
 

@@ -17,6 +17,7 @@ import { Cancellation } from './cancellation.ts';
 import { EVENT_TABLE, type EventDetails, eventKey, type FlowEvent } from './events.ts';
 import { type Item, Items, PAYLOAD_TABLE } from './items.ts';
 import { destinationOf, orderingKeyOf } from './layout.ts';
+import type { Lifecycle, Route } from './lifecycle.ts';
 import { Line } from './line.ts';
 import { Partition, type PartitionOptions } from './partition.ts';
 import { consumersOf, FLOW_ROOM, type FlowPlan, offerersOf } from './plan.ts';
@@ -55,20 +56,7 @@ export interface FlowRoomOptions extends FlowPlan {
   readonly isReloading?: () => boolean;
 }
 
-/** How a message is routed. */
-export interface Route {
-  /** The agent that emitted it. */
-  readonly from?: string | undefined;
-  /** The only agent that gets it: that of a gather's call, or the one that failed on a retried dead letter. */
-  readonly only?: string | undefined;
-  readonly resultId?: Id | undefined;
-  /** `ItemRecord.inputKey` */
-  readonly inputKey?: string | undefined;
-  /** If it is an output of the flow, it needs approval. */
-  readonly isHeld?: boolean;
-}
-
-export class Workload {
+export class Workload implements Lifecycle {
   readonly options: FlowRoomOptions;
   readonly contracts: ReadonlyMap<string, Contract>;
   readonly lines: ReadonlyMap<string, Line>;

@@ -1,0 +1,50 @@
+/** The part of the workload that cancellation and recovery use. */
+import type { Id, Millis } from '../../../kernel/index.ts';
+import type { ColdEffects, Context, Effects } from '../../../ports/index.ts';
+import type { Contract } from '../../../protocol/index.ts';
+import type { Approvals } from './approvals.ts';
+import type { EventDetails, FlowEvent } from './events.ts';
+import type { Item, Items } from './items.ts';
+import type { Line } from './line.ts';
+import type { Partition } from './partition.ts';
+import type { FlowMessage } from './speech.ts';
+import type { Counters } from './status.ts';
+import type { Ending } from './steps.ts';
+import type { Waits } from './waits.ts';
+
+/** How a message is routed. */
+export interface Route {
+  /** The agent that emitted it. */
+  readonly from?: string | undefined;
+  /** The only agent that gets it: that of a gather's call, or the one that failed on a retried dead letter. */
+  readonly only?: string | undefined;
+  readonly resultId?: Id | undefined;
+  /** `ItemRecord.inputKey` */
+  readonly inputKey?: string | undefined;
+  /** If it is an output of the flow, it needs approval. */
+  readonly isHeld?: boolean;
+}
+
+export interface Lifecycle {
+  readonly contracts: ReadonlyMap<string, Contract>;
+  readonly lines: ReadonlyMap<string, Line>;
+  readonly items: Items;
+  readonly waits: Waits;
+  readonly approvals: Approvals;
+  readonly counters: Counters;
+  readonly partition: Partition | undefined;
+  readonly cancellation: { disown(owner: string): void };
+  readonly onWithdrawn: (item: Item, out: Effects) => void;
+  route(message: FlowMessage, route: Route, context: Context, out: ColdEffects): void;
+  enqueueNew(agent: string, message: FlowMessage, now: Millis, out: Effects): Item;
+  requeue(item: Item): void;
+  withdraw(item: Item, now: Millis, out: Effects): void;
+  wake(item: Item): void;
+  readMessage(item: Item, out: ColdEffects): void;
+  leaveCalls(caller: Item, at: number | undefined, out: Effects): Item[];
+  dropOperations(item: Item, context: Context, out: ColdEffects): void;
+  remove(item: Item, isRetained: boolean, out: ColdEffects): void;
+  passOn(item: Item, ending: Ending, context: Context, out: ColdEffects): void;
+  event(item: Item, kind: FlowEvent['kind'], details: EventDetails, out: Effects): void;
+  sourceOf(agent: string): string;
+}

@@ -1,0 +1,63 @@
+/** What one run of a handler is given. */
+import type { Json } from '../../kernel/index.ts';
+import type { Contract } from '../../protocol/index.ts';
+import type { Blobs } from '../../runtime/embedded/index.ts';
+import type { AgentContext, AgentRuntime } from './context.ts';
+import type { AgentPayload, FlowAgent, RunOutcome, StatePart } from './core/index.ts';
+import type { StepLink } from './execution.ts';
+import type { RunTrace } from './tracing.ts';
+
+export interface RunIo {
+  readonly idempotencyKey: string;
+  readonly signal: AbortSignal;
+  /** Moves the run's deadline to this many milliseconds from now. */
+  readonly renew?: ((ms: number) => void) | undefined;
+  /** Where large values are read and put when there is no flow. Default: in memory. */
+  readonly blobs?: Blobs;
+  /** Without a host: a step that has no stored result runs. Otherwise that is an error. */
+  readonly dry?: boolean;
+  /** Without a host: the message is open, and the run only checks that the handler still matches its steps. */
+  readonly isCheck?: boolean;
+  /** Without a host: as in `FlowServices`. */
+  readonly extendContext?: FlowServices['extendContext'];
+  readonly systemOutputs?: readonly Contract[];
+}
+
+/** What a flow provides for one run. */
+export interface FlowServices {
+  /** The agent's plan within this flow. */
+  readonly plan: FlowAgent;
+  readonly runtime: AgentRuntime;
+  readonly link: StepLink;
+  readonly trace: RunTrace | null;
+  readonly isCancelled: () => boolean;
+  readonly blobs: Blobs;
+  /** The time on the wall clock. */
+  readonly now: () => number;
+  readonly after: (ms: number, callback: () => void) => () => void;
+  readonly onStorageFailure: (error: Error) => void;
+  /** Whether a budget covers the agent. */
+  readonly hasBudget: boolean;
+  /** In a cluster: whether the reservations of all nodes fit, by a reading that begins after this call. */
+  readonly confirmReservation: (() => Promise<boolean>) | undefined;
+  /** By idempotency key: the results of this message's steps that the store has not confirmed. Null stands for `undefined`. */
+  readonly unstored: Pick<Map<string, string | null>, 'get' | 'set' | 'delete'>;
+  /** The handler as the last run left it, if it has stayed in memory. */
+  readonly suspended: SuspendedRun | undefined;
+  readonly keep: (suspended: SuspendedRun) => void;
+  readonly readState: (owner: string) => Promise<readonly StatePart[]>;
+  readonly findUncallable: (contract: Contract) => string | null;
+  readonly onSignalContract: (contract: Contract) => void;
+  /** Whether an emitted output of the flow needs approval. */
+  readonly holds: ((agent: string, type: string, data: Json) => boolean) | undefined;
+  /** Tasks given to `beforeCommit` run after the handler has returned, and its completion waits for them. A replay skips them. */
+  readonly extendContext:
+    | ((ctx: AgentContext, agent: FlowAgent, beforeCommit: (task: () => Promise<void>) => void) => Partial<AgentContext>)
+    | undefined;
+}
+
+/** A handler that has stayed in memory. */
+export interface SuspendedRun {
+  /** Undefined if it cannot continue, and has to run from the top. */
+  resume(payload: AgentPayload, io: RunIo, flow: FlowServices): Promise<RunOutcome> | undefined;
+}
