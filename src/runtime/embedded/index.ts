@@ -94,7 +94,7 @@ export { cleanUp as cleanWardenRecord } from './warden/record.ts';
 export { type Cleaned, type ProcessStatus, type WardenStatus } from './warden/wire.ts';
 export { detectSandbox, type SandboxFound } from './warden/sandbox.ts';
 export { namespaceRemedy, readRestrictions } from './warden/remedy.ts';
-export { currentCopies, needsCopies } from './environment/private-copies.ts';
+export { currentCopies, freshCopies, needsCopies } from './environment/private-copies.ts';
 export {
   bundleRefs,
   checkedOutAmong,
@@ -283,5 +283,5 @@ export { removeInBackground } from './repository/remove-tree.ts';
 export { failure } from './repository/git.ts';
 export { versionFiles } from './environment/ignored.ts';
 export { table, type Table } from './environment/install/files.ts';
-export { editableHook } from './environment/languages-editable.ts';
+export { editableHook, hookIntoCopy, installHookCommand } from './environment/languages-editable.ts';
 export type { LandRefusal } from './repository/onto.ts';

@@ -17,10 +17,9 @@ import {
 import { release as kernelRelease, tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import type { Sandbox } from '../exec.ts';
-import { entryAt, removeAbandoned, removeAll, within } from '../paths.ts';
+import { entryAt, namesIn, removeAbandoned, removeAll, within } from '../paths.ts';
 import { cacheHome, socketHome } from '../places.ts';
 import { type Backend, DEVICE_LINKS, DEVICES, launcher } from './backends.ts';
-import { recoverLogins } from './login-copies.ts';
 import { mountPlan } from './mount-plan.ts';
 import { mountsOf } from './mount-table.ts';
 import type { PortRelay } from './port-relay.ts';
@@ -143,8 +142,7 @@ function fixtures(): string {
       for (const [name, target] of Object.entries(DEVICE_LINKS)) link(target, join(directory, 'dev', name));
       for (const name of [...DEVICES.map((device) => `dev/${device}`), 'empty'])
         writeFileSync(join(directory, name), '', { flag: 'a' });
-      if (process.platform === 'linux')
-        for (const name of ['views', 'probes']) removeAbandoned(join(directory, name), recoverLogins);
+      if (process.platform === 'linux') removeAbandoned(join(directory, 'probes'));
       return (made = realpathSync(directory));
     } catch {
       // a home that cannot be written to
@@ -182,6 +180,8 @@ async function tryBackend(backend: Backend | RuntimeBackend, mode: Probe['mode']
   } catch (cause) {
     return (cause as Error).message;
   }
+  if (process.platform === 'linux' && namesIn(viewStore()).length > 0)
+    removeAbandoned(viewStore(), (await import('./login-copies.ts')).recoverLogins);
   const { probe } = await import('./probe.ts');
   return probe({ mode, layers: backend.layers, parent, launcher: (sandbox, cwd) => wrap(backend, cwd, sandbox) });
 }
