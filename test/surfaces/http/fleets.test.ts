@@ -171,8 +171,8 @@ describe('a running fleet', () => {
       'pay attempt attempt 1: failed',
       'pay dead-letter desk.intent.refund.v1: failed',
       '- dead-letter own: retried',
-      '- message desk.intent.refund.v1: retried',
-      'pay attempt attempt 1: completed',
+      'pay message desk.intent.refund.v1: resumed',
+      'pay attempt attempt 1, continued: completed',
       'pay message desk.event.paid.v1: sent',
     ]);
     await api.post(`/fleets/desk/messages/${ids.waiting}/signals/go`, { data: { ok: 1 } }, { as: 'operator' });

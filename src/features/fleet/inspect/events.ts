@@ -150,7 +150,7 @@ export class Timeline {
     if ('resumed' in body) {
       this.ended.delete(item);
       this.resumed.add(`own/${text('resumed')}`);
-      this.#addEntry(fact, { kind: 'message', name: '', ...about, status: 'resumed', detail: `from ${text('at')}` });
+      this.#addEntry(fact, { kind: 'message', name: text('type'), ...about, status: 'resumed', detail: `from ${text('at')}` });
     }
     if ('said' in body && attempt !== undefined) Object.assign(attempt, { usage, entry: fact.index });
     // A handler that returns fails all the same if it emitted something invalid.

@@ -161,7 +161,7 @@ export class Recovery {
       items.append(item, step === undefined ? { is: 'resumed' } : { is: 'resumed', from: step }, out);
     if (step !== undefined && step !== '') record.repeat = salt;
     const where = step === undefined ? 'the failed step' : step === '' ? 'the start' : `step ${JSON.stringify(step)}`;
-    out.audit({ kind: 'decision', body: { agent: record.agent, message: item.id, resumed: salt, at: where } });
+    out.audit({ kind: 'decision', body: { agent: record.agent, message: item.id, type: record.type, resumed: salt, at: where } });
     this.#work.event(item, 'resumed', { detail: `from ${where}` }, out);
   }
 }
