@@ -7,6 +7,7 @@ import type { EventDetails, FlowEvent } from './events.ts';
 import type { Item, Items } from './items.ts';
 import type { Line } from './line.ts';
 import type { Partition } from './partition.ts';
+import type { Retained, RetainedItems } from './retained.ts';
 import type { FlowMessage } from './speech.ts';
 import type { Counters } from './status.ts';
 import type { Ending } from './steps.ts';
@@ -33,7 +34,12 @@ export interface Lifecycle {
   readonly approvals: Approvals;
   readonly counters: Counters;
   readonly partition: Partition | undefined;
-  readonly cancellation: { disown(owner: string): void };
+  readonly cancellation: { disown(owner: string): void; resume(item: Item): void };
+  readonly recovery: {
+    readonly retained: RetainedItems;
+    retain(item: Item, kept: Omit<Retained, 'correlation' | 'owner'>, out: ColdEffects): void;
+    restart(item: Item, salt: Id, out: ColdEffects): void;
+  };
   readonly onWithdrawn: (item: Item, out: Effects) => void;
   route(message: FlowMessage, route: Route, context: Context, out: ColdEffects): void;
   enqueueNew(agent: string, message: FlowMessage, now: Millis, out: Effects): Item;
