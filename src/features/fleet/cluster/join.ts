@@ -2,6 +2,7 @@
 import { randomBytes, randomUUID } from 'node:crypto';
 import { hostname } from 'node:os';
 import { dirname } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { messageOf, SkeinError } from '../../../kernel/index.ts';
 import { askHost, serveCommands } from '../../../platform/host-commands.ts';
 import { StoreError } from '../../../ports/index.ts';
@@ -18,6 +19,7 @@ import { admitNode, recordedSecurity } from './security/admit.ts';
 import { securePlace } from './security/transport.ts';
 import { settleFleet } from './settings.ts';
 
+const ASK_AGAIN_MS = 250;
 const RENEWAL_MS_MIN = 2000;
 
 export interface JoinOptions extends ClusterOptions {
@@ -124,7 +126,7 @@ async function serveHome(home: string, fleet: string, node: () => Node | null): 
 }
 
 /** Nodes on NATS servers that are not one cluster would each accept work that the others cannot deliver. */
-async function checkReachable(node: Node, servers: string): Promise<void> {
+async function checkReachable(node: Node, servers: string, since = performance.now()): Promise<void> {
   const peers = (): string[] =>
     node.view.nodes.filter((one) => isLive(one) && one.nats === 'up' && one.name !== node.name).map(({ name }) => name);
   const asked = peers();
@@ -137,6 +139,9 @@ async function checkReachable(node: Node, servers: string): Promise<void> {
   } catch (error) {
     const silent = asked.findIndex((name) => peers().includes(name));
     if (silent === -1) return;
+    // A node that has just died or restarted is refused at once.
+    if (performance.now() - since < timeoutMs - ASK_AGAIN_MS)
+      return await sleep(ASK_AGAIN_MS).then(() => checkReachable(node, servers, since));
     const why = messageOf((error as AggregateError).errors[silent]);
     throw new SkeinError('unreachable', `${why}; check that it uses the same NATS cluster and account as this node (${servers})`);
   } finally {
