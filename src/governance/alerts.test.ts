@@ -34,5 +34,7 @@ it('every rule has its part of the runbook and its twin for Prometheus', () => {
   for (const { name } of ALERT_RULES) expect(runbook).toContain(`## ${name}\n`);
   const { groups } = parse(prometheusRules()) as { groups: { rules: { alert: string; expr: string }[] }[] };
   expect(groups[0]!.rules.map(({ alert }) => alert)).toEqual(ALERT_RULES.map(({ name }) => name));
-  expect(groups[0]!.rules[0]!.expr).toBe('skein_host_durable_p95_ms > skein_host_durable_slo_ms');
+  expect(groups[0]!.rules.find(({ alert }) => alert === 'message-slo-missed')!.expr).toBe(
+    'skein_host_durable_p95_ms > skein_host_durable_slo_ms',
+  );
 });
