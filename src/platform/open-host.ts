@@ -384,7 +384,7 @@ export async function openHost(options: HostOptions): Promise<OpenHost> {
       get alerts() {
         return alerts.firing;
       },
-      reportStorageFailure,
+      reportStorageFailure: (error) => reportStorageFailure(new Error(messageOf(error))),
       member,
       close() {
         calls.close();
