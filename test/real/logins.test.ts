@@ -53,7 +53,7 @@ describe.skipIf(!hasRealAgents)('subscription logins of real agent programs (nee
     async (name, { expect }) => {
       await using machine = await isolatedMachine({ uid: NOBODY, files: FILES, logins: { [name]: VALID } });
       const { model } = machine;
-      // Each of the three waits in a command. The first to go on refreshes, and the others go on while it waits for its token.
+      // Each of the three waits in a command. The first to continue refreshes, and the others continue while it waits for its token.
       const gate = (who: string) => join(machine.home, '..', `go-${who}`);
       model.script = (request) => {
         const who = taskOf(request) ?? 'user';
@@ -94,6 +94,19 @@ describe.skipIf(!hasRealAgents)('subscription logins of real agent programs (nee
     };
     const { stdout } = await machine.run(['sh', '-c', 'echo $$ > ~/pid; exec skein run tasks.md --check true --agent codex']);
     expect(JSON.parse(stdout).phase).toBe('stopped');
+    expect(machine.model.logins.redemptions).toEqual(['rt-codex-0 ok']);
+    expect(readFileSync(pathOf(machine, 'codex'), 'utf8')).toContain('rt-codex-1');
+  });
+
+  it('a run that is killed while codex waits for its new token keeps that token', async ({ expect }) => {
+    await using machine = await isolatedMachine({ files: FILES, logins: { codex: EXPIRED } });
+    machine.model.script = inOrder({ hang: true });
+    machine.model.logins.beforeAnswer = async () => {
+      process.kill(Number(readFileSync(join(machine.home, 'pid'), 'utf8')), 'SIGKILL');
+      await setTimeout(300);
+    };
+    const saved = 'for i in $(seq 100); do grep -q rt-codex-1 ~/.codex/auth.json && break; sleep 0.1; done';
+    await machine.run(['sh', '-c', `skein run tasks.md --check true --agent codex & echo $! > ~/pid; wait; ${saved}`]);
     expect(machine.model.logins.redemptions).toEqual(['rt-codex-0 ok']);
     expect(readFileSync(pathOf(machine, 'codex'), 'utf8')).toContain('rt-codex-1');
   });

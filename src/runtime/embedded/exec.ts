@@ -64,6 +64,8 @@ export interface ExecOptions {
   readonly signal?: AbortSignal;
   /** What the warden sends instead of SIGTERM to ask the program to end; SIGKILL follows after the grace period. */
   readonly stopSignal?: 'SIGINT';
+  /** The program is expected to refresh a login. A kill waits briefly for that, until a file changes or `turn` is deleted. */
+  readonly refresh?: { readonly turn: string; readonly files: readonly string[] };
   readonly stdin?: string;
   /** What `skein status` calls it: the task or check it serves. */
   readonly label?: string;

@@ -1,5 +1,5 @@
 import { spawn, spawnSync } from 'node:child_process';
-import { existsSync, statSync, writeFileSync } from 'node:fs';
+import { existsSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { getPriority } from 'node:os';
 import { join } from 'node:path';
 import type { Writable } from 'node:stream';
@@ -238,6 +238,26 @@ describe('a warden', () => {
 });
 
 describe('a halt', () => {
+  it.each(['saves it', 'never saves it'])('lets a program finish refreshing a login, and ends it if it %s', async (outcome) => {
+    const [place, marked] = [world(), mark()];
+    const warden = await connectWarden({ run: '8', record: place.record, sockets: place.sockets });
+    const [login, halted] = ['login', 'halted'].map((name) => join(place.options.cwd, name));
+    writeFileSync(login, 'old');
+    const save = outcome === 'saves it' ? 'printf new > next; mv next login' : 'true';
+    const result = await warden.exec(
+      ['sh', '-c', `echo here; until [ -e halted ]; do sleep 0.01; done; ${save}; sleep ${marked}`],
+      {
+        ...place.options,
+        refresh: { turn: place.options.cwd, files: [login] },
+        onStdout: () => void warden.halt().then(() => writeFileSync(halted, '')),
+      },
+    );
+    expect(result).toMatchObject({ ended: 'cancelled', retryable: true });
+    expect([readFileSync(login, 'utf8'), alive(marked)]).toEqual([outcome === 'saves it' ? 'new' : 'old', []]);
+    await warden.close();
+    place.remove();
+  });
+
   it('ends everything, and nothing starts after it, not under the next warden either', async () => {
     const place = world();
     const marked = mark();

@@ -11,6 +11,8 @@ import { entryAt } from '../paths.ts';
 import { cacheHome } from '../places.ts';
 
 export interface RefreshTurn {
+  /** The directory that exists while the turn lasts. */
+  readonly path: string;
   /** Resolves when the login was refreshed or the turn was ended. */
   readonly over: Promise<void>;
   /** `isUnused`: the agent works without refreshing, on an API key or another account, so the others need no turn. */
@@ -74,7 +76,7 @@ function holdTurn(lock: string, due: () => string[]): RefreshTurn {
       // The cache was cleared.
     }
   }, POLL_MS);
-  return { over, end };
+  return { path: lock, over, end };
 }
 
 function dueIn(file: string): string[] {

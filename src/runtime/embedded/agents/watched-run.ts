@@ -41,7 +41,7 @@ export async function runWatched(launch: Launch, payload: work.AgentPayload, io:
 }
 
 async function watch(
-  { argv, env, stdin, sandbox, stopSignal, session, journal }: Launch,
+  { argv, env, stdin, sandbox, stopSignal, session, journal, logins }: Launch,
   payload: work.AgentPayload,
   io: ActivityIo,
   needs: AgentNeeds,
@@ -118,6 +118,7 @@ async function watch(
     ...(metered === undefined ? {} : { accounts: metered.accounts }),
     sandbox,
     ...(stopSignal === undefined ? {} : { stopSignal }),
+    ...(turn === null ? {} : { refresh: { turn: turn.path, files: logins } }),
     ...(stdin === undefined ? {} : { stdin }),
     signal: AbortSignal.any([afterRefresh(io.signal, turn), stop.signal]),
     onStdout: (chunk) => lines.push(chunk),

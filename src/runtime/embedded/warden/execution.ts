@@ -6,9 +6,10 @@
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { accessSync, constants, statSync } from 'node:fs';
+import { accessSync, constants, existsSync, readFileSync, statSync } from 'node:fs';
 import { join, resolve as resolvePath } from 'node:path';
 import type { Duplex, Readable } from 'node:stream';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { Kept } from '../exec.ts';
 import type { AllowanceWatch, Watched } from './allowances.ts';
 import { killMarked, lowerPriority, MARKER, marking, signalGroup, signalMembers, startOf } from './process-table.ts';
@@ -43,6 +44,11 @@ export interface Execution {
   stop(why: Ending['ended']): void;
   /** SIGKILL now. `again`: the program is not to blame, the caller may run it again. */
   kill(why: Ending['ended'], error?: string, again?: boolean): void;
+  /**
+   * Kills it for a halt or a lost host. A program that may have redeemed its refresh token first gets a moment to save the new one,
+   * because the user would be logged out otherwise. Resolves when the signal is sent.
+   */
+  interrupt(error: string): Promise<void>;
   /** Saves the state of a killed program now, for a warden that exits without waiting for its end. */
   abandon(): void;
 }
@@ -54,6 +60,8 @@ const SET_UPS_MAX = 4; // a mount that comes or goes during a set-up fails it; t
 const COMMAND_CHARACTERS_MAX = 500; // of a line in the record that people may read; nothing is decided by it
 // After the group is dead only what was in the pipe is still to come, unless someone who escaped holds its other end.
 const DRAIN_MS_MAX = 1_000;
+const REFRESH_MS_MAX = 2_000; // within the 2.5 s in which a halt must take effect
+const REFRESH_POLL_MS = 5;
 
 let pool: Promise<typeof import('./shell-pool.ts')> | undefined;
 const shellPool = (): NonNullable<typeof pool> => (pool ??= import('./shell-pool.ts'));
@@ -98,6 +106,18 @@ function commandOf(request: StartRequest): Command {
   return path === undefined ? { ok: false, why: `${command}: not found on PATH` } : { ok: true, path };
 }
 
+function readLogins({ refresh }: StartRequest): string {
+  return JSON.stringify(
+    refresh?.files.map((file) => {
+      try {
+        return readFileSync(file, 'utf8');
+      } catch {
+        return null;
+      }
+    }),
+  );
+}
+
 export function begin(request: StartRequest, around: Surroundings): Execution {
   const began = performance.now();
   let stdout = new Kept(request.keepBytes);
@@ -121,6 +141,10 @@ export function begin(request: StartRequest, around: Surroundings): Execution {
   let note = '';
   const timers = new Set<NodeJS.Timeout>();
   const after = (ms: number, run: () => void): void => void timers.add(setTimeout(run, ms));
+
+  const loginsAtStart = readLogins(request);
+  const isRefreshing = (): boolean =>
+    request.refresh !== undefined && ran && !exited && existsSync(request.refresh.turn) && readLogins(request) === loginsAtStart;
 
   const resume = (): void => output.forEach((stream) => stream.resume());
 
@@ -191,6 +215,15 @@ export function begin(request: StartRequest, around: Surroundings): Execution {
       if (why === null) error = words;
       why ??= reason;
       retryable ||= again;
+      group('SIGKILL');
+    },
+    async interrupt(words) {
+      if (why === null) error = words;
+      why ??= 'cancelled';
+      retryable = true;
+      const deadline = performance.now() + REFRESH_MS_MAX;
+      // oxlint-disable-next-line no-await-in-loop -- waits for another process
+      while (leader !== 0 && isRefreshing() && performance.now() < deadline) await sleep(REFRESH_POLL_MS);
       group('SIGKILL');
     },
     abandon() {

@@ -46,16 +46,21 @@ function inodeOf(path: string): number | null {
   return statSync(path, { throwIfNoEntry: false })?.ino ?? null;
 }
 
-function killAll(error: string): number {
-  const killed = executions.size;
-  for (const execution of executions.values()) execution.kill('cancelled', error, true);
-  return killed;
+function interruptAll(error: string): Promise<unknown> {
+  return Promise.all([...executions.values()].map((execution) => execution.interrupt(error)));
+}
+
+/** The halt record has been unreadable for as long as a halt may take, so nothing gets more time. */
+function haltBlind(why: string): void {
+  for (const execution of executions.values()) execution.kill('cancelled', why, true);
+  halt(why);
 }
 
 function halt(why: string = haltedBy): number {
   halted = true;
   haltedBy = why;
-  const killed = killAll(why);
+  const killed = executions.size;
+  void interruptAll(why);
   tell({ verb: 'halted', killed, why });
   return killed;
 }
@@ -69,7 +74,7 @@ function haltByRecord({ id, level, scope, by, reason, whole }: HaltNotice): stri
   if (whole) halt(why);
   else {
     held.set(id, { scope, why });
-    for (const execution of hit) execution.kill('cancelled', why, true);
+    for (const execution of hit) void execution.interrupt(why);
   }
   return names;
 }
@@ -92,10 +97,10 @@ function leave(): void {
   if (closing) return;
   closing = true;
   const marks = new Set([...executions.values()].map((execution) => execution.execution));
-  killAll('the host process has exited');
+  const interrupted = interruptAll('the host process has exited');
   if (inode !== null && inodeOf(settings.socket) === inode) rmSync(settings.socket, { force: true }); // else it is a successor's
   rmSync(pipes, { recursive: true, force: true });
-  const ended = marks.size > 0 ? killMarked(marks) : Promise.resolve();
+  const ended = marks.size > 0 ? interrupted.then(() => killMarked(marks)) : Promise.resolve();
   void Promise.allSettled([ended, watch?.close(), closeShellPool()]).then(() => {
     try {
       for (const execution of executions.values()) execution.abandon();
@@ -240,7 +245,7 @@ control.listen(settings.socket, () => {
   inode = inodeOf(settings.socket);
   // Looked before it is ready: what was halted before this moment never starts.
   if (settings.halt !== undefined)
-    watch = watchHalts(settings.halt, { halt: haltByRecord, left, over: ({ id }) => held.delete(id), blind: halt });
+    watch = watchHalts(settings.halt, { halt: haltByRecord, left, over: ({ id }) => held.delete(id), blind: haltBlind });
   tell({ verb: 'ready', cleaned: record.cleaned });
 });
 

@@ -3,7 +3,7 @@
  * Kind 0 is JSON; the others carry output as `execution u32 | bytes`, so that bytes are never encoded as text.
  * Both ends are the same build, started one from the other: no versions here.
  */
-import type { Account, ExecResult, Sandbox } from '../exec.ts';
+import type { Account, ExecOptions, ExecResult, Sandbox } from '../exec.ts';
 
 export const FRAME = { json: 0, live: 1, stdout: 2, stderr: 3, liveErrors: 4 } as const;
 
@@ -31,6 +31,7 @@ export interface StartRequest {
   readonly liveErrors: boolean;
   readonly sandbox?: Sandbox;
   readonly stopSignal?: 'SIGINT';
+  readonly refresh?: ExecOptions['refresh'];
   readonly stdin?: string;
   readonly plumbing?: boolean;
   readonly accounts?: readonly Account[];
