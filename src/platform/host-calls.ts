@@ -12,6 +12,7 @@ import {
   MessageFailedError,
   type OptionRule,
   OverloadedError,
+  PassingMap,
   type SkeinError,
   StorageError,
 } from '../kernel/index.ts';
@@ -52,7 +53,7 @@ export class HostCalls {
   readonly #now: () => number;
   readonly #local = new WeakSet<Envelope>();
   /** Rejects each `say` that has no answer yet. A failed host answers none of them. */
-  readonly #unanswered = new Set<(error: Error) => void>();
+  readonly #unanswered = new PassingMap<(error: Error) => void, true>();
   #failure: SkeinError | null = null;
   #isClosed = false;
 
@@ -75,7 +76,7 @@ export class HostCalls {
   fail(cause: Error): void {
     const message = `${this.#address} has stopped: ${cause.message}; close it and open it again`;
     this.#failure = cause instanceof StoreError ? new StorageError(message, { cause }) : new ClosedError(message, { cause });
-    for (const reject of this.#unanswered) reject(this.#failure);
+    for (const reject of this.#unanswered.keys()) reject(this.#failure);
     this.#unanswered.clear();
   }
 
@@ -112,7 +113,7 @@ export class HostCalls {
         };
         try {
           const delivered = this.#host.deliver(envelope, answer);
-          if (delivered.ok) this.#unanswered.add(reject);
+          if (delivered.ok) this.#unanswered.set(reject, true);
           else answer(delivered.refusal, delivered.result);
         } catch (error) {
           reject(error);

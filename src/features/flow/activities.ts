@@ -2,6 +2,7 @@
 import { once } from 'node:events';
 import { flow as contracts, host } from '../../contracts/index.ts';
 import type { RefusedInput } from '../../host/index.ts';
+import { PassingMap } from '../../kernel/index.ts';
 import type { RecordWrite } from '../../ports/index.ts';
 import type { Contract } from '../../protocol/index.ts';
 import { ActivityError } from '../../runtime/embedded/activity.ts';
@@ -78,14 +79,14 @@ export class FlowActivities {
   /** By item: the run that was in flight when the actor was loaded. */
   readonly #inherited = new Map<string, number | undefined>();
   /** By item. */
-  readonly #listeners = new Map<string, Listener>();
+  readonly #listeners = new PassingMap<string, Listener>();
   /** Running items that were cancelled. */
   readonly #cancelled = new Set<string>();
   readonly #closers: (() => Promise<void>)[] = [];
   /** By item: suspended handlers with a long step log, which would be slow to replay. The oldest come first. */
   readonly #kept = new Map<string, { readonly handler: SuspendedRun; readonly listener: Listener }>();
   /** By item: see `FlowServices.unstored`. A step whose commit failed is stored again instead of run again. */
-  readonly #unstored = new Map<string, Map<string, string | null>>();
+  readonly #unstored = new PassingMap<string, Map<string, string | null>>();
   /** By item: the errors of the commits that the store has refused. */
   readonly #refusals = new Map<string, string[]>();
   #isolatesUntil = 0;
@@ -223,7 +224,7 @@ export class FlowActivities {
     const all = this.#unstored;
     return {
       get: (key) => all.get(item)?.get(key),
-      set: (key, result) => all.set(item, (all.get(item) ?? new Map<string, string | null>()).set(key, result)).get(item)!,
+      set: (key, result) => all.set(item, (all.get(item) ?? new Map<string, string | null>()).set(key, result)),
       delete: (key) => all.get(item)?.delete(key) === true && all.get(item)!.size === 0 && all.delete(item),
     };
   }

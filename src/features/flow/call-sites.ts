@@ -1,6 +1,7 @@
 /** What V8's stack trace API tells about where a handler uses an operation (https://v8.dev/docs/stack-trace-api). */
 
 const FRAMES_MAX = 64;
+const PROMISE_HOOKS = 'node:internal/promise_hooks';
 
 type AnyFunction = (...args: never[]) => unknown;
 
@@ -19,9 +20,9 @@ export async function skeinHandlerRoot(
 
 /**
  * The indexes in the `Promise.all`, `allSettled` and `any` calls that wait for the running part of a handler, from the innermost, such
- * as `2.0`. Empty if there are none, or they cannot be seen.
+ * as `2.0`. Null if the handler is not visibly waiting for that part.
  */
-export function currentBranch(): string {
+export function currentBranch(): string | null {
   const indexes: number[] = [];
   for (const site of callSites(currentBranch, FRAMES_MAX)) {
     if (!site.isAsync()) continue;
@@ -29,14 +30,35 @@ export function currentBranch(): string {
     const index = site.getPromiseIndex();
     if (index !== null) indexes.push(index);
   }
-  return '';
+  return null;
 }
 
-/** Whether `Promise.race` or `Promise.any` has called the running function `callee`, directly or through `Promise.resolve`. */
-export function isCalledByRace(callee: AnyFunction): boolean {
-  const [first, second] = callSites(callee, 2).map((site) => (site.getFileName() == null ? site.getFunctionName() : null));
-  const name = first === 'resolve' ? second : first;
-  return name === 'race' || name === 'any';
+/** `race` includes `any`, and `all` includes `allSettled`. User code is `new` until its first `await`, and `resumed` after it. */
+export type Caller = Combinator | `then in ${Combinator}` | 'built-in' | 'new' | 'resumed';
+type Combinator = 'race' | 'all';
+
+const COMBINATORS: ReadonlyMap<string | null, Combinator> = new Map([
+  ['race', 'race'],
+  ['any', 'race'],
+  ['all', 'all'],
+  ['allSettled', 'all'],
+]);
+
+/** What has called the running function `callee`. */
+export function findCaller(callee: AnyFunction): Caller {
+  // Node calls a promise hook through a function of its own if there are several.
+  const [first, second] = callSites(callee, 3).filter((site) => !site.isAsync() && site.getFileName() !== PROMISE_HOOKS);
+  if (first === undefined) return 'resumed';
+  if (first.getFileName() != null)
+    return second === undefined || second.getFileName()?.startsWith('node:') === true ? 'resumed' : 'new';
+  const outer = second?.getFileName() == null ? COMBINATORS.get(second?.getFunctionName() ?? null) : undefined;
+  if (outer !== undefined) return first.getFunctionName() === 'then' ? `then in ${outer}` : outer;
+  return COMBINATORS.get(first.getFunctionName()) ?? 'built-in';
+}
+
+/** Calls back once the microtask queue is empty, before any timer or I/O. */
+export function afterMicrotasks(callback: () => void): void {
+  queueMicrotask(() => process.nextTick(callback));
 }
 
 function callSites(above: AnyFunction, count: number): readonly NodeJS.CallSite[] {

@@ -11,7 +11,7 @@ import {
   isId,
   type Json,
 } from '../../kernel/index.ts';
-import { InvalidOptionError, messageOf, type OptionRule, OverloadedError, SkeinError } from '../../kernel/index.ts';
+import { InvalidOptionError, messageOf, type OptionRule, OverloadedError, PassingMap, SkeinError } from '../../kernel/index.ts';
 import { packTrace, type RecordWrite, type TraceContext } from '../../ports/index.ts';
 import { aContract, blobOf, type Contract, isContract } from '../../protocol/index.ts';
 import { Admission } from './admission.ts';
@@ -106,9 +106,9 @@ export class FlowClient {
   readonly #onOutput: ((output: SaidOutside) => void) | undefined;
   readonly #admission: Admission;
   /** How to reject each call that is pending. */
-  readonly #pending = new Set<(error: Error) => void>();
+  readonly #pending = new PassingMap<(error: Error) => void, true>();
   /** By the id of the input. */
-  readonly #waiters = new Map<string, Set<Waiter>>();
+  readonly #waiters = new PassingMap<string, Set<Waiter>>();
   #nextCommit: PromiseWithResolvers<void> | null = null;
   /** Keep sends and outputs in order while one of them is writing or reading a blob. */
   readonly #sends = new Sequence();
@@ -291,7 +291,7 @@ export class FlowClient {
 
   end(error: Error): void {
     this.#end ??= error;
-    for (const reject of this.#pending) reject(this.#end);
+    for (const reject of this.#pending.keys()) reject(this.#end);
     this.#pending.clear();
   }
 
@@ -300,7 +300,7 @@ export class FlowClient {
     if (this.#end !== null) return Promise.reject(this.#end);
     return new Promise((resolve, reject) => {
       const called = call();
-      this.#pending.add(reject);
+      this.#pending.set(reject, true);
       called.then(
         (value) => this.#pending.delete(reject) && resolve(value),
         (error: Error) => this.#pending.delete(reject) && reject(error),

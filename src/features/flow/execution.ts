@@ -9,6 +9,7 @@ import {
   COMPENSATIONS,
   type Ended,
   type Ending,
+  isNumbered,
   type Logged,
   type Operation,
   type OperationKind,
@@ -19,9 +20,16 @@ import {
   type Suspended,
 } from './core/index.ts';
 import { asFinal } from './failures.ts';
-import { SignalPromise, WaitPromise } from './wait-promise.ts';
+import { OperationOrder } from './operation-order.ts';
+import { isWanted, recordPromises, trackWait } from './promise-graph.ts';
+import { WaitPromise } from './wait-promise.ts';
 
 const AUDITED_WAITS_MAX = 8;
+/** How long stored results are held back while other parts of the handler may still be in I/O outside steps. */
+const PATIENCE_MS = { forEarlierResult: 5_000, forNamesake: 1_000 } as const;
+
+/** Starts a timer that does not count against the handler's time limit, and returns a function that cancels it. */
+export type Pause = (ms: number, callback: () => void) => () => void;
 
 /** The connection of a run to its actor. */
 export interface StepLink {
@@ -64,7 +72,10 @@ export interface Started extends Operation {
   awaitedAt?: number;
   /** Of a dormant wait: how often it had been awaited. */
   returnedAt?: number;
-  signal?: SignalPromise<unknown>;
+  promise?: Promise<unknown>;
+  isUncertain: boolean;
+  /** An earlier run has stored its result. */
+  readonly isStored: boolean;
 }
 
 const ignore = (): void => {};
@@ -93,8 +104,13 @@ export class Execution {
   #lastFailures: Ended[] = [];
   /** Set once the handler's operations only return what is stored. */
   #replay: { readonly onCaughtUp: () => void; readonly done: () => void; isOver: boolean } | null = null;
-  /** The lowest position that no operation has taken. */
-  #next = 0;
+  readonly #order = new OperationOrder(this.log, this.started);
+  readonly #startPause: Pause;
+  /** Cancels the timer, or is null once it has ended. */
+  readonly #patience = new Map<keyof typeof PATIENCE_MS, (() => void) | null>();
+  /** The open operations that only their name identifies. */
+  readonly #unlabelled = new Set<Started>();
+  #signalWaits = 0;
   #open = 0;
   /** Running steps and other work that keeps the handler from being suspended. */
   #busy = 0;
@@ -104,7 +120,8 @@ export class Execution {
   #end: RunEnd | null = null;
   #finish: ((end: RunEnd) => void) | null = null;
 
-  constructor(link: StepLink, signal: AbortSignal, canSuspend: boolean) {
+  constructor(link: StepLink, signal: AbortSignal, canSuspend: boolean, startPause: Pause) {
+    this.#startPause = startPause;
     this.#link = link;
     this.#signal = signal;
     this.#canSuspend = canSuspend;
@@ -119,9 +136,9 @@ export class Execution {
     return this.#paused.size > 0;
   }
 
-  /** Whether the log goes on beyond the operations that the handler has started. */
+  /** Whether the log continues beyond the operations that the handler has started. */
   get isBehindLog(): boolean {
-    return this.#next < this.log.extent;
+    return this.#order.next < this.log.extent;
   }
 
   /** Whether the log has results that the handler has not received, of operations that it has not started. */
@@ -142,6 +159,7 @@ export class Execution {
   /** Calls the handler. Never rejects. */
   run(handler: () => unknown): Promise<RunEnd> {
     this.log.loaded();
+    this.#order.beginTurn();
     return new Promise((resolve) => {
       this.#finish = resolve;
       const settled = (end: RunEnd): void => {
@@ -198,21 +216,30 @@ export class Execution {
     name: string,
     begin: Begin,
     decode: Decode,
-    branch: string = currentBranch(),
-    at?: number,
+    branch: string | null = currentBranch(),
+    compensation?: number,
   ): Promise<unknown> {
-    const isReplayed = this.#replay !== null && at === undefined;
-    at ??= this.#positionFor(branch);
-    const started: Started = { at, kind, name, begin, decode, resolve: ignore, reject: ignore, state: 'open', awaits: 0 };
-    if (branch !== '') Object.assign(started, { branch });
+    const isReplayed = this.#replay !== null && compensation === undefined;
+    const { isAfterIo, ...placed } =
+      compensation === undefined
+        ? this.#order.place(kind, name, branch)
+        : { at: compensation, kind, name, isAfterIo: false, isUncertain: false };
+    const { at } = placed;
+    const logged = this.log.operations.get(at);
+    const isStored = logged?.state === 'ended';
+    const started: Started = { ...placed, isStored, begin, decode, resolve: ignore, reject: ignore, state: 'open', awaits: 0 };
     const settle = (resolve: Started['resolve'], reject: Started['reject']): void => {
       started.resolve = resolve;
       started.reject = reject;
     };
-    const promise = new (kind === 'step' ? Promise : kind === 'signal' ? SignalPromise : WaitPromise)(settle);
+    const promise = new (kind === 'step' || kind === 'signal' ? Promise : WaitPromise)(settle);
     promise.catch(ignore); // an operation that the handler never awaits must not end the process
     if (promise instanceof WaitPromise) promise.onAwait = (): void => this.#await(started);
-    if (promise instanceof SignalPromise) started.signal = promise;
+    if (kind === 'signal') {
+      trackWait((started.promise = promise), () => this.#await(started));
+      this.#signalWaits += 1;
+    }
+    if (kind === 'sleep' || this.#signalWaits > 0) recordPromises('operation');
     if (isReplayed && this.#replay!.isOver) return promise;
     if (this.started.size === 0) this.#signal.addEventListener('abort', this.#abort, { once: true });
     this.#open += 1;
@@ -223,9 +250,9 @@ export class Execution {
       return promise;
     }
     this.started.set(at, (this.lastStarted = started));
-    while (this.started.has(this.#next)) this.#next += 1;
     this.#lastFailures = [];
-    const logged = this.log.operations.get(at);
+    if (!this.#isDistinct(started, isAfterIo)) return promise;
+    if (logged !== undefined) this.#renewPatience();
     if (logged === undefined || logged.state === 'void') this.#begin(started);
     else if (logged.kind !== kind || logged.name !== name) this.#mismatch(logged, `starts ${describe(started)}`);
     else if (logged.state === 'dormant') Object.assign(started, { state: 'dormant', returnedAt: logged.awaits });
@@ -275,24 +302,44 @@ export class Execution {
     this.#stop(end);
   };
 
+  /** Fails the run if a stored result may belong to another open operation of the same name. */
+  #isDistinct(started: Started, isAfterIo: boolean): boolean {
+    if (started.kind === 'sleep' || (started.branch !== undefined && !isNumbered(started))) return true;
+    if (isAfterIo)
+      for (const other of this.#unlabelled) {
+        const isNamesake = other.kind === started.kind && other.name === started.name;
+        if (!isNamesake || !(other.isUncertain || started.isUncertain) || !(other.isStored || started.isStored)) continue;
+        const error = new NonDeterminismError(
+          `NonDeterminismError: ${describe(started)} is started in parallel after I/O outside a step, so its stored results cannot be told apart; give each its own name or move that I/O into a step, and start the dead letter again`,
+        );
+        this.#stop({ is: 'threw', error: asFinal(error), isMismatch: true });
+        return false;
+      }
+    this.#unlabelled.add(started);
+    return true;
+  }
+
   /**
-   * Usually the next position. Branches that wait for I/O outside steps start their operations in a different order in each run, so
-   * each gets its own from the log.
+   * Workers that share a queue take the same items only if they get their results in the stored order. And a result that only a name
+   * identifies waits to see whether a second operation of that name claims it.
    */
-  #positionFor(branch: string): number {
-    const { operations, extent } = this.log;
-    const next = operations.get(this.#next);
-    if (next?.branch === branch || this.#next >= extent) return this.#next;
-    let free: number | undefined;
-    for (let at = this.#next; at < extent; at++) {
-      if (this.started.has(at)) continue;
-      const logged = operations.get(at);
-      if (logged?.branch === branch && branch !== '') return at;
-      if (logged === undefined) free ??= at;
-    }
-    if (next === undefined || branch === '' || next.branch === '') return this.#next;
-    for (free ??= extent; this.started.has(free);) free += 1;
-    return free;
+  #holdsBack({ at, kind, branch }: Ended, started: Started | undefined): boolean {
+    const isHeld = started === undefined ? branch !== undefined && at < COMPENSATIONS : started.isUncertain && started.isStored;
+    if (!isHeld || kind === 'sleep') return false;
+    const reason = started === undefined ? 'forEarlierResult' : 'forNamesake';
+    const giveUp = (): void => {
+      this.#patience.set(reason, null);
+      this.#scheduleTick();
+    };
+    if (!this.#patience.has(reason)) this.#patience.set(reason, this.#startPause(PATIENCE_MS[reason], giveUp));
+    return this.#patience.get(reason) !== null;
+  }
+
+  #renewPatience(): void {
+    const cancel = this.#patience.get('forEarlierResult');
+    if (cancel == null) return;
+    cancel();
+    this.#patience.delete('forEarlierResult');
   }
 
   #begin(started: Started): void {
@@ -310,7 +357,7 @@ export class Execution {
   }
 
   #checkAllStarted(): boolean {
-    for (let at = this.#next; at < this.log.extent && this.#end === null; at++) {
+    for (let at = this.#order.next; at < this.log.extent && this.#end === null; at++) {
       const logged = this.log.operations.get(at);
       if (logged !== undefined && logged.state !== 'void' && !this.started.has(at)) this.#mismatch(logged, 'returns');
     }
@@ -362,6 +409,8 @@ export class Execution {
     if (finish === null || this.#unanswered > 0 || (end.is !== 'returned' && this.#busy > 0)) return;
     if (end.is === 'threw' && this.#reportFailures()) return;
     this.#finish = null;
+    for (const cancel of this.#patience.values()) cancel?.();
+    this.#patience.clear();
     this.#signal.removeEventListener('abort', this.#abort);
     finish(end);
   }
@@ -411,11 +460,12 @@ export class Execution {
     if (this.#open > 0 && this.#busy === 0) this.#replay!.done();
   }
 
-  /** Returns whether the handler has something to go on with. */
+  /** Returns whether the handler has something to continue with. */
   #deliverNext(): boolean {
     if (this.#end !== null || this.#isDelivering) return this.#isDelivering;
     for (const entry of this.log.undelivered.values()) {
       const started = this.started.get(entry.at);
+      if (this.#holdsBack(entry, started)) return true;
       if (started === undefined) continue;
       this.log.undelivered.delete(entry.at);
       this.#deliver(started, entry);
@@ -430,10 +480,13 @@ export class Execution {
       if (this.#end !== null) return;
       this.#awaited.delete(started);
       this.#scheduleTick();
-      if (how === started.resolve && entry.value !== undefined && !this.#isWanted(started, value))
-        return this.#giveBack(started, entry);
+      if (how === started.resolve && entry.value !== undefined && !this.#isWanted(started)) return this.#giveBack(started, entry);
       started.state = 'ended';
       this.#open -= 1;
+      this.#unlabelled.delete(started);
+      if (started.kind === 'signal') this.#signalWaits -= 1;
+      if (this.#signalWaits > 0) recordPromises('result');
+      this.#order.beginTurn();
       this.deliveries += 1;
       if (entry.error !== undefined) this.#lastFailures.push(entry);
       how(value);
@@ -459,9 +512,9 @@ export class Execution {
     }
   }
 
-  /** If the log goes on beyond this point, an earlier run has kept the signal, and may have acted on it. */
-  #isWanted({ signal }: Started, value: unknown): boolean {
-    return signal === undefined || this.isBehindLog || this.#replay !== null || signal.offer(value);
+  /** If the log continues beyond this point, an earlier run has kept the signal, and may have acted on it. */
+  #isWanted({ promise }: Started): boolean {
+    return promise === undefined || this.isBehindLog || this.#replay !== null || isWanted(promise);
   }
 
   #giveBack(started: Started, { value, isDirect }: Ended): void {

@@ -134,7 +134,7 @@ export class Operations {
       value === undefined ? null : this.#load(value, what, check),
     );
     const { lastStarted } = this.#options.execution;
-    if (lastStarted?.signal === promise) group.open.push(lastStarted);
+    if (lastStarted?.promise === promise) group.open.push(lastStarted);
     return promise;
   }
 

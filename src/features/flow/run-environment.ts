@@ -58,6 +58,19 @@ export class RunEnvironment {
     };
   }
 
+  /** A timer during which the handler's time limit does not run. Returns a function that cancels it. */
+  pause(ms: number, callback: () => void): () => void {
+    const restore = this.extend(ms);
+    const cancel = this.after(ms, () => {
+      restore();
+      callback();
+    });
+    return () => {
+      cancel();
+      restore();
+    };
+  }
+
   /** Repeats a task for as long as Skein's own storage fails, so that this costs the message neither an attempt nor finished work. */
   async despiteStorage<T>(
     task: () => T | Promise<T>,
@@ -72,10 +85,8 @@ export class RunEnvironment {
         if (flow === undefined || io.signal.aborted || !isFailure(error)) throw error;
         flow.onStorageFailure(error as Error);
       }
-      const restore = this.extend(ms);
       // oxlint-disable-next-line no-await-in-loop -- until it succeeds
-      await new Promise<void>((resolve) => void this.after(ms, resolve));
-      restore();
+      await new Promise<void>((resolve) => void this.pause(ms, resolve));
       io.signal.throwIfAborted();
     }
   }

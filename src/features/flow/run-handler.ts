@@ -33,6 +33,7 @@ import { draw, Operations, partsOf } from './operations.ts';
 import { acceptPayload, loadPayload, staysInline, storePayload } from './payloads.ts';
 import { RunEnvironment } from './run-environment.ts';
 import type { FlowServices, RunIo, SuspendedRun } from './run-services.ts';
+import { withSignal } from './run-signal.ts';
 import { NO_STATE, readState, stateChange, type StoredState } from './state-text.ts';
 import { acceptSpend } from './usage.ts';
 import { decodeValue, encodeValue } from './values.ts';
@@ -117,7 +118,9 @@ class HandlerRun implements SuspendedRun {
     this.#idempotencyKey = idempotencyKey;
     this.#environment = new RunEnvironment(agent.plan, io, flow);
     this.#link = flow?.link ?? offlineLink(payload.steps ?? []);
-    const execution = (this.#execution = new Execution(this.#link, io.signal, canSuspend));
+    const execution = (this.#execution = new Execution(this.#link, io.signal, canSuspend, (ms, then) =>
+      this.#environment.pause(ms, then),
+    ));
     const environment = (): RunEnvironment => this.#environment;
     this.#operations = new Operations({ execution, environment, payload, idempotencyKey, retry: agent.plan.retry });
     execution.onProgress = (): void => {
@@ -243,7 +246,7 @@ class HandlerRun implements SuspendedRun {
       this.#hasSignal = true;
       return cancelled ?? this.#environment.signal.signal;
     };
-    const ctx = {
+    const fields = {
       emit,
       say: emit,
       state,
@@ -274,10 +277,8 @@ class HandlerRun implements SuspendedRun {
       attempt,
       idempotencyKey: this.#idempotencyKey,
       runtime,
-      get signal() {
-        return signal();
-      },
-    } as AgentContext;
+    } as Omit<AgentContext, 'signal'>;
+    const ctx: AgentContext = withSignal(fields, signal);
     const extend = flow?.extendContext ?? io.extendContext;
     return extend === undefined
       ? ctx

@@ -1,5 +1,5 @@
 /** What one run of a handler is given. */
-import type { Json } from '../../kernel/index.ts';
+import type { Json, PassingMap } from '../../kernel/index.ts';
 import type { Contract } from '../../protocol/index.ts';
 import type { Blobs } from '../../runtime/embedded/index.ts';
 import type { AgentContext, AgentRuntime } from './context.ts';
@@ -41,7 +41,7 @@ export interface FlowServices {
   /** In a cluster: whether the reservations of all nodes fit, by a reading that begins after this call. */
   readonly confirmReservation: (() => Promise<boolean>) | undefined;
   /** By idempotency key: the results of this message's steps that the store has not confirmed. Null stands for `undefined`. */
-  readonly unstored: Pick<Map<string, string | null>, 'get' | 'set' | 'delete'>;
+  readonly unstored: Pick<PassingMap<string, string | null>, 'get' | 'set' | 'delete'>;
   /** The handler as the last run left it, if it has stayed in memory. */
   readonly suspended: SuspendedRun | undefined;
   readonly keep: (suspended: SuspendedRun) => void;

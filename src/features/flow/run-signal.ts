@@ -27,3 +27,21 @@ export class RunSignal {
     this.#controller?.abort();
   }
 }
+
+const GET_SIGNAL = Symbol('getSignal');
+const SIGNAL_PROPERTY: PropertyDescriptor = {
+  enumerable: true,
+  configurable: true,
+  get(this: { readonly [GET_SIGNAL]: () => AbortSignal }): AbortSignal {
+    return this[GET_SIGNAL]();
+  },
+};
+
+/**
+ * Adds a `signal` property that calls `getSignal`. All objects share one getter: V8 allocates the getter of an object literal in the
+ * old generation, from where it would keep the whole run alive until a full collection.
+ */
+export function withSignal<T extends object>(target: T, getSignal: () => AbortSignal): T & { readonly signal: AbortSignal } {
+  Object.defineProperty(target, GET_SIGNAL, { value: getSignal });
+  return Object.defineProperty(target, 'signal', SIGNAL_PROPERTY) as T & { readonly signal: AbortSignal };
+}

@@ -11,6 +11,7 @@ import { asFinal, errorFrom, isFinal, isStorageFailure, storedError } from './fa
 import { loadPayload, staysInline, storePayload } from './payloads.ts';
 import { retryPolicy } from './retry-options.ts';
 import type { RunEnvironment } from './run-environment.ts';
+import { withSignal } from './run-signal.ts';
 import { decodeValue, encodeValue, readableValue } from './values.ts';
 
 const LEDGER_CHARS_MAX = 4_096; // for one step
@@ -83,7 +84,7 @@ export class StepRunner {
     const branch = compensation === undefined ? currentBranch() : '';
     const retry =
       maxAttempts === undefined && backoff === undefined ? null : retryPolicy(this.#options.retry, maxAttempts, backoff);
-    const plan = { ...options, name, run, retry, idempotencyKey: this.#keyFor(name, branch, compensation) };
+    const plan = { ...options, name, run, retry, idempotencyKey: this.#keyFor(name, branch ?? '', compensation) };
     if (retry === null || this.#options.payload.named === true || compensation !== undefined)
       return this.#start(plan, branch, compensation);
     const result = this.#startWithSleeps(plan, retry, 0);
@@ -126,7 +127,7 @@ export class StepRunner {
     });
   }
 
-  #start(plan: StepPlan, branch?: string, at?: number): Promise<unknown> {
+  #start(plan: StepPlan, branch?: string | null, at?: number): Promise<unknown> {
     const { execution, environment } = this.#options;
     const { name } = plan;
     // Stored as text, so that every run sees the fields in the order in which the step returned them.
@@ -190,13 +191,10 @@ export class StepRunner {
   #call({ name, run, idempotencyKey, timeoutMs }: StepPlan, environment: RunEnvironment): unknown {
     const timeout = timeoutMs === undefined ? null : new AbortController();
     let signal: AbortSignal | undefined;
-    const step: Step = {
-      idempotencyKey,
-      get signal(): AbortSignal {
-        const own = environment.signal.signal;
-        return (signal ??= timeout === null ? own : AbortSignal.any([own, timeout.signal]));
-      },
-    };
+    const step: Step = withSignal({ idempotencyKey }, () => {
+      const own = environment.signal.signal;
+      return (signal ??= timeout === null ? own : AbortSignal.any([own, timeout.signal]));
+    });
     const trace = environment.flow?.trace ?? null;
     const scoped = (): unknown => scopes.run({ runner: this, name, step, draws: 0 }, run, step);
     const call = (): Promise<unknown> =>

@@ -3,7 +3,7 @@
  * The first of result, cancel and deadline decides; a function told to stop keeps its place until it has stopped, so that its
  * workspace and its slot are free when the outcome says so, but only for `graceMs`. Knows nothing of rooms or policy.
  */
-import { assert, copyJson, messageOf, type Millis } from '../../kernel/index.ts';
+import { assert, copyJson, messageOf, type Millis, PassingMap } from '../../kernel/index.ts';
 import type { Activities, ActivityRequest, Outcome } from '../../ports/index.ts';
 import { Bulkhead } from '../../structures/index.ts';
 import { ActivityError, type ActivityFunction, type ActivityIo, blameless, InterruptedError } from './activity.ts';
@@ -51,7 +51,7 @@ export function embeddedActivities(options: ActivitiesOptions): Activities {
   const clock = embeddedClock();
   const now = options.now ?? ((): Millis => clock.now());
   const exec = blameless(options.exec);
-  const live = new Map<string, Attempt>();
+  const live = new PassingMap<string, Attempt>();
   /** By name: one kind that hangs leaves the others their places. */
   const bulkheads = new Map<string, Bulkhead<Attempt>>();
 

@@ -62,7 +62,7 @@ test('a long outage yields every tick once, however often the time is reported a
   expect(await ticksAt([0, 250, 250, 248, 251])).toEqual(Array.from({ length: 251 }, (_, i) => i));
 });
 
-test('a schedule goes on after a clock that was days ahead is corrected', async () => {
+test('a schedule continues after a clock that was days ahead is corrected', async () => {
   expect(await ticksAt([100, 101, 0, 2])).toEqual([100, 0, 1]);
 });
 

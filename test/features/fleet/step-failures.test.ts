@@ -385,18 +385,71 @@ describe('values', () => {
 });
 
 describe('waits', () => {
+  const wait = (ctx) => ctx.waitForSignal('paid');
+  const awaited = async (ctx) => (await wait(ctx)).trim();
+  const wrappings = {
+    'a wait': wait,
+    'a wait with then, catch and finally': (ctx) =>
+      wait(ctx)
+        .then((value) => value.trim())
+        .catch(() => null)
+        .finally(() => {}),
+    'an async function that awaits a wait': awaited,
+    'an async function that returns a wait': async (ctx) => wait(ctx),
+    'an async function in another': async (ctx) => (await awaited(ctx)).trim(),
+    'an async function with then': (ctx) => (async () => wait(ctx))().then((value) => value.trim()),
+    'an async function that begins with a step': async (ctx) => {
+      await ctx.step('ask', () => {});
+      return (await wait(ctx)).trim();
+    },
+    'a wait that follows a step with then': (ctx) => ctx.step('ask', () => {}).then(() => wait(ctx)),
+    'Promise.all with a wait': (ctx) => Promise.all([1, wait(ctx)]).then(([, value]) => value),
+    'a race with a wait': (ctx) => Promise.race([awaited(ctx), new Promise(() => {})]),
+  };
   const races = {
-    'a new wait in each round': (ctx) => () => Promise.race([ctx.waitForSignal('paid'), ctx.sleep(DAY)]),
-    'Promise.any with a mapped sleep': (ctx) => () => Promise.any([ctx.sleep(DAY).then(() => 0), ctx.waitForSignal('paid')]),
-    'one wait in several rounds': (ctx) => {
+    'Promise.any with a mapped sleep': (ctx) => () => Promise.any([ctx.sleep(DAY).then(() => 0), wait(ctx)]),
+  };
+  for (const [name, wrap] of Object.entries(wrappings)) {
+    races[`${name}, new in each round`] = (ctx) => () => Promise.race([wrap(ctx), ctx.sleep(DAY)]);
+    races[`${name}, kept for several rounds`] = (ctx) => {
       let next;
       return async () => {
-        const value = await Promise.race([(next ??= ctx.waitForSignal('paid')), ctx.sleep(DAY)]);
+        const value = await Promise.race([(next ??= wrap(ctx)), ctx.sleep(DAY)]);
         if (value) next = undefined;
         return value;
       };
-    },
-  };
+    };
+  }
+
+  it.each(Object.keys(wrappings))('give a signal to %s that is awaited again after it lost a race', async (name) => {
+    const handler = async (_, ctx) => {
+      const late = wrappings[name](ctx);
+      await Promise.race([late, ctx.sleep(DAY)]);
+      await ctx.sleep(2 * DAY);
+      return [await late, await ctx.waitForSignal('paid', { timeoutMs: DAY })];
+    };
+    await run(work(handler), async (app) => {
+      const { id } = await app.send(Job, job);
+      await app.advance(2 * DAY);
+      await app.signal(id, 'paid', 'a');
+      expect(await app.result(id)).toEqual(['a', null]);
+    });
+  });
+
+  it('give a signal to a listener that nothing awaits, and let a deadline end a function that has got its signal', async () => {
+    const handler = async (_, ctx) => {
+      let heard;
+      void ctx.waitForSignal('stop').then((value) => (heard = value));
+      const slow = async () => [await wait(ctx), await ctx.sleep(5 * DAY)];
+      return [await Promise.race([slow(), ctx.sleep(2 * DAY).then(() => 'late')]), heard];
+    };
+    await run(work(handler), async (app) => {
+      const { id } = await app.send(Job, job);
+      await app.advance(DAY);
+      for (const name of ['stop', 'paid']) await app.signal(id, name, 'now');
+      expect(await app.result(id)).toEqual(['late', 'now']);
+    });
+  });
 
   // The second signal arrives between two races.
   it.each(Object.keys(races))('give each signal once to %s', async (name) => {
@@ -417,7 +470,7 @@ describe('waits', () => {
       }
       expect(await app.result(id)).toEqual(['a', 'b', 'c']);
     };
-    await run(work(handler), scenario, { seeds: 5 });
+    await run(work(handler), scenario, { seeds: 2 });
   });
 
   it('prefer the newest wait if a lost one is hidden in a function, and serve parallel ones in order', async () => {

@@ -1,6 +1,6 @@
 /**
  * The circuit breaker of one agent. It opens when attempts keep failing, and then holds back the messages that have failed, so that an
- * outage does not use up their attempts. Untried messages go on as probes, because the failures may be those of a few bad messages.
+ * outage does not use up their attempts. Untried messages continue as probes, because the failures may be those of a few bad messages.
  */
 import type { Millis } from '../../../kernel/index.ts';
 import { CircuitBreaker } from '../../../structures/index.ts';

@@ -69,6 +69,7 @@ export {
   EMITTED,
   errorInfo,
   type Failure,
+  isNumbered,
   operationOf,
   type RepeatedCall,
   type Ending,

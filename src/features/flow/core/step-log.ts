@@ -1,6 +1,6 @@
 /** Folds the entries of a message's step log into the present state of each operation. */
 import type { Id, Json, Millis } from '../../../kernel/index.ts';
-import { COMPENSATIONS, type Operation, type OperationKind, type StepEntry } from './steps.ts';
+import { COMPENSATIONS, isNumbered, type Operation, type OperationKind, type StepEntry } from './steps.ts';
 
 export type Ended = Extract<StepEntry, { is: 'ended' }>;
 
@@ -34,6 +34,8 @@ export class StepLog {
   length = 0;
   /** One more than the highest position of the handler's own operations. */
   extent = 0;
+  /** Whether an operation is labelled with its number. */
+  hasNumbered = false;
   /** The step that a retry was to start from, if the log does not have it. */
   unknownStep: string | null = null;
   /** Only a rewind needs them, and none follows once a handler runs. */
@@ -109,7 +111,8 @@ export class StepLog {
     if (known?.kind === kind && known.name === name && (known.state !== 'void' || known.branch === branch)) return known;
     const logged: Logged = { at, kind, name, branch, state: 'begun', pauses: 0, failures: 0 };
     this.operations.set(at, logged);
-    if (known === undefined) this.#blamed = []; // the handler has gone on after those failures
+    this.hasNumbered ||= isNumbered(logged);
+    if (known === undefined) this.#blamed = []; // the handler has continued after those failures
     if (at < COMPENSATIONS) this.extent = Math.max(this.extent, at + 1);
     return logged;
   }

@@ -13,7 +13,7 @@ export interface Operation {
   readonly kind: OperationKind;
   /** The name of the step or signal, or the type of the called contract. Empty for a sleep. */
   readonly name: string;
-  /** The indexes of the `Promise.all` branches that started it, such as `2.0`. */
+  /** The indexes of the `Promise.all` branches that started it, such as `2.0`, or its number, such as `?3` or `+3`. */
   readonly branch?: string;
 }
 
@@ -129,6 +129,10 @@ export const EMITTED = -1;
 export const COMPENSATIONS = 50_000_000;
 
 /** Only the fields that identify it. */
+export function isNumbered({ branch = '' }: Operation): boolean {
+  return branch[0] === '?' || branch[0] === '+';
+}
+
 export function operationOf({ at, kind, name, branch }: Operation): Operation {
   return branch === undefined ? { at, kind, name } : { at, kind, name, branch };
 }

@@ -19,7 +19,7 @@ export const LINGER_MS = 1_000; // a gated message is briefly in no queue while 
 
 interface Wait extends Operation {
   readonly until: Millis | null;
-  /** `until` is a time on the wall clock. Otherwise it is host time, which goes on when that clock is set back. */
+  /** `until` is a time on the wall clock. Otherwise it is host time, which continues when that clock is set back. */
   readonly isDate?: true;
   readonly rank?: number;
   /** The operation starts again when the wait is over. Without `until` it waits for a budget. */
@@ -36,7 +36,7 @@ export interface Signal {
 
 export interface WaitsOptions {
   readonly items: Items;
-  /** Adds to the item's step log, and wakes the item if the entry lets it go on. */
+  /** Adds to the item's step log, and wakes the item if the entry lets it continue. */
   readonly append: (item: Item, entry: StepEntry, out: Effects) => void;
   /** The signals of a dead letter are kept for its retry. */
   readonly hasLetterFor: (id: string) => boolean;

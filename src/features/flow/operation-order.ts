@@ -1,0 +1,95 @@
+/**
+ * Finds the position in the step log of each operation that a handler starts. Usually that is the next one. I/O outside steps lets
+ * parallel code start its operations in another order in each run, so each is stored with a label (`branch`) that identifies it:
+ *
+ * - `2.0`: its indexes in the `Promise.all` calls that wait for it.
+ * - `?3`: it began after such I/O, in code that the handler is not visibly awaiting, and is the fourth of its name.
+ * - `+3`: the fourth of its name, after an operation with a `?` label.
+ */
+import { afterMicrotasks } from './call-sites.ts';
+import { isNumbered, type Logged, type Operation, type OperationKind, type StepLog } from './core/index.ts';
+
+export interface Placed extends Operation {
+  /** It is the first since I/O outside steps. */
+  readonly isAfterIo: boolean;
+  /** Only its name tells it from others, in this run or in the one that stored it. */
+  readonly isUncertain: boolean;
+}
+
+export class OperationOrder {
+  readonly #log: StepLog;
+  readonly #taken: ReadonlyMap<number, unknown>;
+  /** By kind and name: how many operations outside `Promise.all` were started. */
+  readonly #counts = new Map<string, number>();
+  /** The lowest position that no operation has taken. */
+  #next = 0;
+  #isNumbering = false;
+  #isInTurn = false;
+
+  constructor(log: StepLog, taken: ReadonlyMap<number, unknown>) {
+    this.#log = log;
+    this.#taken = taken;
+  }
+
+  get next(): number {
+    while (this.#taken.has(this.#next)) this.#next += 1;
+    return this.#next;
+  }
+
+  /** The handler is about to run. What it starts before the microtasks have run is in the same order in every run. */
+  beginTurn(): void {
+    if (this.#isInTurn) return;
+    this.#isInTurn = true;
+    afterMicrotasks(this.#endTurn);
+  }
+
+  /** `indexes`: see `currentBranch`. */
+  place(kind: OperationKind, name: string, indexes: string | null): Placed {
+    const isAfterIo = !this.#isInTurn;
+    this.beginTurn();
+    if (indexes !== null && indexes !== '')
+      return { at: this.#findByBranch(indexes), kind, name, branch: indexes, isAfterIo, isUncertain: false };
+    const count = this.#counts.get(kind + name) ?? 0;
+    this.#counts.set(kind + name, count + 1);
+    const isHidden = isAfterIo && indexes === null;
+    this.#isNumbering ||= isHidden;
+    const at = this.#findByName(kind, name, count, isHidden);
+    const isUncertain = isHidden || this.#log.operations.get(at)?.branch[0] === '?';
+    const label = this.#isNumbering ? { branch: `${isHidden ? '?' : '+'}${count}` } : {};
+    return { at, kind, name, ...label, isAfterIo, isUncertain };
+  }
+
+  readonly #endTurn = (): void => {
+    this.#isInTurn = false;
+  };
+
+  #findByBranch(branch: string): number {
+    const { next } = this;
+    const logged = this.#log.operations.get(next);
+    if (logged?.branch === branch) return next;
+    const own = this.#find((each) => each?.branch === branch);
+    return own ?? (logged === undefined || logged.branch === '' ? next : this.#free());
+  }
+
+  #findByName(kind: OperationKind, name: string, count: number, isHidden: boolean): number {
+    const { next } = this;
+    if (!isHidden && !this.#log.hasNumbered) return next;
+    const isSame = (each: Logged | undefined): each is Logged => each?.kind === kind && each.name === name;
+    const own = this.#find((each) => isSame(each) && isNumbered(each) && Number(each.branch.slice(1)) === count);
+    if (own !== undefined) return own;
+    if (isHidden) return this.#find((each) => isSame(each) && each.branch === '') ?? this.#free();
+    return this.#find((each) => each === undefined || !isNumbered(each)) ?? this.#free();
+  }
+
+  #find(matches: (logged: Logged | undefined) => boolean): number | undefined {
+    const { operations, extent } = this.#log;
+    for (let at = this.next; at < extent; at++) if (!this.#taken.has(at) && matches(operations.get(at))) return at;
+    return undefined;
+  }
+
+  #free(): number {
+    let at = this.next;
+    while (this.#taken.has(at) || this.#log.operations.has(at)) at += 1;
+    return at;
+  }
+}

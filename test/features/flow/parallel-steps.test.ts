@@ -1,0 +1,82 @@
+/** Parallel code whose I/O outside steps ends in another order when the handler runs again. */
+import { setTimeout as delay } from 'node:timers/promises';
+import { expect, it } from 'vitest';
+import { agent, defineContract, Type } from '../../../src/index.ts';
+import { flowHome, suspended } from './fixture.ts';
+
+const Job = defineContract('test.intent.job.v1', Type.Object({}));
+const ITEMS = [0, 1, 2, 3];
+
+/** Runs `each` for all items, twice. The I/O of later items is slower in the first run, and faster in the second. */
+async function runTwice(forAll, each) {
+  const ran = [];
+  let runs = 0;
+  const worker = agent('worker', { offers: [Job] }, async (_, ctx) => {
+    const isFirst = ++runs === 1;
+    const io = (n) => delay(15 * (isFirst ? n + 1 : ITEMS.length - n));
+    const step = (name, n) => ctx.step(name, () => (ran.push(`${name}: ${n}`), n));
+    const results = await forAll((n) => each(io, step, n));
+    await ctx.waitForSignal('go');
+    return results;
+  });
+  const flow = await flowHome().open({ agents: [worker] });
+  const { id } = await flow.send(Job, {});
+  await suspended(flow);
+  await flow.signal(id, 'go');
+  const results = await flow.result(id).catch((error) => error);
+  expect(runs).toBe(2);
+  expect(ran).toEqual([...new Set(ran)]);
+  return results;
+}
+
+const pool = async (task) => {
+  const [queue, results] = [[...ITEMS], []];
+  const work = async () => {
+    for (let n = queue.shift(); n !== undefined; n = queue.shift()) results[n] = await task(n);
+  };
+  await Promise.all([work(), work()]);
+  return results;
+};
+const awaitedInTurn = async (task) => {
+  const results = [];
+  for (const promise of ITEMS.map(task)) results.push(await promise);
+  return results;
+};
+// As in p-limit, each task has two subscribers, which hides the `Promise.all` above it.
+const limited = (task) =>
+  Promise.all(
+    ITEMS.map((n) => {
+      const promise = task(n);
+      promise.catch(() => {});
+      return promise;
+    }),
+  );
+const sameName = async (io, step, n) => (await io(n), step('load', n));
+
+it.each([
+  ['one name', sameName],
+  ['their own names', async (io, step, n) => (await io(n), step(`load ${n}`, n))],
+])('gives the workers of a pool the results of their own steps, with %s', async (_, each) => {
+  expect(await runTwice(pool, each)).toEqual(ITEMS);
+});
+
+it.each(Object.entries({ awaitedInTurn, limited }))('matches steps by their own names in any order: %s', async (_, forAll) => {
+  const each = async (io, step, n) => (await io(n), (await step(`load ${n}`, n)) + 10 * (await step('store', n)));
+  expect(await runTwice(forAll, each)).toEqual([0, 11, 22, 33]);
+});
+
+it.each(Object.entries({ awaitedInTurn, limited }))(
+  'fails rather than guess between steps of one name: %s',
+  async (_, forAll) => {
+    expect(await runTwice(forAll, sameName)).toMatchObject({ message: expect.stringContaining('give each its own name') });
+  },
+);
+
+it('does not take a loop for parallel code if the handler is not visibly awaiting it', async () => {
+  const hiddenLoop = (task) => {
+    const loop = (async () => [await task(0), await task(1), await task(2), await task(3)])();
+    loop.catch(() => {});
+    return loop;
+  };
+  expect(await runTwice(hiddenLoop, sameName)).toEqual(ITEMS);
+});
