@@ -3,7 +3,8 @@
  * letter. Data and types only.
  */
 import type { Static } from 'typebox';
-import type { ErrorInfo, Id } from '../kernel/index.ts';
+import type { Id } from '../kernel/index.ts';
+import type { Diagnosis } from '../ports/index.ts';
 import type { Contract, Envelope, RefusalReason } from '../protocol/index.ts';
 import { defineContract } from '../protocol/contract.ts';
 import { DEED_CHARS_MAX } from '../protocol/envelope.ts';
@@ -115,7 +116,7 @@ export interface DeadTry {
 }
 
 /** What a host gave up on: a message it could not handle, one that its receiver never took, or a timer. */
-export interface DeadLetter {
+export interface DeadLetter extends Diagnosis {
   /** `in/<id>`, `own/<id>`, `out/<id>` or `timer/<room>/<key>`. */
   readonly key: string;
   /** in: it came from outside; own: from a room of this host to another; out: to another host. */
@@ -142,19 +143,6 @@ export interface DeadLetter {
   readonly retry?: true;
   /** With `retry`: the `from` of `RestartDead`. */
   readonly retryFrom?: string;
-  /** The class, the stack and the cause of what a handler threw last. */
-  readonly error?: ErrorInfo;
-  /** Present if a fleet or flow has kept the message's steps, so that a retry continues it. */
-  readonly resume?: {
-    /** The id of the message. */
-    readonly message: string;
-    /** The step or call that failed. */
-    readonly step?: string;
-    /** The stored steps did not match the handler. If they still do not, a retry starts again. */
-    readonly isMismatch?: true;
-    /** The message was cancelled, and one of its compensations failed. */
-    readonly isCompensating?: true;
-  };
 }
 
 /** Whether a retry is sure to repeat no finished step. */

@@ -548,7 +548,7 @@ export class Host {
     const { waitMs, cause } = this.#storeFailures.add(error, this.#options.clock.now());
     const report = (): void => this.#options.onStoreFailed?.(error, cause === null ? null : subjectOf(cause));
     this.#options.telemetry.measure('skein_host_failed_commits_total', 1);
-    // After a refusal the store opens at once, so running work goes on. A refused outcome is not offered again.
+    // After a refusal the store opens at once, so running work continues. A refused outcome is not offered again.
     if (error.isRefusal) this.#effects.suspend(cause === null ? this.#finishing.flatMap(({ finished }) => finished) : []);
     else this.#effects.abandon();
     if (waitMs > 0 && (error.code !== 'full' || this.#waitsFor(error))) {

@@ -70,7 +70,7 @@ export interface HostOptions {
   schedule(turn: () => void): void;
   /** After a commit is durable: the only feed of projections. `loaded` = the full state at (re)open. */
   onCommitted(writes: readonly RecordWrite[], loaded: boolean): void;
-  /** A commit has failed, and the host goes on. `refused` is the input whose effects the store has refused, if that is known. */
+  /** A commit has failed, and the host continues. `refused` is the input whose effects the store has refused, if that is known. */
   readonly onStoreFailed?: (error: StoreError, refused: RefusedInput | null) => void;
   /** A reload that could not be done: the host is stopped. */
   onFailed(error: Error): void;

@@ -1,5 +1,5 @@
 /**
- * How a host goes on after a failed commit: how long it waits before it reloads, and which input the store refuses. After a refusal the
+ * How a host continues after a failed commit: how long it waits before it reloads, and which input the store refuses. After a refusal the
  * host commits one input at a time for a while, so that the next refusal names its cause.
  */
 import type { Millis } from '../kernel/index.ts';

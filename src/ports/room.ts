@@ -119,13 +119,19 @@ export interface Tried extends Refusal {
   readonly at: Millis;
 }
 
-/** What an actor adds to a dead letter. See `DeadLetter` for the fields. */
+/** What an actor adds to a dead letter. */
 export interface Diagnosis {
+  /** The class, the stack and the cause of what a handler threw last. */
   readonly error?: ErrorInfo;
+  /** Present if a fleet or flow has kept the message's steps, so that a retry continues it. */
   readonly resume?: {
+    /** The id of the message. */
     readonly message: string;
+    /** The step or call that failed. */
     readonly step?: string;
+    /** The stored steps did not match the handler. If they still do not, a retry starts again. */
     readonly isMismatch?: true;
+    /** The message was cancelled, and one of its compensations failed. */
     readonly isCompensating?: true;
   };
 }

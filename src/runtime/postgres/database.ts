@@ -154,7 +154,7 @@ export class Database implements Queryable {
     }
   }
 
-  /** Tries each server. While one of them has no connection left, it goes on for `waitMs`. */
+  /** Tries each server. While one of them has no connection left, it keeps trying for `waitMs`. */
   async #connect(waitMs: number, onLimit?: (error: StoreError) => void): Promise<Session> {
     const deadline = performance.now() + waitMs;
     for (let round = 1; ; round++) {
