@@ -25,8 +25,8 @@ const SLOW = [
   'src/features/run/goals/lint/lint.test.ts',
   'src/features/run/goals/mutants/mutants.test.ts',
   'src/features/run/goals/types/truth.test.ts',
-  'test/features/backup/backup.test.ts',
-  'test/features/ledger/{logs,postmortem}.test.ts',
+  'test/operations/backup/backup.test.ts',
+  'test/operations/ledger/{logs,postmortem}.test.ts',
   'test/features/memory/consensus/{group,simulation}.test.ts',
   'test/features/memory/{aged,configurations,forget,instances,model,places,processes,recall-store,runs,scale,secrecy,semantic,sync,uncommitted-learns,vectors}.test.ts',
   'test/features/fleet/mesh/{act,join}.test.ts',
@@ -39,11 +39,11 @@ const SLOW = [
   'test/features/shards/shards.test.ts',
   'test/features/simulate/command.test.ts',
   'test/features/run/context/run.test.ts',
-  'test/governance/{alerts,contracts,run}.test.ts',
+  'test/core/governance/{alerts,contracts,run}.test.ts',
   'test/platform/halt/fleet.test.ts',
   'test/runtime/bus/{members,moves,refused,socket-bus}.test.ts',
-  'test/runtime/model-agent/run.test.ts',
-  'test/runtime/repository/{commit-rules,filters,landing,open,take,trees,workspace}.test.ts',
+  'test/features/run/model-agent/run.test.ts',
+  'test/features/run/repository/{commit-rules,filters,landing,open,take,trees,workspace}.test.ts',
   'test/runtime/store/kill.test.ts',
   'test/runtime/warden/{host-death,logins,probe,sandbox,sandbox-runtime}.test.ts',
   'test/surfaces/cli/{bad-input,signals}.test.ts',
@@ -85,7 +85,7 @@ const LONG = [
 /** `npm test` runs a few seeds of each; the full `npm run test:chaos` runs them again with many. */
 const SEEDED = [
   'test/features/fleet/{failure-model,testing}.test.ts',
-  'test/host/cold-records.test.ts',
+  'test/core/host/cold-records.test.ts',
   'src/features/memory/core/convergence.test.ts',
   'test/features/flow/{canary,storm,storm-handlers}.test.ts',
   'test/features/memory/{consensus/simulation,model}.test.ts',
@@ -94,14 +94,14 @@ const SEEDED = [
   'test/features/run/routing/properties.test.ts',
   'test/features/run/simulation/work.test.ts',
   'test/features/shards/storm.test.ts',
-  'test/governance/cedar.test.ts',
-  'test/host/moves.test.ts',
-  'test/protocol/{hostile-frames,verdicts}.test.ts',
+  'test/core/governance/cedar.test.ts',
+  'test/core/host/moves.test.ts',
+  'test/core/protocol/{hostile-frames,verdicts}.test.ts',
   'test/runtime/simulation/spine/spine.test.ts',
 ];
 
 /** They start processes too: from a thread of vitest, which holds the code of all of them, each start takes several times as long. */
-const MACHINE = ['src/runtime/embedded/**/*.test.ts', 'src/features/*/{io,goals}/**/*.test.ts'];
+const MACHINE = ['src/runtime/embedded/**/*.test.ts', 'src/{features,operations}/*/{io,goals,adapters}/**/*.test.ts'];
 
 /** A clean checkout has no recorded durations, and one of these started last would leave the other workers idle. */
 const LONGEST = /\/(?:test\/(?:packed|real)\/|test\/chaos\/(?:backup|halt)\.|examples\/delegation\/demonstration\.)/;

@@ -8,7 +8,7 @@ import { dirname, join } from 'node:path';
 import { skein } from '../test/features/run/process.ts';
 import { repository } from '../test/features/run/repositories.ts';
 import { clearLeavings } from '../test/leavings.ts';
-import { calls, endpoint, says } from '../test/runtime/model-agent/endpoint.ts';
+import { calls, endpoint, says } from '../test/features/run/model-agent/endpoint.ts';
 import type { Measurement } from '../tools/bench/measurement.ts';
 import { startCounter } from './context/counter.ts';
 import { FILES, type Reply, type ScriptedTask, scriptedTasks } from './context/workload.ts';

@@ -3,7 +3,7 @@
  * Regret is the expected number of successes that were missed, with five arms.
  */
 import { kellySizer, plan, type PlanProblem } from '../src/features/decide/core/index.ts';
-import { seededRandom } from '../src/kernel/index.ts';
+import { seededRandom } from '../src/core/kernel/index.ts';
 import { linUcbPlayer, thompsonPlayer } from '../test/features/decide/players.ts';
 import { bestMean, blocks, epsilonGreedy, gripper, type Player, range, regret } from '../test/features/decide/problems.ts';
 import type { Measurement } from '../tools/bench/measurement.ts';

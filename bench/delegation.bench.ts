@@ -2,7 +2,7 @@
  * Cost per landed task under adaptive routing and under round robin. The agents are scripted (`scripted-pool.ts`); the scheduler, the
  * landing queue and the reputation are the real ones, in virtual time. Both strategies get the same tasks and the same luck.
  */
-import type { work } from '../src/contracts/index.ts';
+import type { work } from '../src/core/contracts/index.ts';
 import { historyOf } from '../src/features/run/reputation/history.ts';
 import { reputations, standingOf } from '../src/features/run/reputation/score.ts';
 import { type ScriptedAgent, ScriptedPool, tasks, USD } from '../test/features/run/routing/scripted-pool.ts';

@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
 import { agent, type Agent, type Contract, defineContract, type Flow, openFlow, Type } from '../src/index.ts';
-import type { Id, Json } from '../src/kernel/index.ts';
+import type { Id, Json } from '../src/core/kernel/index.ts';
 import type { Measurement } from '../tools/bench/measurement.ts';
 
 const ROUNDS = 7;

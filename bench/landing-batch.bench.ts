@@ -3,7 +3,7 @@
  * time with one check slot and does not know the failure rate. Baseline on the same changes: fixed batches of the size that is best
  * for the rate, bisected when they fail. Checking one change at a time would cost 1.
  */
-import { seededRandom } from '../src/kernel/index.ts';
+import { seededRandom } from '../src/core/kernel/index.ts';
 import { NO_FAULTS, simulate } from '../src/runtime/simulation/index.ts';
 import { agentSpec, BREAKS, PLAN, type Plan, taskSpec, WorkWorld } from '../test/features/run/simulation/work-world.ts';
 import type { Measurement } from '../tools/bench/measurement.ts';

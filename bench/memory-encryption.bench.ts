@@ -4,7 +4,7 @@
  */
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
-import { seededRandom } from '../src/kernel/index.ts';
+import { seededRandom } from '../src/core/kernel/index.ts';
 import {
   GroupKeys,
   type LocalDot,
@@ -14,9 +14,9 @@ import {
   takeDelta,
   wholeDelta,
 } from '../src/features/memory/core/index.ts';
-import type { Crypto } from '../src/protocol/index.ts';
+import type { Crypto } from '../src/core/protocol/index.ts';
 import { openCrypto } from '../src/runtime/embedded/index.ts';
-import { HybridClock } from '../src/structures/index.ts';
+import { HybridClock } from '../src/core/structures/index.ts';
 import type { Measurement } from '../tools/bench/measurement.ts';
 import { BATCH, cpu, makeRecord, NOW, squeezed } from './memory/workload.ts';
 

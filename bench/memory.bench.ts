@@ -6,8 +6,8 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import type { memory } from '../src/contracts/index.ts';
-import { type Random, seededRandom } from '../src/kernel/index.ts';
+import type { memory } from '../src/core/contracts/index.ts';
+import { type Random, seededRandom } from '../src/core/kernel/index.ts';
 import {
   answer,
   compareHeads,
@@ -22,11 +22,11 @@ import {
   takeDelta,
   wholeDelta,
 } from '../src/features/memory/core/index.ts';
-import type { Crypto, KeyPair } from '../src/protocol/index.ts';
+import type { Crypto, KeyPair } from '../src/core/protocol/index.ts';
 import { openCrypto } from '../src/runtime/embedded/index.ts';
 import { recall } from '../src/features/memory/io/index.ts';
 import { indexOf } from '../test/features/memory/recall-index.ts';
-import { HybridClock } from '../src/structures/index.ts';
+import { HybridClock } from '../src/core/structures/index.ts';
 import type { Measurement } from '../tools/bench/measurement.ts';
 import { automergePeer, loroPeer, type PeerFigures, yjsPeer } from './memory/peers.ts';
 import {

@@ -2,7 +2,7 @@
  * Decisions per CPU-second over 50 policies (20 role-based, 15 attribute-based, 10 capabilities, 5 guard rules). Baseline on the same
  * requests: the Cedar engine's WebAssembly build with prepared policies. Both must give the same answers.
  */
-import { seededRandom } from '../src/kernel/index.ts';
+import { seededRandom } from '../src/core/kernel/index.ts';
 import {
   compilePolicies,
   decide,
@@ -11,7 +11,7 @@ import {
   readEntities,
   readEntityRef,
   readRecord,
-} from '../src/governance/index.ts';
+} from '../src/core/governance/index.ts';
 import { type CedarRequest, cedarEngine } from '../src/runtime/embedded/index.ts';
 import type { Measurement } from '../tools/bench/measurement.ts';
 

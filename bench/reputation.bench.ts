@@ -4,8 +4,8 @@
  */
 import type { AttemptHistory } from '../src/features/run/reputation/history.ts';
 import { reputations } from '../src/features/run/reputation/score.ts';
-import { seededRandom } from '../src/kernel/index.ts';
-import { eigenTrust } from '../src/trust/index.ts';
+import { seededRandom } from '../src/core/kernel/index.ts';
+import { eigenTrust } from '../src/features/memory/trust/index.ts';
 import type { Measurement } from '../tools/bench/measurement.ts';
 
 const TASKS = 600;

@@ -6,7 +6,7 @@ export type {
 export type {
   /** @deprecated Internal to the CLI. */
   OpenFleet,
-} from './features/repo/types.ts';
+} from './operations/repo/types.ts';
 export {
   /** @deprecated Internal to the CLI. */
   operatorKey,
@@ -16,13 +16,13 @@ export {
   backUp,
   /** @deprecated Internal to the CLI. */
   type BackupReport,
-} from './features/backup/backup.ts';
+} from './operations/backup/backup.ts';
 export {
   /** @deprecated Internal to the CLI. */
   restore,
   /** @deprecated Internal to the CLI. */
   type RestoreReport,
-} from './features/backup/restore.ts';
+} from './operations/backup/restore.ts';
 export {
   /** @deprecated Internal to the CLI. */
   examineHome,
@@ -36,11 +36,11 @@ export {
   type Finding,
   /** @deprecated Internal to the CLI. */
   missing,
-} from './features/repo/doctor.ts';
+} from './operations/repo/doctor.ts';
 export {
   /** @deprecated Internal to the CLI. */
   prometheusRules,
-} from './governance/index.ts';
+} from './core/governance/index.ts';
 export {
   /** @deprecated Internal to the CLI. */
   workFor,

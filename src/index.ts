@@ -6,7 +6,7 @@ export {
   /** TypeBox's schema builder, for the schemas of contracts: `Type.Object({ id: Type.String() })`. */
   Type,
   type Contract,
-} from './protocol/index.ts';
+} from './core/protocol/index.ts';
 export {
   /** Contracts for a trading system: signals, allocations, orders and fills. */
   trading,
@@ -14,12 +14,12 @@ export {
   marketdata,
   /** The contracts, requests and results of shared memory. */
   memory,
-} from './contracts/index.ts';
-export type { ContractOptions, ContractTerms, DataOf, ResultOf, Validator, StandardSchema } from './protocol/index.ts';
+} from './core/contracts/index.ts';
+export type { ContractOptions, ContractTerms, DataOf, ResultOf, Validator, StandardSchema } from './core/protocol/index.ts';
 export type {
   /** Any JSON value. */
   Json,
-} from './kernel/index.ts';
+} from './core/kernel/index.ts';
 
 // # Fleets
 export { fleet } from './features/fleet/definition.ts';
@@ -108,7 +108,7 @@ export {
   type FlowEvent,
 } from './features/flow/index.ts';
 export type { SendOptions, SpendReport } from './features/flow/index.ts';
-export type { TraceContext } from './ports/index.ts';
+export type { TraceContext } from './core/ports/index.ts';
 export { aiUsage, type TokenPrice } from './features/flow/usage.ts';
 export type { ApprovalRequest } from './features/flow/approval-store.ts';
 export type { ModelUsage } from './features/flow/usage.ts';
@@ -126,7 +126,7 @@ export {
   MessageFailedError,
   TimeoutError,
   NonDeterminismError,
-} from './kernel/index.ts';
+} from './core/kernel/index.ts';
 
 // # Testing
 export { simulateFleet } from './features/fleet/testing/simulate-fleet.ts';
@@ -248,15 +248,15 @@ export type {
   /** What `release` returns for an agent, to be passed to `adopt` on its next host. */
   Left,
 } from './platform/residence.ts';
-export type { Room, RoomInput, Context, Effects, Draft } from './ports/index.ts';
-export type { Envelope } from './protocol/index.ts';
-export type { StoredRecord, Activity, Outcome as ActivityOutcome } from './ports/index.ts';
-export type { ColdRoom, ColdRoomInput, ColdEffects, RecordsInput, RecordQuery } from './ports/index.ts';
+export type { Room, RoomInput, Context, Effects, Draft } from './core/ports/index.ts';
+export type { Envelope } from './core/protocol/index.ts';
+export type { StoredRecord, Activity, Outcome as ActivityOutcome } from './core/ports/index.ts';
+export type { ColdRoom, ColdRoomInput, ColdEffects, RecordsInput, RecordQuery } from './core/ports/index.ts';
 export type { Retention } from './runtime/embedded/store/retention.ts';
 
 // # Policy
 export { loadPolicy, policyFiles, activatePolicy, openGate, type LoadedPolicy } from './platform/policy/policy.ts';
-export type { PolicyGate, PolicyDecision } from './governance/index.ts';
+export type { PolicyGate, PolicyDecision } from './core/governance/index.ts';
 
 // # Goals
 export { defineGoal } from './features/run/goal-definition.ts';
@@ -264,11 +264,11 @@ export type { GoalPack, Goal, GoalDefinition, GoalScene, GoalPlan, GoalPrograms 
 export type {
   /** The types of a run's records and specifications, such as `work.TaskSpec` and `work.ProbeSpec`. */
   work,
-} from './contracts/index.ts';
+} from './core/contracts/index.ts';
 
 // # Runs
-export { openFleet } from './features/repo/open.ts';
-export type { Fleet } from './features/repo/types.ts';
+export { openFleet } from './operations/repo/open.ts';
+export type { Fleet } from './operations/repo/types.ts';
 export type { Outcome, Problem } from './platform/types.ts';
 export type { RunRequest, AgentChoice, CheckChoice } from './features/run/types.ts';
 export type { Allowances } from './platform/types.ts';

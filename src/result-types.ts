@@ -26,4 +26,4 @@ export type {
 } from './features/run/types.ts';
 export type { Explanation as RunExplanation, ExplanationLine, DeadLetterDone, RaisedLimit } from './platform/types.ts';
 export type { DrillReport, HaltRow, HaltAnswer, ResumeReport, OperatorsReport } from './platform/halt/types.ts';
-export type { FleetLedgers, ForkReport, EntryProofReport } from './features/ledger/types.ts';
+export type { FleetLedgers, ForkReport, EntryProofReport } from './operations/ledger/types.ts';

@@ -7,8 +7,8 @@ import { readPatch } from '../src/features/run/core/screening/patch.ts';
 import * as functions from '../src/features/run/pure-functions.ts';
 import { screenChange } from '../src/features/run/verification/screen-change.ts';
 import { direct } from '../src/runtime/embedded/exec.ts';
-import { gitOk } from '../src/runtime/embedded/repository/git.ts';
-import { diffOf } from '../src/runtime/embedded/repository/take.ts';
+import { gitOk } from '../src/features/run/adapters/repository/git.ts';
+import { diffOf } from '../src/features/run/adapters/repository/take.ts';
 
 const [repository = '.', count = '500', skip = '0'] = process.argv.slice(2);
 const KEYWORDS = /\b(?:fetch|curl|wget|requests|socket|https?)\b/;

@@ -1,6 +1,6 @@
 /** Arrival through the whole protocol: the root, coordinators and agent hosts on a simulated network choose the target time. */
 import { type MeshWorldOptions, runMesh } from '../../src/features/mesh/simulation/world.ts';
-import type { mesh } from '../../src/contracts/index.ts';
+import type { mesh } from '../../src/core/contracts/index.ts';
 import { SHAPE } from '../../src/features/mesh/core/index.ts';
 import type { Measurement } from '../../tools/bench/measurement.ts';
 

@@ -2,7 +2,7 @@
 import { globSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { seededRandom } from '../../src/kernel/index.ts';
+import { seededRandom } from '../../src/core/kernel/index.ts';
 
 export type Reply = readonly [tool: string, input: object];
 

@@ -4,7 +4,7 @@
  */
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
-import { sha256Hex } from '../../src/kernel/index.ts';
+import { sha256Hex } from '../../src/core/kernel/index.ts';
 
 const [LATENCY_MS_MIN, LATENCY_MS_MAX, SHAPE] = [100, 8_000, 1.5];
 const WARM_UP_MS = 500; // long enough for every caller to need a connection of its own

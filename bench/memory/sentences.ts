@@ -1,5 +1,5 @@
 /** Generated texts of about 135 characters. As in natural language, word frequency follows Zipf's law and frequent words are short. */
-import { seededRandom } from '../../src/kernel/random.ts';
+import { seededRandom } from '../../src/core/kernel/random.ts';
 
 const VOCABULARY = 30_000;
 const CHARS_MIN = 132;

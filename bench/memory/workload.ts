@@ -2,7 +2,7 @@
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { brotliCompressSync, constants } from 'node:zlib';
-import type { Random } from '../../src/kernel/index.ts';
+import type { Random } from '../../src/core/kernel/index.ts';
 
 export const NOW = 1_800_000_000_000;
 export const BATCH = 64; // operations to a signature or a transaction

@@ -4,9 +4,9 @@
  * to it, and a retry is noted: the host hands it in when it opens.
  * Nothing here delivers anything.
  */
-import * as host from '../contracts/host.ts';
-import { canonicalJson } from '../kernel/index.ts';
-import { StoreError } from '../ports/store.ts';
+import * as host from '../core/contracts/host.ts';
+import { canonicalJson } from '../core/kernel/index.ts';
+import { StoreError } from '../core/ports/store.ts';
 import { readStore } from '../runtime/embedded/store/reading.ts';
 import { isSealed } from '../runtime/embedded/store/sealed-store.ts';
 import { askHost, changeStored, type HostCommands } from './host-commands.ts';

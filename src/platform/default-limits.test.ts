@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import type { work } from '../contracts/index.ts';
+import type { work } from '../core/contracts/index.ts';
 import { changedAllowances, raisedLimits, NOTHING_SAID } from './default-limits.ts';
 
 const limits = (over: Partial<work.Limits> = {}): work.Limits => ({

@@ -1,6 +1,6 @@
 /** Limits that hold where nobody said any: what a run, and each attempt in it, may use on this machine. */
 import { totalmem } from 'node:os';
-import type { work } from '../contracts/index.ts';
+import type { work } from '../core/contracts/index.ts';
 import type { Allowances, RaisedLimit } from './types.ts';
 
 const COST = 20_000_000; // 20 USD of known cost: an evening's mistake, not a month's

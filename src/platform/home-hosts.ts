@@ -1,8 +1,8 @@
 /** The hosts of a state directory, running or stopped, under the names that `skein verify` gives them. Runs are not among them. */
 import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
-import type { Alert } from '../governance/index.ts';
-import { StoreError } from '../ports/store.ts';
+import type { Alert } from '../core/governance/index.ts';
+import { StoreError } from '../core/ports/store.ts';
 import { HaltRecordError, HaltRegister } from '../runtime/embedded/halt/register.ts';
 import type { Measured } from '../runtime/embedded/metrics.ts';
 import { witnessOf } from '../runtime/embedded/places.ts';

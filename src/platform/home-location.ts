@@ -1,7 +1,7 @@
 /** Finds the state directory that a command or a fleet works on. Needs no git. */
 import { existsSync, readdirSync, statSync } from 'node:fs';
 import { basename, dirname, join, resolve } from 'node:path';
-import { shellWord } from '../kernel/shell-quote.ts';
+import { shellWord } from '../core/kernel/shell-quote.ts';
 import { refuse } from './problem.ts';
 import type { Outcome } from './types.ts';
 

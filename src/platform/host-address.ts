@@ -1,6 +1,6 @@
 /** What a host is called, wherever somebody works it out. */
 import { createHash } from 'node:crypto';
-import { checkArgument, is } from '../kernel/options.ts';
+import { checkArgument, is } from '../core/kernel/options.ts';
 
 /** The address of a host, `host:<realm>/<id>`. It depends only on the realm and the name, so any process can compute it. */
 export function hostAddress(realm: string, name: string): string {

@@ -1,6 +1,6 @@
 import { request } from 'node:http';
 import { afterEach, expect, it } from 'vitest';
-import type { work } from '../contracts/index.ts';
+import type { work } from '../core/contracts/index.ts';
 import { Metrics, serveHealth } from '../runtime/embedded/index.ts';
 import type { RunView } from '../features/run/types.ts';
 import { RunWatch } from '../features/run/watch.ts';

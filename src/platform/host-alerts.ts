@@ -2,8 +2,8 @@
  * Looks after a live host: what it measures, when somebody has to be told, and for a run whether it takes work. Reads committed
  * state and telemetry, says alerts to the host, which keeps them. Decides nothing about the work.
  */
-import type { Contract } from '../protocol/index.ts';
-import { type Alert, ALERT_INTERVAL, ALERT_RULES, AlertWatch, RUNBOOK, STORE_FAILING } from '../governance/index.ts';
+import type { Contract } from '../core/protocol/index.ts';
+import { type Alert, ALERT_INTERVAL, ALERT_RULES, AlertWatch, RUNBOOK, STORE_FAILING } from '../core/governance/index.ts';
 import type { Metrics } from '../runtime/embedded/index.ts';
 
 const RECOVERED_MS = 6000; // without a failure; longer than a host waits between two attempts

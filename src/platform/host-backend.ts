@@ -1,5 +1,5 @@
 /** Where a host keeps its data if not in its own directory. */
-import type { Journal, Ledger, Store } from '../ports/index.ts';
+import type { Journal, Ledger, Store } from '../core/ports/index.ts';
 import type { Blobs } from '../runtime/embedded/index.ts';
 import type { HostCommands } from './host-commands.ts';
 

@@ -1,8 +1,8 @@
 import { afterEach, expect, test, vi } from 'vitest';
 import { Type } from 'typebox';
-import { ClosedError, InvalidOptionError, SkeinError, StorageError } from '../kernel/index.ts';
-import { StoreError } from '../ports/index.ts';
-import { defineContract } from '../protocol/index.ts';
+import { ClosedError, InvalidOptionError, SkeinError, StorageError } from '../core/kernel/index.ts';
+import { StoreError } from '../core/ports/index.ts';
+import { defineContract } from '../core/protocol/index.ts';
 import { CannotStart, openHost } from './open-host.ts';
 
 const Note = defineContract(

@@ -1,6 +1,6 @@
 /** A program's calls into its host: copies what is handed over, retries under overload, and rejects with error classes. */
 import { randomBytes } from 'node:crypto';
-import type { Host } from '../host/index.ts';
+import type { Host } from '../core/host/index.ts';
 import {
   checkArgument,
   ClosedError,
@@ -15,9 +15,9 @@ import {
   PassingMap,
   type SkeinError,
   StorageError,
-} from '../kernel/index.ts';
-import { StoreError } from '../ports/index.ts';
-import { aContract, type Contract, type Envelope, makeEnvelope, type Refusal, type Spoken } from '../protocol/index.ts';
+} from '../core/kernel/index.ts';
+import { StoreError } from '../core/ports/index.ts';
+import { aContract, type Contract, type Envelope, makeEnvelope, type Refusal, type Spoken } from '../core/protocol/index.ts';
 
 const DATA_BYTES_MAX = 64 * 1024 * 1024; // the tasks of a large run are one message
 const OFFERS_MAX = 8; // a message that is not acknowledged within so many reloads of the host never will be

@@ -5,9 +5,9 @@
 import { createHash } from 'node:crypto';
 import { existsSync, lstatSync, readFileSync, realpathSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { canonicalJson, type Id, idSource, type Json } from '../kernel/index.ts';
-import type { Commit, Opened, RecordWrite, StoredWrite } from '../ports/index.ts';
-import { StoreError } from '../ports/store.ts';
+import { canonicalJson, type Id, idSource, type Json } from '../core/kernel/index.ts';
+import type { Commit, Opened, RecordWrite, StoredWrite } from '../core/ports/index.ts';
+import { StoreError } from '../core/ports/store.ts';
 import type { ControlAnswer, ControlRequest, ControlServer } from '../runtime/embedded/index.ts';
 import { callControl } from '../runtime/embedded/control/host-file.ts';
 import { serveControl } from '../runtime/embedded/control/server.ts';

@@ -1,6 +1,6 @@
 /** Reads the decisions in a host's ledger page by page, whether or not the host is running. */
-import type { LedgerEntry } from '../ports/index.ts';
-import { decodeLedgerHeader } from '../protocol/ledger.ts';
+import type { LedgerEntry } from '../core/ports/index.ts';
+import { decodeLedgerHeader } from '../core/protocol/ledger.ts';
 import { readEntryRange } from '../runtime/embedded/store/entries.ts';
 
 export interface RecordedDecision {

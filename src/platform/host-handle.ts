@@ -1,8 +1,8 @@
 /** The handle that `openHost` returns. */
-import type { host } from '../contracts/index.ts';
-import type { Alert } from '../governance/index.ts';
-import type { Acknowledge, Delivered } from '../host/index.ts';
-import type { Json } from '../kernel/index.ts';
+import type { host } from '../core/contracts/index.ts';
+import type { Alert } from '../core/governance/index.ts';
+import type { Acknowledge, Delivered } from '../core/host/index.ts';
+import type { Json } from '../core/kernel/index.ts';
 import type {
   Bus,
   Directory,
@@ -12,8 +12,8 @@ import type {
   RecordQuery,
   Register,
   StoredRecord,
-} from '../ports/index.ts';
-import type { Contract, Envelope, Spoken } from '../protocol/index.ts';
+} from '../core/ports/index.ts';
+import type { Contract, Envelope, Spoken } from '../core/protocol/index.ts';
 import type { Member } from './membership.ts';
 
 /** A running host. */

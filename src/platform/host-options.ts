@@ -1,11 +1,11 @@
 /** The options of `openHost`, and their validation. */
-import type { RefusedInput } from '../host/index.ts';
-import type { StoreError } from '../ports/store.ts';
-import type { Alert } from '../governance/index.ts';
-import type { GateRule } from '../host/index.ts';
-import { checkOptions, InvalidOptionError, is, messageOf, type OptionRules } from '../kernel/index.ts';
-import type { Bus, Gate, Membership, NatsPlace, Permit, RecordWrite, Room, Store, Telemetry } from '../ports/index.ts';
-import { aContract, type Contract, type Envelope, type Refusal } from '../protocol/index.ts';
+import type { RefusedInput } from '../core/host/index.ts';
+import type { StoreError } from '../core/ports/store.ts';
+import type { Alert } from '../core/governance/index.ts';
+import type { GateRule } from '../core/host/index.ts';
+import { checkOptions, InvalidOptionError, is, messageOf, type OptionRules } from '../core/kernel/index.ts';
+import type { Bus, Gate, Membership, NatsPlace, Permit, RecordWrite, Room, Store, Telemetry } from '../core/ports/index.ts';
+import { aContract, type Contract, type Envelope, type Refusal } from '../core/protocol/index.ts';
 import type { ActivitiesOptions, HaltRegister, MachineBus, SqliteStore } from '../runtime/embedded/index.ts';
 import { aRetention, type Retention } from '../runtime/embedded/store/retention.ts';
 import type { HostBackend } from './host-backend.ts';

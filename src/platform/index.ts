@@ -48,7 +48,6 @@ export { POLICY_LEDGER, policyStore, appendPolicy, policyVersion } from './polic
 export { refuse } from './problem.ts';
 export { forgetLedger } from './witness.ts';
 export { commitOnce } from './new-store.ts';
-export { OWN_CODE, VERSION, seeing, surveyor, type Surveyed, viewOf } from './sandbox-paths.ts';
 export { StagedAgents, watchRun } from './halt/halt-watch.ts';
 export { healthOf, type HostHealth, listHosts, type StoredHost } from './home-hosts.ts';
 export type { HostBackend } from './host-backend.ts';
@@ -59,7 +58,7 @@ export { createGuardedServer, type GuardOptions, isLoopback } from '../runtime/e
 export { readStore } from '../runtime/embedded/store/reading.ts';
 export { makeHome } from '../runtime/embedded/home.ts';
 export { isAlive, type ProcessIdentity, identityOf } from '../runtime/embedded/process-identity.ts';
-export { ALERT_RULES, prometheusRules, RUNBOOK } from '../governance/alerts.ts';
+export { ALERT_RULES, prometheusRules, RUNBOOK } from '../core/governance/alerts.ts';
 export { drill } from './halt/drill.ts';
 export { loadRestriction, type Vocabulary } from './policy/restriction.ts';
 export { guarded, warn } from './callbacks.ts';

@@ -1,7 +1,7 @@
 /** Records that a surface keeps across its own death, by key. One process at a time has them; each change is durable when it is told. */
 import { join } from 'node:path';
-import { canonicalJson, type Json, sha256Hex } from '../kernel/index.ts';
-import { type Opened, StoreError } from '../ports/index.ts';
+import { canonicalJson, type Json, sha256Hex } from '../core/kernel/index.ts';
+import { type Opened, StoreError } from '../core/ports/index.ts';
 import { NewerFormatError } from '../runtime/embedded/format-version.ts';
 import { SqliteStore } from '../runtime/embedded/index.ts';
 import { refuse } from './problem.ts';

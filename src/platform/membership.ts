@@ -5,9 +5,9 @@
  * runs. What is said over the bus is not its business.
  */
 import { join } from 'node:path';
-import { catalogue } from '../contracts/index.ts';
-import type { Bus, Clock, Keys, Membership, NatsPlace, Observed, Telemetry } from '../ports/index.ts';
-import { CERTIFICATE_LIFE_MAX, type Contract, type ContractKind, type Crypto, issueCertificate } from '../protocol/index.ts';
+import { catalogue } from '../core/contracts/index.ts';
+import type { Bus, Clock, Keys, Membership, NatsPlace, Observed, Telemetry } from '../core/ports/index.ts';
+import { CERTIFICATE_LIFE_MAX, type Contract, type ContractKind, type Crypto, issueCertificate } from '../core/protocol/index.ts';
 import {
   MachineBus,
   type MachineBusOptions,

@@ -1,6 +1,6 @@
 /** One commit to a store that no host is at work on: records, and an entry that says what was done. */
-import { canonicalJson, type Id, type Json } from '../kernel/index.ts';
-import type { RecordWrite } from '../ports/index.ts';
+import { canonicalJson, type Id, type Json } from '../core/kernel/index.ts';
+import type { RecordWrite } from '../core/ports/index.ts';
 import type { SqliteStoreOptions } from '../runtime/embedded/index.ts';
 import { SqliteStore } from '../runtime/embedded/store/sqlite-store.ts';
 

@@ -4,9 +4,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as after } from 'node:timers/promises';
 import { afterAll, expect, it } from 'vitest';
-import type { host as own } from '../contracts/index.ts';
-import type { Effects, Room, RoomInput } from '../ports/index.ts';
-import { defineContract, type Envelope, makeEnvelope } from '../protocol/index.ts';
+import type { host as own } from '../core/contracts/index.ts';
+import type { Effects, Room, RoomInput } from '../core/ports/index.ts';
+import { defineContract, type Envelope, makeEnvelope } from '../core/protocol/index.ts';
 import { Type } from 'typebox';
 import { openHost, type OpenHost } from './open-host.ts';
 

@@ -12,10 +12,10 @@ import { existsSync, mkdirSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setImmediate as soon } from 'node:timers';
-import { FLOOD, Host, registerDirectory, ruleGate } from '../host/index.ts';
-import { HOST_ROOM } from '../contracts/host.ts';
-import { system } from '../contracts/index.ts';
-import { checkArgument, describeValue, is, type Json, messageOf, SkeinError, StorageError } from '../kernel/index.ts';
+import { FLOOD, Host, registerDirectory, ruleGate } from '../core/host/index.ts';
+import { HOST_ROOM } from '../core/contracts/host.ts';
+import { system } from '../core/contracts/index.ts';
+import { checkArgument, describeValue, is, type Json, messageOf, SkeinError, StorageError } from '../core/kernel/index.ts';
 import type {
   Bus,
   Gate,
@@ -28,8 +28,8 @@ import type {
   Store,
   StoredWrite,
   Telemetry,
-} from '../ports/index.ts';
-import { checking, type Contract, findUnsayable, isToken, subjectOf } from '../protocol/index.ts';
+} from '../core/ports/index.ts';
+import { checking, type Contract, findUnsayable, isToken, subjectOf } from '../core/protocol/index.ts';
 import {
   committedAt,
   direct,

@@ -5,9 +5,9 @@
  *   a.release(agent) ──▶ left ──▶ the rooms of a tell those of b ──▶ b.adopt(agent, left)
  *         │ what comes to a is answered `moved`, and kept by its sender            │ and is sent here
  */
-import { host as own } from '../contracts/index.ts';
-import { checkArgument, is } from '../kernel/index.ts';
-import type { Directory, Placement } from '../ports/index.ts';
+import { host as own } from '../core/contracts/index.ts';
+import { checkArgument, is } from '../core/kernel/index.ts';
+import type { Directory, Placement } from '../core/ports/index.ts';
 import type { Left, OpenHost } from './host-handle.ts';
 
 export type { Left };

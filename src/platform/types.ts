@@ -1,5 +1,5 @@
 /** Types that several features share: outcomes, limits and explanations. */
-import type { work } from '../contracts/index.ts';
+import type { work } from '../core/contracts/index.ts';
 
 /** Why an operation failed, in a form that can be shown to a user. */
 export interface Problem {

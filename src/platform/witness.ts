@@ -1,6 +1,6 @@
 /** Keeps the witness in step when a ledger is removed on purpose. */
 import { existsSync } from 'node:fs';
-import { StoreError } from '../ports/store.ts';
+import { StoreError } from '../core/ports/store.ts';
 import { WitnessFile } from '../runtime/embedded/store/witness.ts';
 
 /** After a run or a memory was removed on purpose. `path`: of the witness. */

@@ -8,7 +8,7 @@ import { text } from 'node:stream/consumers';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, it, onTestFinished } from 'vitest';
 import { decideApproval, readApprovals, waitingIn } from '../../src/features/flow/approval-store.ts';
-import { seededRandom } from '../../src/kernel/index.ts';
+import { seededRandom } from '../../src/core/kernel/index.ts';
 import { scaled } from '../seeds.ts';
 
 const KILLS = Number(process.env.SKEIN_KILLS ?? scaled(4, 120));

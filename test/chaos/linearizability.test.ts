@@ -1,13 +1,13 @@
 /** Long histories of a register that is right by construction, and the same with one read that nobody can have written. */
 import { describe, expect, it } from 'vitest';
-import { type Random, seededRandom } from '../../src/kernel/index.ts';
+import { type Random, seededRandom } from '../../src/core/kernel/index.ts';
 import {
   casRegister,
   checkLinearizability,
   type Operation,
   type RegisterInput,
   type RegisterOutput,
-} from '../../src/structures/index.ts';
+} from '../../src/core/structures/index.ts';
 import { scaled } from '../seeds.ts';
 
 const HISTORIES = scaled(40, 2_000);

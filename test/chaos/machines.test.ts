@@ -9,7 +9,7 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { openHost, type OpenHost } from '../../src/index.ts';
-import type { Room } from '../../src/ports/index.ts';
+import type { Room } from '../../src/core/ports/index.ts';
 import { HaltRegister, openOperator, type Operator } from '../../src/runtime/embedded/index.ts';
 import { Note } from '../runtime/bus/terms.ts';
 import { until } from '../runtime/warden/world.ts';

@@ -2,7 +2,7 @@
 import { setTimeout as after } from 'node:timers/promises';
 import { afterEach, describe, expect, it } from 'vitest';
 import { type Memory, memoryIdentity, type MemoryPlan, openMemory } from '../../src/index.ts';
-import { memory } from '../../src/contracts/index.ts';
+import { memory } from '../../src/core/contracts/index.ts';
 import { committedRecords } from '../../src/features/memory/open.ts';
 import { temporary } from '../features/run/repositories.ts';
 

@@ -5,7 +5,7 @@
  */
 import { expect, test } from 'vitest';
 import { inTime, MeshWorld, runMesh } from '../../src/features/mesh/simulation/world.ts';
-import { mesh } from '../../src/contracts/index.ts';
+import { mesh } from '../../src/core/contracts/index.ts';
 import { type Shape, SHAPE } from '../../src/features/mesh/core/index.ts';
 import { around, saying } from '../features/mesh/planted.ts';
 import { SOAK } from '../seeds.ts';

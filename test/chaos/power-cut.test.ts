@@ -11,7 +11,7 @@ import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, expect, it } from 'vitest';
-import { seededRandom } from '../../src/kernel/index.ts';
+import { seededRandom } from '../../src/core/kernel/index.ts';
 import { readStore, verifyLedger } from '../../src/runtime/embedded/index.ts';
 
 const CUTS = Number(process.env.SKEIN_CHAOS_CUTS ?? 5);

@@ -1,5 +1,5 @@
 // What the tests of the control plane share: a fleet whose handlers leave a trace, and the CLI in this process.
-import { openFleet } from '../../src/features/repo/open.ts';
+import { openFleet } from '../../src/operations/repo/open.ts';
 import { agent, defineContract, fleet, Type } from '../../src/index.ts';
 import { main } from '../../src/surfaces/cli/main.ts';
 

@@ -1,8 +1,8 @@
 import { chmodSync, readFileSync, rmSync } from 'node:fs';
 import { beforeAll, describe, expect, it } from 'vitest';
 import { importFleet, undoImport } from '../../src/features/fleet/cluster/import.ts';
-import { explainInCluster, pruneCluster } from '../../src/features/ledger/cluster.ts';
-import { proveInCluster, verifyCluster } from '../../src/features/ledger/verify-cluster.ts';
+import { explainInCluster, pruneCluster } from '../../src/operations/ledger/cluster.ts';
+import { proveInCluster, verifyCluster } from '../../src/operations/ledger/verify-cluster.ts';
 import { agent, defineContract, fleet, NonRetryableError, Type } from '../../src/index.ts';
 import { hasCluster, until, useCluster } from './cluster.ts';
 

@@ -1,7 +1,7 @@
 import { chmodSync } from 'node:fs';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { MeshTables } from '../../src/features/fleet/cluster/mesh-tables.ts';
-import { verifyCluster } from '../../src/features/ledger/verify-cluster.ts';
+import { verifyCluster } from '../../src/operations/ledger/verify-cluster.ts';
 import { agent, connectFleet, defineContract, fleet, joinMesh, Type } from '../../src/index.ts';
 import { relayTo } from '../runtime/postgres/relay.ts';
 import { hasCluster, until, useCluster } from './cluster.ts';

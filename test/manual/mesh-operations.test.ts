@@ -1,6 +1,6 @@
 /** The examples of the guide to operating a mesh, and the exit codes that it promises. */
 import { expect, onTestFinished, test } from 'vitest';
-import { calls, endpoint } from '../runtime/model-agent/endpoint.ts';
+import { calls, endpoint } from '../features/run/model-agent/endpoint.ts';
 import { blockOf, blocksOf, scratchProject } from './examples.ts';
 
 const page = blocksOf('docs/guides/mesh-operations.md');

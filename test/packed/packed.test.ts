@@ -46,7 +46,7 @@ describe('what is published', () => {
       'CONTRIBUTING.md',
       'LICENSE',
       'README.md',
-      'dist/runtime/embedded/agents/presets/presets.json',
+      'dist/features/run/adapters/agents/presets/presets.json',
       'package.json',
       ...SCHEMAS.map((name) => `schema/${name}`),
     ]);

@@ -1,5 +1,5 @@
 /** Values that programs pass by mistake, and how they are put into the arguments of a valid call. */
-import type { Random } from '../../src/kernel/index.ts';
+import type { Random } from '../../src/core/kernel/index.ts';
 
 export interface Hostile {
   readonly label: string;

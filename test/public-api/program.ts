@@ -9,7 +9,7 @@ import type { AddressInfo } from 'node:net';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import * as deprecated from '../../src/deprecated.ts';
 import * as skein from '../../src/index.ts';
-import { getField, InvariantError, messageOf, seededRandom } from '../../src/kernel/index.ts';
+import { getField, InvariantError, messageOf, seededRandom } from '../../src/core/kernel/index.ts';
 import { argumentsOf, HOSTILE, mutationsOf } from './hostile.ts';
 import { Anything, FUNCTIONS, INERT_CALL, Note, OMITTED, OPENERS, UNKNOWN_CALL } from './subjects.ts';
 

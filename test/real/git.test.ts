@@ -4,9 +4,9 @@ import { appendFileSync, mkdtempSync, readdirSync, readFileSync, rmSync } from '
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it, onTestFinished, vi } from 'vitest';
-import * as repository from '../../src/runtime/embedded/repository/index.ts';
-import { land, twoTasks } from '../runtime/repository/land.ts';
-import { bench, commit, executable, exists, makeRepository, sh, temporary } from '../runtime/repository/support.ts';
+import * as repository from '../../src/features/run/adapters/repository/index.ts';
+import { land, twoTasks } from '../features/run/repository/land.ts';
+import { bench, commit, executable, exists, makeRepository, sh, temporary } from '../features/run/repository/support.ts';
 
 const has = (program: string): boolean => spawnSync(program, ['--version']).error === undefined;
 const read = (...path: string[]): string => readFileSync(join(...path), 'utf8');

@@ -3,7 +3,7 @@ import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, it } from 'vitest';
 import { scaled } from '../seeds.ts';
-import { presetOf } from '../../src/runtime/embedded/agents/presets/preset-table.ts';
+import { presetOf } from '../../src/features/run/adapters/agents/presets/preset-table.ts';
 import { hasBwrap } from '../runtime/warden/confined-machine.ts';
 import { hasRealAgents, isolatedMachine, NOBODY } from './isolated-machine.ts';
 import { inOrder } from './scripted-model.ts';

@@ -39,10 +39,10 @@ describe('the docs check', () => {
 
   it('refuses a link from a shipped page to a file that does not ship, and a source path that does not exist', () => {
     expect(says({ 'docs/a.md': '[b](../src/x.ts)', 'src/x.ts': '' })).toContain('is not in the package');
-    expect(says({ 'docs/a.md': '`src/host/gone.ts`, `src/parser/yours.ts`' })).toBe(
-      'docs/a.md:1: src/host/gone.ts does not exist: correct the path',
+    expect(says({ 'docs/a.md': '`src/core/host/gone.ts`, `src/parser/yours.ts`' })).toBe(
+      'docs/a.md:1: src/core/host/gone.ts does not exist: correct the path',
     );
-    expect(says({ 'docs/a.md': '`src/host/`', 'src/host/x.ts': '' })).toBe('');
+    expect(says({ 'docs/a.md': '`src/core/host/`', 'src/core/host/x.ts': '' })).toBe('');
   });
 
   it('refuses a page that its index does not list', () => {
@@ -54,6 +54,8 @@ describe('the docs check', () => {
   it('refuses an invariant that names no test', () => {
     const table = '| Invariant | Tests |\n|---|---|\n| nothing lands twice | sure |';
     expect(says({ 'docs/invariants.md': table })).toContain('docs/invariants.md:3: this invariant names no test');
-    expect(says({ 'docs/invariants.md': table.replace('sure', '`test/host/x.test.ts`'), 'test/host/x.test.ts': '' })).toBe('');
+    expect(
+      says({ 'docs/invariants.md': table.replace('sure', '`test/core/host/x.test.ts`'), 'test/core/host/x.test.ts': '' }),
+    ).toBe('');
   });
 });

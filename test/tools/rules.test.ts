@@ -30,8 +30,8 @@ const VIOLATIONS: readonly (readonly [rule: string, what: string, planted: Plant
   [
     'layers',
     'a room below imports one above',
-    { 'src/kernel/a.ts': "\nimport { x } from '../budget/index.ts';" },
-    'src/kernel/a.ts:2: kernel may not import budget: communicate through a contract',
+    { 'src/core/kernel/a.ts': "\nimport { x } from '../budget/index.ts';" },
+    'src/core/kernel/a.ts:2: core/kernel may not import core/budget: communicate through a contract',
   ],
   [
     'layers',
@@ -39,7 +39,12 @@ const VIOLATIONS: readonly (readonly [rule: string, what: string, planted: Plant
     { 'src/features/mesh/core/a.ts': "export { x } from '../../memory/core/index.ts';" },
     'features/mesh/core may not import features/memory/core',
   ],
-  ['layers', 'the host imports a room', { 'src/host/a.ts': "import '../budget/index.ts';" }, 'host may not import budget'],
+  [
+    'layers',
+    'the host imports a room',
+    { 'src/core/host/a.ts': "import '../budget/index.ts';" },
+    'core/host may not import core/budget',
+  ],
   [
     'layers',
     'a feature imports one earlier in the chain',
@@ -73,45 +78,45 @@ const VIOLATIONS: readonly (readonly [rule: string, what: string, planted: Plant
   [
     'layers',
     'src imports a tool',
-    { 'src/budget/a.ts': "import { tokenize } from '../../tools/tidy/tokens.ts';" },
+    { 'src/core/budget/a.ts': "import { tokenize } from '../../tools/tidy/tokens.ts';" },
     'from outside src',
   ],
   [
     'layers',
     'a room imports the package it is in',
-    { 'src/budget/a.ts': "import { run } from 'skein';" },
+    { 'src/core/budget/a.ts': "import { run } from 'skein';" },
     'imports the package itself',
   ],
   [
     'references',
     'a project refers against the arrows',
-    { 'src/protocol/tsconfig.json': '{ "references": [{ "path": "../budget" }] }' },
+    { 'src/core/protocol/tsconfig.json': '{ "references": [{ "path": "../budget" }] }' },
     'protocol may not refer to budget',
   ],
   [
     'references',
     'a room below runtime is given the types of Node',
-    { 'src/budget/tsconfig.json': '{ "compilerOptions": { "types": ["node"] } }' },
+    { 'src/core/budget/tsconfig.json': '{ "compilerOptions": { "types": ["node"] } }' },
     'is deterministic',
   ],
   [
     'exports',
     'a file reaches past the index.ts of another room',
-    { 'src/budget/a.ts': "import { Lanes } from '../kernel/lanes.ts';" },
-    'imports a name that kernel does not export: import src/kernel/index.ts',
+    { 'src/core/budget/a.ts': "import { Lanes } from '../kernel/lanes.ts';" },
+    'imports a name that core/kernel does not export: import src/core/kernel/index.ts',
   ],
   [
     'exports',
     'a test reaches past the index.ts of another room',
-    { 'src/budget/a.test.ts': "import { Lanes } from '../kernel/lanes.ts';" },
+    { 'src/core/budget/a.test.ts': "import { Lanes } from '../kernel/lanes.ts';" },
     'does not export',
   ],
   [
     'exports',
     'a file takes from another what its index.ts does not have from there',
     {
-      'src/kernel/index.ts': "export { Lanes } from './lanes.ts';",
-      'src/budget/a.ts': "import { type Lane, Lanes } from '../kernel/lanes.ts';",
+      'src/core/kernel/index.ts': "export { Lanes } from './lanes.ts';",
+      'src/core/budget/a.ts': "import { type Lane, Lanes } from '../kernel/lanes.ts';",
     },
     'does not export',
   ],
@@ -121,14 +126,14 @@ const VIOLATIONS: readonly (readonly [rule: string, what: string, planted: Plant
     {
       'src/surfaces/cli/process.ts':
         "import { a } from '../../kernel/index.ts'; import type { B } from './types.ts'; await import('./late.ts');",
-      'src/kernel/index.ts': Array.from({ length: 17 }, (_, i) => `export { a${i} } from './a${i}.ts';`).join('\n'),
+      'src/core/kernel/index.ts': Array.from({ length: 17 }, (_, i) => `export { a${i} } from './a${i}.ts';`).join('\n'),
     },
     'loads 19 files; the limit is 18',
   ],
   [
     'examples',
     'an app imports from src',
-    { 'package.json': '{ "exports": { ".": {} } }', 'examples/x/main.ts': "import '../../src/kernel/index.ts';" },
+    { 'package.json': '{ "exports": { ".": {} } }', 'examples/x/main.ts': "import '../../src/core/kernel/index.ts';" },
     'use a published subpath (skein)',
   ],
   [
@@ -140,14 +145,14 @@ const VIOLATIONS: readonly (readonly [rule: string, what: string, planted: Plant
   [
     'no-node',
     'a module of Node below runtime',
-    { 'src/budget/a.ts': "import { readFileSync } from 'node:fs';" },
+    { 'src/core/budget/a.ts': "import { readFileSync } from 'node:fs';" },
     'imports node:fs: declare a port, or make it an activity',
   ],
-  ['no-node', 'an import at run time below runtime', { 'src/budget/a.ts': "const x = import('./b.ts');" }, 'is a promise'],
-  ['no-clock', 'Date.now', { 'src/host/a.ts': 'const now = Date.now();' }, 'take `now` from the context'],
-  ['no-clock', 'new Date()', { 'src/host/a.ts': 'const now = new Date();' }, 'take `now` from the context'],
-  ['no-clock', 'Date()', { 'src/host/a.ts': 'const now = Date();' }, 'take `now` from the context'],
-  ['no-random', 'Math.random', { 'src/budget/a.ts': 'const x = Math.random();' }, 'take `random` from the context'],
+  ['no-node', 'an import at run time below runtime', { 'src/core/budget/a.ts': "const x = import('./b.ts');" }, 'is a promise'],
+  ['no-clock', 'Date.now', { 'src/core/host/a.ts': 'const now = Date.now();' }, 'take `now` from the context'],
+  ['no-clock', 'new Date()', { 'src/core/host/a.ts': 'const now = new Date();' }, 'take `now` from the context'],
+  ['no-clock', 'Date()', { 'src/core/host/a.ts': 'const now = Date();' }, 'take `now` from the context'],
+  ['no-random', 'Math.random', { 'src/core/budget/a.ts': 'const x = Math.random();' }, 'take `random` from the context'],
   ...[
     'setTimeout(f, 1)',
     'setInterval(f, 1)',
@@ -165,7 +170,7 @@ const VIOLATIONS: readonly (readonly [rule: string, what: string, planted: Plant
     'new WeakRef(x)',
     'f?.toLocaleString()',
     '`${await x}`',
-  ].map((code) => ['no-waiting', code, { 'src/budget/a.ts': code }, 'src/budget/a.ts:1: '] as const),
+  ].map((code) => ['no-waiting', code, { 'src/core/budget/a.ts': code }, 'src/core/budget/a.ts:1: '] as const),
   ['exact-math', 'Math.exp', { 'src/features/mesh/core/a.ts': 'const x = Math.exp(1);' }, 'Math.exp is not exact'],
   [
     'exact-math',
@@ -176,19 +181,19 @@ const VIOLATIONS: readonly (readonly [rule: string, what: string, planted: Plant
   [
     'test-names',
     'a test with a label for a name',
-    { 'src/budget/a.test.ts': "it('works', () => {});" },
+    { 'src/core/budget/a.test.ts': "it('works', () => {});" },
     '"works" is not a sentence about behaviour',
   ],
   [
     'test-names',
     'a test that is skipped for good',
-    { 'src/budget/a.test.ts': "it.skip('lands what is green', () => {});" },
+    { 'src/core/budget/a.test.ts': "it.skip('lands what is green', () => {});" },
     'it.skip must not be committed',
   ],
   [
     'test-names',
     'a test that runs alone',
-    { 'src/budget/a.test.ts': "describe.only('x', () => {});" },
+    { 'src/core/budget/a.test.ts': "describe.only('x', () => {});" },
     'describe.only must not be committed',
   ],
   [
@@ -216,7 +221,7 @@ const VIOLATIONS: readonly (readonly [rule: string, what: string, planted: Plant
     {
       'package.json': '{ "devDependencies": { "@a/b": "1.0.0" } }',
       'docs/decisions/1.md': '`@a/b`',
-      'src/kernel/a.ts': "import { c } from '@a/b/c';",
+      'src/core/kernel/a.ts': "import { c } from '@a/b/c';",
     },
     'imports @a/b, which users do not get',
   ],
@@ -245,19 +250,19 @@ const VIOLATIONS: readonly (readonly [rule: string, what: string, planted: Plant
   [
     'owners',
     'a second circuit breaker',
-    { 'src/budget/a.ts': 'export class CircuitBreaker {}' },
+    { 'src/core/budget/a.ts': 'export class CircuitBreaker {}' },
     'second circuit breaker: use the one of structures',
   ],
-  ['owners', 'a second retry schedule', { 'src/host/a.ts': 'const backoffMs = (n: number) => n;' }, 'second retry schedule'],
+  ['owners', 'a second retry schedule', { 'src/core/host/a.ts': 'const backoffMs = (n: number) => n;' }, 'second retry schedule'],
   [
     'owners',
     'a database in a surface',
     { 'src/surfaces/cli/a.ts': "import { DatabaseSync } from 'node:sqlite';" },
     'surfaces/cli may not import node:sqlite',
   ],
-  ['file-names', 'a name in camel case', { 'src/budget/taskQueue.ts': '' }, 'not lower-case-kebab'],
-  ['file-names', 'a name that says nothing', { 'src/budget/string-utils.ts': '' }, '"utils" says nothing'],
-  ['file-names', 'a folder that says nothing', { 'src/budget/helpers/a.ts': '' }, '"helpers" says nothing'],
+  ['file-names', 'a name in camel case', { 'src/core/budget/taskQueue.ts': '' }, 'not lower-case-kebab'],
+  ['file-names', 'a name that says nothing', { 'src/core/budget/string-utils.ts': '' }, '"utils" says nothing'],
+  ['file-names', 'a folder that says nothing', { 'src/core/budget/helpers/a.ts': '' }, '"helpers" says nothing'],
   ['machine-paths', 'a path of one machine', { 'docs/start.md': `\n\nopen ${home}` }, 'docs/start.md:3: names the machine path'],
   [
     'licence',
@@ -274,7 +279,12 @@ const VIOLATIONS: readonly (readonly [rule: string, what: string, planted: Plant
   ],
   ['modules', 'a room that nobody drew', { 'src/tools/index.ts': '' }, 'tools is not a known module'],
   ['type-checked', 'code that no project includes', { 'scripts/a.ts': '' }, 'no tsconfig includes this file'],
-  ['type-checked', 'a file that switches the compiler off', { 'src/budget/a.ts': '// @ts-nocheck' }, 'switches the compiler off'],
+  [
+    'type-checked',
+    'a file that switches the compiler off',
+    { 'src/core/budget/a.ts': '// @ts-nocheck' },
+    'switches the compiler off',
+  ],
   [
     'entry',
     'new syntax where an old Node must be refused',
@@ -323,8 +333,8 @@ describe('tidy', () => {
       interface Handle { readonly performance: number; async: boolean }
     `;
     const files = {
-      'src/budget/innocent.ts': innocent,
-      'src/budget/a.test.ts': "it('waits for a child', async () => { await x; });",
+      'src/core/budget/innocent.ts': innocent,
+      'src/core/budget/a.test.ts': "it('waits for a child', async () => { await x; });",
     };
     for (const rule of RULES) if (!['licence', 'modules'].includes(rule.name)) expect(findings(rule.name, files)).toEqual([]);
   });
@@ -334,7 +344,7 @@ describe('tidy', () => {
       'src/runtime/embedded/index.ts':
         "export { type Reading, readStore } from './store/index.ts'; export { schemas } from './checking.ts';",
       'src/runtime/embedded/store/index.ts': "export { type Reading, readStore } from './reading.ts';",
-      'src/contracts/index.ts': "export * as work from './work.ts';",
+      'src/core/contracts/index.ts': "export * as work from './work.ts';",
       'src/platform/a.ts': `import { type Reading, readStore as read } from '../runtime/embedded/store/reading.ts';
         import '../runtime/embedded/checking.ts';
         import * as work from '../contracts/work.ts';`,
@@ -409,11 +419,11 @@ describe('the tools in a copy of the house', () => {
 
   it('refuse an import against the arrows, Node and timers below runtime: the compiler', async ({ annotate }) => {
     await annotate('builds every room');
-    plant('src/kernel/against.ts', "import { here } from '../protocol/index.ts';\nexport const there: number = here;\n");
-    plant('src/host/room.ts', "import { here } from '../budget/index.ts';\nexport const there: number = here;\n");
-    plant('src/protocol/files.ts', "import { readFileSync } from 'node:fs';\nexport const read: unknown = readFileSync;\n");
-    plant('src/contracts/later.ts', 'export const later: unknown = setTimeout(() => {}, 1);\n');
-    plant('src/budget/print.ts', 'export function print(): void {\n  console.log(process.pid);\n}\n');
+    plant('src/core/kernel/against.ts', "import { here } from '../protocol/index.ts';\nexport const there: number = here;\n");
+    plant('src/core/host/room.ts', "import { here } from '../budget/index.ts';\nexport const there: number = here;\n");
+    plant('src/core/protocol/files.ts', "import { readFileSync } from 'node:fs';\nexport const read: unknown = readFileSync;\n");
+    plant('src/core/contracts/later.ts', 'export const later: unknown = setTimeout(() => {}, 1);\n');
+    plant('src/core/budget/print.ts', 'export function print(): void {\n  console.log(process.pid);\n}\n');
     const { code, out } = run('tsc', '-b');
     expect(code).not.toBe(0);
     expect(out).toMatch(/src\/kernel\/against\.ts.*TS(6059|6307)/);
@@ -425,15 +435,15 @@ describe('the tools in a copy of the house', () => {
   });
 
   it('refuse the clock, randomness, printing and a promise nobody waits for: the linter', () => {
-    plant('src/ports/now.ts', 'export const now: number = Date.now();\n');
-    plant('src/ports/draw.ts', 'export const draw: number = Math.random();\n');
-    plant('src/ports/print.ts', 'export const print = (): void => console.log(1);\n');
-    plant('src/ports/node.ts', "export { readFileSync } from 'node:fs';\n");
+    plant('src/core/ports/now.ts', 'export const now: number = Date.now();\n');
+    plant('src/core/ports/draw.ts', 'export const draw: number = Math.random();\n');
+    plant('src/core/ports/print.ts', 'export const print = (): void => console.log(1);\n');
+    plant('src/core/ports/node.ts', "export { readFileSync } from 'node:fs';\n");
     plant(
       'src/runtime/embedded/floating.ts',
       'const later = async (): Promise<void> => {};\nexport function start(): void {\n  later();\n}\n',
     );
-    const { code, out } = run('oxlint', '--type-aware', '--format=unix', 'src/ports', 'src/runtime');
+    const { code, out } = run('oxlint', '--type-aware', '--format=unix', 'src/core/ports', 'src/runtime');
     expect(code).not.toBe(0);
     expect(out).toMatch(/ports\/now\.ts.*no-restricted-properties/);
     expect(out).toMatch(/ports\/draw\.ts.*no-restricted-properties/);
@@ -445,16 +455,20 @@ describe('the tools in a copy of the house', () => {
 
   it('refuse the same and more with what to do about it: tidy', () => {
     plant(
-      'src/budget/past.ts',
+      'src/core/budget/past.ts',
       "import { here } from '../kernel/deep.ts';\nexport const wait: Promise<number> = Promise.resolve(here);\n",
     );
     const { code, out } = run('node', join(root, 'tools/tidy.ts'), '.');
     expect(code).toBe(1);
-    expect(out).toContain('src/kernel/against.ts:1: kernel may not import protocol: communicate through a contract');
-    expect(out).toContain('src/budget/past.ts:1: imports a name that kernel does not export');
-    expect(out).toContain('src/budget/past.ts:2: uses Promise in a deterministic module: answer by callback or with effects');
-    expect(out).toContain('src/ports/now.ts:1: reads the clock by Date.now: take `now` from the context');
-    expect(out).toContain('src/ports/node.ts:1: ports is deterministic and imports node:fs');
+    expect(out).toContain(
+      'src/core/kernel/against.ts:1: core/kernel may not import core/protocol: communicate through a contract',
+    );
+    expect(out).toContain('src/core/budget/past.ts:1: imports a name that core/kernel does not export');
+    expect(out).toContain(
+      'src/core/budget/past.ts:2: uses Promise in a deterministic module: answer by callback or with effects',
+    );
+    expect(out).toContain('src/core/ports/now.ts:1: reads the clock by Date.now: take `now` from the context');
+    expect(out).toContain('src/core/ports/node.ts:1: ports is deterministic and imports node:fs');
     expect(out).toMatch(/tidy: \d+ findings\n$/);
   });
 });

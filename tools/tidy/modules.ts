@@ -2,14 +2,20 @@
 import { posix } from 'node:path';
 
 /** Each may import the ones before it. */
-const FOUNDATION = ['kernel', 'structures', 'protocol', 'ports', 'contracts', 'trust'];
-/** Deterministic modules that depend on the foundation alone. */
-const SERVICES = ['budget', 'governance', 'host'];
-/** A feature in this list may import the ones after it. Any other feature imports none. */
-const FEATURE_CHAIN = ['repo', 'backup', 'ledger', 'run', 'memory'];
-/** `features/fleet` is the one place that composes these. */
-const FLEET_PARTS = ['flow', 'shards', 'memory', 'mesh'];
-const FEATURE_PARTS = ['core', 'io', 'goals'];
+const FOUNDATION = ['kernel', 'structures', 'protocol', 'ports', 'contracts'].map((name) => `core/${name}`);
+/** The rest of `core/` depends on the foundation alone. */
+const SERVICES = ['core/budget', 'core/governance', 'core/host'];
+/** The features whose API a feature may import. */
+const FEATURE_IMPORTS: Readonly<Record<string, readonly string[]>> = {
+  fleet: ['flow', 'shards', 'memory', 'mesh'],
+  run: ['memory'],
+};
+const FEATURE_PARTS = ['core', 'io', 'goals', 'adapters', 'trust'];
+/** Parts that other features and the operations may import. They import no feature themselves. */
+const TRUST = 'features/memory/trust';
+const ADAPTERS = 'features/run/adapters';
+/** Each may import the ones after it, and the files directly in `operations/` may import all. */
+const OPERATION_CHAIN = ['repo', 'backup', 'ledger'];
 const SURFACE_IMPORTS: Readonly<Record<string, readonly string[]>> = {
   cli: ['shared', 'console', 'report', 'http', 'mcp', 'a2a'],
   http: ['shared', 'console', 'report'],
@@ -20,7 +26,7 @@ export const PUBLIC_API = '.';
 
 /** Whether the module must behave the same everywhere: no clock, no machine randomness, nothing asynchronous. */
 export function isDeterministic(module: string): boolean {
-  return FOUNDATION.includes(module) || SERVICES.includes(module) || /^features\/[^/]+\/core$/.test(module);
+  return FOUNDATION.includes(module) || SERVICES.includes(module) || module === TRUST || /^features\/[^/]+\/core$/.test(module);
 }
 
 /** `src/features/run/core/plan.ts` -> `features/run/core`, `src/runtime/embedded/x/y.ts` -> `runtime/embedded`; null outside `src`. */
@@ -29,34 +35,41 @@ export function moduleOf(path: string): string | null {
   if (top !== 'src') return null;
   const [layer, name, part = ''] = folders;
   if (layer === undefined) return PUBLIC_API;
-  if (name === undefined || !['runtime', 'surfaces', 'features'].includes(layer)) return layer;
-  return layer === 'features' && FEATURE_PARTS.includes(part) ? `${layer}/${name}/${part}` : `${layer}/${name}`;
+  if (layer === 'operations' && !OPERATION_CHAIN.includes(name ?? '')) return layer;
+  if (name === undefined || !['core', 'runtime', 'features', 'operations', 'surfaces'].includes(layer)) return layer;
+  const hasParts = layer === 'features' || layer === 'operations';
+  return hasParts && FEATURE_PARTS.includes(part) ? `${layer}/${name}/${part}` : `${layer}/${name}`;
 }
 
 export function mayImport(from: string, to: string): boolean {
-  if (FOUNDATION.includes(to)) return !FOUNDATION.includes(from) || FOUNDATION.indexOf(to) < FOUNDATION.indexOf(from);
-  if (from === PUBLIC_API) return !to.startsWith('surfaces/');
   const [layer, name = '', part] = from.split('/');
   const [toLayer, toName = '', toPart] = to.split('/');
+  if (FOUNDATION.includes(to)) return !FOUNDATION.includes(from) || FOUNDATION.indexOf(to) < FOUNDATION.indexOf(from);
+  if (from === PUBLIC_API) return toLayer !== 'surfaces';
   const isBelowPlatform = SERVICES.includes(to) || toLayer === 'runtime';
   // PostgreSQL stores commits in the embedded store's encoding.
-  if (layer === 'runtime') return to === 'host' || (name === 'postgres' && to === 'runtime/embedded');
+  if (layer === 'runtime') return to === 'core/host' || (name === 'postgres' && to === 'runtime/embedded');
   if (layer === 'platform') return isBelowPlatform;
   if (layer === 'surfaces') {
     if (toLayer === 'surfaces') return (SURFACE_IMPORTS[name] ?? ['shared']).includes(toName);
-    return to === 'platform' || (toLayer === 'features' && toPart !== 'core' && toPart !== 'io');
+    const isApi = toPart === undefined || toPart === 'goals';
+    return to === 'platform' || ((toLayer === 'features' || toLayer === 'operations') && isApi);
   }
-  if (layer !== 'features') return false;
-  if (part === 'core') return to === 'budget';
-  if (part === 'io') return to === 'host' || toLayer === 'runtime';
-  if (toLayer !== 'features') return isBelowPlatform || to === 'platform';
-  if (toName === name) return toPart !== 'goals';
-  if (name === 'fleet') return FLEET_PARTS.includes(toName) && toPart !== 'io';
-  return toPart === undefined && FEATURE_CHAIN.includes(name) && FEATURE_CHAIN.indexOf(toName) > FEATURE_CHAIN.indexOf(name);
+  if ((layer !== 'features' && layer !== 'operations') || from === TRUST) return false;
+  if (to === TRUST) return true;
+  if (part === 'core') return to === 'core/budget';
+  if (part === 'io' || part === 'adapters') return to === 'core/host' || toLayer === 'runtime' || to === ADAPTERS;
+  if (isBelowPlatform || to === 'platform' || to === ADAPTERS) return true;
+  if (toLayer === layer && toName === name) return toPart !== 'goals';
+  if (layer === 'features')
+    return toLayer === layer && (FEATURE_IMPORTS[name] ?? []).includes(toName) && (toPart === undefined || toPart === 'core');
+  if (toLayer === 'features') return toPart === undefined;
+  return toLayer === layer && toPart === undefined && OPERATION_CHAIN.indexOf(toName) > OPERATION_CHAIN.indexOf(name);
 }
 
 export function isModule(module: string): boolean {
-  return isDeterministic(module) || [PUBLIC_API, 'platform'].includes(module) || /^(runtime|features|surfaces)\//.test(module);
+  const isLayer = [PUBLIC_API, 'platform', 'operations'].includes(module);
+  return isLayer || isDeterministic(module) || /^(runtime|features|operations|surfaces)\//.test(module);
 }
 
 /** The repository path that a relative import in `path` refers to. */

@@ -117,7 +117,7 @@ const doors: Rule = {
 /** Programs and threads that start often, and how many files of ours each may load before it begins. */
 const STARTS: Readonly<Record<string, number>> = {
   'src/surfaces/cli/process.ts': 18, // every call of skein
-  'src/features/repo/open.ts': 146, // whatever asks about runs: status, verify, halt
+  'src/operations/repo/open.ts': 146, // whatever asks about runs: status, verify, halt
   'src/runtime/embedded/warden/main.ts': 52,
   'src/runtime/embedded/store/commit-thread.ts': 52,
   'src/features/run/pure-functions.ts': 30,
@@ -134,7 +134,7 @@ const starts: Rule = {
         for (const { specifier, dynamic, typesOnly } of code.get(path)?.imports ?? [])
           if (specifier.startsWith('.') && !dynamic && !typesOnly) loaded.add(resolveImport(path, specifier));
       if (loaded.size <= most) return [];
-      const whole = [...loaded].filter((path) => path.endsWith('/index.ts') && path !== 'src/kernel/index.ts');
+      const whole = [...loaded].filter((path) => path.endsWith('/index.ts') && path !== 'src/core/kernel/index.ts');
       const message = `loads ${loaded.size} files; the limit is ${most}: import the defining files directly, or use import() (it loads ${whole.join(', ')})`;
       return [code.get(entry)!.finding(1, message)];
     });
@@ -437,35 +437,35 @@ const production: Rule = {
 
 /** A mechanism is declared (function, class or const with such a name) in its owner only. Types and calls may be anywhere. */
 const OWNERS: readonly { readonly mechanism: string; readonly owner: readonly string[]; readonly declared: RegExp }[] = [
-  { mechanism: 'circuit breaker', owner: ['structures'], declared: /^(circuit)?breaker$|CircuitBreaker|createBreaker/i },
-  { mechanism: 'sliding rate', owner: ['structures'], declared: /slidingRate|rateLimiter|RateWindow/i },
-  { mechanism: 'GCRA', owner: ['structures'], declared: /gcra|tokenBucket|leakyBucket/i },
-  { mechanism: 'lease machine', owner: ['structures'], declared: /^lease(machine|table)?$|createLease|LeaseMachine/i },
-  { mechanism: 'capability matcher', owner: ['structures'], declared: /capabilityMatch|matchCapabilit/i },
-  { mechanism: 'retry schedule', owner: ['structures'], declared: /backoff|retrySchedule|retryDelay|fullJitter/i },
-  { mechanism: 'ring buffer', owner: ['structures'], declared: /ringBuffer|disruptor/i },
-  { mechanism: 'timing wheel', owner: ['structures'], declared: /timingWheel/i },
-  { mechanism: 'DAG ranks', owner: ['structures'], declared: /upwardRank/i },
-  { mechanism: 'bounded priority queue', owner: ['kernel'], declared: /^Lanes$|priorityLanes/i },
-  { mechanism: 'canonical JSON', owner: ['kernel'], declared: /canonicalJson|stableStringify|sortedStringify/i },
-  { mechanism: 'seeded randomness', owner: ['kernel'], declared: /seededRandom|mulberry|xoshiro|splitmix/i },
-  { mechanism: 'permission lease', owner: ['host'], declared: /permissionLease/i },
-  { mechanism: 'dedupe', owner: ['host'], declared: /^dedupe|Deduper|dedupeWindow/i },
-  { mechanism: 'dead letters', owner: ['host'], declared: /^deadLetters?$|DeadLetter(s|Queue)?$/i },
-  { mechanism: 'outbox', owner: ['host'], declared: /^outbox$|Outbox$/i },
+  { mechanism: 'circuit breaker', owner: ['core/structures'], declared: /^(circuit)?breaker$|CircuitBreaker|createBreaker/i },
+  { mechanism: 'sliding rate', owner: ['core/structures'], declared: /slidingRate|rateLimiter|RateWindow/i },
+  { mechanism: 'GCRA', owner: ['core/structures'], declared: /gcra|tokenBucket|leakyBucket/i },
+  { mechanism: 'lease machine', owner: ['core/structures'], declared: /^lease(machine|table)?$|createLease|LeaseMachine/i },
+  { mechanism: 'capability matcher', owner: ['core/structures'], declared: /capabilityMatch|matchCapabilit/i },
+  { mechanism: 'retry schedule', owner: ['core/structures'], declared: /backoff|retrySchedule|retryDelay|fullJitter/i },
+  { mechanism: 'ring buffer', owner: ['core/structures'], declared: /ringBuffer|disruptor/i },
+  { mechanism: 'timing wheel', owner: ['core/structures'], declared: /timingWheel/i },
+  { mechanism: 'DAG ranks', owner: ['core/structures'], declared: /upwardRank/i },
+  { mechanism: 'bounded priority queue', owner: ['core/kernel'], declared: /^Lanes$|priorityLanes/i },
+  { mechanism: 'canonical JSON', owner: ['core/kernel'], declared: /canonicalJson|stableStringify|sortedStringify/i },
+  { mechanism: 'seeded randomness', owner: ['core/kernel'], declared: /seededRandom|mulberry|xoshiro|splitmix/i },
+  { mechanism: 'permission lease', owner: ['core/host'], declared: /permissionLease/i },
+  { mechanism: 'dedupe', owner: ['core/host'], declared: /^dedupe|Deduper|dedupeWindow/i },
+  { mechanism: 'dead letters', owner: ['core/host'], declared: /^deadLetters?$|DeadLetter(s|Queue)?$/i },
+  { mechanism: 'outbox', owner: ['core/host'], declared: /^outbox$|Outbox$/i },
   { mechanism: 'conflict record', owner: ['features/memory/core'], declared: /ConflictRecord/i },
-  { mechanism: 'policy', owner: ['governance'], declared: /evaluatePolicy|PolicyEngine|policyGate/i },
+  { mechanism: 'policy', owner: ['core/governance'], declared: /evaluatePolicy|PolicyEngine|policyGate/i },
   {
     mechanism: 'leadership',
-    owner: ['ports', 'runtime/embedded', 'runtime/simulation', 'runtime/nats'],
+    owner: ['core/ports', 'runtime/embedded', 'runtime/simulation', 'runtime/nats'],
     declared: /electLeader|leaderElection|LeadershipLease/i,
   },
 ];
 
 /** Modules of the machine and the rooms that may hold them. */
 const MODULE_OWNERS: readonly { readonly module: string; readonly owner: RegExp }[] = [
-  { module: 'node:sqlite', owner: /^runtime\/|\/io$/ },
-  { module: 'node:child_process', owner: /^(runtime|surfaces)\/|\/(io|goals)$/ },
+  { module: 'node:sqlite', owner: /^runtime\/|\/(io|adapters)$/ },
+  { module: 'node:child_process', owner: /^(runtime|surfaces)\/|\/(io|goals|adapters)$/ },
   { module: 'node:worker_threads', owner: /^(runtime|features)\/|^platform$/ },
 ];
 

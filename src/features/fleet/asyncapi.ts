@@ -1,6 +1,6 @@
 /** Describes a fleet's own contracts as an AsyncAPI 3.1 document. */
-import { sha256Hex } from '../../kernel/index.ts';
-import { type AsyncApi, asyncApiOf, ContractRegistry, type Contract } from '../../protocol/index.ts';
+import { sha256Hex } from '../../core/kernel/index.ts';
+import { type AsyncApi, asyncApiOf, ContractRegistry, type Contract } from '../../core/protocol/index.ts';
 import type { FleetDefinition } from './types.ts';
 
 /** Operations are from the fleet's side: it receives its inputs, offers and actions, and sends its outputs. */

@@ -1,7 +1,15 @@
 /** A client for a fleet that runs in another process. */
 import { randomUUID } from 'node:crypto';
-import { checkArgument, checkOptions, copyJson, InvalidOptionError, is, TimeoutError, TIMER_MS_MAX } from '../../kernel/index.ts';
-import { aContract, type Contract, isContract } from '../../protocol/index.ts';
+import {
+  checkArgument,
+  checkOptions,
+  copyJson,
+  InvalidOptionError,
+  is,
+  TimeoutError,
+  TIMER_MS_MAX,
+} from '../../core/kernel/index.ts';
+import { aContract, type Contract, isContract } from '../../core/protocol/index.ts';
 import type { FlowStatus } from '../flow/core/index.ts';
 import type { Receipt } from '../flow/flow.ts';
 import { warnOfConflict } from '../flow/key-conflict.ts';

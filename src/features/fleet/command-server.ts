@@ -1,5 +1,5 @@
 /** Answers the requests of `connectFleet` and the CLI on a fleet's command socket. */
-import { InvalidOptionError, type Json, SkeinError } from '../../kernel/index.ts';
+import { InvalidOptionError, type Json, SkeinError } from '../../core/kernel/index.ts';
 import type { ControlAnswer, ControlRequest } from '../../runtime/embedded/index.ts';
 import { FLOW_ROOM } from '../flow/core/index.ts';
 import type { Flow, FlowOutput, OnBehalf } from '../flow/index.ts';

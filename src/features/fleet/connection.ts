@@ -2,7 +2,7 @@
 import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { ClosedError, InvalidOptionError, SkeinError } from '../../kernel/index.ts';
+import { ClosedError, InvalidOptionError, SkeinError } from '../../core/kernel/index.ts';
 import { unlessAborted } from './abort.ts';
 import { recordPath, recordPaths } from './cluster/home.ts';
 import { partitionDirectory } from './names.ts';

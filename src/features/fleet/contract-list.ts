@@ -1,5 +1,5 @@
 /** The contracts through which other programs talk to a fleet, with their JSON Schemas. */
-import type { Contract } from '../../protocol/index.ts';
+import type { Contract } from '../../core/protocol/index.ts';
 import type { FleetDefinition } from './types.ts';
 
 export const CONTRACT_ROLES = ['input', 'offer', 'action', 'output'] as const;

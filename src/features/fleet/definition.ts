@@ -1,6 +1,6 @@
 /** Defines a fleet: validates its options and infers its inputs and outputs from its agents. Opens nothing. */
-import { checkOptions, InvalidOptionError, is } from '../../kernel/index.ts';
-import { aContract, type Contract } from '../../protocol/index.ts';
+import { checkOptions, InvalidOptionError, is } from '../../core/kernel/index.ts';
+import { aContract, type Contract } from '../../core/protocol/index.ts';
 import { aRetention } from '../../runtime/embedded/store/retention.ts';
 import { anAgent } from '../flow/agent.ts';
 import { misfits } from '../flow/core/index.ts';

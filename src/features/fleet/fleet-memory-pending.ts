@@ -5,8 +5,8 @@
 import { randomUUID } from 'node:crypto';
 import { mkdir, open, readFile, rename, rm, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import type { memory } from '../../contracts/index.ts';
-import { messageOf, StorageError } from '../../kernel/index.ts';
+import type { memory } from '../../core/contracts/index.ts';
+import { messageOf, StorageError } from '../../core/kernel/index.ts';
 import { NonRetryableError } from '../flow/index.ts';
 import { pendingDirectory, pendingFiles } from '../memory/unlearned.ts';
 import type { RequestStore, StoredRequest } from './uncommitted-learns.ts';

@@ -1,8 +1,8 @@
 /** The real memory behind `ctx.recall` and `ctx.learn`. It is created when an agent first uses it. */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
-import type { memory } from '../../contracts/index.ts';
-import { ClosedError } from '../../kernel/index.ts';
+import type { memory } from '../../core/contracts/index.ts';
+import { ClosedError } from '../../core/kernel/index.ts';
 import { hostId } from '../../platform/host-address.ts';
 import { NonRetryableError } from '../flow/index.ts';
 import { MemoryRefused } from '../memory/errors.ts';

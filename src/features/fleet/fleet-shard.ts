@@ -1,7 +1,7 @@
 /** A fleet as one shard of its state directory: it serves what the agents offer, and asks other shards for what they do not. */
 import { once } from 'node:events';
-import { CancelledError, ClosedError, isId } from '../../kernel/index.ts';
-import type { Contract } from '../../protocol/index.ts';
+import { CancelledError, ClosedError, isId } from '../../core/kernel/index.ts';
+import type { Contract } from '../../core/protocol/index.ts';
 import { InterruptedError } from '../../runtime/embedded/index.ts';
 import type { FlowClient } from '../flow/client.ts';
 import { NonRetryableError } from '../flow/index.ts';

@@ -1,6 +1,6 @@
 /** Sends messages to a running fleet and follows them, for the MCP and A2A servers. It stores nothing, and cannot approve. */
 import { randomUUID } from 'node:crypto';
-import { copyJson, SkeinError, TimeoutError } from '../../kernel/index.ts';
+import { copyJson, SkeinError, TimeoutError } from '../../core/kernel/index.ts';
 import type { ApprovalRequest, Receipt } from '../flow/index.ts';
 import type { FleetConnection } from './connection.ts';
 import type { ListedContract } from './contract-list.ts';

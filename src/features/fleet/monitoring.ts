@@ -1,7 +1,7 @@
 /** The metrics and the readiness of a running fleet. */
 import { join } from 'node:path';
-import { type Alert, STORE_FAILING } from '../../governance/index.ts';
-import { messageOf } from '../../kernel/index.ts';
+import { type Alert, STORE_FAILING } from '../../core/governance/index.ts';
+import { messageOf } from '../../core/kernel/index.ts';
 import { exposition, HaltRegister, type Metrics, type Readiness } from '../../runtime/embedded/index.ts';
 import type { Flow } from '../flow/index.ts';
 

@@ -1,6 +1,6 @@
 /** The names under which a fleet's parts are stored and addressed. They are part of the stored format. */
 import { join } from 'node:path';
-import { InvalidOptionError, is, type OptionRule } from '../../kernel/index.ts';
+import { InvalidOptionError, is, type OptionRule } from '../../core/kernel/index.ts';
 import { locateHome } from '../../platform/home-location.ts';
 import { hostId } from '../../platform/host-address.ts';
 

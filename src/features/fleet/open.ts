@@ -2,9 +2,9 @@
 import { setMaxListeners } from 'node:events';
 import { statSync } from 'node:fs';
 import { dirname } from 'node:path';
-import { checkOptions, ClosedError, InvalidOptionError, is } from '../../kernel/index.ts';
-import { StoreError } from '../../ports/store.ts';
-import { traceOf } from '../../ports/trace-context.ts';
+import { checkOptions, ClosedError, InvalidOptionError, is } from '../../core/kernel/index.ts';
+import { StoreError } from '../../core/ports/store.ts';
+import { traceOf } from '../../core/ports/trace-context.ts';
 import { Metrics } from '../../runtime/embedded/index.ts';
 import type { FlowClient } from '../flow/client.ts';
 import { guarded } from '../flow/describe.ts';

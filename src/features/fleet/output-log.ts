@@ -1,5 +1,5 @@
 /** The output log and the subscription cursors of a fleet in this process. */
-import { OverloadedError } from '../../kernel/index.ts';
+import { OverloadedError } from '../../core/kernel/index.ts';
 import type { Flow, FlowOutput } from '../flow/index.ts';
 import { CURSOR_ROOM, type CursorMove, MoveCursor } from './core/index.ts';
 import type { OutputLog, SubscribeOptions } from './subscriptions.ts';

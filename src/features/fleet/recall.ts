@@ -1,7 +1,7 @@
 /** `ctx.recall` and `ctx.learn`, on top of any store of memories. */
-import { memory } from '../../contracts/index.ts';
-import { canonicalJson, sha256Hex } from '../../kernel/index.ts';
-import { type Contract, defineContract, Type } from '../../protocol/index.ts';
+import { memory } from '../../core/contracts/index.ts';
+import { canonicalJson, sha256Hex } from '../../core/kernel/index.ts';
+import { type Contract, defineContract, Type } from '../../core/protocol/index.ts';
 import { type Agent, agent, type AgentContext, asStorageFailure } from '../flow/index.ts';
 import { acceptPayload } from '../flow/payloads.ts';
 

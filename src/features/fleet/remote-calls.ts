@@ -2,7 +2,7 @@
  * `ctx.call` for a contract that no agent of the fleet offers. The caller calls the system agent `skein-call` instead, so it waits
  * as a stored record like any other caller, while that agent asks the other shards.
  */
-import { type Contract, type DataOf, defineContract, isContract, Type } from '../../protocol/index.ts';
+import { type Contract, type DataOf, defineContract, isContract, Type } from '../../core/protocol/index.ts';
 import { type Agent, agent, type AgentContext } from '../flow/index.ts';
 import { type Caller, callerOf } from './recall.ts';
 

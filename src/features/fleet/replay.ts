@@ -1,6 +1,6 @@
 /** Replays a fleet's recorded messages. Steps, calls and the ids of recalls come from the journal; only the memories are read. */
 import { basename } from 'node:path';
-import { checkOptions, is } from '../../kernel/index.ts';
+import { checkOptions, is } from '../../core/kernel/index.ts';
 import { isSystemAgent } from '../flow/core/index.ts';
 import {
   checkOpenMessages,

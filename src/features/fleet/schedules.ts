@@ -3,8 +3,8 @@
  * time of the last report, and commits the ticks in between together with the new time, so no tick is emitted twice.
  */
 import { Cron } from 'croner';
-import { InvalidOptionError, is, type OptionRule } from '../../kernel/index.ts';
-import { aContract, type Contract, defineContract, Type } from '../../protocol/index.ts';
+import { InvalidOptionError, is, type OptionRule } from '../../core/kernel/index.ts';
+import { aContract, type Contract, defineContract, Type } from '../../core/protocol/index.ts';
 import { type Agent, agent } from '../flow/index.ts';
 import { acceptPayload } from '../flow/payloads.ts';
 

@@ -1,6 +1,6 @@
 /** Durable subscriptions: consuming a fleet's output log from a stored cursor, in the fleet's process or in another. */
-import { checkArgument, checkOptions, InvalidOptionError, is, SkeinError } from '../../kernel/index.ts';
-import { aContract, type Contract, type DataOf } from '../../protocol/index.ts';
+import { checkArgument, checkOptions, InvalidOptionError, is, SkeinError } from '../../core/kernel/index.ts';
+import { aContract, type Contract, type DataOf } from '../../core/protocol/index.ts';
 import type { FlowOutput } from '../flow/index.ts';
 
 /** The options of `subscribe`. */

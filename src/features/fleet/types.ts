@@ -1,7 +1,7 @@
 /** The public types of a fleet. */
-import type { Alert } from '../../governance/index.ts';
-import type { TraceContext } from '../../ports/index.ts';
-import type { Contract } from '../../protocol/index.ts';
+import type { Alert } from '../../core/governance/index.ts';
+import type { TraceContext } from '../../core/ports/index.ts';
+import type { Contract } from '../../core/protocol/index.ts';
 import type { Retention } from '../../runtime/embedded/store/retention.ts';
 import type { Agent, ApprovalRequest, FeatureFlag, Flow, FlowOptions, FlowReplayed } from '../flow/index.ts';
 import type { FlowInternals } from '../flow/describe.ts';

@@ -3,8 +3,8 @@
  * timeout or a cancellation can leave one behind, and so can dropping its dead letter.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { DEAD_TABLE, HOST_ROOM } from '../../contracts/host.ts';
-import type { memory } from '../../contracts/index.ts';
+import { DEAD_TABLE, HOST_ROOM } from '../../core/contracts/host.ts';
+import type { memory } from '../../core/contracts/index.ts';
 import type { OpenHost } from '../../platform/open-host.ts';
 import { FLOW_ROOM, ITEM_TABLE, PAYLOAD_TABLE } from '../flow/core/index.ts';
 import { MEMORY_AGENT, type RecallStore } from './recall.ts';

@@ -11,7 +11,7 @@ import {
   PayloadTooLargeError,
   SkeinError,
   TimeoutError,
-} from '../../kernel/index.ts';
+} from '../../core/kernel/index.ts';
 import type { OnBehalf, SendOptions } from '../flow/send-options.ts';
 import type { FlagRequest } from './flags/control.ts';
 import type { MeshRequest } from './mesh/api.ts';

@@ -1,5 +1,5 @@
 /** The types of an acting agent, which takes part in the coordinated actions of its fleet instead of handling messages. */
-import type { Contract, DataOf } from '../../protocol/index.ts';
+import type { Contract, DataOf } from '../../core/protocol/index.ts';
 
 /** What `prepare`, `commit` and `abort` know about the action. */
 export interface ActionContext {

@@ -1,10 +1,10 @@
 /** The activities of a flow. Each runs an agent's handler, sends its requests to the actor, and passes it its step log. */
 import { once } from 'node:events';
-import { flow as contracts, host } from '../../contracts/index.ts';
-import type { RefusedInput } from '../../host/index.ts';
-import { PassingMap } from '../../kernel/index.ts';
-import type { RecordWrite } from '../../ports/index.ts';
-import type { Contract } from '../../protocol/index.ts';
+import { flow as contracts, host } from '../../core/contracts/index.ts';
+import type { RefusedInput } from '../../core/host/index.ts';
+import { PassingMap } from '../../core/kernel/index.ts';
+import type { RecordWrite } from '../../core/ports/index.ts';
+import type { Contract } from '../../core/protocol/index.ts';
 import { ActivityError } from '../../runtime/embedded/activity.ts';
 import type { Agent } from './agent.ts';
 import {

@@ -8,8 +8,8 @@ import {
   isPlainObject,
   type OptionRule,
   sha256Hex,
-} from '../../kernel/index.ts';
-import { aContract, type Contract, type DataOf, isContract, type ResultOf } from '../../protocol/index.ts';
+} from '../../core/kernel/index.ts';
+import { aContract, type Contract, type DataOf, isContract, type ResultOf } from '../../core/protocol/index.ts';
 import type { Acting, ActingOptions, ActionHandlers } from './actions.ts';
 import { eitherName } from './aliases.ts';
 import type { AgentContext } from './context.ts';

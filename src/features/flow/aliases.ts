@@ -1,6 +1,6 @@
 /** Resolves options that have both a current and a deprecated name. */
 import { isDeepStrictEqual } from 'node:util';
-import { InvalidOptionError } from '../../kernel/index.ts';
+import { InvalidOptionError } from '../../core/kernel/index.ts';
 
 /** The value given under either name. Throws `InvalidOptionError`, naming `owner`, if both are given and differ. */
 export function eitherName<O extends object, A extends keyof O & string, B extends keyof O & string>(

@@ -2,10 +2,10 @@
  * The policy gate of a flow. Before a handler starts it evaluates two requests, the start itself and the delivery of the message,
  * under the active policy and under the program's own. The strictest verdict wins, and a verified approval turns `ask` into `allow`.
  */
-import type { PolicyAction, PolicyGate, SelectiveGate } from '../../governance/index.ts';
-import type { Json } from '../../kernel/index.ts';
-import type { Action, Decision, Gate } from '../../ports/index.ts';
-import { blobOf } from '../../protocol/stored-payload.ts';
+import type { PolicyAction, PolicyGate, SelectiveGate } from '../../core/governance/index.ts';
+import type { Json } from '../../core/kernel/index.ts';
+import type { Action, Decision, Gate } from '../../core/ports/index.ts';
+import { blobOf } from '../../core/protocol/stored-payload.ts';
 import { type ApprovalDecision, type ApprovalState, HELD_SUFFIX, isHeld, messageHash, OUTPUT_AGENT } from './core/approvals.ts';
 import { FLOW_ROOM } from './core/plan.ts';
 import type { FlowMessage } from './core/speech.ts';

@@ -1,13 +1,13 @@
 /** Connects approvals and budgets to the host of a flow: its gate, its command socket, its metrics and `onApproval`. */
 import { basename, dirname, join } from 'node:path';
-import { flow } from '../../contracts/index.ts';
-import type { PolicyGate } from '../../governance/index.ts';
-import { type Json, messageOf } from '../../kernel/index.ts';
+import { flow } from '../../core/contracts/index.ts';
+import type { PolicyGate } from '../../core/governance/index.ts';
+import { type Json, messageOf } from '../../core/kernel/index.ts';
 import type { HostCommands } from '../../platform/host-commands.ts';
 import { CannotStart, type OpenHost } from '../../platform/open-host.ts';
 import { loadRestriction, type Vocabulary } from '../../platform/policy/restriction.ts';
-import type { Gate, RecordWrite } from '../../ports/index.ts';
-import type { Contract, Envelope, Refusal } from '../../protocol/index.ts';
+import type { Gate, RecordWrite } from '../../core/ports/index.ts';
+import type { Contract, Envelope, Refusal } from '../../core/protocol/index.ts';
 import { type Blobs, HaltRecordError } from '../../runtime/embedded/index.ts';
 import { FlowGate, PolicyNames } from './approval-gate.ts';
 import { type Approvers, findForgery, readApprovers } from './approval-signature.ts';

@@ -1,9 +1,9 @@
 /** Signs and verifies decisions about waiting messages. Those who may lift a halt in a state directory may also approve there. */
 import { userInfo } from 'node:os';
 import { join } from 'node:path';
-import { canonicalJson, hex, utf8 } from '../../kernel/index.ts';
-import { type HaltAuthority, HALTS_ONLY, rolesOf } from '../../protocol/halt-order.ts';
-import { verifyIn } from '../../protocol/keys.ts';
+import { canonicalJson, hex, utf8 } from '../../core/kernel/index.ts';
+import { type HaltAuthority, HALTS_ONLY, rolesOf } from '../../core/protocol/halt-order.ts';
+import { verifyIn } from '../../core/protocol/keys.ts';
 import type { Operator } from '../../runtime/embedded/halt/operator.ts';
 import { HaltRegister, primitives } from '../../runtime/embedded/halt/register.ts';
 import type { ApprovalDecision } from './core/approvals.ts';

@@ -2,13 +2,13 @@
 import { existsSync, readdirSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { canonicalJson, type Json } from '../../kernel/index.ts';
+import { canonicalJson, type Json } from '../../core/kernel/index.ts';
 import { askHost, changeStored } from '../../platform/host-commands.ts';
 import { refuse } from '../../platform/problem.ts';
 import type { Outcome } from '../../platform/types.ts';
-import { KeysError } from '../../ports/keys.ts';
-import { StoreError } from '../../ports/store.ts';
-import { rolesOf } from '../../protocol/halt-order.ts';
+import { KeysError } from '../../core/ports/keys.ts';
+import { StoreError } from '../../core/ports/store.ts';
+import { rolesOf } from '../../core/protocol/halt-order.ts';
 import { openOperator, type Operator } from '../../runtime/embedded/halt/operator.ts';
 import { HaltRecordError } from '../../runtime/embedded/halt/register.ts';
 import { lookAtStore, readStore } from '../../runtime/embedded/store/reading.ts';

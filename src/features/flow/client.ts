@@ -1,5 +1,5 @@
 /** The methods of a flow that its callers use. They reach the actor through the port and wait for commits, never for a timer. */
-import { flow as contracts, host as own } from '../../contracts/index.ts';
+import { flow as contracts, host as own } from '../../core/contracts/index.ts';
 import {
   boundedKey,
   checkArgument,
@@ -10,10 +10,17 @@ import {
   is,
   isId,
   type Json,
-} from '../../kernel/index.ts';
-import { InvalidOptionError, messageOf, type OptionRule, OverloadedError, PassingMap, SkeinError } from '../../kernel/index.ts';
-import { packTrace, type RecordWrite, type TraceContext } from '../../ports/index.ts';
-import { aContract, blobOf, type Contract, isContract } from '../../protocol/index.ts';
+} from '../../core/kernel/index.ts';
+import {
+  InvalidOptionError,
+  messageOf,
+  type OptionRule,
+  OverloadedError,
+  PassingMap,
+  SkeinError,
+} from '../../core/kernel/index.ts';
+import { packTrace, type RecordWrite, type TraceContext } from '../../core/ports/index.ts';
+import { aContract, blobOf, type Contract, isContract } from '../../core/protocol/index.ts';
 import { Admission } from './admission.ts';
 import {
   FLOW_ROOM,

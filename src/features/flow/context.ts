@@ -1,6 +1,6 @@
 /** The second argument of a handler. */
-import type { memory } from '../../contracts/index.ts';
-import type { Contract } from '../../protocol/index.ts';
+import type { memory } from '../../core/contracts/index.ts';
+import type { Contract } from '../../core/protocol/index.ts';
 import type { FlowMessage, Spend } from './core/index.ts';
 import type { Backoff } from './retry-options.ts';
 import type { FeatureFlag, FlagValue, ReadFlagOptions } from './flag.ts';

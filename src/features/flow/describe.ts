@@ -1,9 +1,9 @@
 /** A flow apart from its host: its checked options, its actor, and how to connect its handlers and callers to a host. */
-import { checkOptions, InvalidOptionError, is, messageOf, type OptionRules } from '../../kernel/index.ts';
-import type { RefusedInput } from '../../host/index.ts';
+import { checkOptions, InvalidOptionError, is, messageOf, type OptionRules } from '../../core/kernel/index.ts';
+import type { RefusedInput } from '../../core/host/index.ts';
 import { CannotStart } from '../../platform/open-host.ts';
-import type { RecordWrite, Room } from '../../ports/index.ts';
-import { aContract, type Contract, isHaltScope } from '../../protocol/index.ts';
+import type { RecordWrite, Room } from '../../core/ports/index.ts';
+import { aContract, type Contract, isHaltScope } from '../../core/protocol/index.ts';
 import { FlowActivities, type FlowActivity, type PlannedAgent } from './activities.ts';
 import { aBudget, agent, anAgent, SCOPES_MAX } from './agent.ts';
 import { eitherName } from './aliases.ts';

@@ -3,7 +3,7 @@
  * the handler can only wait. Results are handed over one at a time and in log order, with the microtasks drained in between, so that
  * parallel branches start their next operations in the same order in every run.
  */
-import { type Json, NonDeterminismError } from '../../kernel/index.ts';
+import { type Json, NonDeterminismError } from '../../core/kernel/index.ts';
 import { currentBranch, skeinHandlerRoot } from './call-sites.ts';
 import {
   COMPENSATIONS,

@@ -1,6 +1,6 @@
 /** The errors of handlers, and their stored form. */
 import { types } from 'node:util';
-import { CancelledError, type Json, MessageFailedError, messageOf, setField, SkeinError } from '../../kernel/index.ts';
+import { CancelledError, type Json, MessageFailedError, messageOf, setField, SkeinError } from '../../core/kernel/index.ts';
 import { ActivityError } from '../../runtime/embedded/activity.ts';
 import { retryAfterMs } from '../../runtime/embedded/retry-after.ts';
 import type { StoredError } from './core/index.ts';

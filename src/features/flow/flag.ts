@@ -1,5 +1,5 @@
 /** Defines a feature flag: its name, its default and the values that it accepts. */
-import { checkArgument, checkOptions, InvalidOptionError, is, type OptionRule } from '../../kernel/index.ts';
+import { checkArgument, checkOptions, InvalidOptionError, is, type OptionRule } from '../../core/kernel/index.ts';
 
 const VALUE_CHARS_MAX = 1_000;
 

@@ -1,8 +1,8 @@
 /** The options and the handle of a flow. */
-import type { host as own } from '../../contracts/index.ts';
-import type { Id } from '../../kernel/index.ts';
+import type { host as own } from '../../core/contracts/index.ts';
+import type { Id } from '../../core/kernel/index.ts';
 import type { HostOptions, OpenHost } from '../../platform/open-host.ts';
-import type { Contract, DataOf } from '../../protocol/index.ts';
+import type { Contract, DataOf } from '../../core/protocol/index.ts';
 import type { Agent } from './agent.ts';
 import type { ApprovalRequest } from './approval-setup.ts';
 import type { Budget, FlowMessage, FlowStatus, SaidOutside } from './core/index.ts';

@@ -15,9 +15,9 @@ import {
   type Random,
   seededRandom,
   TIMER_MS_MAX,
-} from '../../kernel/index.ts';
+} from '../../core/kernel/index.ts';
 import type { FlowMessage, Said } from './core/index.ts';
-import { type Contract, isContract, sampleDocuments } from '../../protocol/index.ts';
+import { type Contract, isContract, sampleDocuments } from '../../core/protocol/index.ts';
 import type { Agent } from './agent.ts';
 
 const SAMPLES = 200; // of each contract

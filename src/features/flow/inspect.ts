@@ -4,12 +4,12 @@
  */
 import { existsSync, readdirSync } from 'node:fs';
 import { basename, join } from 'node:path';
-import * as hosts from '../../contracts/host.ts';
+import * as hosts from '../../core/contracts/host.ts';
 import { type Decided, decideRelease, type Release } from './core/canary.ts';
 import { FLOW_ROOM } from './core/plan.ts';
 import { type FlowStatus, readStatus, STATUS_TABLES } from './core/status.ts';
-import { canonicalJson, type Json } from '../../kernel/index.ts';
-import { StoreError, type StoredWrite } from '../../ports/store.ts';
+import { canonicalJson, type Json } from '../../core/kernel/index.ts';
+import { StoreError, type StoredWrite } from '../../core/ports/store.ts';
 import { lookAtStore, readStore } from '../../runtime/embedded/store/reading.ts';
 import { hostAddress } from '../../platform/host-address.ts';
 import { askHost, changeStored } from '../../platform/host-commands.ts';

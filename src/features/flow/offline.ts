@@ -1,5 +1,5 @@
 /** Stands in for the actor when a handler runs without a host: in a replay, or with generated inputs. Nothing is stored. */
-import { sha256Hex, StorageError } from '../../kernel/index.ts';
+import { sha256Hex, StorageError } from '../../core/kernel/index.ts';
 import type { Blobs } from '../../runtime/embedded/index.ts';
 import type { StepEntry } from './core/index.ts';
 import type { StepLink } from './execution.ts';

@@ -1,6 +1,6 @@
 /** Tests the open messages of a stored flow against new code: each handler is replayed as far as it has come, and starts nothing. */
-import { type Json, messageOf } from '../../kernel/index.ts';
-import type { StoreQuery } from '../../ports/index.ts';
+import { type Json, messageOf } from '../../core/kernel/index.ts';
+import type { StoreQuery } from '../../core/ports/index.ts';
 import type { Blobs } from '../../runtime/embedded/index.ts';
 import type { Agent } from './agent.ts';
 import {

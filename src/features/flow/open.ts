@@ -1,12 +1,12 @@
 /** Opens a flow on a host of this machine: the `flow` actor owns the messages, and its activities are the agents' handlers. */
 import { basename, join } from 'node:path';
-import { flow as contracts } from '../../contracts/index.ts';
-import { checkOptions, ClosedError, is, messageOf, type OptionRules, SkeinError } from '../../kernel/index.ts';
-import { StorageError, TIMER_MS_MAX } from '../../kernel/index.ts';
+import { flow as contracts } from '../../core/contracts/index.ts';
+import { checkOptions, ClosedError, is, messageOf, type OptionRules, SkeinError } from '../../core/kernel/index.ts';
+import { StorageError, TIMER_MS_MAX } from '../../core/kernel/index.ts';
 import { hostAddress } from '../../platform/host-address.ts';
 import { type HostOptions, openHost, type OpenHost } from '../../platform/open-host.ts';
-import { StoreError } from '../../ports/index.ts';
-import type { Contract } from '../../protocol/index.ts';
+import { StoreError } from '../../core/ports/index.ts';
+import type { Contract } from '../../core/protocol/index.ts';
 import { callAt } from '../../runtime/embedded/clock.ts';
 import { type Blobs, fileBlobs, Metrics } from '../../runtime/embedded/index.ts';
 import { aRetention } from '../../runtime/embedded/store/retention.ts';

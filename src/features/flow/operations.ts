@@ -8,8 +8,8 @@ import {
   messageOf,
   type OptionRule,
   sha256Hex,
-} from '../../kernel/index.ts';
-import { aContract, blobOf, type Contract, isContract } from '../../protocol/index.ts';
+} from '../../core/kernel/index.ts';
+import { aContract, blobOf, type Contract, isContract } from '../../core/protocol/index.ts';
 import type { CallAllOptions, SignalOptions, StepOptions } from './context.ts';
 import { COMPENSATIONS, type Ending, findInvalidReserve, type RepeatedCall, type StepRequest } from './core/index.ts';
 import { type Begin, InvalidSignal, type Started } from './execution.ts';

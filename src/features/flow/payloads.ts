@@ -12,11 +12,11 @@ import {
   PayloadTooLargeError,
   setField,
   StorageError,
-} from '../../kernel/index.ts';
-import { BLOB_FIELD, blobOf, type Contract, type Validator } from '../../protocol/index.ts';
+} from '../../core/kernel/index.ts';
+import { BLOB_FIELD, blobOf, type Contract, type Validator } from '../../core/protocol/index.ts';
 import { type Blobs, readBlobSync } from '../../runtime/embedded/blobs.ts';
 
-export { blobOf } from '../../protocol/index.ts';
+export { blobOf } from '../../core/protocol/index.ts';
 
 /** Above this, a blob's two flushes cost less than the copies in records, journal and memory. */
 const INLINE_CHARS_MAX = 64 * 1024;

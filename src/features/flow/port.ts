@@ -1,7 +1,7 @@
 /** Everything that a flow's handlers and callers need from its host. The real host and the simulation both provide it. */
-import type { Id, Json } from '../../kernel/index.ts';
-import type { RecordQuery, StoredRecord } from '../../ports/index.ts';
-import type { Contract, Spoken } from '../../protocol/index.ts';
+import type { Id, Json } from '../../core/kernel/index.ts';
+import type { RecordQuery, StoredRecord } from '../../core/ports/index.ts';
+import type { Contract, Spoken } from '../../core/protocol/index.ts';
 import type { Blobs } from '../../runtime/embedded/index.ts';
 import { FLOW_ROOM } from './core/index.ts';
 import type { TraceSource } from './tracing.ts';

@@ -45,7 +45,7 @@ interface Recording {
 const PENDING = /^[^{]*\{\s*<pending>/;
 // oxlint-disable-next-line typescript/unbound-method -- it is called with a promise
 const nativeThen: Then = Promise.prototype.then;
-const NODE = Symbol('node'); // not a WeakMap, whose values survive every minor collection
+const NODE: unique symbol = Symbol('node'); // not a WeakMap, whose values survive every minor collection
 let recording: Recording | null = null;
 let isSubscribing = false;
 

@@ -1,6 +1,6 @@
 /** The parts of a flow's client that need a real clock. A flow and the router of a cluster share them. */
 import { randomUUID } from 'node:crypto';
-import { checkOptions, type Id, is, type OptionRule, TimeoutError, TIMER_MS_MAX } from '../../kernel/index.ts';
+import { checkOptions, type Id, is, type OptionRule, TimeoutError, TIMER_MS_MAX } from '../../core/kernel/index.ts';
 import type { FlowClient } from './client.ts';
 import type { ResultOptions } from './flow.ts';
 

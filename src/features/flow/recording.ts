@@ -1,6 +1,6 @@
 /** Rebuilds the inputs of past runs from a flow's journal, so that their handlers can run again without a host. */
-import type { Json } from '../../kernel/index.ts';
-import type { RecordWrite } from '../../ports/index.ts';
+import type { Json } from '../../core/kernel/index.ts';
+import type { RecordWrite } from '../../core/ports/index.ts';
 import type { Blobs } from '../../runtime/embedded/index.ts';
 import {
   type AgentPayload,

@@ -1,5 +1,5 @@
 /** Reads from a flow's journal each run that completed a message, with everything that its handler was given. */
-import type { CommitsPage, History } from '../../ports/history.ts';
+import type { CommitsPage, History } from '../../core/ports/history.ts';
 import { fromHistory } from '../../runtime/embedded/store/history.ts';
 import { type AgentPayload, FLOW_ROOM, type Said } from './core/index.ts';
 import { isCompletion, Recording } from './recording.ts';

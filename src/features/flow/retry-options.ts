@@ -1,6 +1,6 @@
 /** The options that agents and steps share for their retries. */
-import { is, type OptionRule } from '../../kernel/index.ts';
-import type { RetryPolicy } from '../../structures/index.ts';
+import { is, type OptionRule } from '../../core/kernel/index.ts';
+import type { RetryPolicy } from '../../core/structures/index.ts';
 
 const PAUSE_MS_MAX = 400 * 86_400_000;
 const TIMEOUT_MS_MAX = 1e13; // three centuries: a longer limit counts as none, so that a deadline is always a valid date

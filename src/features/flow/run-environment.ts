@@ -1,5 +1,5 @@
 /** What the operations of a handler need from the run that is under way: its time limit, its abort signal and patient storage. */
-import { StorageError } from '../../kernel/index.ts';
+import { StorageError } from '../../core/kernel/index.ts';
 import type { Blobs } from '../../runtime/embedded/index.ts';
 import type { FlowAgent } from './core/index.ts';
 import { offlineBlobs } from './offline.ts';

@@ -10,8 +10,8 @@ import {
   messageOf,
   sha256Hex,
   SkeinError,
-} from '../../kernel/index.ts';
-import { aContract, blobOf, type Contract } from '../../protocol/index.ts';
+} from '../../core/kernel/index.ts';
+import { aContract, blobOf, type Contract } from '../../core/protocol/index.ts';
 import { ActivityError, InterruptedError } from '../../runtime/embedded/activity.ts';
 import type { AgentContext, AgentRuntime, SpendReport } from './context.ts';
 import {

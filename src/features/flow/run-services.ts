@@ -1,6 +1,6 @@
 /** What one run of a handler is given. */
-import type { Json, PassingMap } from '../../kernel/index.ts';
-import type { Contract } from '../../protocol/index.ts';
+import type { Json, PassingMap } from '../../core/kernel/index.ts';
+import type { Contract } from '../../core/protocol/index.ts';
 import type { Blobs } from '../../runtime/embedded/index.ts';
 import type { AgentContext, AgentRuntime } from './context.ts';
 import type { AgentPayload, FlowAgent, RunOutcome, StatePart } from './core/index.ts';

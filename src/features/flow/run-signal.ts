@@ -1,5 +1,5 @@
 /** The abort signal of one run of a handler. It is created on first use, because most handlers never look at it. */
-import { CancelledError } from '../../kernel/index.ts';
+import { CancelledError } from '../../core/kernel/index.ts';
 
 export class RunSignal {
   readonly #activity: AbortSignal;

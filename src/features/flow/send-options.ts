@@ -1,7 +1,7 @@
 /** The third argument of `send` and `call`. */
-import { checkArgument, checkOptions, is } from '../../kernel/index.ts';
+import { checkArgument, checkOptions, is } from '../../core/kernel/index.ts';
 import { activeTrace } from '../../platform/tracing/spans.ts';
-import { NO_TRACE, parseTrace, type TraceContext } from '../../ports/trace-context.ts';
+import { NO_TRACE, parseTrace, type TraceContext } from '../../core/ports/trace-context.ts';
 
 /** The options of `send` and `call`. A string in their place is the `key`. */
 export interface SendOptions {

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { seededRandom } from '../../kernel/index.ts';
+import { seededRandom } from '../../core/kernel/index.ts';
 import type { StatePart } from './core/index.ts';
 import { offlineBlobs } from './offline.ts';
 import { NO_STATE, readState, stateChange } from './state-text.ts';

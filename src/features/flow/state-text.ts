@@ -1,5 +1,5 @@
 /** Reads an agent's state from its stored parts, and turns a new state into a snapshot or a patch. */
-import type { Json } from '../../kernel/index.ts';
+import type { Json } from '../../core/kernel/index.ts';
 import type { Blobs } from '../../runtime/embedded/index.ts';
 import type { StateChange, StatePart } from './core/index.ts';
 import { loadPayload, storePayload } from './payloads.ts';

@@ -1,8 +1,8 @@
 /** The steps of a handler: their idempotency keys, attempts, timeouts and results. */
 import { AsyncLocalStorage } from 'node:async_hooks';
-import { InvalidOptionError, type Json, seededRandom, TimeoutError } from '../../kernel/index.ts';
-import { blobOf } from '../../protocol/index.ts';
-import { nextRetry, type RetryPolicy } from '../../structures/index.ts';
+import { InvalidOptionError, type Json, seededRandom, TimeoutError } from '../../core/kernel/index.ts';
+import { blobOf } from '../../core/protocol/index.ts';
+import { nextRetry, type RetryPolicy } from '../../core/structures/index.ts';
 import { currentBranch } from './call-sites.ts';
 import type { Step, StepOptions } from './context.ts';
 import type { AgentPayload, Logged, Operation, Spend, StoredError } from './core/index.ts';

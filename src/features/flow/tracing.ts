@@ -3,7 +3,7 @@
  * follow OpenTelemetry's messaging and GenAI conventions, and never include the data of a message.
  */
 import { type Attributes, failWith, type Span, startSpan } from '../../platform/tracing/spans.ts';
-import { packTrace, type TraceContext, unpackTrace } from '../../ports/trace-context.ts';
+import { packTrace, type TraceContext, unpackTrace } from '../../core/ports/trace-context.ts';
 import type { SpendReport } from './context.ts';
 import { type AgentPayload, isSystemAgent, type RunOutcome } from './core/index.ts';
 import type { StepLink } from './execution.ts';

@@ -1,5 +1,5 @@
 /** The argument of `ctx.spend`: how to make it from the token usage that a model reports, and its validation. */
-import { checkArgument, InvalidDataError, is } from '../../kernel/index.ts';
+import { checkArgument, InvalidDataError, is } from '../../core/kernel/index.ts';
 import type { SpendReport } from './context.ts';
 import { findInvalidSpend, type Spend } from './core/budgets.ts';
 

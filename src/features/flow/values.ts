@@ -15,7 +15,7 @@ import {
   PayloadTooLargeError,
   pointerOf,
   setField,
-} from '../../kernel/index.ts';
+} from '../../core/kernel/index.ts';
 import type { StoredError } from './core/index.ts';
 import { errorFrom, storedError } from './failures.ts';
 import { acceptPayload } from './payloads.ts';

@@ -1,8 +1,8 @@
 /** What the activities of the room `memory` are on a machine: a search, the register that hosts share, DNS, and the user's own handler. */
 import { promises as dns } from 'node:dns';
-import { memory } from '../../contracts/index.ts';
+import { memory } from '../../core/contracts/index.ts';
 import { CONFLICT_ACTIVITY, DISCOVER_ACTIVITY, REGISTER_ACTIVITY, type RegisterRequest } from './core/index.ts';
-import type { Register, Registered, RegisterError, Swapped } from '../../ports/index.ts';
+import type { Register, Registered, RegisterError, Swapped } from '../../core/ports/index.ts';
 import { ActivityError, type ActivityTable } from '../../runtime/embedded/index.ts';
 import { type MemoryIndex, recall, type Similar } from './io/index.ts';
 import type { MergeFunction } from './merge-functions.ts';

@@ -1,7 +1,7 @@
 /** Proposes a memory to the consensus group, and waits for the outcome. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { memory, memorySync } from '../../contracts/index.ts';
-import { checkArgument, checkOptions, is, type OptionRules } from '../../kernel/index.ts';
+import { memory, memorySync } from '../../core/contracts/index.ts';
+import { checkArgument, checkOptions, is, type OptionRules } from '../../core/kernel/index.ts';
 import type { Agreement, ConsensusOptions } from './consensus-options.ts';
 import { type Group, memberIndex, type MemoryQuestion, questionOf, REPLACES, type Standing } from './core/index.ts';
 import { MemoryRefused } from './errors.ts';

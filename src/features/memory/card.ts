@@ -2,8 +2,8 @@
  * How memories that cannot reach each other are introduced: a card is one word with who speaks where and by which public keys. It is
  * no secret; who hands it over vouches that it came unchanged.
  */
-import type { memory } from '../../contracts/index.ts';
-import { hex } from '../../kernel/index.ts';
+import type { memory } from '../../core/contracts/index.ts';
+import { hex } from '../../core/kernel/index.ts';
 
 export type Card = Required<Pick<memory.FederationMember, 'agent' | 'host' | 'key' | 'box'>>;
 

@@ -2,9 +2,9 @@
  * A signed statement of what a memory holds, as one word, for who wants to know whether another place holds the same, or held it when
  * the word was given. Made from what is committed: nobody waits for it, and the memory may be open meanwhile.
  */
-import { canonicalJson, type Json } from '../../kernel/index.ts';
+import { canonicalJson, type Json } from '../../core/kernel/index.ts';
 import { MemoryRoom } from './core/index.ts';
-import type { Effects } from '../../ports/index.ts';
+import type { Effects } from '../../core/ports/index.ts';
 import { openCrypto } from '../../runtime/embedded/index.ts';
 import { committedRecords } from './maintenance.ts';
 import { memoryIdentity } from './keys.ts';

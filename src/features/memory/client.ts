@@ -1,7 +1,7 @@
 /** The client API of an open memory. Each method sends an intent or a query to the `memory` actor. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { memory, memorySync } from '../../contracts/index.ts';
-import { base64, checkArgument, checkOptions, ClosedError, fromBase64, hex, is } from '../../kernel/index.ts';
+import { memory, memorySync } from '../../core/contracts/index.ts';
+import { base64, checkArgument, checkOptions, ClosedError, fromBase64, hex, is } from '../../core/kernel/index.ts';
 import {
   type FederationView,
   type Group,
@@ -16,7 +16,7 @@ import {
   type Trouble,
 } from './core/index.ts';
 import { LoadIntent } from './core/lazy-load.ts';
-import type { Contract } from '../../protocol/index.ts';
+import type { Contract } from '../../core/protocol/index.ts';
 import type { Metrics } from '../../runtime/embedded/index.ts';
 import { notAgreed, Proposals } from './agreement.ts';
 import type { Agreement, ConsensusOptions } from './consensus-options.ts';

@@ -4,11 +4,11 @@
  */
 import { randomUUID } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { memory } from '../../contracts/index.ts';
-import { checkOptions, ClosedError, copyJson, is, messageOf } from '../../kernel/index.ts';
+import { memory } from '../../core/contracts/index.ts';
+import { checkOptions, ClosedError, copyJson, is, messageOf } from '../../core/kernel/index.ts';
 import { warn } from '../../platform/callbacks.ts';
-import { StoreError } from '../../ports/index.ts';
-import type { Contract } from '../../protocol/index.ts';
+import { StoreError } from '../../core/ports/index.ts';
+import type { Contract } from '../../core/protocol/index.ts';
 import type { Memory } from './client.ts';
 import { MemoryRefused } from './errors.ts';
 import { agentOf, personAgent } from './names.ts';

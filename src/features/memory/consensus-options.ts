@@ -1,6 +1,6 @@
 /** The public types of consensus, and the check of the option that defines a group. */
-import { memoryConsensus } from '../../contracts/index.ts';
-import { is, type OptionRule } from '../../kernel/index.ts';
+import { memoryConsensus } from '../../core/contracts/index.ts';
+import { is, type OptionRule } from '../../core/kernel/index.ts';
 import { readCard } from './card.ts';
 
 /** The memories that must agree before a universal memory counts. Every member needs the same values. */

@@ -1,5 +1,5 @@
 /** Makes a memory's reads and writes wait for other replicas, and fail if too few answer. */
-import type { memory } from '../../contracts/index.ts';
+import type { memory } from '../../core/contracts/index.ts';
 import { MemoryRefused } from './errors.ts';
 
 const TIMEOUT_MS = 10_000;

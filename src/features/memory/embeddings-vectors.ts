@@ -1,6 +1,6 @@
 /** The vectors of an open memory: follows its commits, and searches them if a model is configured. */
 import { setMaxListeners } from 'node:events';
-import { checkOptions, InvalidOptionError, is, TIMER_MS_MAX } from '../../kernel/index.ts';
+import { checkOptions, InvalidOptionError, is, TIMER_MS_MAX } from '../../core/kernel/index.ts';
 import { embedderOptions } from './embeddings.ts';
 import { MemoryRefused } from './errors.ts';
 import { Embedder, type EmbeddingStatus, SemanticIndex, type Similar, Tracker, type TrackerOptions } from './io/index.ts';

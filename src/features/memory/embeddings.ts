@@ -1,5 +1,5 @@
 /** The `embeddings` option: its types, its validation, and its default from the environment. */
-import { InvalidOptionError, is, type OptionRule, type OptionRules } from '../../kernel/index.ts';
+import { InvalidOptionError, is, type OptionRule, type OptionRules } from '../../core/kernel/index.ts';
 import type { EmbedderOptions } from './io/vectors/embedder.ts';
 import { type EmbeddingModel, endpointProvider, sdkProvider } from './io/vectors/providers.ts';
 

@@ -1,6 +1,6 @@
 /** The error that memory operations reject with. */
-import type { memory } from '../../contracts/index.ts';
-import { SkeinError } from '../../kernel/errors.ts';
+import type { memory } from '../../core/contracts/index.ts';
+import { SkeinError } from '../../core/kernel/errors.ts';
 import type { Agreement } from './consensus-options.ts';
 
 /** A memory operation was rejected. `reason` is a stable code for the kind of rejection; `message` gives the cause. */

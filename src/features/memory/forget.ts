@@ -1,7 +1,7 @@
 /** Erases several memories and reports what was reached and what was not. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { memory } from '../../contracts/index.ts';
-import { checkArgument, is } from '../../kernel/index.ts';
+import type { memory } from '../../core/contracts/index.ts';
+import { checkArgument, is } from '../../core/kernel/index.ts';
 import { ERASURE_TABLE, type ErasureReport, type KeptMemory } from './core/index.ts';
 import type { MemoryRecords } from './records.ts';
 import type { Unlearned } from './unlearned.ts';

@@ -1,8 +1,8 @@
 /** The consensus group of a memory: checks its definition, and keeps it in `memory/<name>.group` so that every process applies it. */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { memoryConsensus } from '../../contracts/index.ts';
-import { InvalidOptionError, messageOf, StorageError } from '../../kernel/index.ts';
+import { memoryConsensus } from '../../core/contracts/index.ts';
+import { InvalidOptionError, messageOf, StorageError } from '../../core/kernel/index.ts';
 import { readCard } from './card.ts';
 import { aGroup, type ConsensusGroup } from './consensus-options.ts';
 import { byzantineQuorum, type Group, makeGroup, memberIndex } from './core/index.ts';

@@ -1,6 +1,6 @@
 /** Opens a memory as a member of its consensus group. */
-import { InvalidOptionError } from '../../kernel/index.ts';
-import type { Register } from '../../ports/index.ts';
+import { InvalidOptionError } from '../../core/kernel/index.ts';
+import type { Register } from '../../core/ports/index.ts';
 import { engineProblem } from './activities.ts';
 import type { Memory } from './client.ts';
 import type { Group } from './core/index.ts';

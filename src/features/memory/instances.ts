@@ -5,9 +5,9 @@
 import { createHash } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
-import { hex, messageOf } from '../../kernel/index.ts';
+import { hex, messageOf } from '../../core/kernel/index.ts';
 import { warn } from '../../platform/callbacks.ts';
-import type { RecordSource, Register } from '../../ports/index.ts';
+import type { RecordSource, Register } from '../../core/ports/index.ts';
 import type { Memory } from './client.ts';
 import type { ScopeSettings } from './core/index.ts';
 import { MemoryRefused } from './errors.ts';

@@ -2,10 +2,10 @@
 import { randomBytes } from 'node:crypto';
 import { existsSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { memory } from '../../contracts/index.ts';
-import { fromHex } from '../../kernel/index.ts';
+import { memory } from '../../core/contracts/index.ts';
+import { fromHex } from '../../core/kernel/index.ts';
 import { KeyBoxes } from './core/index.ts';
-import type { KeyPair } from '../../protocol/index.ts';
+import type { KeyPair } from '../../core/protocol/index.ts';
 import { masterOf, openCrypto, openSeed, SegmentKeys, type SegmentOf } from '../../runtime/embedded/index.ts';
 import type { MemoryOptions } from './options.ts';
 import { MemoryRefused } from './errors.ts';

@@ -1,10 +1,10 @@
 /** Operations on a memory's files that do not open it: reading, deleting, rekeying and purging erased records. */
 import { existsSync, readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { memory } from '../../contracts/index.ts';
-import type { Json } from '../../kernel/index.ts';
+import { memory } from '../../core/contracts/index.ts';
+import type { Json } from '../../core/kernel/index.ts';
 import { recordsOf } from './core/index.ts';
-import { type StoredWrite, StoreError } from '../../ports/index.ts';
+import { type StoredWrite, StoreError } from '../../core/ports/index.ts';
 import { masterOf, openCrypto, readStore, renewStore, SegmentKeys, unsealed, witnessOf } from '../../runtime/embedded/index.ts';
 import { lookAtStore } from '../../runtime/embedded/store/reading.ts';
 import { purgeVectors, removeVectors, VECTOR_SEGMENT } from './io/vectors/vector-file.ts';

@@ -1,7 +1,7 @@
 /** Guards the user's merge functions. One that fails leaves the conflict open and is reported as a process warning. */
 import { runInNewContext } from 'node:vm';
-import { memory } from '../../contracts/index.ts';
-import { describeValue, InvalidOptionError, messageOf } from '../../kernel/index.ts';
+import { memory } from '../../core/contracts/index.ts';
+import { describeValue, InvalidOptionError, messageOf } from '../../core/kernel/index.ts';
 import { warn } from '../../platform/callbacks.ts';
 import { type ConflictRules, DEFAULTS, isMergedFact, rulesProblem } from './core/index.ts';
 

@@ -5,11 +5,11 @@
 import { randomInt } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
-import { memory } from '../../contracts/index.ts';
-import { messageOf, StorageError } from '../../kernel/index.ts';
+import { memory } from '../../core/contracts/index.ts';
+import { messageOf, StorageError } from '../../core/kernel/index.ts';
 import { type CustomFold, type MemoryConfig, MemoryRoom, type Value, YJS } from './core/index.ts';
-import { ruleGate } from '../../host/index.ts';
-import type { Gate, RecordWrite } from '../../ports/index.ts';
+import { ruleGate } from '../../core/host/index.ts';
+import type { Gate, RecordWrite } from '../../core/ports/index.ts';
 import { openCrypto, PolicyFiles, type SqliteStore } from '../../runtime/embedded/index.ts';
 import { checkIndexFormat } from './io/recall/index-file.ts';
 import { MemoryIndex } from './io/recall/memory-index.ts';

@@ -1,10 +1,10 @@
 /** The options that identify a memory and configure how it is opened. */
-import type { memory } from '../../contracts/index.ts';
-import { checkOptions, InvalidOptionError, is, messageOf, type OptionRules } from '../../kernel/index.ts';
+import type { memory } from '../../core/contracts/index.ts';
+import { checkOptions, InvalidOptionError, is, messageOf, type OptionRules } from '../../core/kernel/index.ts';
 import { withoutNulls } from '../../platform/host-options.ts';
 import type { ConflictRules, MemoryConfig } from './core/index.ts';
-import type { Bus, Membership, NatsPlace } from '../../ports/index.ts';
-import type { Envelope, Refusal } from '../../protocol/index.ts';
+import type { Bus, Membership, NatsPlace } from '../../core/ports/index.ts';
+import type { Envelope, Refusal } from '../../core/protocol/index.ts';
 import type { Consistency } from './consistency.ts';
 import { anEmbeddings, type Embeddings } from './embeddings.ts';
 import type { Similar } from './io/index.ts';

@@ -4,10 +4,10 @@
  */
 import { createHash, randomUUID, timingSafeEqual } from 'node:crypto';
 import { join } from 'node:path';
-import { memory } from '../../contracts/index.ts';
-import { messageOf } from '../../kernel/index.ts';
+import { memory } from '../../core/contracts/index.ts';
+import { messageOf } from '../../core/kernel/index.ts';
 import { askHost, type HostCommands } from '../../platform/host-commands.ts';
-import type { Contract } from '../../protocol/index.ts';
+import type { Contract } from '../../core/protocol/index.ts';
 import type { Memory } from './client.ts';
 import { MemoryRefused } from './errors.ts';
 import { addressOf, idOf } from './names.ts';

@@ -1,7 +1,7 @@
 /** What a memory's client works out or waits for when it deals with other replicas. */
-import { host as hosts, type memory } from '../../contracts/index.ts';
-import { TimeoutError } from '../../kernel/index.ts';
-import type { Contract } from '../../protocol/index.ts';
+import { host as hosts, type memory } from '../../core/contracts/index.ts';
+import { TimeoutError } from '../../core/kernel/index.ts';
+import type { Contract } from '../../core/protocol/index.ts';
 import type { ScopeSettings } from './core/index.ts';
 import { MemoryRefused } from './errors.ts';
 import type { MemoryRecords } from './records.ts';

@@ -1,9 +1,9 @@
 /** Carries the requests of a memory's client to its actor, and matches the events that answer them. */
 import { randomBytes } from 'node:crypto';
-import { memory, memorySync } from '../../contracts/index.ts';
-import { checkArgument, type Id, is, TimeoutError, TIMER_MS_MAX } from '../../kernel/index.ts';
+import { memory, memorySync } from '../../core/contracts/index.ts';
+import { checkArgument, type Id, is, TimeoutError, TIMER_MS_MAX } from '../../core/kernel/index.ts';
 import { guarded } from '../../platform/callbacks.ts';
-import type { Contract, Envelope } from '../../protocol/index.ts';
+import type { Contract, Envelope } from '../../core/protocol/index.ts';
 import { awaitWrite, type Consistency } from './consistency.ts';
 import type { MemoryQuestion, Offer, PeerState } from './core/index.ts';
 import { MemoryRefused } from './errors.ts';

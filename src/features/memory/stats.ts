@@ -1,6 +1,6 @@
 /** Counts what a memory holds. */
-import type { memory } from '../../contracts/index.ts';
-import { eachRecord } from '../../ports/index.ts';
+import type { memory } from '../../core/contracts/index.ts';
+import { eachRecord } from '../../core/ports/index.ts';
 import { type PeerState, type SyncHealth, syncHealth, type SyncMetrics, syncMetrics, type Trouble } from './core/index.ts';
 import type { MemoryRecords } from './records.ts';
 

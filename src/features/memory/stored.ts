@@ -1,7 +1,7 @@
 /** The memories of a state directory, with and without a host name, found without opening them. */
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { memory } from '../../contracts/index.ts';
+import { memory } from '../../core/contracts/index.ts';
 import { listHosts, type StoredHost } from '../../platform/home-hosts.ts';
 import { hostId } from '../../platform/host-address.ts';
 import { readStore } from '../../runtime/embedded/store/reading.ts';

@@ -3,10 +3,10 @@
  * as CloudEvents: shares, messages between agents, and snapshots.
  */
 import { randomBytes } from 'node:crypto';
-import { memory, memorySync } from '../../contracts/index.ts';
-import { base64, fromBase64, type Id } from '../../kernel/index.ts';
-import type { Bus, Membership } from '../../ports/index.ts';
-import { type Envelope, makeEnvelope, readCloudEvent, writeCloudEvent } from '../../protocol/index.ts';
+import { memory, memorySync } from '../../core/contracts/index.ts';
+import { base64, fromBase64, type Id } from '../../core/kernel/index.ts';
+import type { Bus, Membership } from '../../core/ports/index.ts';
+import { type Envelope, makeEnvelope, readCloudEvent, writeCloudEvent } from '../../core/protocol/index.ts';
 import { inProcessBus } from '../../runtime/embedded/index.ts';
 import { MemoryRefused } from './errors.ts';
 import type { MemoryOptions } from './options.ts';

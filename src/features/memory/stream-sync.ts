@@ -6,8 +6,8 @@
 import { createHash } from 'node:crypto';
 import { readFileSync, realpathSync, statSync } from 'node:fs';
 import { hostname } from 'node:os';
-import type { memorySync } from '../../contracts/index.ts';
-import { checkArgument, checkOptions, hex, is, TimeoutError } from '../../kernel/index.ts';
+import type { memorySync } from '../../core/contracts/index.ts';
+import { checkArgument, checkOptions, hex, is, TimeoutError } from '../../core/kernel/index.ts';
 import { guarded } from '../../platform/callbacks.ts';
 import { inProcessBus } from '../../runtime/embedded/index.ts';
 import type { Memory } from './client.ts';

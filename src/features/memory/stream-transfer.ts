@@ -4,8 +4,8 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { crc32 } from 'node:zlib';
-import type { memorySync } from '../../contracts/index.ts';
-import { messageOf, TimeoutError } from '../../kernel/index.ts';
+import type { memorySync } from '../../core/contracts/index.ts';
+import { messageOf, TimeoutError } from '../../core/kernel/index.ts';
 import { MemoryRefused } from './errors.ts';
 import { CLOUD_EVENT, type FrameSink } from './stream-bus.ts';
 import type { Endpoint } from './stream-endpoint.ts';

@@ -1,7 +1,7 @@
 /** Waits for a memory that another process has open. */
 import { existsSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { StoreError } from '../../ports/index.ts';
+import { StoreError } from '../../core/ports/index.ts';
 import { EmptyStoreError, lookAtStore } from '../../runtime/embedded/store/reading.ts';
 import type { MemoryOptions } from './options.ts';
 import { findHolder, storeOf } from './remote.ts';

@@ -8,7 +8,7 @@ import { existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } from '
 import { rename, writeFile as writeFileLater } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { gunzipSync, gzipSync } from 'node:zlib';
-import type { StoredWrite } from '../../ports/index.ts';
+import type { StoredWrite } from '../../core/ports/index.ts';
 import { meshHostName, MESH_REALM } from './io/index.ts';
 import { readStore } from '../../runtime/embedded/index.ts';
 import { commitOnce } from '../../platform/new-store.ts';

@@ -2,11 +2,11 @@
  * Strategies as people choose them: which there are for each verb, and in words how an operation went, phase by phase. What each of
  * them does is decided by the room.
  */
-import type { mesh } from '../../contracts/index.ts';
+import type { mesh } from '../../core/contracts/index.ts';
 import { strategyOf } from './core/index.ts';
 import { count, type Line } from './format.ts';
 import type { Cascade } from './live/types.ts';
-import { formatDuration } from '../../kernel/duration.ts';
+import { formatDuration } from '../../core/kernel/duration.ts';
 
 const CASCADES: readonly Cascade[] = ['pipelined', 'parallel', 'wave', 'priority-first'];
 

@@ -1,6 +1,6 @@
 /** The way from any terminal to the mesh that is alive on this machine: its control socket, one request and one answer. */
 import { resolve } from 'node:path';
-import { messageOf } from '../../kernel/index.ts';
+import { messageOf } from '../../core/kernel/index.ts';
 import { callHost, clearDeadHost, type ControlServer, placesOf, serveHost } from '../../runtime/embedded/index.ts';
 import { refuse } from '../../platform/problem.ts';
 import type { Outcome } from '../../platform/types.ts';
@@ -8,7 +8,7 @@ import { Desk, type DeskAnswer, type DeskRequest } from './commands.ts';
 import type { LiveMesh } from './live-mesh.ts';
 import { untilT } from './live/operations.ts';
 import { taskMs } from './live/timing.ts';
-import { formatDuration } from '../../kernel/duration.ts';
+import { formatDuration } from '../../core/kernel/duration.ts';
 
 const ANSWER_MS_MAX = 90_000; // an operation has a minute
 /** Commands that wait for a module, and the most phases that one of their strategies has. */

@@ -2,7 +2,7 @@
  * What a live mesh says, in sentences and figures: its panel, how an operation went, who is at what. Pure; owns the words and no
  * figure.
  */
-import type { mesh } from '../../contracts/index.ts';
+import type { mesh } from '../../core/contracts/index.ts';
 import type { AgentStatus, ConflictPage, ConflictRecord, Incident, Job, MeshStatus, Sample } from './core/index.ts';
 import type { InHand } from './io/index.ts';
 import type { OpenHost } from '../../platform/open-host.ts';
@@ -10,7 +10,7 @@ import type { Broadcasts } from './broadcasts.ts';
 import type { DeskAnswer, Line } from './commands/types.ts';
 import type { Kpis } from './kpis.ts';
 import type { MeshFigures, Told } from './live/types.ts';
-import { formatDuration } from '../../kernel/duration.ts';
+import { formatDuration } from '../../core/kernel/duration.ts';
 
 export type { Line };
 

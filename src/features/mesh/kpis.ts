@@ -4,7 +4,7 @@
  */
 import type { Accuracy, Calibration, Job, Service } from './core/index.ts';
 import type { Cost } from './root-cost.ts';
-import { formatDuration } from '../../kernel/duration.ts';
+import { formatDuration } from '../../core/kernel/duration.ts';
 
 export interface OperationEntry {
   readonly operation: string;

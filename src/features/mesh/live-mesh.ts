@@ -1,8 +1,8 @@
 /** The public API of a mesh running in this process. The work is done by the units in `live/`. */
 import { join } from 'node:path';
 import { monitorEventLoopDelay } from 'node:perf_hooks';
-import { mesh } from '../../contracts/index.ts';
-import { checkArgument, is, type Json, messageOf, StorageError } from '../../kernel/index.ts';
+import { mesh } from '../../core/contracts/index.ts';
+import { checkArgument, is, type Json, messageOf, StorageError } from '../../core/kernel/index.ts';
 import {
   type Accuracy,
   type AgentStatus,
@@ -21,7 +21,7 @@ import {
 } from './core/index.ts';
 import type { InHand, Mix, Traffic, TrafficRoom } from './io/index.ts';
 import { exposition, type HealthServer, serveHealth } from '../../runtime/embedded/index.ts';
-import type { StoredWrite } from '../../ports/index.ts';
+import type { StoredWrite } from '../../core/ports/index.ts';
 import type { OpenHost } from '../../platform/open-host.ts';
 import { type AgentSnapshot, type BackedUp, writeBackup } from './backup.ts';
 import { storePath } from '../../platform/mesh-store-path.ts';

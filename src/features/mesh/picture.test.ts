@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { mesh } from '../../contracts/index.ts';
+import { mesh } from '../../core/contracts/index.ts';
 import { Places } from './core/index.ts';
 import { Picture } from './picture.ts';
 

@@ -3,12 +3,12 @@
  * was told when, and when who committed. Everything in it was measured. Owns no decision and is asked by none; it is fed by
  * `Observed`, which hands the room's inputs and sends on unchanged.
  */
-import { mesh } from '../../contracts/index.ts';
-import { fromBase64 } from '../../kernel/index.ts';
+import { mesh } from '../../core/contracts/index.ts';
+import { fromBase64 } from '../../core/kernel/index.ts';
 import type { Places } from './core/index.ts';
-import type { Context, Draft, Effects, Room, RoomInput, StoredRecord } from '../../ports/index.ts';
-import type { Contract } from '../../protocol/index.ts';
-import { QuantileSketch } from '../../structures/index.ts';
+import type { Context, Draft, Effects, Room, RoomInput, StoredRecord } from '../../core/ports/index.ts';
+import type { Contract } from '../../core/protocol/index.ts';
+import { QuantileSketch } from '../../core/structures/index.ts';
 import type { OperationEntry } from './kpis.ts';
 import type { RootCost } from './root-cost.ts';
 

@@ -5,29 +5,26 @@
  */
 import { mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
-import { work } from '../../contracts/index.ts';
+import { work } from '../../core/contracts/index.ts';
 import { JOB_ACTIVITY, type JobPayload, type JobResult, TELL_ACTIVITY, type TellPayload } from './core/index.ts';
 import {
   type ActivitiesOptions,
   type ActivityFunction,
-  agentActivity,
-  childEnv,
   connectWarden,
   detectSandbox,
   type Exec,
   fileBlobs,
-  freePort,
   HaltRegister,
   ownIdentity,
-  resolveAgent,
   type WardenClient,
 } from '../../runtime/embedded/index.ts';
-import { LoopDetector } from '../../budget/index.ts';
+import { agentActivity, childEnv, freePort, resolveAgent } from '../run/adapters/index.ts';
+import { LoopDetector } from '../../core/budget/index.ts';
 import { StagedAgents } from '../../platform/halt/halt-watch.ts';
 import { openHome } from '../../platform/halt/halts.ts';
 import { refuse } from '../../platform/problem.ts';
 import type { Outcome } from '../../platform/types.ts';
-import { seeing } from '../../platform/sandbox-paths.ts';
+import { seeing } from '../run/adapters/sandbox-paths.ts';
 import { type ProgramLimits, Spending } from './spending.ts';
 
 /** Jobs that ended well and tell how long one takes. */

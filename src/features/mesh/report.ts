@@ -1,6 +1,6 @@
 /** What a page about a mesh is made of: figures that were measured, as data. */
 import { loadavg } from 'node:os';
-import { base64 } from '../../kernel/index.ts';
+import { base64 } from '../../core/kernel/index.ts';
 import type { Calibration, Incident, MeshStatus } from './core/index.ts';
 import type { Kpis } from './kpis.ts';
 import type { OperationPicture } from './picture.ts';

@@ -2,11 +2,11 @@
  * What an operation costs its root: bytes that it says to coordinators, and time to plan who is told when. Measured beside the room,
  * which knows no clock and no frames.
  */
-import { mesh } from '../../contracts/index.ts';
-import { assert, idSource } from '../../kernel/index.ts';
+import { mesh } from '../../core/contracts/index.ts';
+import { assert, idSource } from '../../core/kernel/index.ts';
 import { planArrival } from './core/index.ts';
-import type { Draft } from '../../ports/index.ts';
-import { FrameBuilder, makeEnvelope, WireTable } from '../../protocol/index.ts';
+import type { Draft } from '../../core/ports/index.ts';
+import { FrameBuilder, makeEnvelope, WireTable } from '../../core/protocol/index.ts';
 
 export interface Cost {
   /** In frames, without the payload. */

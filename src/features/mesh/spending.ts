@@ -3,9 +3,9 @@
  * the same rules. Knows what was spent and what is reserved; starts and ends nothing.
  */
 import { setTimeout as after } from 'node:timers/promises';
-import type { work } from '../../contracts/index.ts';
-import { Meter } from '../../runtime/embedded/index.ts';
-import { allot, type Attempted, type Spender, usedUp, wordsOfOver } from '../../budget/index.ts';
+import type { work } from '../../core/contracts/index.ts';
+import { Meter } from '../run/adapters/index.ts';
+import { allot, type Attempted, type Spender, usedUp, wordsOfOver } from '../../core/budget/index.ts';
 import { changedAllowances, NOTHING_SAID, usualAllowances } from '../../platform/default-limits.ts';
 import type { Allowances } from '../../platform/types.ts';
 

@@ -1,6 +1,6 @@
 /** Several model servers behind one address: the room that decides, and the connections. */
-import type { inference } from '../../contracts/index.ts';
-import { checkArgument, checkOptions, is, type OptionRules, TIMER_MS_MAX } from '../../kernel/index.ts';
+import type { inference } from '../../core/contracts/index.ts';
+import { checkArgument, checkOptions, is, type OptionRules, TIMER_MS_MAX } from '../../core/kernel/index.ts';
 import { blocksOf, Router } from './core/index.ts';
 import { Metrics } from '../../runtime/embedded/index.ts';
 import { type KvOptions, type ModelCall, type ModelTally, serveModels } from './io/index.ts';

@@ -1,14 +1,15 @@
 /** What the activity names of the room `work` mean on this machine: the room's own rules put together with git, checks and processes. */
 import { extname } from 'node:path';
-import { type ActivityIo, agentActivity, discardActivity, landActivity, PureThread } from '../../runtime/embedded/index.ts';
+import { type ActivityIo, PureThread } from '../../runtime/embedded/index.ts';
+import { agentActivity, discardActivity, landActivity } from './adapters/index.ts';
 import { probeActivity, type ProbeNeeds, sharedOf, vetActivity } from './io/index.ts';
-import { transcribed } from '../../runtime/embedded/agents/transcript/recorder.ts';
-import { usingCheckout } from '../../runtime/embedded/repository/checkout-pool.ts';
+import { transcribed } from './adapters/agents/transcript/recorder.ts';
+import { usingCheckout } from './adapters/repository/checkout-pool.ts';
 import { briefings } from './context/briefing.ts';
 import { describingChanges } from './context/landed-changes.ts';
 import { agentNeeds } from './workspace/agent-needs.ts';
 import { confiner } from './workspace/confinement.ts';
-import { OWN_CODE, VERSION } from '../../platform/sandbox-paths.ts';
+import { OWN_CODE, VERSION } from './adapters/sandbox-paths.ts';
 import { groupingLandedChecks } from './verification/landed-checks.ts';
 import { PassedSecrets } from './workspace/passed-secrets.ts';
 import { preparedWorkspace } from './workspace/prepared-workspace.ts';

@@ -1,6 +1,7 @@
 /** What the activities of a run are given when the run starts or resumes. */
-import type { work } from '../../contracts/index.ts';
-import type { ActivityFunction, Meter, Places, PureThread } from '../../runtime/embedded/index.ts';
+import type { work } from '../../core/contracts/index.ts';
+import type { ActivityFunction, Places, PureThread } from '../../runtime/embedded/index.ts';
+import type { Meter } from './adapters/index.ts';
 import type { Services } from './io/index.ts';
 import type { RunNews } from './types.ts';
 

@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, it, onTestFinished, vi } from 'vitest';
-import { NO_TIME_LIMIT_MS } from '../../kernel/duration.ts';
+import { NO_TIME_LIMIT_MS } from '../../core/kernel/duration.ts';
 import { isFree, type MoneyOfDay, rememberSpent, shareOfDay, usedBy } from './daily-budget.ts';
 import type { RunView } from './types.ts';
 

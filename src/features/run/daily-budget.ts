@@ -5,10 +5,10 @@
  */
 import { mkdirSync } from 'node:fs';
 import { dirname } from 'node:path';
-import { NO_TIME_LIMIT_MS } from '../../kernel/duration.ts';
-import type { Millis } from '../../kernel/index.ts';
-import type { work } from '../../contracts/index.ts';
-import { type Registered, RegisterError } from '../../ports/register.ts';
+import { NO_TIME_LIMIT_MS } from '../../core/kernel/duration.ts';
+import type { Millis } from '../../core/kernel/index.ts';
+import type { work } from '../../core/contracts/index.ts';
+import { type Registered, RegisterError } from '../../core/ports/register.ts';
 import { isAlive, ownIdentity, type ProcessIdentity } from '../../runtime/embedded/process-identity.ts';
 import { SqliteRegister } from '../../runtime/embedded/register.ts';
 import { refuse } from '../../platform/problem.ts';

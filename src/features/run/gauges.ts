@@ -1,5 +1,5 @@
 /** The measures of a run that its records hold. */
-import type { work } from '../../contracts/index.ts';
+import type { work } from '../../core/contracts/index.ts';
 import type { RunView } from './types.ts';
 
 /** What anybody can recompute from the records of a run. */

@@ -1,8 +1,8 @@
 /** Validates a goal and its plan, both of which may come from user code, and fills in the defaults. */
-import { InvalidOptionError } from '../../kernel/errors.ts';
+import { InvalidOptionError } from '../../core/kernel/errors.ts';
 import { inspect } from 'node:util';
-import { work } from '../../contracts/index.ts';
-import { checking } from '../../protocol/schema.ts';
+import { work } from '../../core/contracts/index.ts';
+import { checking } from '../../core/protocol/schema.ts';
 import type { Goal, GoalDefinition, GoalPlan, GoalScene } from './goal-types.ts';
 
 type Fields = Readonly<Record<string, unknown>>;

@@ -3,7 +3,7 @@ import { existsSync, statSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, extname, isAbsolute, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { OWN_CODE, seeing } from '../../platform/sandbox-paths.ts';
+import { OWN_CODE, seeing } from './adapters/sandbox-paths.ts';
 import type { Exec } from '../../runtime/embedded/exec.ts';
 import { realPath } from '../../runtime/embedded/paths.ts';
 import type { Places } from '../../runtime/embedded/places.ts';

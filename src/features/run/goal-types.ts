@@ -2,7 +2,7 @@
  * Goals find work without a task list. A goal names the programs that it adds to a run, and the run starts them like any agent or
  * check: in its sandbox and within its limits. Planning a goal reads the commit and starts nothing.
  */
-import type { work } from '../../contracts/index.ts';
+import type { work } from '../../core/contracts/index.ts';
 
 /** A named set of goals. Pass packs to `Fleet.prepare` in `RunRequest.packs`. */
 export interface GoalPack {

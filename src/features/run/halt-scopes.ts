@@ -1,6 +1,6 @@
 /** Which scopes a halt can name to reach a run or one of its agents. */
-import type { work } from '../../contracts/index.ts';
-import { withAncestors } from '../../protocol/halt-order.ts';
+import type { work } from '../../core/contracts/index.ts';
+import { withAncestors } from '../../core/protocol/halt-order.ts';
 import { agentScopes } from './core/held.ts';
 
 /** The scopes of `spec` and of `agents`, each with its ancestors. */

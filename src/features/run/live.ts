@@ -4,8 +4,8 @@
  */
 import { mkdir } from 'node:fs/promises';
 import { type IntervalHistogram, monitorEventLoopDelay } from 'node:perf_hooks';
-import { work } from '../../contracts/index.ts';
-import type { Contract } from '../../protocol/index.ts';
+import { work } from '../../core/contracts/index.ts';
+import type { Contract } from '../../core/protocol/index.ts';
 import {
   type ActivityFunction,
   type ActivityIo,
@@ -16,11 +16,8 @@ import {
   direct,
   type Exec,
   fileBlobs,
-  fingerprint,
   HaltRegister,
-  Meter,
   Metrics,
-  ordinaryChanges,
   ownIdentity,
   type Places,
   placesOf,
@@ -28,8 +25,9 @@ import {
   serveHost,
   type WardenClient,
 } from '../../runtime/embedded/index.ts';
-import { openCheckoutPool } from '../../runtime/embedded/repository/checkout-pool.ts';
-import { removeInBackground } from '../../runtime/embedded/repository/remove-tree.ts';
+import { fingerprint, Meter, ordinaryChanges } from './adapters/index.ts';
+import { openCheckoutPool } from './adapters/repository/checkout-pool.ts';
+import { removeInBackground } from './adapters/repository/remove-tree.ts';
 import { Neighbours, services, type Services } from './io/index.ts';
 import { join } from 'node:path';
 import type { LiveProcess, LiveRun, RunNews, RunView } from './types.ts';

@@ -1,7 +1,7 @@
 /** Selects the goals of a run and collects the programs that they add to it. Reads the commit and starts nothing. */
 import { isDeepStrictEqual } from 'node:util';
-import type { work } from '../../contracts/index.ts';
-import type { OpenRepository, ReadTree } from '../../runtime/embedded/index.ts';
+import type { work } from '../../core/contracts/index.ts';
+import type { OpenRepository, ReadTree } from './adapters/index.ts';
 import { compiledAmong, isHandWritten, linguistOf } from './core/screening/hand-written.ts';
 import { messageOf, planFrom } from './goal-definition.ts';
 import type { Goal, GoalPlan, GoalScene } from './goal-types.ts';

@@ -1,8 +1,8 @@
 /** The routing of a run that is being prepared: its settings, its critical tasks, and the agent that each task would go to first. */
-import type { work } from '../../contracts/index.ts';
+import type { work } from '../../core/contracts/index.ts';
 import { refuse } from '../../platform/problem.ts';
 import type { Outcome } from '../../platform/types.ts';
-import { ROUTING_STRATEGIES } from '../../protocol/routing-strategies.ts';
+import { ROUTING_STRATEGIES } from '../../core/protocol/routing-strategies.ts';
 import type { Plan } from './core/plan.ts';
 import { newTask } from './core/records.ts';
 import { eligibleAgents, whyNobodyCan } from './core/routing/eligibility.ts';

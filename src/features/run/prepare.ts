@@ -5,10 +5,10 @@
 import { stat } from 'node:fs/promises';
 import { availableParallelism, freemem } from 'node:os';
 import { isAbsolute, join, normalize, resolve } from 'node:path';
-import type { work } from '../../contracts/index.ts';
+import type { work } from '../../core/contracts/index.ts';
+import { detectSandbox } from '../../runtime/embedded/index.ts';
 import {
   agentsOnPath,
-  detectSandbox,
   findOnPath,
   type GitIo,
   modelNote,
@@ -16,10 +16,10 @@ import {
   readTree,
   resolveAgent,
   userPath,
-} from '../../runtime/embedded/index.ts';
-import { placeholderNotes } from '../../runtime/embedded/agents/shell-line.ts';
-import { NO_TIME_LIMIT_MS } from '../../kernel/duration.ts';
-import { shellWord } from '../../kernel/shell-quote.ts';
+} from './adapters/index.ts';
+import { placeholderNotes } from './adapters/agents/shell-line.ts';
+import { NO_TIME_LIMIT_MS } from '../../core/kernel/duration.ts';
+import { shellWord } from '../../core/kernel/shell-quote.ts';
 import { type ChecksConfig, detectChecks } from './io/index.ts';
 import { templateProblem } from './core/landing/commit-message.ts';
 import { makePlan } from './core/plan.ts';

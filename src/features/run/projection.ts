@@ -1,7 +1,7 @@
 /** The latest value of every committed record of a run, for surfaces: fed only after a commit is durable, read without asking the room. */
-import type { RecordWrite } from '../../ports/index.ts';
-import { StoreError } from '../../ports/store.ts';
-import * as work from '../../contracts/work.ts';
+import type { RecordWrite } from '../../core/ports/index.ts';
+import { StoreError } from '../../core/ports/store.ts';
+import * as work from '../../core/contracts/work.ts';
 import type { RunView } from './types.ts';
 
 export class RunProjection {

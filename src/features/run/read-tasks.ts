@@ -3,7 +3,7 @@ import { isUtf8 } from 'node:buffer';
 import { createReadStream, readdirSync, readFileSync, statSync } from 'node:fs';
 import { stat } from 'node:fs/promises';
 import { basename, isAbsolute, join, relative, resolve } from 'node:path';
-import type { work } from '../../contracts/index.ts';
+import type { work } from '../../core/contracts/index.ts';
 import { type ReadOptions, TASKS_MAX } from './core/task-list/draft.ts';
 import type { FolderFile, ParsedTasks, TaskProblem } from './core/task-list/task-file.ts';
 import { refuse } from '../../platform/problem.ts';

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { work } from '../../contracts/index.ts';
+import { work } from '../../core/contracts/index.ts';
 import { rehearse, type Rehearsal, REHEARSAL_MODEL, type RehearsalModel } from './rehearse.ts';
 import type { Prepared } from './types.ts';
 

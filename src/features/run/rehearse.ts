@@ -7,10 +7,10 @@
  * `checksMax` gates of measured or assumed length. Not modelled: conflicts between tasks, checks that disturb each other, endpoints that
  * throttle. Those only make it longer.
  */
-import { work } from '../../contracts/index.ts';
-import { idSource, type Millis, type Random, sha256Hex } from '../../kernel/index.ts';
-import type { Effects, Outcome, Room } from '../../ports/index.ts';
-import { makeEnvelope } from '../../protocol/index.ts';
+import { work } from '../../core/contracts/index.ts';
+import { idSource, type Millis, type Random, sha256Hex } from '../../core/kernel/index.ts';
+import type { Effects, Outcome, Room } from '../../core/ports/index.ts';
+import { makeEnvelope } from '../../core/protocol/index.ts';
 import {
   type ActivityScene,
   type ActivityStep,

@@ -8,7 +8,7 @@ import { createHash } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { mkdir, readdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { memory, type work } from '../../contracts/index.ts';
+import { memory, type work } from '../../core/contracts/index.ts';
 import { placesOf, readStore } from '../../runtime/embedded/index.ts';
 import type { Durations } from './core/index.ts';
 import type { Memory } from '../memory/client.ts';

@@ -1,6 +1,6 @@
 /** Transcripts for attempts that have no transcript file, such as those of Skein 0.1.0. The journal names the output of each agent. */
-import type { work } from '../../contracts/index.ts';
-import { rebuildTranscript } from '../../runtime/embedded/agents/transcript/rebuild.ts';
+import type { work } from '../../core/contracts/index.ts';
+import { rebuildTranscript } from './adapters/agents/transcript/rebuild.ts';
 import { fileBlobs } from '../../runtime/embedded/blobs.ts';
 import { placesOf } from '../../runtime/embedded/places.ts';
 import { readJournal } from '../../runtime/embedded/store/journal.ts';

@@ -1,10 +1,10 @@
 /** Checks the working directories of a run and its tasks against the commit, and says where the agents will work. */
 import { realpath } from 'node:fs/promises';
 import { isAbsolute, relative, resolve } from 'node:path';
-import type { work } from '../../contracts/index.ts';
+import type { work } from '../../core/contracts/index.ts';
 import { refuse } from '../../platform/problem.ts';
 import type { Outcome } from '../../platform/types.ts';
-import { compileGlob } from '../../structures/index.ts';
+import { compileGlob } from '../../core/structures/index.ts';
 import type { RunRequest } from './types.ts';
 
 const DIRECTORY_MAX = 1024;

@@ -1,17 +1,17 @@
 /** The transcripts of a run, read from its directory by any process, also while they are written. */
 import { appendFileSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
 import { join } from 'node:path';
-import type { work } from '../../contracts/index.ts';
+import type { work } from '../../core/contracts/index.ts';
 import {
   parseTranscriptName,
   transcriptDirectory,
   type TranscriptEvent,
   type TranscriptKey,
   transcriptPath,
-} from '../../runtime/embedded/agents/transcript/events.ts';
-import { recentReader, TranscriptReader } from '../../runtime/embedded/agents/transcript/reader.ts';
+} from './adapters/agents/transcript/events.ts';
+import { recentReader, TranscriptReader } from './adapters/agents/transcript/reader.ts';
 import { type Places, placesOf } from '../../runtime/embedded/places.ts';
-import { taskSlug } from '../../runtime/embedded/repository/names.ts';
+import { taskSlug } from './adapters/repository/names.ts';
 import { lookAtStore } from '../../runtime/embedded/store/reading.ts';
 
 export type { TranscriptEvent, TranscriptKey };

@@ -2,7 +2,7 @@
  * A run as the surfaces hold it: started or resumed in this process, or read from outside. Surfaces never see rooms;
  * they see records after they were committed.
  */
-import type { work } from '../../contracts/index.ts';
+import type { work } from '../../core/contracts/index.ts';
 import type { GoalPack } from './goal-types.ts';
 import type { Allowances } from '../../platform/types.ts';
 

@@ -5,7 +5,7 @@
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { mkdir, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import type { work } from '../../contracts/index.ts';
+import type { work } from '../../core/contracts/index.ts';
 import {
   type ActivityIo,
   blameless,
@@ -13,15 +13,14 @@ import {
   direct,
   fileBlobs,
   isAlive,
-  Meter,
   ownIdentity,
   placesOf,
   type ProcessIdentity,
-  removeRun,
 } from '../../runtime/embedded/index.ts';
+import { Meter, removeRun } from './adapters/index.ts';
 import { services } from './io/index.ts';
-import { openCheckoutPool } from '../../runtime/embedded/repository/checkout-pool.ts';
-import { removeInBackground } from '../../runtime/embedded/repository/remove-tree.ts';
+import { openCheckoutPool } from './adapters/repository/checkout-pool.ts';
+import { removeInBackground } from './adapters/repository/remove-tree.ts';
 import { pureThread, workTable } from './activities.ts';
 import type { WorkTable, WorkTableOptions } from './activity-options.ts';
 

@@ -4,9 +4,9 @@
  */
 import { createHash } from 'node:crypto';
 import { existsSync } from 'node:fs';
-import { work } from '../../contracts/index.ts';
-import type { Contract } from '../../protocol/index.ts';
-import type { Telemetry } from '../../ports/index.ts';
+import { work } from '../../core/contracts/index.ts';
+import type { Contract } from '../../core/protocol/index.ts';
+import type { Telemetry } from '../../core/ports/index.ts';
 import { type ActivitiesOptions, type HaltRegister, lookAtStore, type Places, placesOf } from '../../runtime/embedded/index.ts';
 import { WorkRoom } from './core/work-room.ts';
 import { openHost, type OpenHost } from '../../platform/open-host.ts';

@@ -4,12 +4,12 @@
  */
 import { setMaxListeners } from 'node:events';
 import { setTimeout as after } from 'node:timers/promises';
-import { fleet } from '../../contracts/index.ts';
-import { HeldLease } from '../../host/index.ts';
+import { fleet } from '../../core/contracts/index.ts';
+import { HeldLease } from '../../core/host/index.ts';
 import type { OpenHost } from '../../platform/open-host.ts';
-import type { Registered } from '../../ports/index.ts';
+import type { Registered } from '../../core/ports/index.ts';
 import { InterruptedError } from '../../runtime/embedded/index.ts';
-import type { SharedLease } from '../../structures/index.ts';
+import type { SharedLease } from '../../core/structures/index.ts';
 import { type HaltState, watchHaltState } from './halt-state.ts';
 import { leaseOf } from './leases.ts';
 

@@ -1,8 +1,8 @@
 /** The helper shards that autoscaling starts for one shard. */
-import type { fleet } from '../../contracts/index.ts';
-import { HeldLease } from '../../host/index.ts';
-import type { Register } from '../../ports/index.ts';
-import { isHaltScope } from '../../protocol/index.ts';
+import type { fleet } from '../../core/contracts/index.ts';
+import { HeldLease } from '../../core/host/index.ts';
+import type { Register } from '../../core/ports/index.ts';
+import { isHaltScope } from '../../core/protocol/index.ts';
 import { ActivityError } from '../../runtime/embedded/index.ts';
 import { leaseOf } from './leases.ts';
 import type { ShardSettings } from './options.ts';

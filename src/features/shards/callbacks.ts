@@ -1,5 +1,5 @@
 /** Calls a program's callbacks so that neither a throw nor a rejection reaches the host or ends the process. */
-import { messageOf, SkeinError } from '../../kernel/index.ts';
+import { messageOf, SkeinError } from '../../core/kernel/index.ts';
 import type { ShardOptions } from './types.ts';
 
 export class Callbacks {

@@ -1,6 +1,6 @@
 import { getEventListeners } from 'node:events';
 import { expect, it } from 'vitest';
-import type { Register } from '../../ports/index.ts';
+import type { Register } from '../../core/ports/index.ts';
 import { underClaim } from './claims.ts';
 
 it('a claim that is over leaves nothing with its shard', async () => {

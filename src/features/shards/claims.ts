@@ -1,6 +1,6 @@
 /** Who acts on something holds its claim first, and acts no longer than he holds it: a lease in the register that all hosts of a home share. */
-import { HeldLease } from '../../host/index.ts';
-import type { Register } from '../../ports/index.ts';
+import { HeldLease } from '../../core/host/index.ts';
+import type { Register } from '../../core/ports/index.ts';
 import { ActivityError, callAt } from '../../runtime/embedded/index.ts';
 
 export interface Claiming {

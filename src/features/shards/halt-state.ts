@@ -3,7 +3,7 @@
  * commissioning work. All shards of a process share one connection for each halt record.
  */
 import { join } from 'node:path';
-import { type HaltLog, LEASE_LIFE } from '../../protocol/index.ts';
+import { type HaltLog, LEASE_LIFE } from '../../core/protocol/index.ts';
 import { pollHaltRecord } from '../../runtime/embedded/halt/poll.ts';
 import { HaltRecordError, HaltRegister } from '../../runtime/embedded/index.ts';
 

@@ -2,8 +2,8 @@
 import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as after } from 'node:timers/promises';
-import { fleet } from '../../contracts/index.ts';
-import { messageOf } from '../../kernel/errors.ts';
+import { fleet } from '../../core/contracts/index.ts';
+import { messageOf } from '../../core/kernel/errors.ts';
 import { askHost } from '../../platform/host-commands.ts';
 import { refuse } from '../../platform/problem.ts';
 import type { Outcome } from '../../platform/types.ts';

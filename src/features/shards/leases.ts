@@ -1,9 +1,9 @@
 /** The leases that a shard holds for longer than one request: how they are timed, and the leader lease of autoscaling. */
 import { randomUUID } from 'node:crypto';
-import { fleet } from '../../contracts/index.ts';
-import { HeldLease, type HeldLeaseOptions } from '../../host/index.ts';
+import { fleet } from '../../core/contracts/index.ts';
+import { HeldLease, type HeldLeaseOptions } from '../../core/host/index.ts';
 import type { OpenHost } from '../../platform/open-host.ts';
-import type { Register } from '../../ports/index.ts';
+import type { Register } from '../../core/ports/index.ts';
 import { callAt } from '../../runtime/embedded/index.ts';
 
 const LEAD_MS = 4000; // for so long nobody leads when the leader has died; each renewal is a synced write

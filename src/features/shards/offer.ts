@@ -1,6 +1,6 @@
 /** Typed handlers, and the capability name under which shards negotiate a contract. */
-import { checkArgument, is, MessageFailedError, messageOf, sha256Hex } from '../../kernel/index.ts';
-import { aContract, type Contract, type Validator } from '../../protocol/index.ts';
+import { checkArgument, is, MessageFailedError, messageOf, sha256Hex } from '../../core/kernel/index.ts';
+import { aContract, type Contract, type Validator } from '../../core/protocol/index.ts';
 import type { Offer, ShardWork } from './types.ts';
 
 const NAME_CHARS_MAX = 64;

@@ -4,8 +4,8 @@
  */
 import { setMaxListeners } from 'node:events';
 import { resolve } from 'node:path';
-import { fleet } from '../../contracts/index.ts';
-import { messageOf, StorageError } from '../../kernel/index.ts';
+import { fleet } from '../../core/contracts/index.ts';
+import { messageOf, StorageError } from '../../core/kernel/index.ts';
 import type { HostCommands } from '../../platform/host-commands.ts';
 import { openHost } from '../../platform/open-host.ts';
 import type { ActivityIo } from '../../runtime/embedded/index.ts';

@@ -1,5 +1,5 @@
 /** Validates the options of a shard and of its methods, and copies what the shard keeps. */
-import { fleet } from '../../contracts/index.ts';
+import { fleet } from '../../core/contracts/index.ts';
 import {
   checkOptions,
   InvalidOptionError,
@@ -8,9 +8,9 @@ import {
   type OptionRule,
   type OptionRules,
   TIMER_MS_MAX,
-} from '../../kernel/index.ts';
+} from '../../core/kernel/index.ts';
 import { hostAddress, hostId } from '../../platform/host-address.ts';
-import { aContract, isHaltScope, isToken, subjectOf, withAncestors } from '../../protocol/index.ts';
+import { aContract, isHaltScope, isToken, subjectOf, withAncestors } from '../../core/protocol/index.ts';
 import { aRetention } from '../../runtime/embedded/store/retention.ts';
 import { type AccessRequirement, type FleetRoomOptions, TRUST_MAX, TRUST_MIN } from './core/index.ts';
 import { capabilityOf } from './offer.ts';

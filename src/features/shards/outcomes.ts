@@ -1,6 +1,6 @@
 /** The durable outcomes of a shard's own requests, for the callers that wait for them. */
-import { fleet } from '../../contracts/index.ts';
-import type { RecordWrite } from '../../ports/index.ts';
+import { fleet } from '../../core/contracts/index.ts';
+import type { RecordWrite } from '../../core/ports/index.ts';
 import type { NeedFailureCode } from './types.ts';
 
 export type RequestEnd =

@@ -1,7 +1,7 @@
 /** The handle of an open shard: requests, shared entities, status, and stopping. */
 import { randomBytes } from 'node:crypto';
 import { setTimeout as after } from 'node:timers/promises';
-import { fleet, host as own } from '../../contracts/index.ts';
+import { fleet, host as own } from '../../core/contracts/index.ts';
 import {
   CancelledError,
   checkArgument,
@@ -15,9 +15,9 @@ import {
   type Json,
   messageOf,
   sha256Hex,
-} from '../../kernel/index.ts';
+} from '../../core/kernel/index.ts';
 import type { OpenHost } from '../../platform/open-host.ts';
-import { type Contract, isContract } from '../../protocol/index.ts';
+import { type Contract, isContract } from '../../core/protocol/index.ts';
 import type { Activation } from './activation.ts';
 import type { Callbacks } from './callbacks.ts';
 import { checksumOf, ENTITY_CHARS_MAX, type FleetView, HEALTH_NODE, type HealthNode, type HealthStatus } from './core/index.ts';

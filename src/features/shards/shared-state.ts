@@ -1,7 +1,7 @@
 /** A shard's committed copy of the shared entities: lookups, subscriptions and the health graph. Callers get copies. */
-import { fleet } from '../../contracts/index.ts';
-import { isPlainObject, type Json, setField } from '../../kernel/index.ts';
-import type { RecordWrite } from '../../ports/index.ts';
+import { fleet } from '../../core/contracts/index.ts';
+import { isPlainObject, type Json, setField } from '../../core/kernel/index.ts';
+import type { RecordWrite } from '../../core/ports/index.ts';
 import { HEALTH_NODE, type HealthNode, rollUpHealth } from './core/index.ts';
 import type { Entity, EntityFilter } from './types.ts';
 

@@ -1,8 +1,8 @@
 /** The public options and results of shards. */
-import type { fleet } from '../../contracts/index.ts';
-import type { Json } from '../../kernel/index.ts';
+import type { fleet } from '../../core/contracts/index.ts';
+import type { Json } from '../../core/kernel/index.ts';
 import type { HostOptions } from '../../platform/open-host.ts';
-import type { Contract } from '../../protocol/index.ts';
+import type { Contract } from '../../core/protocol/index.ts';
 import type {
   AccessRequirement,
   FleetTiming,

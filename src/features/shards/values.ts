@@ -5,7 +5,7 @@
 import { hash, randomBytes } from 'node:crypto';
 import { mkdir, open, readdir, readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { fleet } from '../../contracts/index.ts';
+import { fleet } from '../../core/contracts/index.ts';
 import {
   copyJson,
   InvalidDataError,
@@ -13,7 +13,7 @@ import {
   PAYLOAD_BYTES_MAX,
   PayloadTooLargeError,
   StorageError,
-} from '../../kernel/index.ts';
+} from '../../core/kernel/index.ts';
 
 const FILE = /^file:(\d+-[0-9a-f]{8}-([0-9a-f]{64})\.json)$/; // no JSON text starts like this
 const KEPT_MS = 25 * 60 * 60_000; // beyond the deadline: longer than an idempotency key lives

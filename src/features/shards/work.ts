@@ -1,9 +1,9 @@
 /** The activity that runs a program's handler for one request: under the shard's role, and under the claim on its entity. */
 import { randomUUID } from 'node:crypto';
 import { setTimeout as after } from 'node:timers/promises';
-import { fleet } from '../../contracts/index.ts';
-import { CancelledError, MessageFailedError, messageOf, PayloadTooLargeError } from '../../kernel/index.ts';
-import type { RecordWrite, Register, Registered } from '../../ports/index.ts';
+import { fleet } from '../../core/contracts/index.ts';
+import { CancelledError, MessageFailedError, messageOf, PayloadTooLargeError } from '../../core/kernel/index.ts';
+import type { RecordWrite, Register, Registered } from '../../core/ports/index.ts';
 import { ActivityError, InterruptedError } from '../../runtime/embedded/index.ts';
 import type { Activation } from './activation.ts';
 import { underClaim } from './claims.ts';

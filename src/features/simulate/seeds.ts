@@ -4,7 +4,7 @@
  */
 import { createHash } from 'node:crypto';
 import { readdirSync, readFileSync } from 'node:fs';
-import type { Crypto } from '../../protocol/index.ts';
+import type { Crypto } from '../../core/protocol/index.ts';
 import { openCrypto } from '../../runtime/embedded/index.ts';
 import { type SimulationResult, spine } from '../../runtime/simulation/index.ts';
 
@@ -43,7 +43,16 @@ export const SIMULATION: {
   incidents: (request) => spine.drawFleet(request).incidents.length,
 };
 
-const DECIDING = ['kernel', 'structures', 'protocol', 'ports', 'contracts', 'host', 'runtime/simulation']; // rooms whose code a hash depends on
+/** The modules whose code a hash depends on. */
+const DECIDING = [
+  'core/kernel',
+  'core/structures',
+  'core/protocol',
+  'core/ports',
+  'core/contracts',
+  'core/host',
+  'runtime/simulation',
+];
 
 /** 12 digits for the code that a run consists of: where they are the same, a seed is the same run. A version has many builds. */
 export function simulatedCode(): string {

@@ -2,8 +2,8 @@
  * Halts by rule: what a host saw and what the halt record shows goes to the rules of governance; what they call for becomes an
  * order like any other, signed by the key of this repository, and is enforced like any other. Decides nothing itself.
  */
-import { HaltWatchdog } from '../../governance/index.ts';
-import type { Observed } from '../../ports/index.ts';
+import { HaltWatchdog } from '../../core/governance/index.ts';
+import type { Observed } from '../../core/ports/index.ts';
 import { HaltRecordError, type HaltRegister, type Operator } from '../../runtime/embedded/index.ts';
 
 const RANK = { FROZEN: 1, REDUCING: 2, HALTED: 3, KILLED: 4 } as const;

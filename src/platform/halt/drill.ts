@@ -4,10 +4,10 @@
  */
 import { mkdirSync, readdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { HaltRecords } from '../../host/index.ts';
-import { type HaltOrder, haltId } from '../../protocol/index.ts';
+import { HaltRecords } from '../../core/host/index.ts';
+import { type HaltOrder, haltId } from '../../core/protocol/index.ts';
 import { connectWarden, HaltRecordError, HaltRegister, haltPort, type Places } from '../../runtime/embedded/index.ts';
-import { KeysError } from '../../ports/index.ts';
+import { KeysError } from '../../core/ports/index.ts';
 import { openHome } from './halts.ts';
 import { refuse } from '../problem.ts';
 import type { DrillReport } from './types.ts';

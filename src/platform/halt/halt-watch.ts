@@ -4,8 +4,8 @@
  * or they have become slow. The warden does the killing; this tells the room, so that what was cut off can go on.
  */
 import { setTimeout as timeout } from 'node:timers/promises';
-import { placesAt, ResumeStage } from '../../host/index.ts';
-import { haltId } from '../../protocol/index.ts';
+import { placesAt, ResumeStage } from '../../core/host/index.ts';
+import { haltId } from '../../core/protocol/index.ts';
 import { type HaltRegister, type HaltWatch, type Operator, watchHalts } from '../../runtime/embedded/index.ts';
 
 const PLACE_MS = 50; // how soon an agent that waits for its stage sees that there is a place

@@ -1,7 +1,7 @@
 /** How an open host takes part in halts: the scopes that name it, its acknowledgements, and stopping when the record is unusable. */
-import type { Host } from '../../host/index.ts';
-import type { Halt } from '../../ports/index.ts';
-import { withAncestors } from '../../protocol/halt-order.ts';
+import type { Host } from '../../core/host/index.ts';
+import type { Halt } from '../../core/ports/index.ts';
+import { withAncestors } from '../../core/protocol/halt-order.ts';
 import { type HaltWatch, watchHalts } from '../../runtime/embedded/halt/watch.ts';
 import { hostId } from '../host-address.ts';
 import type { HostCommands } from '../host-commands.ts';

@@ -7,7 +7,7 @@ import { hostname } from 'node:os';
 import { join } from 'node:path';
 import { duplexPair } from 'node:stream';
 import { setTimeout as pause } from 'node:timers/promises';
-import { LEASE_LIFE, type Refusal } from '../../protocol/index.ts';
+import { LEASE_LIFE, type Refusal } from '../../core/protocol/index.ts';
 import {
   followLeases,
   type Halted,

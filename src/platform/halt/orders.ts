@@ -1,6 +1,14 @@
 /** Lifting halts and changing the operators, on the halt record of a state directory or of a cluster. */
-import { ANY_KEY, authorityProblem, haltEpoch, haltId, HALTS_ONLY, RESUME_STAGES, rolesOf } from '../../protocol/halt-order.ts';
-import type { HaltAuthority, HaltInForce, HaltLog } from '../../protocol/index.ts';
+import {
+  ANY_KEY,
+  authorityProblem,
+  haltEpoch,
+  haltId,
+  HALTS_ONLY,
+  RESUME_STAGES,
+  rolesOf,
+} from '../../core/protocol/halt-order.ts';
+import type { HaltAuthority, HaltInForce, HaltLog } from '../../core/protocol/index.ts';
 import type { HaltRegister, Operator } from '../../runtime/embedded/index.ts';
 import { refuse } from '../problem.ts';
 import type { Outcome } from '../types.ts';

@@ -1,7 +1,7 @@
 /** `skein halt` when the halt record cannot be written, as on a full disk: everything stops, whatever the halt names. */
 import { dirname } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
-import { LEASE_LIFE } from '../../protocol/lease-keeper.ts';
+import { LEASE_LIFE } from '../../core/protocol/lease-keeper.ts';
 import type { Operator } from '../../runtime/embedded/halt/operator.ts';
 import { clearPendingHalt, isHaltPending, markHaltPending, PENDING_HALT } from '../../runtime/embedded/halt/pending.ts';
 import { HaltRegister, type Present } from '../../runtime/embedded/halt/register.ts';

@@ -1,5 +1,5 @@
 /** Requests and results of halting and resuming. */
-import type { HaltLevel } from '../../protocol/index.ts';
+import type { HaltLevel } from '../../core/protocol/index.ts';
 
 export interface DrillReport {
   readonly sound: boolean;

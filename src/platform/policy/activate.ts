@@ -1,5 +1,5 @@
 /** Activates a policy set with the signatures of two reviewers, and rolls back with one. */
-import { checkArgument, checkOptions, is } from '../../kernel/index.ts';
+import { checkArgument, checkOptions, is } from '../../core/kernel/index.ts';
 import {
   type ActivationRecord,
   contractChanges,
@@ -9,7 +9,7 @@ import {
   reviewStatement,
   SIGNATURES_MIN,
   validReviews,
-} from '../../governance/index.ts';
+} from '../../core/governance/index.ts';
 import { PolicyFiles, readReviewerKey } from '../../runtime/embedded/index.ts';
 import { compareWithEngine } from './comparison.ts';
 import { appendPolicy } from './ledger.ts';

@@ -3,7 +3,7 @@
  * holder's own key, so that nobody uses a chain that was made for somebody else. What was accepted the gate in force reads; a chain
  * that widens, expired or is signed by nobody who may is worth nothing, wherever its file came from.
  */
-import { canonicalJson, fromHex, utf8 } from '../../kernel/index.ts';
+import { canonicalJson, fromHex, utf8 } from '../../core/kernel/index.ts';
 import {
   type Capability,
   type CapabilityLink,
@@ -11,7 +11,7 @@ import {
   delegate,
   type Reviewer,
   verifyCapability,
-} from '../../governance/index.ts';
+} from '../../core/governance/index.ts';
 import { type PolicyFiles, readPublicKey, readReviewerKey, verifyReview } from '../../runtime/embedded/index.ts';
 import { refuse } from '../problem.ts';
 import type { Outcome } from '../types.ts';

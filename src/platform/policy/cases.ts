@@ -1,5 +1,5 @@
 /** Cases for policies: a deed and what is expected of the gate. Reads them field by field and says which one is wrong. */
-import type { Action } from '../../ports/index.ts';
+import type { Action } from '../../core/ports/index.ts';
 
 const CASES_MAX = 10_000; // of one set
 

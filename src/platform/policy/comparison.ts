@@ -9,8 +9,8 @@ import {
   readRecord,
   requestEntities,
   typedRecord,
-} from '../../governance/index.ts';
-import { seededRandom } from '../../kernel/index.ts';
+} from '../../core/governance/index.ts';
+import { seededRandom } from '../../core/kernel/index.ts';
 import { cedarEngine, type CedarPolicy } from '../../runtime/embedded/index.ts';
 
 interface ComparedPolicy {

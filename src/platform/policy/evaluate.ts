@@ -1,6 +1,6 @@
 /** Evaluates a policy set before activation: against its test cases, and against recorded decisions. */
-import { createGate, type PolicyDecision } from '../../governance/index.ts';
-import type { Action } from '../../ports/index.ts';
+import { createGate, type PolicyDecision } from '../../core/governance/index.ts';
+import type { Action } from '../../core/ports/index.ts';
 import type { PolicyFiles } from '../../runtime/embedded/index.ts';
 import type { LoadedPolicy } from './load.ts';
 

@@ -3,11 +3,11 @@
  * speaks the new one are told documents of each other's edition, while messages come twice and late and the hosts crash. Every
  * document has to be taken. Touches nothing real.
  */
-import { ruleGate } from '../../host/index.ts';
-import type { ContractChange } from '../../governance/index.ts';
-import { idSource } from '../../kernel/index.ts';
-import type { Room } from '../../ports/index.ts';
-import { type Contract, makeEnvelope, sampleDocuments } from '../../protocol/index.ts';
+import { ruleGate } from '../../core/host/index.ts';
+import type { ContractChange } from '../../core/governance/index.ts';
+import { idSource } from '../../core/kernel/index.ts';
+import type { Room } from '../../core/ports/index.ts';
+import { type Contract, makeEnvelope, sampleDocuments } from '../../core/protocol/index.ts';
 import { EPOCH, SimHost, simulate } from '../../runtime/simulation/index.ts';
 
 const REALM = 'exchange';

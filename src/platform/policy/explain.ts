@@ -1,5 +1,5 @@
 /** Explains why a policy set allows, trims, holds or denies a request. */
-import { createGate, type PolicyDecision } from '../../governance/index.ts';
+import { createGate, type PolicyDecision } from '../../core/governance/index.ts';
 import { type CedarPolicy, PolicyFiles } from '../../runtime/embedded/index.ts';
 import { acceptedCapabilities } from './capabilities.ts';
 import type { PolicyCase } from './cases.ts';

@@ -1,5 +1,5 @@
 /** The policy gate of a running host. It follows activations and rollbacks, and runs without the Cedar engine. */
-import { CATALOGUE, RELEASED_EDITIONS } from '../../contracts/index.ts';
+import { CATALOGUE, RELEASED_EDITIONS } from '../../core/contracts/index.ts';
 import {
   contractDocument,
   createGate,
@@ -9,10 +9,10 @@ import {
   type PolicySet,
   type SelectiveGate,
   unreviewedContracts,
-} from '../../governance/index.ts';
-import { checkArgument } from '../../kernel/index.ts';
-import type { Action, Decision, Gate, Observed } from '../../ports/index.ts';
-import type { Contract } from '../../protocol/index.ts';
+} from '../../core/governance/index.ts';
+import { checkArgument } from '../../core/kernel/index.ts';
+import type { Action, Decision, Gate, Observed } from '../../core/ports/index.ts';
+import type { Contract } from '../../core/protocol/index.ts';
 import { PolicyFiles } from '../../runtime/embedded/index.ts';
 import { acceptedCapabilities } from './capabilities.ts';
 import { policyVersion } from './ledger.ts';

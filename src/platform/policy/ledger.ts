@@ -4,10 +4,10 @@
  */
 import { existsSync, statSync } from 'node:fs';
 import { join } from 'node:path';
-import type { ActivationRecord } from '../../governance/index.ts';
-import { hex, type Json } from '../../kernel/index.ts';
-import { StoreError } from '../../ports/store.ts';
-import { decodeLedgerHeader } from '../../protocol/ledger.ts';
+import type { ActivationRecord } from '../../core/governance/index.ts';
+import { hex, type Json } from '../../core/kernel/index.ts';
+import { StoreError } from '../../core/ports/store.ts';
+import { decodeLedgerHeader } from '../../core/protocol/ledger.ts';
 import type { SqliteStoreOptions } from '../../runtime/embedded/index.ts';
 import { witnessOf } from '../../runtime/embedded/places.ts';
 import { readEntries } from '../../runtime/embedded/store/entries.ts';

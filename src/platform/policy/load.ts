@@ -10,9 +10,9 @@ import {
   readPack,
   readReviewers,
   reviewDue,
-} from '../../governance/index.ts';
-import { checkArgument, is } from '../../kernel/index.ts';
-import type { Contract } from '../../protocol/index.ts';
+} from '../../core/governance/index.ts';
+import { checkArgument, is } from '../../core/kernel/index.ts';
+import type { Contract } from '../../core/protocol/index.ts';
 import { type CedarPolicy, cedarEngine, readPolicySources } from '../../runtime/embedded/index.ts';
 import { type PolicyCase, readCases } from './cases.ts';
 import { refuse } from '../problem.ts';

@@ -3,9 +3,9 @@
  * against a schema made from the program's contracts, so that a rule that could never match is an error.
  */
 import { readFileSync } from 'node:fs';
-import { createGate, makePolicySet, type PolicyGate } from '../../governance/index.ts';
-import { messageOf, nearest } from '../../kernel/index.ts';
-import type { Contract } from '../../protocol/index.ts';
+import { createGate, makePolicySet, type PolicyGate } from '../../core/governance/index.ts';
+import { messageOf, nearest } from '../../core/kernel/index.ts';
+import type { Contract } from '../../core/protocol/index.ts';
 import { cedarEngine, type CedarPolicy, type CedarProblem } from '../../runtime/embedded/index.ts';
 import { refuse } from '../problem.ts';
 import type { Outcome } from '../types.ts';

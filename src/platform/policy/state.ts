@@ -11,8 +11,8 @@ import {
   readPack,
   replayActivations,
   type Reviewer,
-} from '../../governance/index.ts';
-import { checkArgument, is, type OptionRule } from '../../kernel/index.ts';
+} from '../../core/governance/index.ts';
+import { checkArgument, is, type OptionRule } from '../../core/kernel/index.ts';
 import { PolicyFiles, verifyReview } from '../../runtime/embedded/index.ts';
 import { NewerPolicyFormatError } from '../../runtime/embedded/policy/files.ts';
 import { type PolicyEntry, readPolicyLedger } from './ledger.ts';

@@ -4,7 +4,7 @@
  */
 import { hostname } from 'node:os';
 import type * as Sdk from '@opentelemetry/sdk-trace';
-import { messageOf } from '../../kernel/index.ts';
+import { messageOf } from '../../core/kernel/index.ts';
 import { type Attributes, flushSpans, isTracing } from './spans.ts';
 
 const PACKAGES = ['api', 'context-async-hooks', 'core', 'exporter-trace-otlp-proto', 'resources', 'sdk-trace'];

@@ -4,8 +4,8 @@
  */
 import { createRequire } from 'node:module';
 import type * as Otel from '@opentelemetry/api';
-import { messageOf } from '../../kernel/index.ts';
-import { NO_TRACE, parseTrace, type TraceContext } from '../../ports/trace-context.ts';
+import { messageOf } from '../../core/kernel/index.ts';
+import { NO_TRACE, parseTrace, type TraceContext } from '../../core/ports/trace-context.ts';
 
 /** Where every 1.x copy of the API keeps what is registered. Looking there needs no import. */
 const REGISTRY = Symbol.for('opentelemetry.js.api.1');

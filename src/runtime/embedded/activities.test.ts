@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import type { Activities, ActivityRequest, Outcome } from '../../ports/index.ts';
+import type { Activities, ActivityRequest, Outcome } from '../../core/ports/index.ts';
 import { type ActivitiesOptions, type ActivityTable, embeddedActivities } from './activities.ts';
 import { fileBlobs } from './blobs.ts';
 import { direct, type Exec } from './exec.ts';

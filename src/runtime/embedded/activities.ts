@@ -3,9 +3,9 @@
  * The first of result, cancel and deadline decides; a function told to stop keeps its place until it has stopped, so that its
  * workspace and its slot are free when the outcome says so, but only for `graceMs`. Knows nothing of rooms or policy.
  */
-import { assert, copyJson, messageOf, type Millis, PassingMap } from '../../kernel/index.ts';
-import type { Activities, ActivityRequest, Outcome } from '../../ports/index.ts';
-import { Bulkhead } from '../../structures/index.ts';
+import { assert, copyJson, messageOf, type Millis, PassingMap } from '../../core/kernel/index.ts';
+import type { Activities, ActivityRequest, Outcome } from '../../core/ports/index.ts';
+import { Bulkhead } from '../../core/structures/index.ts';
 import { ActivityError, type ActivityFunction, type ActivityIo, blameless, InterruptedError } from './activity.ts';
 import type { Blobs } from './blobs.ts';
 import { callAt, embeddedClock } from './clock.ts';

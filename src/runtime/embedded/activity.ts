@@ -1,5 +1,5 @@
 /** The functions behind activity names: asynchronous, in this runtime only, with everything they may touch handed in. */
-import type { Json } from '../../kernel/index.ts';
+import type { Json } from '../../core/kernel/index.ts';
 import type { Exec } from './exec.ts';
 import type { Blobs } from './blobs.ts';
 

@@ -3,8 +3,8 @@ import { createHash, randomUUID } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { mkdir, open, readFile, rename, rm, utimes, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { messageOf, StorageError } from '../../kernel/errors.ts';
-import type { BlobRef } from '../../ports/index.ts';
+import { messageOf, StorageError } from '../../core/kernel/errors.ts';
+import type { BlobRef } from '../../core/ports/index.ts';
 
 /** Content-addressed storage for values that are too large for a record. */
 export interface Blobs {

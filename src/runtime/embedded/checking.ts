@@ -1,6 +1,6 @@
 /** Where the checker of schemas comes from when something is first checked: a program that checks nothing starts without it. */
 import { createRequire } from 'node:module';
-import { provideChecking } from '../../protocol/schema.ts';
+import { provideChecking } from '../../core/protocol/schema.ts';
 
 type Library = ReturnType<Parameters<typeof provideChecking>[0]>;
 

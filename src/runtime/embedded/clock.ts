@@ -3,8 +3,8 @@
  * monotonic rate when the wall clock is set back: deadlines neither fire early nor stop. Timers re-check, because Node's fire up
  * to a millisecond early, and stand still while the machine is suspended.
  */
-import type { Millis, MonotonicMillis } from '../../kernel/index.ts';
-import type { Clock } from '../../ports/index.ts';
+import type { Millis, MonotonicMillis } from '../../core/kernel/index.ts';
+import type { Clock } from '../../core/ports/index.ts';
 
 const DELAY_MS_MAX = 5000; // a deadline that passed during a suspension is at most this late
 

@@ -3,7 +3,7 @@
  * `direct` starts it as a child of this process; runs go through the warden instead, which outlives a hung host (warden/).
  */
 import { spawn } from 'node:child_process';
-import type { work } from '../../contracts/index.ts';
+import type { work } from '../../core/contracts/index.ts';
 
 /** What the program may reach. `none` = as the user; the other two need a back end (warden/sandbox.ts). */
 export interface Sandbox {

@@ -1,6 +1,6 @@
 /** Refuses stored data that a later version of Skein wrote. Data without a version counts as version 1. */
 import type { DatabaseSync } from 'node:sqlite';
-import { SkeinError } from '../../kernel/errors.ts';
+import { SkeinError } from '../../core/kernel/errors.ts';
 
 export class NewerFormatError extends SkeinError {
   override readonly name = 'NewerFormatError';

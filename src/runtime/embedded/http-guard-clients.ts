@@ -1,6 +1,6 @@
 /** The request rate and the failed sign-ins of each client of a server, in bounded memory. */
 import { hash } from 'node:crypto';
-import { GcraTable, type RateLimit } from '../../structures/gcra.ts';
+import { GcraTable, type RateLimit } from '../../core/structures/gcra.ts';
 
 const CLIENTS_MAX = 4_096;
 const CREDENTIALS_MAX = 16;

@@ -2,13 +2,6 @@
 export { schemaLibrary } from './checking.ts'; // loading this room is what provides it
 export { type ActivityFunction, type ActivityIo, ActivityError, blameless, InterruptedError } from './activity.ts';
 export { type ActivitiesOptions, type ActivityTable, embeddedActivities, failureOf } from './activities.ts';
-export { type AgentNeeds, agentActivity, type LoopDetector } from './agents/activity.ts';
-export { Meter } from './agents/meter.ts';
-export { isInstalled, modelNote, type ModelWish, chooseModel, NO_WISH } from './agents/model/choice.ts';
-export { contextOf, modelOf } from './agents/model/choice.ts';
-export type { Briefing } from './agents/needs.ts';
-export { changeLines, quotedPath, resultLines } from './agents/results-text.ts';
-export { type AgentAnswer, agentsOnPath, type AgentWish, findOnPath, loginOf, resolveAgent } from './agents/presets/presets.ts';
 export { type Blobs, fileBlobs, blobPath, readBlobSync } from './blobs.ts';
 export { type BusOptions, inProcessBus } from './bus/in-process-bus.ts';
 export { callAt, type ClockOptions, embeddedClock } from './clock.ts';
@@ -94,66 +87,6 @@ export { cleanUp as cleanWardenRecord } from './warden/record.ts';
 export { type Cleaned, type ProcessStatus, type WardenStatus } from './warden/wire.ts';
 export { detectSandbox, type SandboxFound } from './warden/sandbox.ts';
 export { namespaceRemedy, readRestrictions } from './warden/remedy.ts';
-export { currentCopies, freshCopies, needsCopies } from './environment/private-copies.ts';
-export {
-  bundleRefs,
-  checkedOutAmong,
-  isOwnRef,
-  noteUnder,
-  notedUnder,
-  ownRefs,
-  type Refs,
-  RESTORING,
-  setOwnRefs,
-  unbundle,
-  allocateRun,
-  applyLand,
-  checkOutTree,
-  claimedRuns,
-  compareFingerprints,
-  composeActivity,
-  discardActivity,
-  emptyClaim,
-  ensureBranch,
-  fingerprint,
-  type GitIo,
-  gitVersion,
-  type LandPlan,
-  landActivity,
-  locateRepository,
-  openRepository,
-  type NoRepository,
-  type OpenRepository,
-  type ReadTree,
-  ordinaryChanges,
-  packOf,
-  planLand,
-  readDiffs,
-  readTree,
-  recoverLandings,
-  removeRun,
-  takePack,
-  tipsOf,
-  takeActivity,
-  workspaceActivity,
-  workingTrees,
-} from './repository/index.ts';
-export {
-  aboutMissing,
-  type ChildEnv,
-  childEnv,
-  dependencyStamp,
-  freePort,
-  type IgnoredFile,
-  isSecretName,
-  languageEnv,
-  linkedOutside,
-  missingIgnored,
-  provide,
-  type Provided,
-  userPath,
-  toolchainSettings,
-} from './environment/index.ts';
 export { type CommandStream, commandStream, type TwoWay } from './command-stream.ts';
 export { exposition, type Measured, Metrics } from './metrics.ts';
 export { makeHome } from './home.ts';
@@ -194,52 +127,13 @@ export {
   type Present,
   watchHalts,
 } from './halt/index.ts';
-export { settingNames } from './agents/agent-variables.ts';
-export { presetBehind, PRESETS } from './agents/presets/preset-table.ts';
-export {
-  parseTranscriptName,
-  transcriptDirectory,
-  type TranscriptEvent,
-  type TranscriptKey,
-  transcriptPath,
-} from './agents/transcript/events.ts';
-export { recentReader, TranscriptReader } from './agents/transcript/reader.ts';
-export { rebuildTranscript } from './agents/transcript/rebuild.ts';
-export { transcribed } from './agents/transcript/recorder.ts';
-export { warmCaches, seedingCaches } from './environment/build-caches.ts';
-export { credentialPaths, registryConfiguration, withoutSecrets } from './environment/credentials.ts';
-export { copyGrantedFiles, grantedFiles, grantedFilesStamp, ignoredMatching } from './environment/granted-files.ts';
-export { survey, type Survey } from './environment/survey.ts';
-export { provideDependencies, type DependencyProblem } from './environment/tree-dependencies.ts';
 export { clearPendingHalt, isHaltPending, markHaltPending, PENDING_HALT } from './halt/pending.ts';
 export { entryAt, namesIn, realPath, removeAll, within } from './paths.ts';
-export { applyCommitRules } from './repository/commit-rules.ts';
-export { commitOf, readCommit, writeCommit } from './repository/commits.ts';
-export {
-  baseIndexOf,
-  collect,
-  commitTree,
-  filesOf,
-  diffOf,
-  matchesAny,
-  mergeTrees,
-  resolveConflicts,
-  runtimeGit,
-} from './repository/index.ts';
-export type { Rebase } from './repository/onto.ts';
-export { git, type GitOptions, repositoryAt, gitOk, runtimeDirectory, type GitResult } from './repository/git.ts';
-export { unlandedCommits } from './repository/landed.ts';
-export { taskSlug, runtimeGitOf } from './repository/names.ts';
-export { blobsOf } from './repository/read-tree.ts';
 export { secretsIn } from './secrets/classify.ts';
 export { masked, maskedValue } from './secrets/masked-io.ts';
 export { MASK, Masker } from './secrets/masker.ts';
-export { keysIn, type Logged, logOf } from './repository/landing.ts';
-export { refusingSecrets } from './secrets/secret-changes.ts';
 export { transaction } from './transaction.ts';
-export { removeTree } from './repository/remove-tree.ts';
 export { compileCache } from './compile-cache.ts';
-export { lineSplitter } from './agents/lines.ts';
 export { retryAfterMs } from './retry-after.ts';
 export { aRetention, type Retention, awaitPruning, ledgerLengthOf, LIVE_BLOB_AGE_MS_MIN, hostPruner } from './store/retention.ts';
 export { primitives } from './halt/register.ts';
@@ -250,7 +144,6 @@ export { readLedgerName } from './store/ledger-name.ts';
 export { readEntryRange } from './store/entries.ts';
 export { NewerFormatError, checkFileFormat } from './format-version.ts';
 export { pollHaltRecord } from './halt/poll.ts';
-export { placeholderNotes } from './agents/shell-line.ts';
 export { type StorePlace, StoreReader } from './store/store-reader.ts';
 export { privateDirectory, REQUEST_BYTES_MAX } from './control/server.ts';
 export { machineName } from './machine-name.ts';
@@ -277,11 +170,9 @@ export { PrunedEntryError } from './store/proof.ts';
 export { keptRows, Ranges, timeOf, addOpenKeys, OPEN_TABLES, parsePruneRecord } from './store/prune-record.ts';
 export { isNeededToVerify, isOpen, recordOf } from './store/prune-plan.ts';
 export { PendingInputs } from './store/journal.ts';
-export { askModelOnce } from './agents/model/single-turn.ts';
-export { openCheckoutPool, releaseCheckout, usingCheckout } from './repository/checkout-pool.ts';
-export { removeInBackground } from './repository/remove-tree.ts';
-export { failure } from './repository/git.ts';
-export { versionFiles } from './environment/ignored.ts';
-export { table, type Table } from './environment/install/files.ts';
-export { editableHook, hookIntoCopy, installHookCommand } from './environment/languages-editable.ts';
-export type { LandRefusal } from './repository/onto.ts';
+export { type CacheLayer } from './exec.ts';
+export { dueTokens, holdsLogin, parseEntries } from './login-file.ts';
+export { removeAbandoned } from './paths.ts';
+export { recordCopies, saveTokens } from './warden/login-copies.ts';
+export { hasLayers, layersOnDisk, viewStore } from './warden/sandbox.ts';
+export { attempt, entriesOf } from './warden/state-view.ts';

@@ -2,9 +2,9 @@ import { chmodSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, wr
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, describe, expect, it } from 'vitest';
-import { hex } from '../../kernel/index.ts';
-import { KeysError } from '../../ports/index.ts';
-import { KeyRing } from '../../protocol/index.ts';
+import { hex } from '../../core/kernel/index.ts';
+import { KeysError } from '../../core/ports/index.ts';
+import { KeyRing } from '../../core/protocol/index.ts';
 import { openCrypto } from './crypto/index.ts';
 import { openKeys } from './keys.ts';
 

@@ -8,11 +8,11 @@
 import { randomFillSync } from 'node:crypto';
 import { closeSync, fstatSync, fsyncSync, linkSync, mkdirSync, openSync, readSync, rmSync, writeSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { concat, equalBytes } from '../../kernel/index.ts';
-import type { Keys } from '../../ports/index.ts';
-import { KeysError } from '../../ports/keys.ts';
-import type { Crypto, KeyRing } from '../../protocol/index.ts';
-import { HostKeys } from '../../protocol/host-keys.ts';
+import { concat, equalBytes } from '../../core/kernel/index.ts';
+import type { Keys } from '../../core/ports/index.ts';
+import { KeysError } from '../../core/ports/keys.ts';
+import type { Crypto, KeyRing } from '../../core/protocol/index.ts';
+import { HostKeys } from '../../core/protocol/host-keys.ts';
 
 const MAGIC = Uint8Array.of(0x53, 0x4b, 0x53, 1); // "SKS", layout 1
 const SEED_END = 36;

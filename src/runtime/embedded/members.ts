@@ -3,8 +3,8 @@
  * into one key ring. The operator of the directory lets hosts in, so whoever can read its seed can join; a key that is taken out
  * is out at every host as soon as it has read on. Keeps no secret and decides about no message.
  */
-import { fromBase64, fromHex, base64, hex, type Millis, sha256 } from '../../kernel/index.ts';
-import type { Register } from '../../ports/index.ts';
+import { fromBase64, fromHex, base64, hex, type Millis, sha256 } from '../../core/kernel/index.ts';
+import type { Register } from '../../core/ports/index.ts';
 import {
   admitMember,
   type Crypto,
@@ -14,7 +14,7 @@ import {
   type Refusal,
   revokeKey,
   type Signer,
-} from '../../protocol/index.ts';
+} from '../../core/protocol/index.ts';
 import type { Operator } from './halt/index.ts';
 
 const PREFIX = 'member/';

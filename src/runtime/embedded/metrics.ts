@@ -2,9 +2,9 @@
  * What is measured in one process: sums of what is counted, quantiles of what takes time, gauges that are asked when somebody looks.
  * A name may carry labels as Prometheus writes them. Times are those of the last interval, so that a good hour hides no bad minute.
  */
-import type { Telemetry } from '../../ports/index.ts';
-import { metricHeader } from '../../protocol/metric-help.ts';
-import { QuantileSketch } from '../../structures/quantile.ts';
+import type { Telemetry } from '../../core/ports/index.ts';
+import { metricHeader } from '../../core/protocol/metric-help.ts';
+import { QuantileSketch } from '../../core/structures/quantile.ts';
 
 export interface Measured {
   readonly metric: string;

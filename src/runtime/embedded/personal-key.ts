@@ -5,7 +5,7 @@
 import { execFileSync } from 'node:child_process';
 import { createPrivateKey, type KeyObject } from 'node:crypto';
 import { closeSync, openSync, readFileSync, statSync, writeSync } from 'node:fs';
-import { KeysError } from '../../ports/keys.ts';
+import { KeysError } from '../../core/ports/keys.ts';
 
 /** null = there is no terminal to ask on. */
 export type AskPassphrase = (file: string) => string | null;

@@ -3,7 +3,7 @@
  * committed and nothing else. Writes are only noted; whoever asks pays for indexing what changed since, each record once.
  */
 import { DatabaseSync, type SQLInputValue, type StatementSync } from 'node:sqlite';
-import type { Json } from '../../kernel/index.ts';
+import type { Json } from '../../core/kernel/index.ts';
 import {
   type Query,
   type QueryAnswer,
@@ -11,7 +11,7 @@ import {
   type QueryFilter,
   type QueryRequest,
   type RecordWrite,
-} from '../../ports/index.ts';
+} from '../../core/ports/index.ts';
 
 const LIMIT_MAX = 1000;
 const FILTERS_MAX = 16; // each is a term of one statement

@@ -5,9 +5,9 @@
  */
 import { statSync } from 'node:fs';
 import { DatabaseSync, type StatementSync } from 'node:sqlite';
-import type { Register, RegisterChange, Registered, Swapped } from '../../ports/index.ts';
-import { assertFits, RegisterError } from '../../ports/register.ts';
-import { fullJitter } from '../../structures/retry.ts';
+import type { Register, RegisterChange, Registered, Swapped } from '../../core/ports/index.ts';
+import { assertFits, RegisterError } from '../../core/ports/register.ts';
+import { fullJitter } from '../../core/structures/retry.ts';
 import { checkFileFormat } from './format-version.ts';
 import { joinInterval } from './shared-interval.ts';
 import { codeOf, shareDurably, SQLITE_BUSY } from './transaction.ts';

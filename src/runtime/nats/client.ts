@@ -9,7 +9,7 @@ import { checkServerIdentity, type PeerCertificate } from 'node:tls';
 import type { JetStreamClient, JetStreamManager } from '@nats-io/jetstream';
 import type * as Transport from '@nats-io/transport-node';
 import type { ConnectionOptions, NatsConnection } from '@nats-io/transport-node';
-import { type NatsPlace, RegisterError } from '../../ports/index.ts';
+import { type NatsPlace, RegisterError } from '../../core/ports/index.ts';
 
 const CONNECT_MS = 5000;
 const REQUEST_MS = 5000; // a server that elects a leader takes two or three seconds

@@ -6,7 +6,7 @@
  *   piece   0 u8 kind (0 bytes, 1 end, 2 still here) · 1 7 B number of the piece in its direction · 8 XSalsa20-Poly1305 box
  */
 import { Duplex } from 'node:stream';
-import type { Crypto } from '../../protocol/index.ts';
+import type { Crypto } from '../../core/protocol/index.ts';
 
 const HEAD_BYTES = 8;
 const NONCE_BYTES = 24;

@@ -12,9 +12,9 @@
  */
 import { randomBytes } from 'node:crypto';
 import type { Msg, Subscription } from '@nats-io/transport-node';
-import { assert, concat, equalBytes, fromHex, hex, utf8 } from '../../kernel/index.ts';
-import { RegisterError } from '../../ports/index.ts';
-import type { Crypto } from '../../protocol/index.ts';
+import { assert, concat, equalBytes, fromHex, hex, utf8 } from '../../core/kernel/index.ts';
+import { RegisterError } from '../../core/ports/index.ts';
+import type { Crypto } from '../../core/protocol/index.ts';
 import type { NatsClient } from './client.ts';
 import { broken, type LineKeys, NatsLine } from './line.ts';
 

@@ -7,7 +7,7 @@
 import { randomBytes } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { ConsumerMessages, JsMsg, StoredMsg } from '@nats-io/jetstream';
-import { concat, fromUtf8, hex, utf8 } from '../../kernel/index.ts';
+import { concat, fromUtf8, hex, utf8 } from '../../core/kernel/index.ts';
 import {
   assertFits,
   type Register,
@@ -15,9 +15,9 @@ import {
   type Registered,
   RegisterError,
   type Swapped,
-} from '../../ports/index.ts';
-import type { Crypto } from '../../protocol/index.ts';
-import { fullJitter } from '../../structures/retry.ts';
+} from '../../core/ports/index.ts';
+import type { Crypto } from '../../core/protocol/index.ts';
+import { fullJitter } from '../../core/structures/retry.ts';
 import { type NatsClient, wordsOf } from './client.ts';
 import { codeOf, ensureStream, FULL, WRITE_IN_FLIGHT, WRONG_REVISION } from './stream.ts';
 

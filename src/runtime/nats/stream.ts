@@ -1,6 +1,6 @@
 /** Creates a JetStream stream within what the account allows, and names JetStream's error codes. */
 import type { StreamConfig } from '@nats-io/jetstream';
-import { RegisterError } from '../../ports/index.ts';
+import { RegisterError } from '../../core/ports/index.ts';
 import { type NatsClient, wordsOf } from './client.ts';
 
 export const WRONG_REVISION = 10071;

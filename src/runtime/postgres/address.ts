@@ -2,7 +2,7 @@
  * Reads a PostgreSQL URL. As in libpq it may list several servers, of which the one that accepts writes is used. No error quotes any
  * part of it, because a password with an unescaped character spills into the other parts.
  */
-import { InvalidOptionError } from '../../kernel/index.ts';
+import { InvalidOptionError } from '../../core/kernel/index.ts';
 import { tlsAttempts } from './ssl-mode.ts';
 
 export const DEFAULT_SCHEMA = 'skein';

@@ -1,6 +1,6 @@
 /** Blobs as rows named by the SHA-256 of their plaintext. */
 import { hash } from 'node:crypto';
-import { messageOf, SkeinError, StorageError } from '../../kernel/index.ts';
+import { messageOf, SkeinError, StorageError } from '../../core/kernel/index.ts';
 import type { StoreCipher } from '../embedded/crypto/store-cipher.ts';
 import type { Blobs } from '../embedded/index.ts';
 import type { Database } from './database.ts';

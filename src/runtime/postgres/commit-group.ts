@@ -2,10 +2,10 @@
  * Several commits of one host as a single SQL statement. It is atomic, holds no lock while the client is paused, and writes nothing
  * unless the host's row is as this holder left it. That check is both the fence and what makes a repeat harmless.
  */
-import { concat } from '../../kernel/index.ts';
-import type { Commit, RecordWrite } from '../../ports/index.ts';
-import { erasedBy, LEDGER_HEADER_BYTES, LEDGER_KINDS, ledgerKindOf, ledgerLeafOfHash } from '../../protocol/ledger.ts';
-import type { MerkleRange } from '../../structures/index.ts';
+import { concat } from '../../core/kernel/index.ts';
+import type { Commit, RecordWrite } from '../../core/ports/index.ts';
+import { erasedBy, LEDGER_HEADER_BYTES, LEDGER_KINDS, ledgerKindOf, ledgerLeafOfHash } from '../../core/protocol/ledger.ts';
+import type { MerkleRange } from '../../core/structures/index.ts';
 import { sha256 } from '../embedded/crypto/sha256.ts';
 import { type JournalTexts, type LedgerEnd, Packet, unpack } from '../embedded/store/packing.ts';
 import { byteaArray } from './array-parameter.ts';

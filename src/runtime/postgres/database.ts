@@ -2,8 +2,8 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { ConnectionOptions } from 'node:tls';
 import type * as Pg from 'pg';
-import { StoreError } from '../../ports/index.ts';
-import { fullJitter } from '../../structures/retry.ts';
+import { StoreError } from '../../core/ports/index.ts';
+import { fullJitter } from '../../core/structures/retry.ts';
 import { malformedUrl, parseAddress, type StoreAddress } from './address.ts';
 import { Connector } from './connector.ts';
 import { findDropped } from './dropped-connections.ts';

@@ -1,6 +1,6 @@
 /** Turns what `pg` throws into a `StoreError` that names the cause. `busy` and `full` mean that a retry may succeed. */
-import { messageOf } from '../../kernel/index.ts';
-import { StoreError } from '../../ports/index.ts';
+import { messageOf } from '../../core/kernel/index.ts';
+import { StoreError } from '../../core/ports/index.ts';
 
 type Known = readonly [pattern: RegExp, code: StoreError['code'], what: string];
 

@@ -1,6 +1,6 @@
 /** The `History` port for a logical host in PostgreSQL. Each call reads one snapshot, and needs no lease. */
-import type { CommitsPage, History, HistoryDone, MentionsPage, PrunePlan } from '../../ports/history.ts';
-import { type RecordWrite, StoreError } from '../../ports/index.ts';
+import type { CommitsPage, History, HistoryDone, MentionsPage, PrunePlan } from '../../core/ports/history.ts';
+import { type RecordWrite, StoreError } from '../../core/ports/index.ts';
 import { commitsOf } from '../embedded/store/history.ts';
 import { inputsIn, matchingEntries, type MentionsOptions } from '../embedded/store/history-mentions.ts';
 import type { Database, Queryable } from './database.ts';

@@ -1,10 +1,10 @@
 /** Signed checkpoints of a ledger in PostgreSQL, and the proofs that connect entries and checkpoints, in O(log n) rows each. */
-import { equalBytes, hex, InvariantError } from '../../kernel/index.ts';
-import type { Checkpoint, LedgerPlace, NoteKey, NoteSigner, OpenedNote } from '../../protocol/index.ts';
-import { checkpointText, noteKey, openNote, signNote } from '../../protocol/checkpoint.ts';
-import { ledgerNodes } from '../../protocol/ledger.ts';
-import type { ReadMerkleNode } from '../../structures/index.ts';
-import { checkConsistency, checkInclusion, consistencyPath, inclusionPath } from '../../structures/merkle.ts';
+import { equalBytes, hex, InvariantError } from '../../core/kernel/index.ts';
+import type { Checkpoint, LedgerPlace, NoteKey, NoteSigner, OpenedNote } from '../../core/protocol/index.ts';
+import { checkpointText, noteKey, openNote, signNote } from '../../core/protocol/checkpoint.ts';
+import { ledgerNodes } from '../../core/protocol/ledger.ts';
+import type { ReadMerkleNode } from '../../core/structures/index.ts';
+import { checkConsistency, checkInclusion, consistencyPath, inclusionPath } from '../../core/structures/merkle.ts';
 import { sha256 } from '../embedded/crypto/sha256.ts';
 import { readKeys, verifySignature } from '../embedded/store/host-key.ts';
 import { wrongBytes } from '../embedded/store/ledger-check.ts';

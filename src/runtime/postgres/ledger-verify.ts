@@ -1,8 +1,8 @@
 /** Recomputes a ledger in PostgreSQL from its rows and compares it with its checkpoints; and checks the blobs of a fleet. */
 import { hash } from 'node:crypto';
-import { equalBytes } from '../../kernel/index.ts';
-import type { Checkpoint, NoteKey } from '../../protocol/index.ts';
-import { BLOB_FIELD } from '../../protocol/stored-payload.ts';
+import { equalBytes } from '../../core/kernel/index.ts';
+import type { Checkpoint, NoteKey } from '../../core/protocol/index.ts';
+import { BLOB_FIELD } from '../../core/protocol/stored-payload.ts';
 import type { StoreCipher } from '../embedded/crypto/store-cipher.ts';
 import { EntryCheck, type LedgerVerdict } from '../embedded/store/ledger-check.ts';
 import type { Queryable } from './database.ts';

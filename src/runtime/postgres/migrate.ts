@@ -1,5 +1,5 @@
 /** Creates and upgrades the tables in Skein's schema. Each component has its own version, the number of its steps. */
-import { NewerStoreError } from '../../ports/index.ts';
+import { NewerStoreError } from '../../core/ports/index.ts';
 import type { Database, Queryable } from './database.ts';
 
 const LOCK = 0x736b65696e; // "skein": nodes that start together migrate one after the other

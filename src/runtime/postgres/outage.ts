@@ -1,7 +1,7 @@
 /** Waits out a restart or failover of the database. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { StoreError } from '../../ports/index.ts';
-import { fullJitter } from '../../structures/retry.ts';
+import { StoreError } from '../../core/ports/index.ts';
+import { fullJitter } from '../../core/structures/retry.ts';
 
 const [FIRST_MS, LONGEST_MS] = [20, 500];
 

@@ -1,6 +1,6 @@
 /** Deletes the blobs of a fleet that no record, journaled input, ledger entry or kept blob of any partition names. */
 import { hash } from 'node:crypto';
-import type { PruneRecord } from '../../ports/history.ts';
+import type { PruneRecord } from '../../core/ports/history.ts';
 import { bufferOf } from '../embedded/crypto/stream-key.ts';
 import { unpackWrites } from '../embedded/store/packing.ts';
 import { blobNamesIn, type SweptBlobs } from '../embedded/store/prune-blobs.ts';

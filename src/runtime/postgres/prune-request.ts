@@ -1,8 +1,8 @@
 /** Gets a pruning into the ledger of a logical host, through its owner or by opening it, and then carries it out. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { canonicalJson, idSource } from '../../kernel/index.ts';
-import type { PruneRecord } from '../../ports/history.ts';
-import { type Opened, StoreError, type TableName } from '../../ports/index.ts';
+import { canonicalJson, idSource } from '../../core/kernel/index.ts';
+import type { PruneRecord } from '../../core/ports/history.ts';
+import { type Opened, StoreError, type TableName } from '../../core/ports/index.ts';
 import type { ControlAnswer, ControlRequest } from '../embedded/index.ts';
 import type { Database, Queryable } from './database.ts';
 import type { LedgerHead } from './history-rows.ts';

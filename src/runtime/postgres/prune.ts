@@ -1,6 +1,6 @@
 /** Plans the pruning of a logical host, and carries out those that its ledger records. Every step can be repeated. */
-import type { PrunePlan, PruneRecord } from '../../ports/history.ts';
-import { LEDGER_KINDS } from '../../protocol/ledger.ts';
+import type { PrunePlan, PruneRecord } from '../../core/ports/history.ts';
+import { LEDGER_KINDS } from '../../core/protocol/ledger.ts';
 import { bufferOf } from '../embedded/crypto/stream-key.ts';
 import type { JournalRow } from '../embedded/store/journal-rows.ts';
 import { wrongBytes } from '../embedded/store/ledger-check.ts';

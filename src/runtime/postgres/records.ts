@@ -1,5 +1,5 @@
 /** Reads the records and ledger entries of one logical host through their primary keys. */
-import type { LedgerEntry, StoredWrite, StoreQuery, TableName } from '../../ports/index.ts';
+import type { LedgerEntry, StoredWrite, StoreQuery, TableName } from '../../core/ports/index.ts';
 import { compareRecords } from '../embedded/store/database.ts';
 import type { Queryable } from './database.ts';
 

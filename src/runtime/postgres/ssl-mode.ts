@@ -2,7 +2,7 @@
 import { existsSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { join } from 'node:path';
-import { InvalidOptionError, messageOf } from '../../kernel/index.ts';
+import { InvalidOptionError, messageOf } from '../../core/kernel/index.ts';
 
 /** The URL parameters to replace. Null removes one. */
 type Changes = Readonly<Record<string, string | null>>;

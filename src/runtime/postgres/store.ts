@@ -2,7 +2,7 @@
 import { hash, randomUUID } from 'node:crypto';
 import { setMaxListeners } from 'node:events';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { assert } from '../../kernel/index.ts';
+import { assert } from '../../core/kernel/index.ts';
 import {
   type Commit,
   type Journal,
@@ -17,7 +17,7 @@ import {
   type StoreQuery,
   type Survives,
   type TableName,
-} from '../../ports/index.ts';
+} from '../../core/ports/index.ts';
 import { decryptRecords, encryptCommit, encryptJournal } from '../embedded/crypto/store-cipher.ts';
 import { PendingInputs } from '../embedded/store/journal.ts';
 import { COMMIT_GROUP, CommitGroup, type Tenure } from './commit-group.ts';

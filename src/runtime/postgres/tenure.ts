@@ -1,8 +1,8 @@
 /** Takes over a logical host: raises its incarnation, which fences every earlier holder, and continues its ledger. */
-import { equalBytes } from '../../kernel/index.ts';
-import { StoreError } from '../../ports/index.ts';
-import { ledgerNodes } from '../../protocol/index.ts';
-import { emptyMerkleRoot, merklePeaks, MerkleRange } from '../../structures/index.ts';
+import { equalBytes } from '../../core/kernel/index.ts';
+import { StoreError } from '../../core/ports/index.ts';
+import { ledgerNodes } from '../../core/protocol/index.ts';
+import { emptyMerkleRoot, merklePeaks, MerkleRange } from '../../core/structures/index.ts';
 import { sha256 } from '../embedded/crypto/sha256.ts';
 import type { StoreCipher } from '../embedded/crypto/store-cipher.ts';
 import { ledgerWriter } from '../embedded/store/packing.ts';

@@ -1,7 +1,7 @@
 /** Finds out before any handler runs whether a database can store a fleet's work. It leaves nothing behind. */
 import { randomBytes } from 'node:crypto';
-import type { Id } from '../../kernel/index.ts';
-import { StoreError } from '../../ports/index.ts';
+import type { Id } from '../../core/kernel/index.ts';
+import { StoreError } from '../../core/ports/index.ts';
 import { COMMIT_GROUP, CommitGroup } from './commit-group.ts';
 import type { Database, Queryable } from './database.ts';
 import { readRecords } from './records.ts';

@@ -1,5 +1,5 @@
 /** The SQL views of docs/reference/sql-views.md. This text is a migration step: change a view in a new one. */
-import { LEDGER_KINDS } from '../../protocol/ledger.ts';
+import { LEDGER_KINDS } from '../../core/protocol/ledger.ts';
 
 const KINDS = Object.entries(LEDGER_KINDS).map(([name, number]) => `WHEN ${number} THEN '${name}'`);
 const headerNumber = (from: number, bytes: number): string =>

@@ -4,8 +4,8 @@
  */
 import { mkdirSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import type { Checkpoint } from '../../protocol/index.ts';
-import { parseNote } from '../../protocol/checkpoint.ts';
+import type { Checkpoint } from '../../core/protocol/index.ts';
+import { parseNote } from '../../core/protocol/checkpoint.ts';
 import { signerBeside } from '../embedded/store/host-key.ts';
 import { readWitness, WitnessFile } from '../embedded/store/witness.ts';
 import type { Database } from './database.ts';

@@ -3,7 +3,7 @@
  * each call atomic.
  */
 import { randomUUID } from 'node:crypto';
-import type { RowsPage, RowsWrite, SharedRow } from '../../contracts/memory-rows.ts';
+import type { RowsPage, RowsWrite, SharedRow } from '../../core/contracts/memory-rows.ts';
 import type { RedisServer } from './server.ts';
 
 const READ = `

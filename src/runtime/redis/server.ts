@@ -1,6 +1,6 @@
 /** A connection to Redis or Valkey that is opened by the first command, and again after it broke. */
-import { messageOf } from '../../kernel/index.ts';
-import { StoreError } from '../../ports/index.ts';
+import { messageOf } from '../../core/kernel/index.ts';
+import { StoreError } from '../../core/ports/index.ts';
 
 const CONNECT_MS = 5000;
 const COMMAND_MS = 30_000;

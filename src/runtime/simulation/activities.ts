@@ -3,8 +3,8 @@
  * a cancel or a deadline may fall on any of them. Exactly one outcome comes for each start while the host lives; when it
  * dies the outcome is lost, and the activity may stop there or go on for some steps as an orphan.
  */
-import { type Millis, PassingMap, type Random } from '../../kernel/index.ts';
-import type { Activities, ActivityRequest, Outcome } from '../../ports/index.ts';
+import { type Millis, PassingMap, type Random } from '../../core/kernel/index.ts';
+import type { Activities, ActivityRequest, Outcome } from '../../core/ports/index.ts';
 import type { Scheduled, Timeline } from './timeline.ts';
 
 /** A point inside an activity: what is done so far has a name, what comes next happens `wait` ms later. */

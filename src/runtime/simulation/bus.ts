@@ -3,9 +3,16 @@
  * delayed by the seed and sometimes carried twice. A group's members are those of the instant of sending; each copy travels by
  * itself. What nobody is attached for waits until it expires.
  */
-import type { Millis, Random } from '../../kernel/index.ts';
-import type { Bus, Membership } from '../../ports/index.ts';
-import { addressOf, type Envelope, Exchange, type ExchangeOptions, PRESSURED_ABOVE, type Receive } from '../../protocol/index.ts';
+import type { Millis, Random } from '../../core/kernel/index.ts';
+import type { Bus, Membership } from '../../core/ports/index.ts';
+import {
+  addressOf,
+  type Envelope,
+  Exchange,
+  type ExchangeOptions,
+  PRESSURED_ABOVE,
+  type Receive,
+} from '../../core/protocol/index.ts';
 import type { Scheduled, Timeline } from './timeline.ts';
 
 export interface SimBusOptions extends Partial<Omit<ExchangeOptions, 'onReady'>> {

@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { seededRandom } from '../../kernel/index.ts';
+import { seededRandom } from '../../core/kernel/index.ts';
 import { EPOCH, Oscillator, SimClock } from './clock.ts';
 import { Timeline } from './timeline.ts';
 

@@ -3,8 +3,8 @@
  * some parts per million, sometimes set by somebody. What a process reads never runs backwards: a clock that was set back is
  * steered there at 500 ppm; one that was set forward jumps. It may wake late, never early.
  */
-import type { Millis, MonotonicMillis, Random } from '../../kernel/index.ts';
-import type { Clock } from '../../ports/index.ts';
+import type { Millis, MonotonicMillis, Random } from '../../core/kernel/index.ts';
+import type { Clock } from '../../core/ports/index.ts';
 import type { Scheduled, Timeline } from './timeline.ts';
 
 /** Host time at virtual time 0: an ordinary date, so that nothing takes small numbers for granted. */

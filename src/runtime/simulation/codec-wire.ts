@@ -4,7 +4,7 @@
  * it: it shows that both are the same. The primitives are handed in, and so decide whether signatures and keys are real as well.
  * A handshake takes no time here: who sees a connection break has a new one at once.
  */
-import { assert, hex, type Millis, type Random, utf8 } from '../../kernel/index.ts';
+import { assert, hex, type Millis, type Random, utf8 } from '../../core/kernel/index.ts';
 import {
   type Contract,
   type Crypto,
@@ -21,7 +21,7 @@ import {
   type Unseal,
   verifyIn,
   WireTable,
-} from '../../protocol/index.ts';
+} from '../../core/protocol/index.ts';
 import type { Wire } from './network.ts';
 
 const NOT_A_HOST = '000000000000'; // callers have addresses that are no hosts'

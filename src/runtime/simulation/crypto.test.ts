@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { hex } from '../../kernel/index.ts';
+import { hex } from '../../core/kernel/index.ts';
 import { simCrypto } from './crypto.ts';
 
 const seed = fc.uint8Array({ minLength: 32, maxLength: 32 });

@@ -4,8 +4,8 @@
  * interface: another key, another byte or another length gives another tag. Whoever knows a public key can forge its
  * signatures, so this must never leave the simulation. One seed in a hundred runs the real primitives instead.
  */
-import { assert } from '../../kernel/index.ts';
-import type { Crypto, KeyPair } from '../../protocol/index.ts';
+import { assert } from '../../core/kernel/index.ts';
+import type { Crypto, KeyPair } from '../../core/protocol/index.ts';
 
 export const simCrypto: Crypto = {
   hash: (bytes) => digest(1, EMPTY, bytes),

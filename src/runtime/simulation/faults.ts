@@ -3,7 +3,7 @@
  * bugs an order of magnitude more slowly than one that is sometimes zero and sometimes brutal.
  * Nothing here exceeds what the ports promise: an acknowledged commit is never lost, one outcome comes for each start.
  */
-import type { Millis, Random } from '../../kernel/index.ts';
+import type { Millis, Random } from '../../core/kernel/index.ts';
 
 /** All shares are 0..1. */
 export interface Faults {

@@ -3,8 +3,8 @@
  * another, and not at all by a host that is cut off. Leases are renewed twice a second; they are computed when asked for, so
  * that a fleet at rest costs no events.
  */
-import type { Millis, MonotonicMillis, Random } from '../../kernel/index.ts';
-import type { Halt, HaltRecord, PermissionLease } from '../../ports/index.ts';
+import type { Millis, MonotonicMillis, Random } from '../../core/kernel/index.ts';
+import type { Halt, HaltRecord, PermissionLease } from '../../core/ports/index.ts';
 
 export const LEASE_MS: Millis = 2000;
 const RENEWAL_MS: Millis = 500;

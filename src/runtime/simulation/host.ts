@@ -7,7 +7,7 @@
  *   issued                            commit on its way         durable   on disk, the host does not know
  *   start · <activity> <point>        effects leave             open · opened   recovery itself
  */
-import type { Millis, Random } from '../../kernel/index.ts';
+import type { Millis, Random } from '../../core/kernel/index.ts';
 import {
   type Activities,
   type Bus,
@@ -21,9 +21,9 @@ import {
   type Store,
   StoreError,
   type Survives,
-} from '../../ports/index.ts';
-import { type Envelope, isRetryable, type Refusal } from '../../protocol/index.ts';
-import { type Acknowledge, Host, type HostOptions } from '../../host/index.ts';
+} from '../../core/ports/index.ts';
+import { type Envelope, isRetryable, type Refusal } from '../../core/protocol/index.ts';
+import { type Acknowledge, Host, type HostOptions } from '../../core/host/index.ts';
 import { SimActivities, type SimActivity } from './activities.ts';
 import { SimBus } from './bus.ts';
 import { Oscillator, SimClock } from './clock.ts';

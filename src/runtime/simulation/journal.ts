@@ -16,7 +16,7 @@ import type {
   StoreError,
   Survives,
   TableName,
-} from '../../ports/index.ts';
+} from '../../core/ports/index.ts';
 import type { SimDisk } from './store.ts';
 
 /** What was journaled on one disk: it outlives every store that opens it. */

@@ -1,9 +1,9 @@
 import fc from 'fast-check';
 import { Type } from 'typebox';
 import { describe, expect, it } from 'vitest';
-import { type Id, type Priority, seededRandom } from '../../kernel/index.ts';
-import type { Bus } from '../../ports/index.ts';
-import { defineContract, type Envelope, makeEnvelope } from '../../protocol/index.ts';
+import { type Id, type Priority, seededRandom } from '../../core/kernel/index.ts';
+import type { Bus } from '../../core/ports/index.ts';
+import { defineContract, type Envelope, makeEnvelope } from '../../core/protocol/index.ts';
 import { type NetworkFaults, SimNetwork } from './network.ts';
 import { Timeline } from './timeline.ts';
 

@@ -8,9 +8,9 @@
  *
  *   send ─▶ frame ─▶ sealed (frozen, tagged; or the real codec) ─▶ link: cut? lost? late? twice? damaged? ─▶ opened or refused ─▶ receive
  */
-import { assert, type Millis, type Priority, type Random } from '../../kernel/index.ts';
-import type { Bus, Receive } from '../../ports/index.ts';
-import { addressOf, type Envelope, FRAME_MESSAGES_FLUSH } from '../../protocol/index.ts';
+import { assert, type Millis, type Priority, type Random } from '../../core/kernel/index.ts';
+import type { Bus, Receive } from '../../core/ports/index.ts';
+import { addressOf, type Envelope, FRAME_MESSAGES_FLUSH } from '../../core/protocol/index.ts';
 import type { Timeline } from './timeline.ts';
 
 /** What may happen to one message; shares are 0..1. */

@@ -1,5 +1,5 @@
 /** Finds records of a simulated host by looking at all of them: the plain meaning of the port, against which indexes are judged. */
-import type { Json } from '../../kernel/index.ts';
+import type { Json } from '../../core/kernel/index.ts';
 import {
   type Query,
   type QueryAnswer,
@@ -7,7 +7,7 @@ import {
   type QueryFilter,
   type QueryRequest,
   type RecordWrite,
-} from '../../ports/index.ts';
+} from '../../core/ports/index.ts';
 import type { Timeline } from './timeline.ts';
 
 interface Kept {

@@ -2,7 +2,7 @@
  * The register of a simulated fleet: one authority, reached over a network that delays, and loses requests and answers. A swap
  * whose answer was lost took place, and its caller does not know.
  */
-import type { Millis, Random } from '../../kernel/index.ts';
+import type { Millis, Random } from '../../core/kernel/index.ts';
 import {
   assertFits,
   type Register,
@@ -10,7 +10,7 @@ import {
   type Registered,
   RegisterError,
   type Swapped,
-} from '../../ports/index.ts';
+} from '../../core/ports/index.ts';
 import type { Timeline } from './timeline.ts';
 
 export interface SimRegisterOptions {

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import fc from 'fast-check';
-import { seededRandom } from '../../kernel/index.ts';
-import type { ActivityRequest, Commit, Outcome } from '../../ports/index.ts';
+import { seededRandom } from '../../core/kernel/index.ts';
+import type { ActivityRequest, Commit, Outcome } from '../../core/ports/index.ts';
 import { type ActivityStep, SimActivities, type SimActivity } from './activities.ts';
 import { withoutAmbient } from './ambient.ts';
 import { simulate, type Simulation, type SimulationOptions, type SimulationResult } from './simulation.ts';

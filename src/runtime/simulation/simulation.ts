@@ -5,7 +5,7 @@
  *
  *   storm (faults as the seed drew them) ──▶ quiet (none: everything pending must come to its end) ──▶ afterglow ──▶ checks
  */
-import { canonicalJson, type Millis, type Random, seededRandom } from '../../kernel/index.ts';
+import { canonicalJson, type Millis, type Random, seededRandom } from '../../core/kernel/index.ts';
 import { withoutAmbient } from './ambient.ts';
 import { drawFaults, type Faults, NO_FAULTS } from './faults.ts';
 import { Timeline } from './timeline.ts';

@@ -5,8 +5,8 @@
  * which the checksum finds too: the store refuses to open until somebody restores it, and never serves it.
  * The ledger is the same Merkle log as on disk; hashes are computed when somebody reads them.
  */
-import { assert, concat, type Millis, PassingMap, type Random, sha256, utf8 } from '../../kernel/index.ts';
-import { compareKeys, isInRange } from '../../ports/cold-records.ts';
+import { assert, concat, type Millis, PassingMap, type Random, sha256, utf8 } from '../../core/kernel/index.ts';
+import { compareKeys, isInRange } from '../../core/ports/cold-records.ts';
 import {
   type Commit,
   type Ledger,
@@ -21,9 +21,9 @@ import {
   type StoreQuery,
   type Survives,
   type TableName,
-} from '../../ports/index.ts';
-import { encodeLedgerHeader, erasedBy, ledgerLeafOfHash } from '../../protocol/index.ts';
-import { MerkleRange } from '../../structures/index.ts';
+} from '../../core/ports/index.ts';
+import { encodeLedgerHeader, erasedBy, ledgerLeafOfHash } from '../../core/protocol/index.ts';
+import { MerkleRange } from '../../core/structures/index.ts';
 import type { Timeline } from './timeline.ts';
 
 /** What the crash of a host's surroundings can be; `process-kill` is the mildest. */

@@ -7,7 +7,7 @@
  * An event is a slot in parallel arrays, linked into its bucket and reused through a free list: posting one allocates nothing.
  * What lies beyond the ring enters it as soon as the ring reaches there, before anything can be posted behind it.
  */
-import { assert, type Millis } from '../../kernel/index.ts';
+import { assert, type Millis } from '../../core/kernel/index.ts';
 
 /** An event that was asked for and may still be called off. */
 export interface Scheduled {

@@ -3,7 +3,7 @@ import type { IncomingHttpHeaders } from 'node:http';
 import type { AgentCard, AgentSkill, Message, SendMessageRequest, StreamResponse, Task } from '@a2a-js/sdk';
 import type { A2ARequestHandler, ServerCallContext, User } from '@a2a-js/sdk/server';
 import type { MessageClient, MessageState } from '../../features/fleet/index.ts';
-import { sha256Hex, SkeinError } from '../../kernel/index.ts';
+import { sha256Hex, SkeinError } from '../../core/kernel/index.ts';
 
 type Sdk = typeof import('@a2a-js/sdk') & typeof import('@a2a-js/sdk/errors');
 

@@ -1,6 +1,6 @@
 /** Starts the HTTP API for `skein console` and `skein up --listen`, on the state directory and the cluster that the flags name. */
 import { basename, dirname, resolve } from 'node:path';
-import { messageOf, SkeinError } from '../../kernel/index.ts';
+import { messageOf, SkeinError } from '../../core/kernel/index.ts';
 import type { Outcome } from '../../platform/index.ts';
 import { refuse } from '../../platform/problem.ts';
 import { type ApiServer, openAccess, serveApi, type ServeOptions } from '../http/index.ts';

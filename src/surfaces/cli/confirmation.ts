@@ -7,7 +7,7 @@ import type { Problem, RaisedLimit } from '../../platform/index.ts';
 import type { Parsed } from '../shared/flags.ts';
 import type { Surface } from '../shared/surface.ts';
 import { bytes, clean } from '../shared/terminal.ts';
-import { formatTimeLimit } from '../../kernel/duration.ts';
+import { formatTimeLimit } from '../../core/kernel/duration.ts';
 
 /** null = it is meant. `loosens`: in a person's words. */
 export async function refusalToLoosen(flags: Parsed, surface: Surface, loosens: readonly string[]): Promise<Problem | null> {

@@ -1,7 +1,7 @@
 /** Connects `skein mcp` and `skein a2a` to the running fleet that `--fleet` names. */
 import { connectInHome } from '../../features/fleet/connection.ts';
 import { MessageClient } from '../../features/fleet/message-client.ts';
-import { SkeinError } from '../../kernel/index.ts';
+import { SkeinError } from '../../core/kernel/index.ts';
 import type { Outcome } from '../../platform/index.ts';
 import { refuse } from '../../platform/problem.ts';
 import { type Parsed, usage } from '../shared/flags.ts';

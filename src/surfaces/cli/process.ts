@@ -1,7 +1,7 @@
 /** The surface of a real process: its streams, signals and clock; the runs are loaded when a verb first asks for them. */
 import { readFileSync } from 'node:fs';
 import { createInterface } from 'node:readline/promises';
-import type { OpenFleet } from '../../features/repo/index.ts';
+import type { OpenFleet } from '../../operations/repo/index.ts';
 import { main } from './main.ts';
 import type { Surface, Terminal } from '../shared/surface.ts';
 
@@ -35,7 +35,7 @@ export function processSurface(openFleet?: OpenFleet): Surface {
     cwd: process.cwd(),
     platform: process.platform,
     versions: { skein: version, node: process.versions.node, platform: `${process.platform}-${process.arch}` },
-    openFleet: openFleet ?? (async (cwd, options) => (await import('../../features/repo/open.ts')).openFleet(cwd, options)),
+    openFleet: openFleet ?? (async (cwd, options) => (await import('../../operations/repo/open.ts')).openFleet(cwd, options)),
     packs: async () => (await import('./run/packs.ts')).loadPacks(),
     now: () => Date.now(),
     async ask(question) {

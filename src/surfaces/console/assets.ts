@@ -11,9 +11,9 @@ const EXTENSION = import.meta.url.endsWith('.ts') ? 'ts' : 'js';
 const LIBRARY = 'htm/preact/standalone';
 /** The graph layout needs only `assert` of the kernel, most of which does not run in a browser. */
 const IMPORTS = JSON.stringify({
-  imports: { [LIBRARY]: '/library', [`/kernel/index.${EXTENSION}`]: `/kernel/assert.${EXTENSION}` },
+  imports: { [LIBRARY]: '/library', [`/core/kernel/index.${EXTENSION}`]: `/core/kernel/assert.${EXTENSION}` },
 });
-const MODULE = /^\/(page(?:\/[a-z][a-z\d-]*)+|kernel\/(?:duration|assert)|structures\/(?:dag|layered))\.(?:ts|js)$/;
+const MODULE = /^\/(page(?:\/[a-z][a-z\d-]*)+|core\/kernel\/(?:duration|assert)|core\/structures\/(?:dag|layered))\.(?:ts|js)$/;
 
 export const PAGE_POLICY = [
   "default-src 'none'",

@@ -1,8 +1,8 @@
 /** Reads CloudEvents 1.0 from a request in the binary, structured or batch mode of the HTTP binding. */
 import { isUtf8 } from 'node:buffer';
 import type { Static } from 'typebox';
-import { PAYLOAD_BYTES_MAX } from '../../kernel/index.ts';
-import { Type } from '../../protocol/index.ts';
+import { PAYLOAD_BYTES_MAX } from '../../core/kernel/index.ts';
+import { Type } from '../../core/protocol/index.ts';
 import { ApiError } from './errors.ts';
 import { type Http, mediaType, parseJson, readBody, validated } from './request.ts';
 

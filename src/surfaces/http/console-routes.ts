@@ -3,7 +3,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { callMesh, type DeskAnswer } from '../../features/mesh/index.ts';
 import type { RunRow } from '../../features/run/index.ts';
 import { meshPlace, type Outcome } from '../../platform/index.ts';
-import { Type } from '../../protocol/index.ts';
+import { Type } from '../../core/protocol/index.ts';
 import { readRun } from '../shared/reading.ts';
 import type { Person } from './person.ts';
 import type { MountPoint } from './app.ts';

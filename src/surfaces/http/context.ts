@@ -1,6 +1,6 @@
 /** What a route's handler can reach: one state directory, its repository, its fleets and its cluster. */
 import type { ClusterClient, FleetConnection } from '../../features/fleet/index.ts';
-import type { Fleet } from '../../features/repo/index.ts';
+import type { Fleet } from '../../operations/repo/index.ts';
 import type { Problem } from '../../platform/index.ts';
 import { Calls, parsed } from '../shared/calls.ts';
 import type { Surface } from '../shared/surface.ts';

@@ -1,9 +1,9 @@
 /** Errors as RFC 9457 problem details. */
 import { STATUS_CODES } from 'node:http';
 import type { Static } from 'typebox';
-import { SkeinError } from '../../kernel/index.ts';
+import { SkeinError } from '../../core/kernel/index.ts';
 import type { Outcome, Problem } from '../../platform/index.ts';
-import { Type } from '../../protocol/index.ts';
+import { Type } from '../../core/protocol/index.ts';
 import { hideLogins } from '../shared/surface.ts';
 
 export const ProblemDetails = Type.Object({

@@ -4,8 +4,8 @@ import type { FleetConnection } from '../../features/fleet/connection.ts';
 import { ResultWaiters } from '../../features/fleet/results.ts';
 import type { FleetRequest, FleetSummary } from '../../features/fleet/wire.ts';
 import type { Receipt } from '../../features/flow/index.ts';
-import { copyJson, TimeoutError } from '../../kernel/index.ts';
-import { Type } from '../../protocol/index.ts';
+import { copyJson, TimeoutError } from '../../core/kernel/index.ts';
+import { Type } from '../../core/protocol/index.ts';
 import { typeNamed } from '../shared/contract-names.ts';
 import { ApiError } from './errors.ts';
 

@@ -1,5 +1,5 @@
 /** The metrics and health endpoints of `skein console`. They cover the whole state directory, or the cluster. */
-import { messageOf } from '../../kernel/index.ts';
+import { messageOf } from '../../core/kernel/index.ts';
 import { healthOf, listHosts } from '../../platform/home-hosts.ts';
 import type { Mount } from './app.ts';
 import type { ApiContext } from './context.ts';

@@ -1,6 +1,6 @@
 /** Cursor pagination. A cursor is opaque to clients: the JSON of a position, in base64url. */
 import type { Static, TSchema } from 'typebox';
-import { Type } from '../../protocol/index.ts';
+import { Type } from '../../core/protocol/index.ts';
 import { parsed } from '../shared/calls.ts';
 import { ApiError } from './errors.ts';
 import { violations } from './request.ts';

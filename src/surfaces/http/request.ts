@@ -2,7 +2,7 @@
 import type { HttpBindings } from '@hono/node-server';
 import type { Context } from 'hono';
 import type { TObject, TSchema } from 'typebox';
-import { messageOf } from '../../kernel/index.ts';
+import { messageOf } from '../../core/kernel/index.ts';
 import { schemaLibrary } from '../../platform/index.ts';
 import { parseExactJson } from '../shared/exact-json.ts';
 import { hint } from '../shared/nearest.ts';

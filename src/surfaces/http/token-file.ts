@@ -2,7 +2,7 @@
 import { randomBytes } from 'node:crypto';
 import { existsSync, linkSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { InvalidOptionError } from '../../kernel/index.ts';
+import { InvalidOptionError } from '../../core/kernel/index.ts';
 
 const TOKEN_FILE = 'api.token';
 

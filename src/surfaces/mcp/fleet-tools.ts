@@ -1,7 +1,7 @@
 /** The tools for a running fleet: one for each contract that it accepts, and two to follow up on a message. */
 import type { CallToolResult, McpServer, ServerContext } from '@modelcontextprotocol/server';
 import type { MessageClient, MessageState } from '../../features/fleet/index.ts';
-import { messageOf, sha256Hex, SkeinError } from '../../kernel/index.ts';
+import { messageOf, sha256Hex, SkeinError } from '../../core/kernel/index.ts';
 
 type Sdk = typeof import('@modelcontextprotocol/server');
 

@@ -1,9 +1,9 @@
 /** The changes that landed, side by side with what they replaced, and the attempts that were refused with what gave them away. Pure. */
 import type { RunView } from '../../features/run/index.ts';
-import { shellWord } from '../../kernel/shell-quote.ts';
+import { shellWord } from '../../core/kernel/shell-quote.ts';
 import { changeNotes } from '../shared/change-notes.ts';
 import { checkStatusText, standingOf } from '../shared/summary-text.ts';
-import { formatDuration } from '../../kernel/duration.ts';
+import { formatDuration } from '../../core/kernel/duration.ts';
 import { plural } from '../shared/terminal.ts';
 import { titleBeside } from '../shared/titles.ts';
 import { type Attempt, DIFF_LINES_MAX, linesOf, type ReportData, type Task, type Verdict, wasRefused, winnerOf } from './data.ts';

@@ -1,5 +1,5 @@
 /** The tasks and what each needs, as a picture: columns by the longest chain of needs, the critical path in ink. Pure. */
-import { dagOfNeeds, layered } from '../../structures/index.ts';
+import { dagOfNeeds, layered } from '../../core/structures/index.ts';
 import { type Markup, markup, short } from './markup.ts';
 
 export interface GraphNode {

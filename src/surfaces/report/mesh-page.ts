@@ -13,7 +13,7 @@ import {
   type Moment,
   type OperationPicture,
 } from '../../features/mesh/index.ts';
-import { formatDuration } from '../../kernel/duration.ts';
+import { formatDuration } from '../../core/kernel/duration.ts';
 import { comfort } from './browser.ts';
 import { meshMap } from './mesh-map.ts';
 import { type Markup, markup, short } from './markup.ts';

@@ -2,7 +2,7 @@
 import type { RunView } from '../../features/run/index.ts';
 import { costText, stopReasonText, tipVerdicts } from '../shared/summary-text.ts';
 import type { RunSummary } from '../shared/schema.ts';
-import { formatDuration } from '../../kernel/duration.ts';
+import { formatDuration } from '../../core/kernel/duration.ts';
 import { costAmount, plural } from '../shared/terminal.ts';
 import { type Attempt, wasRefused } from './data.ts';
 

@@ -5,7 +5,7 @@
  */
 import { createHash } from 'node:crypto';
 import { tipVerdicts } from '../shared/summary-text.ts';
-import { formatDuration, NO_TIME_LIMIT_MS } from '../../kernel/duration.ts';
+import { formatDuration, NO_TIME_LIMIT_MS } from '../../core/kernel/duration.ts';
 import { costAmount, money, plural } from '../shared/terminal.ts';
 import { comfort } from './browser.ts';
 import { anchor, changes, command, fullRoom, heldChanges, refusals } from './changes.ts';

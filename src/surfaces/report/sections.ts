@@ -1,11 +1,11 @@
 /** The parts of the page that are lists and tables: findings, what is left, credit, checks, cost, ledger, and what is not shown. Pure. */
-import { estimateIn } from '../../kernel/cost-estimate.ts';
+import { estimateIn } from '../../core/kernel/cost-estimate.ts';
 import type { RunEvidence } from '../../features/run/index.ts';
-import type { work } from '../../contracts/index.ts';
+import type { work } from '../../core/contracts/index.ts';
 import { type Credit, creditOf } from '../../features/run/reputation/credit.ts';
 import { checkStatusText, costText, whenLeft } from '../shared/summary-text.ts';
 import { clock, costAmount, plural } from '../shared/terminal.ts';
-import { formatDuration } from '../../kernel/duration.ts';
+import { formatDuration } from '../../core/kernel/duration.ts';
 import { titleBeside } from '../shared/titles.ts';
 import { anchor, command, said } from './changes.ts';
 import { type ReportData, type Task, wasRefused, winnerOf } from './data.ts';

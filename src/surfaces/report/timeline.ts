@@ -4,7 +4,7 @@
  */
 import type { RunView } from '../../features/run/index.ts';
 import { clock, plural } from '../shared/terminal.ts';
-import { formatDuration } from '../../kernel/duration.ts';
+import { formatDuration } from '../../core/kernel/duration.ts';
 import { type Markup, markup, short } from './markup.ts';
 
 type Outcome = RunView['tasks'][number]['attempts'][number]['outcome'];

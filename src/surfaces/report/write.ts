@@ -1,5 +1,5 @@
 /** Makes the page of a run that ended and keeps it beside its records. Never fails the run: what went wrong is a note. */
-import type { Fleet } from '../../features/repo/index.ts';
+import type { Fleet } from '../../operations/repo/index.ts';
 import type { RunView } from '../../features/run/index.ts';
 import type { RunSummary } from '../shared/schema.ts';
 import { commitsToShow, type ReportData } from './data.ts';

@@ -1,5 +1,5 @@
 /** An error with its stack and its causes, as lines for a person. */
-import type { ErrorInfo } from '../../kernel/index.ts';
+import type { ErrorInfo } from '../../core/kernel/index.ts';
 
 /** Leaves out the frames of Node and of Skein itself, unless there are no others. */
 export function errorLines({ name, message, stack = '', cause }: ErrorInfo, prefix = ''): string[] {

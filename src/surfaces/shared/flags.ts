@@ -1,7 +1,7 @@
 /** The flags that several commands share, and the flag parser. Pure. */
 import { parseArgs } from 'node:util';
-import { shellWord } from '../../kernel/shell-quote.ts';
-import { FLAG_KINDS, REVIEW_KINDS } from '../../protocol/review-kinds.ts';
+import { shellWord } from '../../core/kernel/shell-quote.ts';
+import { FLAG_KINDS, REVIEW_KINDS } from '../../core/protocol/review-kinds.ts';
 import type { Outcome, Problem } from '../../platform/index.ts';
 import { hint } from './nearest.ts';
 

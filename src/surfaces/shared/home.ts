@@ -1,5 +1,5 @@
 /** The state directory of an operating command, from `--home`, `SKEIN_HOME` or the working directory. */
-import type { Fleet } from '../../features/repo/index.ts';
+import type { Fleet } from '../../operations/repo/index.ts';
 import { locateHome } from '../../platform/home-location.ts';
 import type { Outcome } from '../../platform/index.ts';
 import type { Parsed } from './flags.ts';

@@ -4,7 +4,7 @@
  */
 import type { Static, TSchema } from 'typebox';
 import type { Allowances, Outcome } from '../../platform/index.ts';
-import { checking, Type } from '../../protocol/schema.ts';
+import { checking, Type } from '../../core/protocol/schema.ts';
 import { described } from './described.ts';
 import { type Parsed, usage } from './flags.ts';
 import { hint } from './nearest.ts';

@@ -1,5 +1,5 @@
 /** The word that was probably meant: edit distance with transpositions, within a third of the word. Pure. */
-import { editDistance } from '../../kernel/edit-distance.ts';
+import { editDistance } from '../../core/kernel/edit-distance.ts';
 export function nearest(word: string, known: readonly string[]): string | null {
   let best: string | null = null;
   let least = Math.max(1, Math.floor(word.length / 3)) + 1;

@@ -1,6 +1,6 @@
 /** What a user can do about a task that is not done. Pure. */
-import { shellWord } from '../../kernel/shell-quote.ts';
-import type { work } from '../../contracts/index.ts';
+import { shellWord } from '../../core/kernel/shell-quote.ts';
+import type { work } from '../../core/contracts/index.ts';
 
 /** A command or an instruction; '' for a task that is done, under way or only waiting for others. */
 export function nextStep(run: string, { spec, state, attempts, cancelledBy }: work.TaskRecord): string {

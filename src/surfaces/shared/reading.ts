@@ -1,5 +1,5 @@
 /** A run read from outside: the same summary, and whether anybody is still working on it. */
-import type { Fleet } from '../../features/repo/index.ts';
+import type { Fleet } from '../../operations/repo/index.ts';
 import type { HaltRow, Outcome } from '../../platform/index.ts';
 import type { RunReading } from '../../features/run/index.ts';
 import type { RunSummary } from './schema.ts';

@@ -5,10 +5,10 @@
 import type { Static, TSchema } from 'typebox';
 import { isMap as isMapNode, LineCounter, parseDocument } from 'yaml';
 import type { Outcome, Problem } from '../../platform/index.ts';
-import { HALT_SCOPES } from '../../protocol/halt-order.ts';
-import { FLAG_KINDS, type FlagKind, REVIEW_KINDS, type ReviewKind } from '../../protocol/review-kinds.ts';
-import { ROUTING_STRATEGIES, type RoutingStrategy } from '../../protocol/routing-strategies.ts';
-import { checking, Type } from '../../protocol/schema.ts';
+import { HALT_SCOPES } from '../../core/protocol/halt-order.ts';
+import { FLAG_KINDS, type FlagKind, REVIEW_KINDS, type ReviewKind } from '../../core/protocol/review-kinds.ts';
+import { ROUTING_STRATEGIES, type RoutingStrategy } from '../../core/protocol/routing-strategies.ts';
+import { checking, Type } from '../../core/protocol/schema.ts';
 import { described } from './described.ts';
 import { AgentAmounts, EachAmounts, RunAmounts } from './limits.ts';
 import { hint } from './nearest.ts';

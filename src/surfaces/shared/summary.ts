@@ -1,13 +1,13 @@
 /** From the committed records of a run to the document about it, and to the exit code. Pure; nothing is rounded or guessed. */
-import { shellWord } from '../../kernel/shell-quote.ts';
+import { shellWord } from '../../core/kernel/shell-quote.ts';
 import type { HaltRow } from '../../platform/index.ts';
 import type { Prepared, RunView, SwarmView } from '../../features/run/index.ts';
-import type { work } from '../../contracts/index.ts';
-import { estimateIn } from '../../kernel/cost-estimate.ts';
-import { completionText } from '../../protocol/completion.ts';
+import type { work } from '../../core/contracts/index.ts';
+import { estimateIn } from '../../core/kernel/cost-estimate.ts';
+import { completionText } from '../../core/protocol/completion.ts';
 import { nextStep } from './next-steps.ts';
 import { stopReasonText } from './summary-text.ts';
-import { formatDuration } from '../../kernel/duration.ts';
+import { formatDuration } from '../../core/kernel/duration.ts';
 import type { PlanDocument, RunSummary } from './schema.ts';
 
 const FAILURE_MAX = 1000; // enough for a last line or two; the whole output is kept with the run

@@ -4,7 +4,7 @@
  */
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import type { Fleet, OpenFleet } from '../../features/repo/index.ts';
+import type { Fleet, OpenFleet } from '../../operations/repo/index.ts';
 import type { GoalPack } from '../../features/run/index.ts';
 import type { Outcome, Problem } from '../../platform/index.ts';
 import type { ProblemDocument, RunSummary } from './schema.ts';

@@ -2,7 +2,7 @@ import * as fc from 'fast-check';
 import stringWidth from 'string-width';
 import { describe, expect, test } from 'vitest';
 import { bytes, cells, clean, clip, money, styleFor, table } from './terminal.ts';
-import { formatDuration } from '../../kernel/duration.ts';
+import { formatDuration } from '../../core/kernel/duration.ts';
 
 const style = (env: Record<string, string> = {}, over = {}): ReturnType<typeof styleFor> =>
   styleFor({ isTTY: true, columns: 80, colors: 24, ...over }, { LANG: 'C.UTF-8', ...env }, 'linux');

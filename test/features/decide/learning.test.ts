@@ -2,7 +2,7 @@ import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { kellySizer, linUcb, rankOffers, thompson, utility } from '../../../src/features/decide/core/index.ts';
 import { agent, defineContract, fleet, simulateFleet, Type } from '../../../src/index.ts';
-import { seededRandom } from '../../../src/kernel/index.ts';
+import { seededRandom } from '../../../src/core/kernel/index.ts';
 import { linUcbPlayer, thompsonPlayer } from './players.ts';
 import { bestMean, epsilonGreedy, range, regret } from './problems.ts';
 

@@ -1,6 +1,6 @@
 // Planning problems and bandit environments with known optima, for the tests and the benchmark.
 import type { PlanAction, PlanProblem } from '../../../src/features/decide/core/index.ts';
-import { type Random, seededRandom } from '../../../src/kernel/index.ts';
+import { type Random, seededRandom } from '../../../src/core/kernel/index.ts';
 
 export const range = (length: number): number[] => Array.from({ length }, (_, i) => i);
 

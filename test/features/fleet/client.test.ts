@@ -1,7 +1,13 @@
 import { expect, test } from 'vitest';
 import { connectFleet, fleet } from '../../../src/features/fleet/index.ts';
 import { agent, defineContract, NonRetryableError, Type } from '../../../src/index.ts';
-import { CancelledError, ClosedError, InvalidDataError, MessageFailedError, TimeoutError } from '../../../src/kernel/index.ts';
+import {
+  CancelledError,
+  ClosedError,
+  InvalidDataError,
+  MessageFailedError,
+  TimeoutError,
+} from '../../../src/core/kernel/index.ts';
 import { newHome, opened } from './running-fleets.ts';
 
 const text = Type.Object({ text: Type.String() });

@@ -5,7 +5,7 @@ import { Budgets } from '../../../src/features/flow/core/budgets.ts';
 import { Recovery } from '../../../src/features/flow/core/recovery.ts';
 import { SignalPromise } from '../../../src/features/flow/wait-promise.ts';
 import { agent, defineContract, fleet, simulateFleet, Type } from '../../../src/index.ts';
-import { seededRandom } from '../../../src/kernel/index.ts';
+import { seededRandom } from '../../../src/core/kernel/index.ts';
 import { scaled } from '../../seeds.ts';
 
 const [MINUTE, HOUR, DAY] = [60_000, 3_600_000, 86_400_000];

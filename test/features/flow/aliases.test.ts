@@ -6,7 +6,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import { agent, GiveUp, NonRetryableError, openFlow, replayFlow } from '../../../src/features/flow/index.ts';
 import { openShard } from '../../../src/features/shards/index.ts';
-import { defineContract, Type } from '../../../src/protocol/index.ts';
+import { defineContract, Type } from '../../../src/core/protocol/index.ts';
 
 const schema = Type.Object({ n: Type.Integer() }, { additionalProperties: false });
 const In = defineContract('alias.event.in.v1', schema);

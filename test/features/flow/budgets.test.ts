@@ -5,7 +5,7 @@ import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { BUDGET_TIMER, Budgets, findInvalidBudget, findInvalidSpend } from '../../../src/features/flow/core/budgets.ts';
 import { agent } from '../../../src/features/flow/index.ts';
 import { aiUsage } from '../../../src/features/flow/usage.ts';
-import { ALERT_INTERVAL } from '../../../src/governance/index.ts';
+import { ALERT_INTERVAL } from '../../../src/core/governance/index.ts';
 import { eventually, Job, Note, open, outputsOf, scratch } from '../fleet/external/fleets.ts';
 
 describe('accounts', () => {

@@ -4,7 +4,7 @@
  */
 import { expect, it } from 'vitest';
 import { type AgentPayload, type FlowAgent, FlowRoom, type Release, type Said } from '../../../src/features/flow/core/index.ts';
-import type { Outcome, Room } from '../../../src/ports/index.ts';
+import type { Outcome, Room } from '../../../src/core/ports/index.ts';
 import {
   type ActivityStep,
   describeRun,

@@ -4,10 +4,10 @@ import { join } from 'node:path';
 import fc from 'fast-check';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { z } from 'zod';
-import { backUp } from '../../../src/features/backup/backup.ts';
-import { restore } from '../../../src/features/backup/restore.ts';
+import { backUp } from '../../../src/operations/backup/backup.ts';
+import { restore } from '../../../src/operations/backup/restore.ts';
 import { agent, defineContract, type Flow, type FlowOptions, openFlow, Type } from '../../../src/index.ts';
-import { canonicalJson, InvalidDataError, PayloadTooLargeError } from '../../../src/kernel/index.ts';
+import { canonicalJson, InvalidDataError, PayloadTooLargeError } from '../../../src/core/kernel/index.ts';
 
 const In = defineContract('in', Type.Unknown());
 const Out = defineContract('out', Type.Unknown());

@@ -11,10 +11,10 @@ import {
   storePayload,
   storePayloads,
 } from '../../../src/features/flow/payloads.ts';
-import { canonicalJson, type Json, PAYLOAD_BYTES_MAX, PayloadTooLargeError } from '../../../src/kernel/index.ts';
-import { BLOB_FIELD, carryingBlobs, defineContract, Type } from '../../../src/protocol/index.ts';
-import { ANY_SHAPE } from '../../../src/protocol/wire.ts';
-import { Writer } from '../../../src/protocol/wire-lanes.ts';
+import { canonicalJson, type Json, PAYLOAD_BYTES_MAX, PayloadTooLargeError } from '../../../src/core/kernel/index.ts';
+import { BLOB_FIELD, carryingBlobs, defineContract, Type } from '../../../src/core/protocol/index.ts';
+import { ANY_SHAPE } from '../../../src/core/protocol/wire.ts';
+import { Writer } from '../../../src/core/protocol/wire-lanes.ts';
 import { blobPath, type Blobs, fileBlobs } from '../../../src/runtime/embedded/blobs.ts';
 
 const LARGE = 'x'.repeat(70_000);

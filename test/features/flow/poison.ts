@@ -3,7 +3,7 @@ import { appendFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { agent, openFlow } from '../../../src/features/flow/open.ts';
-import { defineContract, Type } from '../../../src/protocol/index.ts';
+import { defineContract, Type } from '../../../src/core/protocol/index.ts';
 
 const home = process.argv[2]!;
 const Job = defineContract('test.event.job.v1', Type.String());

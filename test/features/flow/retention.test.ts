@@ -5,9 +5,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
-import { explainMessage } from '../../../src/features/ledger/explain-message.ts';
-import { pruneHosts } from '../../../src/features/ledger/prune.ts';
-import { storesOf, verifyFleet } from '../../../src/features/ledger/verify-all.ts';
+import { explainMessage } from '../../../src/operations/ledger/explain-message.ts';
+import { pruneHosts } from '../../../src/operations/ledger/prune.ts';
+import { storesOf, verifyFleet } from '../../../src/operations/ledger/verify-all.ts';
 import { agent, defineContract, openFlow, replayFlow, Type } from '../../../src/index.ts';
 import { placesOf } from '../../../src/runtime/embedded/places.ts';
 

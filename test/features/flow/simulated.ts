@@ -1,7 +1,7 @@
 /** What simulated flows have in common: who asks them for something, and a host with what it has on its disk. */
-import { host as own } from '../../../src/contracts/index.ts';
-import { type Contract, defineContract, Type } from '../../../src/protocol/index.ts';
-import type { Context, Effects, Room, RoomInput, StoredRecord } from '../../../src/ports/index.ts';
+import { host as own } from '../../../src/core/contracts/index.ts';
+import { type Contract, defineContract, Type } from '../../../src/core/protocol/index.ts';
+import type { Context, Effects, Room, RoomInput, StoredRecord } from '../../../src/core/ports/index.ts';
 import { SimHost, type SimHostOptions } from '../../../src/runtime/simulation/index.ts';
 import { changed as changedRoom } from '../../runtime/simulation/spine/planted.ts';
 

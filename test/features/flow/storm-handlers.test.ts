@@ -9,9 +9,9 @@ import type { FlowClient } from '../../../src/features/flow/client.ts';
 import { describeFlow } from '../../../src/features/flow/describe.ts';
 import { offlineBlobs } from '../../../src/features/flow/offline.ts';
 import { agent } from '../../../src/features/flow/open.ts';
-import { seededRandom } from '../../../src/kernel/index.ts';
-import type { Room } from '../../../src/ports/index.ts';
-import { defineContract, Type } from '../../../src/protocol/index.ts';
+import { seededRandom } from '../../../src/core/kernel/index.ts';
+import type { Room } from '../../../src/core/ports/index.ts';
+import { defineContract, Type } from '../../../src/core/protocol/index.ts';
 import { Oscillator, SimStore } from '../../../src/runtime/simulation/index.ts';
 import { changed } from './simulated.ts';
 

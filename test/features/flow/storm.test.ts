@@ -5,7 +5,7 @@
  */
 import { expect, it } from 'vitest';
 import { type AgentPayload, type FlowAgent, FlowRoom, type Said } from '../../../src/features/flow/core/index.ts';
-import type { Outcome, Room } from '../../../src/ports/index.ts';
+import type { Outcome, Room } from '../../../src/core/ports/index.ts';
 import {
   type ActivityStep,
   describeRun,

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, expect, it } from 'vitest';
 import { type Flow, openFleet, openFlow } from '../../../src/index.ts';
-import { flow as contracts } from '../../../src/contracts/index.ts';
+import { flow as contracts } from '../../../src/core/contracts/index.ts';
 import { main, processSurface } from '../../../src/surfaces/cli/index.ts';
 import type { Surface } from '../../../src/surfaces/shared/index.ts';
 import { Asked, count, Counted } from './counting.ts';

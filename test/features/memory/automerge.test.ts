@@ -1,6 +1,6 @@
 import * as Automerge from '@automerge/automerge';
 import { describe, expect, it } from 'vitest';
-import { seededRandom } from '../../../src/kernel/index.ts';
+import { seededRandom } from '../../../src/core/kernel/index.ts';
 import { cheapCrypto, emptyScope, keysOf, pull, writerOf } from '../../fixtures/memory-replica.ts';
 
 const NOW = 1_800_000_000_000;

@@ -1,6 +1,6 @@
 /** One agent on a few hosts that revise the same memories for days, cut their logs, restart at any moment and now and then lose a disk. */
-import { memory } from '../../../src/contracts/index.ts';
-import { canonicalJson, seededRandom } from '../../../src/kernel/index.ts';
+import { memory } from '../../../src/core/contracts/index.ts';
+import { canonicalJson, seededRandom } from '../../../src/core/kernel/index.ts';
 import { MemoryNet } from '../../fixtures/memory-net.ts';
 
 const SCOPE = 'agent/ann';

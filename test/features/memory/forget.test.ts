@@ -1,7 +1,7 @@
 /** Erasure and redaction on real stores. Each test looks for the text in the files. */
 import { describe, expect, it } from 'vitest';
 import { forgetMemory, type Memory, type MemoryOptions, openMemory, sharing } from '../../../src/index.ts';
-import { memory } from '../../../src/contracts/index.ts';
+import { memory } from '../../../src/core/contracts/index.ts';
 import { skein } from '../../surfaces/cli/fake.ts';
 import { temporary } from '../run/repositories.ts';
 import { filesHolding } from './erased-text.ts';

@@ -1,6 +1,6 @@
 /** Learns without end, eight things at a time, and says what is durable. */
 import { openMemory } from '../../../src/index.ts';
-import { memory } from '../../../src/contracts/index.ts';
+import { memory } from '../../../src/core/contracts/index.ts';
 
 const opened = await openMemory({ home: process.argv[2]!, agent: 'agent:memory/ann' });
 for (let i = 0; ; i += 8) {

@@ -3,8 +3,8 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { openMemory } from '../../../src/index.ts';
-import { memory } from '../../../src/contracts/index.ts';
-import { activate, reviewer, writePolicy } from '../../governance/reviewers.ts';
+import { memory } from '../../../src/core/contracts/index.ts';
+import { activate, reviewer, writePolicy } from '../../core/governance/reviewers.ts';
 import { temporary } from '../run/repositories.ts';
 
 const SCHEMA = `

@@ -1,5 +1,5 @@
 /** A search index over records in a map, for tests of recall that need no store. */
-import type { memory } from '../../../src/contracts/index.ts';
+import type { memory } from '../../../src/core/contracts/index.ts';
 import { MemoryIndex } from '../../../src/features/memory/io/recall/memory-index.ts';
 import { recall } from '../../../src/features/memory/io/recall/search.ts';
 import type { Similar } from '../../../src/features/memory/io/recall/similar.ts';

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { memory } from '../../../src/contracts/index.ts';
+import { memory } from '../../../src/core/contracts/index.ts';
 import { engram, HOUR, NOW, searchIn } from './recall-index.ts';
 
 const indexed = (...engrams: readonly memory.EngramRecord[]) => searchIn(engrams);

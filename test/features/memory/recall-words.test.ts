@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs';
 import { DatabaseSync } from 'node:sqlite';
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { memory } from '../../../src/contracts/index.ts';
+import { memory } from '../../../src/core/contracts/index.ts';
 import { porter } from '../../../src/features/memory/io/recall/stem.ts';
 import { engram, searchIn } from './recall-index.ts';
 

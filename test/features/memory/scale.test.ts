@@ -5,7 +5,7 @@ import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { memoryCheckpoint, memoryIdentity } from '../../../src/features/memory/index.ts';
 import { decodeRecords, encodeRecord } from '../../../src/features/memory/storage/encoding.ts';
 import { type Memory, type MemoryPlan, openMemory } from '../../../src/index.ts';
-import { canonicalJson } from '../../../src/kernel/index.ts';
+import { canonicalJson } from '../../../src/core/kernel/index.ts';
 import { temporary } from '../run/repositories.ts';
 import { engram } from './recall-index.ts';
 import { countReads, withStore } from './storage-probes.ts';

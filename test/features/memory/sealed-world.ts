@@ -2,8 +2,8 @@
  * A sealed federation whose hosts die, lose messages and are cut off, while it gets new keys and throws somebody out. At the end all
  * members read the same, the relay nothing, and who was thrown out nothing that its founder wrote later, whatever he gets hold of.
  */
-import { memory } from '../../../src/contracts/index.ts';
-import { seededRandom } from '../../../src/kernel/index.ts';
+import { memory } from '../../../src/core/contracts/index.ts';
+import { seededRandom } from '../../../src/core/kernel/index.ts';
 import type { Trouble } from '../../../src/features/memory/core/index.ts';
 import { MemoryNet } from '../../fixtures/memory-net.ts';
 

@@ -2,8 +2,8 @@
  * Hosts whose agents learn, revise, contradict, retract and keep things to themselves, while messages are lost, doubled and late,
  * lines are cut and hosts die. At the end everything heals, and what must hold is looked at from outside.
  */
-import { memory } from '../../../src/contracts/index.ts';
-import { seededRandom } from '../../../src/kernel/index.ts';
+import { memory } from '../../../src/core/contracts/index.ts';
+import { seededRandom } from '../../../src/core/kernel/index.ts';
 import type { MemoryConfig, Trouble } from '../../../src/features/memory/core/index.ts';
 import { MemoryNet } from '../../fixtures/memory-net.ts';
 

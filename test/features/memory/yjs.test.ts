@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import * as Y from 'yjs';
-import { hex, seededRandom } from '../../../src/kernel/index.ts';
+import { hex, seededRandom } from '../../../src/core/kernel/index.ts';
 import type { CustomFold, Value } from '../../../src/features/memory/core/index.ts';
 import { cheapCrypto, emptyScope, keysOf, pull, writerOf } from '../../fixtures/memory-replica.ts';
 

@@ -1,6 +1,6 @@
 /** Where the naive latency formulas go wrong, and what the estimator gives instead: one test for each, on small numbers. */
 import { expect, test } from 'vitest';
-import { seededRandom } from '../../../src/kernel/index.ts';
+import { seededRandom } from '../../../src/core/kernel/index.ts';
 import {
   CLASS_COUNTS,
   ClockBound,
@@ -19,7 +19,7 @@ import {
   Topology,
   trinaryQuorum,
 } from '../../../src/features/mesh/core/index.ts';
-import { CircuitBreaker } from '../../../src/structures/index.ts';
+import { CircuitBreaker } from '../../../src/core/structures/index.ts';
 import { PlannerRounds as Fleet, TAU } from '../../../src/features/mesh/simulation/planner.ts';
 import { Truth, TRUTH } from '../../../src/features/mesh/simulation/truth.ts';
 

@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import { RootCost } from '../../../src/features/mesh/root-cost.ts';
 import { inTime, type MeshPlant, type MeshWorldOptions, runMesh } from '../../../src/features/mesh/simulation/world.ts';
-import { mesh } from '../../../src/contracts/index.ts';
+import { mesh } from '../../../src/core/contracts/index.ts';
 import { around, saying } from './planted.ts';
 
 const SMALL = { sectors: 10, clustersPerSector: 3, agentsPerCluster: 10 };

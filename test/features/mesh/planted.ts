@@ -1,7 +1,7 @@
 /** Bugs that are only ever here: what is wrong, which checker sees it, and the first seed of a storm that shows it. */
 import type { MeshPlant } from '../../../src/features/mesh/simulation/world.ts';
-import { mesh } from '../../../src/contracts/index.ts';
-import type { Draft, Effects, Room } from '../../../src/ports/index.ts';
+import { mesh } from '../../../src/core/contracts/index.ts';
+import type { Draft, Effects, Room } from '../../../src/core/ports/index.ts';
 
 export const PLANTED: readonly (readonly [bug: string, checker: string, seed: number, plant: MeshPlant])[] = [
   [

@@ -4,7 +4,7 @@ import { Desk, openMesh } from '../../../src/index.ts';
 import { meshFrame } from '../../../src/surfaces/cli/mesh/view.ts';
 import { meshPage } from '../../../src/surfaces/report/mesh-page.ts';
 import { styleFor } from '../../../src/surfaces/shared/terminal.ts';
-import { calls, endpoint, fails, says } from '../../runtime/model-agent/endpoint.ts';
+import { calls, endpoint, fails, says } from '../run/model-agent/endpoint.ts';
 
 let mesh;
 beforeAll(async () => void (mesh = await openMesh({ agents: 600, measured: false })), 60_000);

@@ -19,7 +19,7 @@
  *   status | sector <n> | incidents | escalated | conflicts    what the orchestrator's host knows; with `at <place>` another one
  */
 import { MeshWorld } from '../../../src/features/mesh/simulation/world.ts';
-import { mesh } from '../../../src/contracts/index.ts';
+import { mesh } from '../../../src/core/contracts/index.ts';
 import type { ConflictPage, Incident, MeshStatus, SectorStatus } from '../../../src/features/mesh/core/index.ts';
 import { NO_FAULTS, Simulation, withoutAmbient } from '../../../src/runtime/simulation/index.ts';
 

@@ -3,8 +3,8 @@
  * Operations go on all the time, and agents tell of conflicts; at the end the books are held against what was said.
  */
 import { inTime, runMesh, type MeshPlant } from '../../../src/features/mesh/simulation/world.ts';
-import { mesh } from '../../../src/contracts/index.ts';
-import { seededRandom } from '../../../src/kernel/index.ts';
+import { mesh } from '../../../src/core/contracts/index.ts';
+import { seededRandom } from '../../../src/core/kernel/index.ts';
 import type { ConflictPage } from '../../../src/features/mesh/core/index.ts';
 
 const STORM_MS = 40_000;

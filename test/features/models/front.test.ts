@@ -4,16 +4,7 @@ import { createServer, request as httpRequest, type RequestListener, type Server
 import { type AddressInfo, connect } from 'node:net';
 import { afterEach, describe, expect, it } from 'vitest';
 import { type ModelServers, type ModelsOptions, openModels } from '../../../src/index.ts';
-import {
-  breaksOff,
-  calls,
-  type Endpoint,
-  endpoint,
-  fails,
-  hangs,
-  says,
-  type Script,
-} from '../../runtime/model-agent/endpoint.ts';
+import { breaksOff, calls, type Endpoint, endpoint, fails, hangs, says, type Script } from '../run/model-agent/endpoint.ts';
 
 const closing: (() => Promise<void>)[] = [];
 afterEach(async () => {

@@ -2,7 +2,7 @@
 import { afterEach, expect, it, vi } from 'vitest';
 import { CALCULATOR, git, repository } from '../run/repositories.ts';
 import { skein, typedHere } from '../run/process.ts';
-import { calls, type Endpoint, endpoint, fails, says } from '../../runtime/model-agent/endpoint.ts';
+import { calls, type Endpoint, endpoint, fails, says } from '../run/model-agent/endpoint.ts';
 
 const KEY = 'sk-through-the-front-123';
 let servers: Endpoint[] = [];

@@ -2,7 +2,7 @@
  * A model of 116,000 random weights in the format that llama.cpp reads: it says nothing sensible, but a real server reads prompts, keeps
  * them in its cache and streams words. Format: github.com/ggml-org/ggml/blob/master/docs/gguf.md.
  */
-import { seededRandom } from '../../../src/kernel/index.ts';
+import { seededRandom } from '../../../src/core/kernel/index.ts';
 
 const [INNER, CONTEXT] = [128, 65_536];
 const BYTES = Array.from({ length: 256 }, (_, i) => `<0x${i.toString(16).toUpperCase().padStart(2, '0')}>`);

@@ -3,7 +3,7 @@ import { mkdirSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import type { RunRequest } from '../../../src/features/run/index.ts';
-import { NO_TIME_LIMIT_MS } from '../../../src/kernel/duration.ts';
+import { NO_TIME_LIMIT_MS } from '../../../src/core/kernel/duration.ts';
 import { clone } from './elsewhere.ts';
 import { typedHere } from './process.ts';
 import { fleetOf, git, repository, request, runToEnd, shell } from './repositories.ts';

@@ -2,7 +2,7 @@
 import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, expect, it, onTestFinished, vi } from 'vitest';
-import { calls, endpoint, says } from '../../runtime/model-agent/endpoint.ts';
+import { calls, endpoint, says } from './model-agent/endpoint.ts';
 import { skein, typedHere, until } from './process.ts';
 import { git, repository } from './repositories.ts';
 

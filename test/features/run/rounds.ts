@@ -5,8 +5,8 @@
 import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
 import { expect } from 'vitest';
-import { work } from '../../../src/contracts/index.ts';
-import { seededRandom } from '../../../src/kernel/index.ts';
+import { work } from '../../../src/core/contracts/index.ts';
+import { seededRandom } from '../../../src/core/kernel/index.ts';
 import { verifyRun } from '../../../src/features/run/evidence/receipts.ts';
 import { placesOf, readStore, type StoreReading } from '../../../src/runtime/embedded/index.ts';
 import { type Ended, environment, killHard, leftOver, skein, type Skein, until, wardenOf } from './process.ts';

@@ -3,9 +3,10 @@ import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { PassedSecrets } from '../../../src/features/run/workspace/passed-secrets.ts';
 import type { WorkTable } from '../../../src/features/run/activities.ts';
-import type { work } from '../../../src/contracts/index.ts';
-import { ActivityError, takeActivity } from '../../../src/runtime/embedded/index.ts';
-import { type Bench, bench, FILES, makeRepository, sh, write } from '../../runtime/repository/support.ts';
+import type { work } from '../../../src/core/contracts/index.ts';
+import { ActivityError } from '../../../src/runtime/embedded/index.ts';
+import { takeActivity } from '../../../src/features/run/adapters/index.ts';
+import { type Bench, bench, FILES, makeRepository, sh, write } from './repository/support.ts';
 
 const KEY = 'dummy-0000-1111-2222';
 const guard = (table: Partial<WorkTable>) =>

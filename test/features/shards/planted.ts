@@ -1,6 +1,6 @@
 /** Bugs that are only ever here: what is wrong, which checker sees it, and a seed that showed it when this was written: looked at first. */
-import { fleet } from '../../../src/contracts/index.ts';
-import type { Draft, Effects, Room } from '../../../src/ports/index.ts';
+import { fleet } from '../../../src/core/contracts/index.ts';
+import type { Draft, Effects, Room } from '../../../src/core/ports/index.ts';
 import type { FleetPlant } from './world.ts';
 
 export const PLANTED: readonly (readonly [bug: string, checker: string, near: number, plant: FleetPlant])[] = [

@@ -4,8 +4,8 @@ import { join } from 'node:path';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { NonRetryableError } from '../../../src/features/flow/index.ts';
 import { capabilityOf, offer, openShard } from '../../../src/features/shards/index.ts';
-import { CancelledError, InvalidOptionError } from '../../../src/kernel/index.ts';
-import { defineContract, Type } from '../../../src/protocol/index.ts';
+import { CancelledError, InvalidOptionError } from '../../../src/core/kernel/index.ts';
+import { defineContract, Type } from '../../../src/core/protocol/index.ts';
 import { aborted, TIMING, until, useShards } from './fixture.ts';
 
 const fixture = useShards();

@@ -2,13 +2,13 @@
  * A fleet on virtual time: the room of a shard on simulated hosts that die, are cut off and hear things late, twice or never. Owns the
  * books that are held against what the rooms decided: who was given what under which fence, who really did it, and how it ended.
  */
-import { fleet } from '../../../src/contracts/index.ts';
+import { fleet } from '../../../src/core/contracts/index.ts';
 import { FleetRoom, type FleetTiming } from '../../../src/features/shards/core/index.ts';
 import type { NeedRecord } from '../../../src/features/shards/core/needs.ts';
-import { HeldLease } from '../../../src/host/index.ts';
-import { canonicalJson, type Id } from '../../../src/kernel/index.ts';
-import type { Outcome, RecordWrite, Room } from '../../../src/ports/index.ts';
-import { type Contract, makeEnvelope } from '../../../src/protocol/index.ts';
+import { HeldLease } from '../../../src/core/host/index.ts';
+import { canonicalJson, type Id } from '../../../src/core/kernel/index.ts';
+import type { Outcome, RecordWrite, Room } from '../../../src/core/ports/index.ts';
+import { type Contract, makeEnvelope } from '../../../src/core/protocol/index.ts';
 import {
   type ActivityScene,
   type ActivityStep,

@@ -5,10 +5,10 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { AutomaticHalts } from '../../../src/platform/halt/automatic-halts.ts';
-import { host as own, system } from '../../../src/contracts/index.ts';
-import type { Gate, Observed } from '../../../src/ports/index.ts';
+import { host as own, system } from '../../../src/core/contracts/index.ts';
+import type { Gate, Observed } from '../../../src/core/ports/index.ts';
 import { haltPort, HaltRegister, openOperator, type Operator } from '../../../src/runtime/embedded/index.ts';
-import { Go, Order, Risky, type SmallHost, SmallWorld, Work } from '../../host/world.ts';
+import { Go, Order, Risky, type SmallHost, SmallWorld, Work } from '../../core/host/world.ts';
 
 const A = 'aaaaaaaaaaaa';
 const order = { to: A, account: 'order/1', n: 1 };

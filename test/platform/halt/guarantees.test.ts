@@ -9,12 +9,12 @@ import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { StagedAgents } from '../../../src/platform/halt/halt-watch.ts';
 import { accountFor } from '../../../src/platform/halt/halts.ts';
-import { HaltRecords } from '../../../src/host/index.ts';
-import { type Random, seededRandom } from '../../../src/kernel/index.ts';
-import type { HaltRecord, HaltState } from '../../../src/ports/index.ts';
+import { HaltRecords } from '../../../src/core/host/index.ts';
+import { type Random, seededRandom } from '../../../src/core/kernel/index.ts';
+import type { HaltRecord, HaltState } from '../../../src/core/ports/index.ts';
 import { HaltRegister, openOperator, type Present } from '../../../src/runtime/embedded/index.ts';
 import { type SimHalt, SimHaltRegister, Timeline } from '../../../src/runtime/simulation/index.ts';
-import { SmallWorld, Work } from '../../host/world.ts';
+import { SmallWorld, Work } from '../../core/host/world.ts';
 
 const SEEDS = Number(process.env['SKEIN_HALT_SEEDS'] ?? 60);
 const HOSTS = 12;

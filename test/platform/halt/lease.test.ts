@@ -1,6 +1,6 @@
 /** A host goes on for two seconds after the holder of the record last read it, never longer, whatever clocks and network do. */
 import { describe, expect, it } from 'vitest';
-import { LEASE_LIFE } from '../../../src/protocol/index.ts';
+import { LEASE_LIFE } from '../../../src/core/protocol/index.ts';
 import { sound, tell, type Trusts } from './leases.ts';
 
 const SEEDS = Number(process.env['SKEIN_HALT_SEEDS'] ?? 60);

@@ -1,6 +1,6 @@
 /** A story of leases over a network: ten hosts with clocks that are wrong, delays, loss and cuts. Told by a test and by a bench. */
-import { CLOCK_BOUND_MAX, LEASE_PERIOD, LeaseKeeper, type LeaseWord } from '../../../src/protocol/index.ts';
-import { seededRandom } from '../../../src/kernel/index.ts';
+import { CLOCK_BOUND_MAX, LEASE_PERIOD, LeaseKeeper, type LeaseWord } from '../../../src/core/protocol/index.ts';
+import { seededRandom } from '../../../src/core/kernel/index.ts';
 import { Timeline } from '../../../src/runtime/simulation/index.ts';
 
 const STORY_MS = 20_000;

@@ -3,7 +3,7 @@ import { DatabaseSync } from 'node:sqlite';
 import { expect, it } from 'vitest';
 import { Halts } from '../../../src/platform/halt/halts.ts';
 import { placesOf, watchHalts } from '../../../src/runtime/embedded/index.ts';
-import { temporary } from '../../runtime/repository/support.ts';
+import { temporary } from '../../features/run/repository/support.ts';
 import { until } from '../../runtime/warden/world.ts';
 
 it('stops everything, lets nothing start, and becomes an order once there is room', async () => {

@@ -13,7 +13,7 @@ import {
   type Operator,
   watchHalts,
 } from '../../../src/runtime/embedded/index.ts';
-import { LEASE_LIFE } from '../../../src/protocol/index.ts';
+import { LEASE_LIFE } from '../../../src/core/protocol/index.ts';
 import { alive, mark, until, world, type World } from '../../runtime/warden/world.ts';
 import type { HostRequest } from './host.ts';
 

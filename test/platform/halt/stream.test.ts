@@ -14,7 +14,7 @@ import {
   placesOf,
 } from '../../../src/runtime/embedded/index.ts';
 import { machineNow } from '../../../src/runtime/embedded/halt/register.ts';
-import { LEASE_LIFE } from '../../../src/protocol/index.ts';
+import { LEASE_LIFE } from '../../../src/core/protocol/index.ts';
 import { until } from '../../runtime/warden/world.ts';
 
 interface Place {

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as after } from 'node:timers/promises';
 import { expect, it } from 'vitest';
-import { admitMember, HostKeys, KeyChain, KeyRing } from '../../../src/protocol/index.ts';
+import { admitMember, HostKeys, KeyChain, KeyRing } from '../../../src/core/protocol/index.ts';
 import { SocketHub, type SocketIdentity, SocketSpoke } from '../../../src/runtime/embedded/index.ts';
 import { crypto, HUB, member, nameOf, say } from './terms.ts';
 

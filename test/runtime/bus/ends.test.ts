@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setImmediate as turn } from 'node:timers/promises';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
-import type { Envelope } from '../../../src/protocol/index.ts';
+import type { Envelope } from '../../../src/core/protocol/index.ts';
 import { SocketHub, SocketSpoke } from '../../../src/runtime/embedded/index.ts';
 import { link } from '../../../src/runtime/embedded/bus/socket-control.ts';
 import { CHILD, HUB, member, nameOf, say } from './terms.ts';

@@ -4,9 +4,9 @@
  */
 import { join } from 'node:path';
 import { openHost } from '../../../src/index.ts';
-import { host as own } from '../../../src/contracts/index.ts';
-import type { Context, Effects, Room, RoomInput, StoredRecord } from '../../../src/ports/index.ts';
-import { KeyChain, succeedKey } from '../../../src/protocol/index.ts';
+import { host as own } from '../../../src/core/contracts/index.ts';
+import type { Context, Effects, Room, RoomInput, StoredRecord } from '../../../src/core/ports/index.ts';
+import { KeyChain, succeedKey } from '../../../src/core/protocol/index.ts';
 import { openSeed } from '../../../src/runtime/embedded/index.ts';
 import { crypto, Give, Note, REALM } from './terms.ts';
 

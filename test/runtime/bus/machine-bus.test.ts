@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { setImmediate as turn } from 'node:timers/promises';
 import { expect, it, onTestFinished } from 'vitest';
 import { MachineBus, SocketHub, SqliteRegister } from '../../../src/runtime/embedded/index.ts';
-import { read, swap } from '../../ports/register.ts';
+import { read, swap } from '../../core/ports/register.ts';
 import { CHILD, HUB, member, nameOf, say } from './terms.ts';
 
 const WAITING = 16 * 256; // for more turns than the change takes

@@ -5,8 +5,8 @@ import { join } from 'node:path';
 import { setTimeout as after } from 'node:timers/promises';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { allHosts, type HostPlan, openHost, type OpenHost } from '../../../src/platform/open-host.ts';
-import type { Context, Effects, Room, RoomInput, StoredRecord } from '../../../src/ports/index.ts';
-import { ContractRegistry, makeEnvelope, revokeKey, SeedSigner, succeedKey } from '../../../src/protocol/index.ts';
+import type { Context, Effects, Room, RoomInput, StoredRecord } from '../../../src/core/ports/index.ts';
+import { ContractRegistry, makeEnvelope, revokeKey, SeedSigner, succeedKey } from '../../../src/core/protocol/index.ts';
 import { HaltRegister, MachineBus, openKeys } from '../../../src/runtime/embedded/index.ts';
 import { crypto, Give, newId, Note, REALM, Risk, Say, Stop } from './terms.ts';
 

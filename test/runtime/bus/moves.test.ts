@@ -1,3 +1,3 @@
-import { movesConformance } from '../../ports/moves.ts';
+import { movesConformance } from '../../core/ports/moves.ts';
 
 movesConformance('between the hosts of a home', () => ({}));

@@ -17,7 +17,7 @@ import {
   issueCertificate,
   makeEnvelope,
   type Refusal,
-} from '../../../src/protocol/index.ts';
+} from '../../../src/core/protocol/index.ts';
 import { type SocketBusOptions, SocketHub, type SocketIdentity, SocketSpoke } from '../../../src/runtime/embedded/index.ts';
 import { SocketTrust } from '../../../src/runtime/embedded/bus/socket-trust.ts';
 import { AGENT, CHILD, HUB, type Member, member, nameOf, newId, OTHER, root, say, SayMore, Stop, STRANGER } from './terms.ts';

@@ -15,7 +15,7 @@ import {
   openFrame,
   type Refusal,
   WireTable,
-} from '../../../src/protocol/index.ts';
+} from '../../../src/core/protocol/index.ts';
 import { SocketHub, SocketSpoke } from '../../../src/runtime/embedded/index.ts';
 import { type FrameLine, Outgoing, readUnits } from '../../../src/runtime/embedded/bus/socket-frames.ts';
 import type { Order } from './spoke.ts';

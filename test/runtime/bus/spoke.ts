@@ -2,7 +2,7 @@
  * A process on the bus of its parent. Its address is the name of its host. Told through its standard channel to send, to refuse and to
  * answer; tells what it received.
  */
-import type { Priority } from '../../../src/kernel/index.ts';
+import type { Priority } from '../../../src/core/kernel/index.ts';
 import { SocketSpoke } from '../../../src/runtime/embedded/bus/socket-spoke.ts';
 import { CHILD, HUB, member, nameOf, say } from './terms.ts';
 

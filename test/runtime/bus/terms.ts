@@ -1,6 +1,6 @@
 /** What the processes of the socket bus tests know: the contract, who is a member, and the keys of each, which follow from names. */
 import { Type } from 'typebox';
-import type { Id, Priority } from '../../../src/kernel/index.ts';
+import type { Id, Priority } from '../../../src/core/kernel/index.ts';
 import {
   admitMember,
   type Contract,
@@ -13,7 +13,7 @@ import {
   KeyRing,
   makeEnvelope,
   type Signer,
-} from '../../../src/protocol/index.ts';
+} from '../../../src/core/protocol/index.ts';
 import { openCrypto, type SocketIdentity } from '../../../src/runtime/embedded/index.ts';
 
 export const REALM = 'r';

@@ -3,8 +3,8 @@ import { afterAll, afterEach, beforeAll, beforeEach, describe, vi } from 'vitest
 import { PeerBus } from '../../../src/runtime/embedded/index.ts';
 import { NatsClient, NatsLines } from '../../../src/runtime/nats/index.ts';
 import { CHILD, crypto, HUB, member, nameOf, OTHER } from '../bus/terms.ts';
-import { busConformance } from '../../ports/bus.ts';
-import { busOfEnds, type EndOptions, type Opened } from '../../ports/ends-bench.ts';
+import { busConformance } from '../../core/ports/bus.ts';
+import { busOfEnds, type EndOptions, type Opened } from '../../core/ports/ends-bench.ts';
 import { hasNats, NatsServer } from './server.ts';
 
 describe.skipIf(!hasNats)('the bus over NATS (needs nats-server)', () => {

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { nkeys } from '@nats-io/transport-node';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { NatsClient, NatsRegister } from '../../../src/runtime/nats/index.ts';
-import { read, swap } from '../../ports/register.ts';
+import { read, swap } from '../../core/ports/register.ts';
 import { crypto } from '../bus/terms.ts';
 import { hasNats, NatsServer } from './server.ts';
 

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { openShard, type Shard, type ShardPlan } from '../../../src/index.ts';
 import { kill, killAll, numbers, report, startHost, to, told, until } from '../bus/host-processes.ts';
-import { movesConformance } from '../../ports/moves.ts';
+import { movesConformance } from '../../core/ports/moves.ts';
 import { judged, runClient } from '../register/history.ts';
 import { hasNats, NatsServer } from './server.ts';
 

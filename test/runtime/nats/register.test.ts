@@ -1,11 +1,11 @@
 /** The register and the directory of several machines, against what the ports promise and over a server that is away for a while. */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { registerDirectory } from '../../../src/host/index.ts';
-import type { RegisterChange } from '../../../src/ports/index.ts';
+import { registerDirectory } from '../../../src/core/host/index.ts';
+import type { RegisterChange } from '../../../src/core/ports/index.ts';
 import { NatsClient, NatsRegister } from '../../../src/runtime/nats/index.ts';
 import { crypto } from '../bus/terms.ts';
-import { directoryConformance } from '../../ports/directory.ts';
-import { read, type RegisterBench, registerConformance, swap } from '../../ports/register.ts';
+import { directoryConformance } from '../../core/ports/directory.ts';
+import { read, type RegisterBench, registerConformance, swap } from '../../core/ports/register.ts';
 import { hasNats, NatsServer } from './server.ts';
 
 describe.skipIf(!hasNats)('what hosts agree on over NATS (needs nats-server)', () => {

@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as after } from 'node:timers/promises';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { seededRandom } from '../../../src/kernel/index.ts';
+import { seededRandom } from '../../../src/core/kernel/index.ts';
 import { kill, killAll, numbers, report, startHost, to, told, until } from '../bus/host-processes.ts';
 import { Cable } from './cable.ts';
 import { hasNats, NatsServer } from './server.ts';

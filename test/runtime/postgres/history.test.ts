@@ -9,8 +9,8 @@ import { migrateHistory } from '../../../src/runtime/postgres/history-tables.ts'
 import { Database, PostgresStore } from '../../../src/runtime/postgres/index.ts';
 import { applyPrunings } from '../../../src/runtime/postgres/prune.ts';
 import { sweepBlobs } from '../../../src/runtime/postgres/prune-blobs.ts';
-import { historyConformance } from '../../ports/history.ts';
-import { journalConformance } from '../../ports/journal.ts';
+import { historyConformance } from '../../core/ports/history.ts';
+import { journalConformance } from '../../core/ports/journal.ts';
 import { hasPostgres, usePostgres } from './server.ts';
 
 const close = (store) => new Promise((resolve) => store.close(resolve));

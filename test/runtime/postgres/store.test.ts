@@ -7,8 +7,8 @@ import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vites
 import { openFlowWith } from '../../../src/features/flow/open.ts';
 import { agent, defineContract, Type } from '../../../src/index.ts';
 import { Database, postgresBackend, PostgresStore } from '../../../src/runtime/postgres/index.ts';
-import { recordsConformance } from '../../ports/records.ts';
-import { storeConformance } from '../../ports/store.ts';
+import { recordsConformance } from '../../core/ports/records.ts';
+import { storeConformance } from '../../core/ports/store.ts';
 import { relayTo } from './relay.ts';
 import { hasPostgres, usePostgres } from './server.ts';
 

@@ -1,8 +1,8 @@
 /** A lease in the register, wanted by several hosts, one of which dies or hears nothing for a while. */
 import { describe, expect, it } from 'vitest';
-import { seededRandom } from '../../../src/kernel/index.ts';
-import { HeldLease } from '../../../src/host/index.ts';
-import { LeaseContender, type SharedLease } from '../../../src/structures/index.ts';
+import { seededRandom } from '../../../src/core/kernel/index.ts';
+import { HeldLease } from '../../../src/core/host/index.ts';
+import { LeaseContender, type SharedLease } from '../../../src/core/structures/index.ts';
 import { SimRegister, Timeline } from '../../../src/runtime/simulation/index.ts';
 
 const KEY = 'lease/lead';

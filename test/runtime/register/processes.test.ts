@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { RegisterError } from '../../../src/ports/index.ts';
+import { RegisterError } from '../../../src/core/ports/index.ts';
 import { SqliteRegister } from '../../../src/runtime/embedded/index.ts';
 import { CALLS, judged, runClient } from './history.ts';
 

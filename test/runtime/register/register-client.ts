@@ -4,8 +4,8 @@
  * client, seed, calls.
  */
 import { writeSync } from 'node:fs';
-import { seededRandom } from '../../../src/kernel/index.ts';
-import { RegisterError } from '../../../src/ports/index.ts';
+import { seededRandom } from '../../../src/core/kernel/index.ts';
+import { RegisterError } from '../../../src/core/ports/index.ts';
 import { SqliteRegister } from '../../../src/runtime/embedded/register.ts';
 import { NatsClient, NatsRegister } from '../../../src/runtime/nats/index.ts';
 import { crypto } from '../bus/terms.ts';

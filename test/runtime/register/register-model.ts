@@ -1,6 +1,6 @@
 /** What a register does when its operations come one by one: the judge of concurrent histories. */
-import type { Registered, Swapped } from '../../../src/ports/index.ts';
-import type { Operation, SequentialModel } from '../../../src/structures/index.ts';
+import type { Registered, Swapped } from '../../../src/core/ports/index.ts';
+import type { Operation, SequentialModel } from '../../../src/core/structures/index.ts';
 
 export type RegisterInput =
   | { readonly kind: 'read'; readonly key: string }

@@ -1,8 +1,8 @@
 /** Concurrent histories of the simulated register, under lost requests and answers, judged; and what the judge is worth. */
 import { describe, expect, it } from 'vitest';
-import { type Random, seededRandom } from '../../../src/kernel/index.ts';
-import type { Register } from '../../../src/ports/index.ts';
-import { checkLinearizability, explainViolation } from '../../../src/structures/index.ts';
+import { type Random, seededRandom } from '../../../src/core/kernel/index.ts';
+import type { Register } from '../../../src/core/ports/index.ts';
+import { checkLinearizability, explainViolation } from '../../../src/core/structures/index.ts';
 import { SimRegister, Timeline } from '../../../src/runtime/simulation/index.ts';
 import { type RegisterInput, registerModel, type RegisterOperation, type RegisterOutput } from './register-model.ts';
 

@@ -2,8 +2,8 @@
  * A host that only commits: two records and a ledger entry each time, the acknowledged numbers on stdout. It is there to be killed.
  * `node committer.ts <store> <at once>`; numbers go on where the file ends.
  */
-import type { Id } from '../../../src/kernel/index.ts';
-import type { Commit } from '../../../src/ports/index.ts';
+import type { Id } from '../../../src/core/kernel/index.ts';
+import type { Commit } from '../../../src/core/ports/index.ts';
 import { SqliteStore } from '../../../src/runtime/embedded/store/index.ts';
 
 const [path, atOnce] = process.argv.slice(2) as [string, string];

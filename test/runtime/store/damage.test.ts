@@ -5,8 +5,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest';
-import { hex, type Id, sha256 } from '../../../src/kernel/index.ts';
-import type { Commit, Opened, StoreError } from '../../../src/ports/index.ts';
+import { hex, type Id, sha256 } from '../../../src/core/kernel/index.ts';
+import type { Commit, Opened, StoreError } from '../../../src/core/ports/index.ts';
 import {
   admitMember,
   type KeyFact,
@@ -16,8 +16,8 @@ import {
   revokeKey,
   SeedSigner,
   succeedKey,
-} from '../../../src/protocol/index.ts';
-import { MerkleRange } from '../../../src/structures/index.ts';
+} from '../../../src/core/protocol/index.ts';
+import { MerkleRange } from '../../../src/core/structures/index.ts';
 import { nodeCrypto } from '../../../src/runtime/embedded/crypto/node-crypto.ts';
 import { readEntries, readStore, SqliteStore, verifyLedger, WitnessFile } from '../../../src/runtime/embedded/store/index.ts';
 import { CHECKPOINT_EVERY } from '../../../src/runtime/embedded/store/partition.ts';

@@ -6,8 +6,8 @@ import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { afterEach, beforeEach, expect, it } from 'vitest';
-import { seededRandom } from '../../../src/kernel/index.ts';
-import { type Opened, StoreError } from '../../../src/ports/index.ts';
+import { seededRandom } from '../../../src/core/kernel/index.ts';
+import { type Opened, StoreError } from '../../../src/core/ports/index.ts';
 import { readStore, SqliteStore, verifyLedger } from '../../../src/runtime/embedded/store/index.ts';
 
 const KILLS = Math.max(3, Number(process.env['SKEIN_SEEDS'] ?? 0) / 10);

@@ -1,10 +1,10 @@
 /** A host in a process of its own, so that a test can choose its user, home and back end. It runs programs as a run's activities do. */
 import { join } from 'node:path';
 import { confiner } from '../../../src/features/run/workspace/confinement.ts';
-import type { work } from '../../../src/contracts/index.ts';
+import type { work } from '../../../src/core/contracts/index.ts';
 import type { ActivityIo } from '../../../src/runtime/embedded/activity.ts';
-import { seedingCaches } from '../../../src/runtime/embedded/environment/build-caches.ts';
-import { childEnv } from '../../../src/runtime/embedded/environment/env.ts';
+import { seedingCaches } from '../../../src/features/run/adapters/environment/build-caches.ts';
+import { childEnv } from '../../../src/features/run/adapters/environment/env.ts';
 import { placesOf } from '../../../src/runtime/embedded/places.ts';
 import { connectWarden } from '../../../src/runtime/embedded/warden/client.ts';
 import type { Wish } from './confined-machine.ts';

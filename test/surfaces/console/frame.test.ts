@@ -1,7 +1,7 @@
 // The console's frame and components in a real browser, with the views of gallery.mjs.
 import { readFileSync } from 'node:fs';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { Type } from '../../../src/protocol/index.ts';
+import { Type } from '../../../src/core/protocol/index.ts';
 import { notFound } from '../../../src/surfaces/http/errors.ts';
 import { PAGE, Page, paginate } from '../../../src/surfaces/http/pagination.ts';
 import { route } from '../../../src/surfaces/http/route.ts';

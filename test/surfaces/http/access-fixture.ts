@@ -5,7 +5,7 @@ import { writeFileSync } from 'node:fs';
 import { createServer, request } from 'node:http';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
-import { Type } from '../../../src/protocol/index.ts';
+import { Type } from '../../../src/core/protocol/index.ts';
 import { processSurface } from '../../../src/surfaces/cli/index.ts';
 import { openAccess, serveApi } from '../../../src/surfaces/http/index.ts';
 import { route } from '../../../src/surfaces/http/route.ts';

@@ -1,6 +1,6 @@
 /** Runs to look at: one in which much happened, one in which nothing had to, one with a thousand tasks. */
 import type { RunEvidence, RunView } from '../../../src/index.ts';
-import type { work } from '../../../src/contracts/index.ts';
+import type { work } from '../../../src/core/contracts/index.ts';
 import type { ReportData } from '../../../src/surfaces/report/data.ts';
 import { summarise } from '../../../src/surfaces/shared/summary.ts';
 import { attempt, spec, T0, task, verdict, view } from '../cli/fake.ts';

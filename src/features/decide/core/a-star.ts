@@ -1,5 +1,5 @@
 /** A* search (Hart, Nilsson and Raphael, 1968). It reopens states, so the heuristic need not be consistent. */
-import { canonicalJson, checkArgument, checkOptions, copyJson, is, type OptionRule } from '../../../kernel/index.ts';
+import { canonicalJson, checkArgument, checkOptions, copyJson, is, type OptionRule } from '../../../core/kernel/index.ts';
 import { Heap } from './heap.ts';
 import { MAGNITUDE_MAX } from './numbers.ts';
 

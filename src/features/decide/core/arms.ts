@@ -1,5 +1,5 @@
 /** What the bandits share: named arms, a state with one entry for each, and the choice of the highest score. */
-import { getField, is, type OptionRule } from '../../../kernel/index.ts';
+import { getField, is, type OptionRule } from '../../../core/kernel/index.ts';
 import { distinctNames } from './numbers.ts';
 
 const ARMS_MAX = 10_000;

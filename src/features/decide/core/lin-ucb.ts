@@ -2,7 +2,7 @@
  * LinUCB with disjoint linear models (Li, Chu, Langford and Schapire, 2010, algorithm 1). Each arm stores the Cholesky factor of its
  * matrix A. Updating the factor by rotations keeps A positive definite, which updating its inverse does not with large features.
  */
-import { checkArgument, checkOptions, InvalidOptionError, is, type OptionRule } from '../../../kernel/index.ts';
+import { checkArgument, checkOptions, InvalidOptionError, is, type OptionRule } from '../../../core/kernel/index.ts';
 import { aStateOf, type Choice, choiceOf, entryOf, someArms } from './arms.ts';
 import { aFinite, aPositive, aValue, aVector, MAGNITUDE_MAX } from './numbers.ts';
 

@@ -1,5 +1,5 @@
 /** A running mean and variance with optional forgetting (West, 1979). */
-import { is, type OptionRule } from '../../../kernel/index.ts';
+import { is, type OptionRule } from '../../../core/kernel/index.ts';
 import { aFinite } from './numbers.ts';
 
 /** What has been learned from a series of numbers. */

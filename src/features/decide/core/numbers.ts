@@ -1,5 +1,5 @@
 /** The rules for the numbers and names that the decision blocks accept. */
-import { describeValue, is, type OptionRule } from '../../../kernel/index.ts';
+import { describeValue, is, type OptionRule } from '../../../core/kernel/index.ts';
 
 /** Sums of squares of such numbers stay finite, so a learned state is always valid JSON. */
 export const MAGNITUDE_MAX = 1e50;

@@ -1,5 +1,5 @@
 /** An optimal planner for STRIPS problems with costs and negative preconditions. */
-import { checkOptions, is } from '../../../kernel/index.ts';
+import { checkOptions, is } from '../../../core/kernel/index.ts';
 import { aCost, aStar, aStateLimit, type Move, type PlanResult } from './a-star.ts';
 import { LandmarkCut } from './landmark-cut.ts';
 

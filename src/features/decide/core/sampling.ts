@@ -1,5 +1,5 @@
 /** Samples from the posteriors of Thompson sampling, with arithmetic that gives the same bits on every engine. */
-import { naturalLog, type Random } from '../../../kernel/index.ts';
+import { naturalLog, type Random } from '../../../core/kernel/index.ts';
 
 /** Both shapes are at least 1. */
 export function sampleBeta(random: Random, a: number, b: number): number {

@@ -1,5 +1,5 @@
 /** Position sizing by the fractional Kelly criterion (Thorp, 2006). The bound is applied last and reads nothing that was learned. */
-import { checkArgument, checkOptions, InvalidOptionError, is, naturalExp } from '../../../kernel/index.ts';
+import { checkArgument, checkOptions, InvalidOptionError, is, naturalExp } from '../../../core/kernel/index.ts';
 import { type Moments, NO_MOMENTS, someMoments, withObservation } from './moments.ts';
 import { aValue, MAGNITUDE_MAX } from './numbers.ts';
 

@@ -1,5 +1,5 @@
 /** Thompson sampling: Beta posteriors for rewards from 0 to 1, and Student's t posteriors for normal rewards of unknown variance. */
-import { checkArgument, checkOptions, is, type Random, seededRandom } from '../../../kernel/index.ts';
+import { checkArgument, checkOptions, is, type Random, seededRandom } from '../../../core/kernel/index.ts';
 import { aStateOf, type Choice, choiceOf, entryOf, someArms } from './arms.ts';
 import { type Moments, NO_MOMENTS, someMoments, withObservation } from './moments.ts';
 import { aValue } from './numbers.ts';

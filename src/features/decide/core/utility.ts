@@ -1,5 +1,5 @@
 /** The negotiation utility U = αR − βσ − γC, and the ranking of offers by it. */
-import { checkArgument, checkOptions, is, type OptionRule } from '../../../kernel/index.ts';
+import { checkArgument, checkOptions, is, type OptionRule } from '../../../core/kernel/index.ts';
 import { aFinite, aValue, MAGNITUDE_MAX } from './numbers.ts';
 
 /** The terms of an offer. It may have other fields too. */

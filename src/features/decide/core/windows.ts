@@ -1,5 +1,5 @@
 /** Rules over sliding windows of events: thresholds on aggregates, and sequences within a time limit. */
-import { checkArgument, getField, InvalidOptionError, is, type OptionRule } from '../../../kernel/index.ts';
+import { checkArgument, getField, InvalidOptionError, is, type OptionRule } from '../../../core/kernel/index.ts';
 import { AGGREGATES } from './aggregates.ts';
 import { aFinite, aValue } from './numbers.ts';
 

@@ -1,6 +1,6 @@
 /** Enters a node in the roster, unless its database, its name, its clock or its lack of NATS would break the cluster. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { SkeinError } from '../../../kernel/index.ts';
+import { SkeinError } from '../../../core/kernel/index.ts';
 import { type Database, missingPrivileges, trialCommit } from '../../../runtime/postgres/index.ts';
 import { forgetDeadNodes, isLive, type NodeEntry, readRoster, removeNode, type Roster, writeNode } from './roster.ts';
 import type { FleetSettings, NodeInfo } from './types.ts';

@@ -1,6 +1,6 @@
 /** `ask`: finds the node behind a target, and repeats the request until that node, or the host's next owner, has answered. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { ClosedError, messageOf, PayloadTooLargeError, SkeinError } from '../../../kernel/index.ts';
+import { ClosedError, messageOf, PayloadTooLargeError, SkeinError } from '../../../core/kernel/index.ts';
 import type { ControlAnswer, ControlRequest } from '../../../runtime/embedded/index.ts';
 import type { Queryable } from '../../../runtime/postgres/index.ts';
 import { unlessAborted } from '../abort.ts';

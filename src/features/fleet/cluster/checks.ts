@@ -1,5 +1,5 @@
 /** The checks that a node makes when it joins, for `skein doctor`. They change nothing in the database. */
-import { messageOf } from '../../../kernel/index.ts';
+import { messageOf } from '../../../core/kernel/index.ts';
 import { connectNats } from '../../../runtime/nats/client.ts';
 import type { Database } from '../../../runtime/postgres/index.ts';
 import { clockProblem, conflictWith } from './admission.ts';

@@ -1,5 +1,5 @@
 /** A link to a cluster for a process that is no node. It connects to NATS only when it first asks a node of another home. */
-import { SkeinError } from '../../../kernel/index.ts';
+import { SkeinError } from '../../../core/kernel/index.ts';
 import type { Database, DatabaseOptions, FleetStores } from '../../../runtime/postgres/index.ts';
 import { askSocket } from '../socket-request.ts';
 import { Asker, type Carrier } from './asker.ts';

@@ -1,5 +1,5 @@
 /** The test commit that a node makes when it starts, with its outcome as a value, for `skein doctor`. */
-import { messageOf } from '../../../kernel/index.ts';
+import { messageOf } from '../../../core/kernel/index.ts';
 import { checkEncoding, type Database, missingPrivileges, trialCommit } from '../../../runtime/postgres/index.ts';
 
 export interface CommitCheck {

@@ -1,8 +1,8 @@
 /** Keeps a node from leaving behind the work of an embedded fleet that has the same name and home. */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
-import { SkeinError } from '../../../kernel/index.ts';
-import { StoreError } from '../../../ports/index.ts';
+import { SkeinError } from '../../../core/kernel/index.ts';
+import { StoreError } from '../../../core/ports/index.ts';
 import { isMoved } from '../../../runtime/embedded/store/history-moved.ts';
 import { readFlows } from '../../flow/inspect.ts';
 import { partitionDirectory } from '../names.ts';

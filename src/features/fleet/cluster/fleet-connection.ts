@@ -1,7 +1,7 @@
 /** The connection of `connectFleet` and the CLI to a cluster from outside. Any node answers for the whole fleet. */
 import { randomInt } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { SkeinError } from '../../../kernel/index.ts';
+import { SkeinError } from '../../../core/kernel/index.ts';
 import { FleetConnection } from '../connection.ts';
 import { decodeError, type FleetAnswer, type FleetRequest, type FleetSummary } from '../wire.ts';
 import { connectCluster, type ConnectClusterOptions } from './client.ts';

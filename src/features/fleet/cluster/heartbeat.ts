@@ -1,5 +1,5 @@
 /** Renews a node's lease, and gives it up on the node's own clock before the database can consider it expired. */
-import { messageOf } from '../../../kernel/index.ts';
+import { messageOf } from '../../../core/kernel/index.ts';
 import type { Queryable } from '../../../runtime/postgres/index.ts';
 import { type NodeEntry, readRoster, type Roster, writeNode } from './roster.ts';
 import type { FleetSettings } from './types.ts';

@@ -1,7 +1,7 @@
 /** A node's work on history, outside the commit path: it signs and witnesses ledgers, and indexes and prunes those that it holds. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { messageOf } from '../../../kernel/index.ts';
-import { StoreError } from '../../../ports/index.ts';
+import { messageOf } from '../../../core/kernel/index.ts';
+import { StoreError } from '../../../core/ports/index.ts';
 import type { Retention } from '../../../runtime/embedded/store/retention.ts';
 import { readWitness } from '../../../runtime/embedded/store/witness.ts';
 import { type FleetStores, type LocatedHead, locatedHeads } from '../../../runtime/postgres/fleet-stores.ts';

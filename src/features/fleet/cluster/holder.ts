@@ -1,5 +1,5 @@
 /** Makes the hosts that this node has open follow the assignment: acquires free ones, and hands over those that belong elsewhere. */
-import { messageOf } from '../../../kernel/index.ts';
+import { messageOf } from '../../../core/kernel/index.ts';
 import type { HostCommands } from '../../../platform/host-commands.ts';
 import type { StoreCipher } from '../../../runtime/embedded/crypto/store-cipher.ts';
 import type { Database } from '../../../runtime/postgres/index.ts';

@@ -1,8 +1,8 @@
 /** What a node keeps in its home: how it reaches the cluster, for the CLI, and its command socket. The file is private to its user. */
 import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { InvalidOptionError } from '../../../kernel/index.ts';
-import type { NatsPlace } from '../../../ports/index.ts';
+import { InvalidOptionError } from '../../../core/kernel/index.ts';
+import type { NatsPlace } from '../../../core/ports/index.ts';
 import type { RegionUrls } from './options.ts';
 import type { SecurityOptions } from './security/options.ts';
 

@@ -1,7 +1,7 @@
 /** Moves a stopped embedded fleet into PostgreSQL. It deletes nothing, and can be repeated after an interruption. */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
-import { checkArgument, SkeinError } from '../../../kernel/index.ts';
+import { checkArgument, SkeinError } from '../../../core/kernel/index.ts';
 import { witnessOf } from '../../../runtime/embedded/index.ts';
 import type { HostRow } from '../../../runtime/embedded/store/database.ts';
 import { isMoved, markMoved, unmarkMoved } from '../../../runtime/embedded/store/history-moved.ts';

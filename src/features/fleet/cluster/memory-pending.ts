@@ -1,6 +1,6 @@
 /** Holds the request of a `ctx.learn` in PostgreSQL until the memory has it, so that any node can store it. */
 import { randomUUID } from 'node:crypto';
-import type { memory } from '../../../contracts/index.ts';
+import type { memory } from '../../../core/contracts/index.ts';
 import { type Database, despiteOutage } from '../../../runtime/postgres/index.ts';
 import { NonRetryableError } from '../../flow/index.ts';
 import { type Cipher, openValue, sealValue } from '../../memory/shared/cipher.ts';

@@ -1,6 +1,6 @@
 /** A fleet's memory in PostgreSQL: the signed operations of all replicas, and the requests of `ctx.learn` that are not stored yet. */
 import { randomUUID } from 'node:crypto';
-import type { RowsPage, RowsWrite } from '../../../contracts/memory-rows.ts';
+import type { RowsPage, RowsWrite } from '../../../core/contracts/memory-rows.ts';
 import { byteaArray } from '../../../runtime/postgres/array-parameter.ts';
 import { type Database, migrate, type Queryable } from '../../../runtime/postgres/index.ts';
 import type { SharedRows } from '../../memory/shared/rows.ts';

@@ -1,5 +1,5 @@
 /** A fleet's memory on a node: a local replica that PostgreSQL fills, and that writes to PostgreSQL before it acknowledges. */
-import { checkOptions, InvalidOptionError, is } from '../../../kernel/index.ts';
+import { checkOptions, InvalidOptionError, is } from '../../../core/kernel/index.ts';
 import type { StoreCipher } from '../../../runtime/embedded/crypto/store-cipher.ts';
 import { type Database, despiteOutage } from '../../../runtime/postgres/index.ts';
 import type { Embeddings, Memory } from '../../memory/index.ts';

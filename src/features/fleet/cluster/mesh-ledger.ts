@@ -1,7 +1,7 @@
 /** Appends the entries of the mesh's finished operations to the ledger of the fleet's first partition. */
-import type { Json } from '../../../kernel/index.ts';
-import type { Context, Effects, Room, RoomInput } from '../../../ports/index.ts';
-import { type Contract, defineContract, Type } from '../../../protocol/index.ts';
+import type { Json } from '../../../core/kernel/index.ts';
+import type { Context, Effects, Room, RoomInput } from '../../../core/ports/index.ts';
+import { type Contract, defineContract, Type } from '../../../core/protocol/index.ts';
 import type { HostInternals } from '../../flow/open.ts';
 import { partitionHost } from '../names.ts';
 import type { ClusterNode } from './types.ts';

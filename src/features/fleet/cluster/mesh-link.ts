@@ -1,7 +1,7 @@
 /** Connects a node's sector coordinator to the root of the mesh, and runs that root while this node has its lease. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { messageOf } from '../../../kernel/index.ts';
-import { StoreError } from '../../../ports/index.ts';
+import { messageOf } from '../../../core/kernel/index.ts';
+import { StoreError } from '../../../core/ports/index.ts';
 import type { Retention } from '../../../runtime/embedded/store/retention.ts';
 import type { Frame, OperationRecords } from '../../mesh/core/index.ts';
 import type { MeshClock } from '../mesh/alarm.ts';

@@ -1,6 +1,6 @@
 /** Runs the root of the mesh for one term: carries its frames and performs its writes. */
 import { randomUUID } from 'node:crypto';
-import { messageOf } from '../../../kernel/index.ts';
+import { messageOf } from '../../../core/kernel/index.ts';
 import { type Frame, Root, type RootEffect, type RootInput } from '../../mesh/core/index.ts';
 import type { MeshClock } from '../mesh/alarm.ts';
 import { Driver } from '../mesh/driver.ts';

@@ -1,6 +1,6 @@
 /** The mesh in PostgreSQL: the lease of its root, and its operations. The tables are created when a node first uses the mesh. */
 import { createHash } from 'node:crypto';
-import { StoreError } from '../../../ports/index.ts';
+import { StoreError } from '../../../core/ports/index.ts';
 import type { StoreCipher } from '../../../runtime/embedded/crypto/store-cipher.ts';
 import { type Database, migrate } from '../../../runtime/postgres/index.ts';
 import type { OperationRecords } from '../../mesh/core/index.ts';

@@ -1,7 +1,7 @@
 /** Carries requests and one-way messages between the processes of a cluster over NATS, sealed. */
 import { randomUUID } from 'node:crypto';
-import { messageOf, SkeinError } from '../../../kernel/index.ts';
-import type { NatsPlace } from '../../../ports/index.ts';
+import { messageOf, SkeinError } from '../../../core/kernel/index.ts';
+import type { NatsPlace } from '../../../core/ports/index.ts';
 import { connectNats } from '../../../runtime/nats/client.ts';
 import { NatsRequests } from '../../../runtime/nats/requests.ts';
 import type { FleetSettings, MessageSeal, NodeInfo } from './types.ts';

@@ -1,6 +1,6 @@
 /** A node of a cluster: it keeps its lease, holds its share of the hosts, and answers requests for them and for itself. */
 import { hostname } from 'node:os';
-import { messageOf, SkeinError } from '../../../kernel/index.ts';
+import { messageOf, SkeinError } from '../../../core/kernel/index.ts';
 import type { HostCommands } from '../../../platform/host-commands.ts';
 import type { StoreCipher } from '../../../runtime/embedded/crypto/store-cipher.ts';
 import type { ControlAnswer, ControlRequest } from '../../../runtime/embedded/index.ts';

@@ -1,7 +1,7 @@
 /** Runs a fleet as a node of a cluster: joins, starts the plug-ins and the partitions, and presents them as one `RunningFleet`. */
 import { setMaxListeners } from 'node:events';
 import { dirname } from 'node:path';
-import { checkOptions, ClosedError, is } from '../../../kernel/index.ts';
+import { checkOptions, ClosedError, is } from '../../../core/kernel/index.ts';
 import { exposition, Metrics } from '../../../runtime/embedded/index.ts';
 import { guarded } from '../../flow/describe.ts';
 import type { DrainOptions } from '../../flow/flow.ts';

@@ -1,6 +1,6 @@
 /** The public options and events of a clustered fleet. Embedded fleets load this file too, so it imports no cluster code. */
-import { InvalidOptionError, is, type OptionRules } from '../../../kernel/index.ts';
-import type { NatsPlace } from '../../../ports/index.ts';
+import { InvalidOptionError, is, type OptionRules } from '../../../core/kernel/index.ts';
+import type { NatsPlace } from '../../../core/ports/index.ts';
 import type { SecurityOptions } from './security/options.ts';
 
 /** Names and values that describe a node, such as `{ region: 'eu' }`. */

@@ -1,6 +1,6 @@
 /** Whether a node takes work. It reads nothing from other nodes, so that their failure does not take this one out of service. */
-import type { Alert } from '../../../governance/index.ts';
-import { messageOf } from '../../../kernel/index.ts';
+import type { Alert } from '../../../core/governance/index.ts';
+import { messageOf } from '../../../core/kernel/index.ts';
 import type { Readiness } from '../health.ts';
 import { haltsOf, storeFailures } from '../monitoring.ts';
 import type { Node } from './node.ts';

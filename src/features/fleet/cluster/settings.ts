@@ -1,6 +1,6 @@
 /** The settings that all nodes of a fleet share. The first node stores them. */
 import { randomUUID } from 'node:crypto';
-import { InvalidOptionError, SkeinError } from '../../../kernel/index.ts';
+import { InvalidOptionError, SkeinError } from '../../../core/kernel/index.ts';
 import type { Database, Queryable } from '../../../runtime/postgres/index.ts';
 import { migrateCluster } from './tables.ts';
 import type { FleetSettings } from './types.ts';

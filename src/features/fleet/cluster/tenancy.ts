@@ -1,6 +1,6 @@
 /** One stay of a logical host on this node: from acquiring its lease, through opening and closing it, to releasing the lease. */
 import { setMaxListeners } from 'node:events';
-import { messageOf } from '../../../kernel/index.ts';
+import { messageOf } from '../../../core/kernel/index.ts';
 import type { HostCommands } from '../../../platform/host-commands.ts';
 import type { StoreCipher } from '../../../runtime/embedded/crypto/store-cipher.ts';
 import { type Database, despiteOutage, postgresBackend } from '../../../runtime/postgres/index.ts';

@@ -1,7 +1,7 @@
 /** What the parts of a clustered fleet see of the cluster: a link to it, and on a node also that node's leases. */
 import type { HostBackend } from '../../../platform/host-backend.ts';
 import type { HostCommands } from '../../../platform/host-commands.ts';
-import type { NatsPlace } from '../../../ports/index.ts';
+import type { NatsPlace } from '../../../core/ports/index.ts';
 import type { StoreCipher } from '../../../runtime/embedded/crypto/store-cipher.ts';
 import type { ControlAnswer, ControlRequest } from '../../../runtime/embedded/index.ts';
 import type { Database } from '../../../runtime/postgres/index.ts';

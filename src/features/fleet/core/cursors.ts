@@ -1,7 +1,7 @@
 /** The actor that stores how far each named subscription has consumed a fleet's output log. */
-import type { Millis } from '../../../kernel/index.ts';
-import type { Context, Effects, Room, RoomInput, StoredRecord } from '../../../ports/index.ts';
-import { type Contract, defineContract, Type } from '../../../protocol/index.ts';
+import type { Millis } from '../../../core/kernel/index.ts';
+import type { Context, Effects, Room, RoomInput, StoredRecord } from '../../../core/ports/index.ts';
+import { type Contract, defineContract, Type } from '../../../core/protocol/index.ts';
 
 export const CURSOR_ROOM = 'subscriptions';
 const CURSORS_MAX = 1_024; // each is a record that is read when the fleet opens

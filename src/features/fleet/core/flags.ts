@@ -1,7 +1,7 @@
 /** The actor that stores the feature flags that were set, and records each change in the ledger. */
-import type { Millis } from '../../../kernel/index.ts';
-import type { Context, Effects, Room, RoomInput, StoredRecord } from '../../../ports/index.ts';
-import { type Contract, defineContract, Type } from '../../../protocol/index.ts';
+import type { Millis } from '../../../core/kernel/index.ts';
+import type { Context, Effects, Room, RoomInput, StoredRecord } from '../../../core/ports/index.ts';
+import { type Contract, defineContract, Type } from '../../../core/protocol/index.ts';
 
 export const FLAG_ROOM = 'flags';
 export const FLAG_TABLE = 'flag';

@@ -1,8 +1,14 @@
 /** What all external handlers share: their type, the metadata that they pass on, and how an answer becomes a result or messages. */
-import { describeValue, InvalidDataError, InvalidOptionError, messageOf, PayloadTooLargeError } from '../../../kernel/index.ts';
+import {
+  describeValue,
+  InvalidDataError,
+  InvalidOptionError,
+  messageOf,
+  PayloadTooLargeError,
+} from '../../../core/kernel/index.ts';
 import { activeTrace } from '../../../platform/tracing/spans.ts';
-import { type TraceContext, traceOf } from '../../../ports/trace-context.ts';
-import type { Contract, Validator } from '../../../protocol/index.ts';
+import { type TraceContext, traceOf } from '../../../core/ports/trace-context.ts';
+import type { Contract, Validator } from '../../../core/protocol/index.ts';
 import { type AgentContext, NonRetryableError } from '../../flow/index.ts';
 
 const EXCERPT_CHARS_MAX = 500;

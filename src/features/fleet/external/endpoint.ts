@@ -1,6 +1,13 @@
 /** HTTP requests on behalf of an agent: its metadata as headers, a bounded response, and failures sorted into retryable and final. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { checkArgument, InvalidOptionError, is, messageOf, type OptionRules, PAYLOAD_BYTES_MAX } from '../../../kernel/index.ts';
+import {
+  checkArgument,
+  InvalidOptionError,
+  is,
+  messageOf,
+  type OptionRules,
+  PAYLOAD_BYTES_MAX,
+} from '../../../core/kernel/index.ts';
 import { retryAfterMs } from '../../../runtime/embedded/retry-after.ts';
 import { type AgentContext, NonRetryableError } from '../../flow/index.ts';
 import { excerpt, metadataOf } from './answer.ts';

@@ -1,5 +1,5 @@
 /** An agent that is an HTTP endpoint. */
-import { checkOptions } from '../../../kernel/index.ts';
+import { checkOptions } from '../../../core/kernel/index.ts';
 import { applyAnswer, expectsAnswer, external, type ExternalHandler, parseAnswer } from './answer.ts';
 import { ENDPOINT_RULES, type EndpointOptions, failureOf, headersOf, nameOf, request, urlOf } from './endpoint.ts';
 

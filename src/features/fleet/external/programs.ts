@@ -1,5 +1,5 @@
 /** The options that `command` and `worker` share, and the processes that each agent has to end when its fleet closes. */
-import { checkArgument, ClosedError, is, type OptionRules } from '../../../kernel/index.ts';
+import { checkArgument, ClosedError, is, type OptionRules } from '../../../core/kernel/index.ts';
 import type { AgentContext } from '../../flow/index.ts';
 import { Program, type ProgramSpec } from '../io/index.ts';
 

@@ -1,6 +1,6 @@
 /** One attempt at a message in a worker process: turns the worker's lines into calls of the agent's context, and answers them. */
-import { describeValue, messageOf, NonDeterminismError, SkeinError } from '../../../kernel/index.ts';
-import type { Contract } from '../../../protocol/index.ts';
+import { describeValue, messageOf, NonDeterminismError, SkeinError } from '../../../core/kernel/index.ts';
+import type { Contract } from '../../../core/protocol/index.ts';
 import { type AgentContext, NonRetryableError, type SpendReport } from '../../flow/index.ts';
 import { checkResult, contractAmong, emitFor, excerpt, finalIfInvalid, metadataOf, traceFor } from './answer.ts';
 

@@ -1,6 +1,6 @@
 /** A worker process and the attempts that it is handling: frames its lines, routes them, and enforces cancellation. */
-import { messageOf, PAYLOAD_BYTES_MAX } from '../../../kernel/index.ts';
-import type { Contract } from '../../../protocol/index.ts';
+import { messageOf, PAYLOAD_BYTES_MAX } from '../../../core/kernel/index.ts';
+import type { Contract } from '../../../core/protocol/index.ts';
 import { type AgentContext, NonRetryableError } from '../../flow/index.ts';
 import { excerpt } from './answer.ts';
 import type { Exit, Program, ProgramSpec } from '../io/index.ts';

@@ -1,6 +1,6 @@
 /** An agent that is a long-running process in any language, which speaks the JSON-lines protocol on its standard input and output. */
-import { checkOptions, is, TIMER_MS_MAX } from '../../../kernel/index.ts';
-import { aContract, type Contract } from '../../../protocol/index.ts';
+import { checkOptions, is, TIMER_MS_MAX } from '../../../core/kernel/index.ts';
+import { aContract, type Contract } from '../../../core/protocol/index.ts';
 import type { AgentContext } from '../../flow/index.ts';
 import { external, type ExternalHandler } from './answer.ts';
 import { PROGRAM_RULES, type ProgramOptions, specOf } from './programs.ts';

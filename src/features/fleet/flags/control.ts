@@ -1,6 +1,6 @@
 /** Listing and changing feature flags: the methods of a fleet and of its clients, and the requests behind them. */
 import { randomUUID } from 'node:crypto';
-import { checkArgument, checkOptions, is, type OptionRule } from '../../../kernel/index.ts';
+import { checkArgument, checkOptions, is, type OptionRule } from '../../../core/kernel/index.ts';
 import { loginName } from '../../flow/approval-signature.ts';
 import { aFlagValue, aValueOf, type FeatureFlag, type FlagValue } from '../../flow/flag.ts';
 import type { FlagChange, FlagSetting } from '../core/index.ts';

@@ -1,5 +1,5 @@
 /** `ctx.flag`: the value of a feature flag for one message, recorded as a step. */
-import { checkArgument, checkOptions, InvalidOptionError, is, sha256Hex } from '../../../kernel/index.ts';
+import { checkArgument, checkOptions, InvalidOptionError, is, sha256Hex } from '../../../core/kernel/index.ts';
 import { type FlowAgent, orderingKeyOf } from '../../flow/core/index.ts';
 import { asFinal } from '../../flow/failures.ts';
 import { aFlag, aFlagName, aValueOf, type FeatureFlag, type FlagValue, type ReadFlagOptions } from '../../flow/flag.ts';

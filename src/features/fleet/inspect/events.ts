@@ -1,7 +1,7 @@
 /** Turns the facts about a message into the events of its timeline, in time order. Pure. */
 import { basename } from 'node:path';
-import type { ErrorInfo, Json } from '../../../kernel/index.ts';
-import type { Outcome } from '../../../ports/index.ts';
+import type { ErrorInfo, Json } from '../../../core/kernel/index.ts';
+import type { Outcome } from '../../../core/ports/index.ts';
 import { errorInfo, type Failure, type RunOutcome } from '../../flow/core/index.ts';
 import { type EntryFact, type Facts, type MessageFact, nameOf, type Place, type StepFact } from './facts.ts';
 import type { StoredValue } from './values.ts';

@@ -1,10 +1,10 @@
 /** Collects what the partitions recorded about one input and everything that it caused, by lookups in the history's index. */
-import { boundedKey, isId, type Json } from '../../../kernel/index.ts';
-import { DEAD_TABLE, type DeadLetter, HOST_ROOM, messageIn } from '../../../contracts/host.ts';
-import type { MentionsPage, PlacedInput } from '../../../ports/history.ts';
-import type { LedgerEntry, Outcome } from '../../../ports/index.ts';
-import type { Envelope } from '../../../protocol/index.ts';
-import { decodeLedgerHeader } from '../../../protocol/ledger.ts';
+import { boundedKey, isId, type Json } from '../../../core/kernel/index.ts';
+import { DEAD_TABLE, type DeadLetter, HOST_ROOM, messageIn } from '../../../core/contracts/host.ts';
+import type { MentionsPage, PlacedInput } from '../../../core/ports/history.ts';
+import type { LedgerEntry, Outcome } from '../../../core/ports/index.ts';
+import type { Envelope } from '../../../core/protocol/index.ts';
+import { decodeLedgerHeader } from '../../../core/protocol/ledger.ts';
 import { fromHistory } from '../../../runtime/embedded/store/history.ts';
 import { writesOf } from '../../../runtime/embedded/store/history-mentions.ts';
 import * as flow from '../../flow/core/index.ts';

@@ -3,7 +3,7 @@
  * records and ledger entries, so with a filter a page may be short, or empty, and still have a successor.
  */
 import { decisionsAmong } from '../../../platform/host-decisions.ts';
-import { decodeLedgerHeader } from '../../../protocol/ledger.ts';
+import { decodeLedgerHeader } from '../../../core/protocol/ledger.ts';
 import { FLOW_ROOM, ITEM_TABLE } from '../../flow/core/index.ts';
 import { FINAL_STATES, isListed, type MessageRow, type MessageState, OPEN_STATES, rowOfDecision, rowOfItem } from './rows.ts';
 import type { FleetSource, PartitionReader } from './source.ts';

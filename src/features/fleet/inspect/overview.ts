@@ -1,6 +1,6 @@
 /** What a fleet or flow consists of and how it is doing, whether it runs or not. */
 import { join } from 'node:path';
-import type { StoredRecord } from '../../../ports/index.ts';
+import type { StoredRecord } from '../../../core/ports/index.ts';
 import { readStore } from '../../../runtime/embedded/store/reading.ts';
 import { FLOW_ROOM, type FlowStatus, readStatus, STATUS_TABLES } from '../../flow/core/index.ts';
 import { type FlowHalt, haltOf } from '../../flow/halt-state.ts';

@@ -1,6 +1,6 @@
 /** What retrying a dead letter of a fleet or flow will skip, and what it will repeat. */
 import { basename } from 'node:path';
-import type { DeadLetter } from '../../../contracts/host.ts';
+import type { DeadLetter } from '../../../core/contracts/host.ts';
 import { FLOW_ROOM, StepLog } from '../../flow/core/index.ts';
 import { readSteps, type RecordReader } from '../../flow/open-messages.ts';
 import type { FleetSource } from './source.ts';

@@ -1,5 +1,5 @@
 /** One message at one agent, from its item while it is unfinished and from the ledger afterwards. Pure. */
-import type { Json } from '../../../kernel/index.ts';
+import type { Json } from '../../../core/kernel/index.ts';
 import type { RecordedDecision } from '../../../platform/host-decisions.ts';
 import { type FlowMessage, isSystemAgent, type ItemRecord, OUTPUT_AGENT } from '../../flow/core/index.ts';
 

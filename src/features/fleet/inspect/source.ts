@@ -2,9 +2,9 @@
 import { existsSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import type { Json } from '../../../kernel/index.ts';
-import type { History } from '../../../ports/history.ts';
-import type { LedgerEntry, StoreQuery } from '../../../ports/index.ts';
+import type { Json } from '../../../core/kernel/index.ts';
+import type { History } from '../../../core/ports/history.ts';
+import type { LedgerEntry, StoreQuery } from '../../../core/ports/index.ts';
 import { type Blobs, fileBlobs } from '../../../runtime/embedded/blobs.ts';
 import { readEntryRange } from '../../../runtime/embedded/store/entries.ts';
 import { SqliteHistory } from '../../../runtime/embedded/store/history.ts';

@@ -1,6 +1,6 @@
 /** The history and the present state of one input and everything that it caused. */
 import { basename } from 'node:path';
-import { DEAD_TABLE, type DeadLetter, HOST_ROOM, resumes } from '../../../contracts/host.ts';
+import { DEAD_TABLE, type DeadLetter, HOST_ROOM, resumes } from '../../../core/contracts/host.ts';
 import { fromHistory } from '../../../runtime/embedded/store/history.ts';
 import { FLOW_ROOM, ITEM_TABLE, OUTPUT_AGENT } from '../../flow/core/index.ts';
 import { Timeline, type TimelineEvent } from './events.ts';

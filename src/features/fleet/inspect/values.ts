@@ -1,6 +1,6 @@
 /** The payloads and results of a timeline as people may see them: whole or not at all, and without encrypted fields. */
-import { type Json, StorageError } from '../../../kernel/index.ts';
-import { blobOf } from '../../../protocol/index.ts';
+import { type Json, StorageError } from '../../../core/kernel/index.ts';
+import { blobOf } from '../../../core/protocol/index.ts';
 import type { Blobs } from '../../../runtime/embedded/blobs.ts';
 import { loadPayload } from '../../flow/payloads.ts';
 import { readableValue } from '../../flow/values.ts';

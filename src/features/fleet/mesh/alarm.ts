@@ -1,5 +1,5 @@
 /** The clock of a mesh, and a timer that is accurate to a fraction of a millisecond. */
-import { TIMER_MS_MAX } from '../../../kernel/index.ts';
+import { TIMER_MS_MAX } from '../../../core/kernel/index.ts';
 
 /** Milliseconds with a fraction. It never goes back. */
 export type MeshClock = () => number;

@@ -1,5 +1,5 @@
 /** For scatter-gather: the members that have joined this node and answer a contract, and a call of one of them. */
-import type { Json } from '../../../kernel/index.ts';
+import type { Json } from '../../../core/kernel/index.ts';
 import type { MemberSelector, MeshMember } from './types.ts';
 
 export interface Answerers {

@@ -1,7 +1,7 @@
 /** `FleetMesh` over any way to reach a fleet's mesh service: it checks the arguments, and turns calls into requests. */
 import { randomUUID } from 'node:crypto';
-import { checkArgument, checkOptions, is, type OptionRules, TIMER_MS_MAX } from '../../../kernel/index.ts';
-import type { Contract } from '../../../protocol/index.ts';
+import { checkArgument, checkOptions, is, type OptionRules, TIMER_MS_MAX } from '../../../core/kernel/index.ts';
+import type { Contract } from '../../../core/protocol/index.ts';
 import { anAction } from '../../flow/agent.ts';
 import { acceptPayload } from '../../flow/payloads.ts';
 import type { ActRequest } from '../../mesh/core/index.ts';

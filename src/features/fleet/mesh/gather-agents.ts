@@ -1,6 +1,6 @@
 /** The agents of a fleet as members of a gather. Each call is a durable message to that agent alone, so all its limits apply. */
 import { randomUUID } from 'node:crypto';
-import type { Json } from '../../../kernel/index.ts';
+import type { Json } from '../../../core/kernel/index.ts';
 import type { Agent } from '../../flow/index.ts';
 import type { FlowClient } from '../../flow/client.ts';
 import { newId } from '../../flow/real-time.ts';

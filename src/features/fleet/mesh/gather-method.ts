@@ -1,7 +1,7 @@
 /** `mesh.gather` over any source of members. */
 import { randomUUID } from 'node:crypto';
-import { checkArgument } from '../../../kernel/index.ts';
-import { aContract, type Contract } from '../../../protocol/index.ts';
+import { checkArgument } from '../../../core/kernel/index.ts';
+import { aContract, type Contract } from '../../../core/protocol/index.ts';
 import { acceptPayload } from '../../flow/payloads.ts';
 import { startGather } from '../../mesh/gather/engine.ts';
 import type { Gather, GatherOptions, GatherRequest, GatherSource } from '../../mesh/gather/types.ts';

@@ -1,5 +1,5 @@
 /** The serving side of `gather-wire.ts`: the calls of one gather that runs in another process. */
-import { CancelledError, messageOf } from '../../../kernel/index.ts';
+import { CancelledError, messageOf } from '../../../core/kernel/index.ts';
 import type { GatherTarget } from '../../mesh/gather/types.ts';
 import { fitting } from '../partition/requests.ts';
 import type { CallOutcome, SessionRequest } from './gather-wire.ts';

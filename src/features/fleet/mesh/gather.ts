@@ -1,7 +1,7 @@
 /** The gathers of a fleet's process: its own, and those that clients and other nodes relay through it. */
 import { randomUUID } from 'node:crypto';
 import { setMaxListeners } from 'node:events';
-import { ClosedError, type Json, SkeinError } from '../../../kernel/index.ts';
+import { ClosedError, type Json, SkeinError } from '../../../core/kernel/index.ts';
 import type { Agent } from '../../flow/index.ts';
 import { acceptPayload } from '../../flow/payloads.ts';
 import type { GatherRequest, GatherTarget } from '../../mesh/gather/types.ts';

@@ -1,13 +1,13 @@
 /** Whether a member may act or answer at this moment, according to the halts and the policies of its node. */
 import { join } from 'node:path';
-import type { PolicyAction, SelectiveGate } from '../../../governance/index.ts';
-import { ruleGate } from '../../../host/index.ts';
-import { type Json, messageOf } from '../../../kernel/index.ts';
+import type { PolicyAction, SelectiveGate } from '../../../core/governance/index.ts';
+import { ruleGate } from '../../../core/host/index.ts';
+import { type Json, messageOf } from '../../../core/kernel/index.ts';
 import { hostAddress, hostId } from '../../../platform/host-address.ts';
 import { CannotStart } from '../../../platform/open-host.ts';
 import { gateInForce } from '../../../platform/policy/policy.ts';
-import { withAncestors } from '../../../protocol/halt-order.ts';
-import { LEASE_LIFE } from '../../../protocol/index.ts';
+import { withAncestors } from '../../../core/protocol/halt-order.ts';
+import { LEASE_LIFE } from '../../../core/protocol/index.ts';
 import { HaltRegister, PolicyFiles, watchHalts } from '../../../runtime/embedded/index.ts';
 import { fleetRestriction } from '../../flow/approval-setup.ts';
 import { FLOW_REALM } from '../../flow/inspect.ts';

@@ -1,5 +1,5 @@
 /** The public types of `joinMesh`. */
-import type { Contract, DataOf, ResultOf } from '../../../protocol/index.ts';
+import type { Contract, DataOf, ResultOf } from '../../../core/protocol/index.ts';
 import type { ActionHandlers } from '../../flow/actions.ts';
 
 type Contracts = readonly Contract[];

@@ -1,6 +1,6 @@
 /** `joinMesh`: checks its options and finds the fleet. */
-import { checkOptions, InvalidOptionError, is, type OptionRules } from '../../../kernel/index.ts';
-import { aContract, type Contract } from '../../../protocol/index.ts';
+import { checkOptions, InvalidOptionError, is, type OptionRules } from '../../../core/kernel/index.ts';
+import { aContract, type Contract } from '../../../core/protocol/index.ts';
 import { anAction } from '../../flow/agent.ts';
 import { findFleet } from '../connection.ts';
 import { aFleetName, stateDirectory } from '../names.ts';

@@ -1,5 +1,5 @@
 /** Answers the requests of gathers for the members of a joined process. */
-import { CancelledError, messageOf } from '../../../kernel/index.ts';
+import { CancelledError, messageOf } from '../../../core/kernel/index.ts';
 import { acceptPayload } from '../../flow/payloads.ts';
 import type { JoinMeshOptions } from './join-types.ts';
 import type { AskLine, ClientLine } from './member-lines.ts';

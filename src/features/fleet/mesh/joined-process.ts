@@ -1,7 +1,7 @@
 /** The members of one `joinMesh` call: their member host, which commits on this process's clock, and its connection to the node. */
 import { randomUUID } from 'node:crypto';
 import { connect, type Socket } from 'node:net';
-import { messageOf, SkeinError, TIMER_MS_MAX } from '../../../kernel/index.ts';
+import { messageOf, SkeinError, TIMER_MS_MAX } from '../../../core/kernel/index.ts';
 import { guarded } from '../../flow/describe.ts';
 import { type HostEffect, type HostInput, MemberHost } from '../../mesh/core/index.ts';
 import { systemClock } from './alarm.ts';

@@ -1,5 +1,5 @@
 /** The ledger entry for each stored part of an operation. The outcomes of the members may be many, so it has their hash. */
-import { canonicalJson, copyJson, type Json, sha256Hex } from '../../../kernel/index.ts';
+import { canonicalJson, copyJson, type Json, sha256Hex } from '../../../core/kernel/index.ts';
 import type { OperationRecords } from '../../mesh/core/index.ts';
 
 export const PARTS = ['begin', 'decision', 'result'] as const;

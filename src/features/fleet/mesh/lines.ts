@@ -1,6 +1,6 @@
 /** JSON lines on a socket, with a limit on the length of a line in both directions. */
 import type { Socket } from 'node:net';
-import { PAYLOAD_BYTES_MAX } from '../../../kernel/index.ts';
+import { PAYLOAD_BYTES_MAX } from '../../../core/kernel/index.ts';
 
 /** The largest payload, and room for the names of many members. */
 export const LINE_BYTES_MAX: number = 2 * PAYLOAD_BYTES_MAX;

@@ -1,7 +1,7 @@
 /** The node's side of one connection to its member socket. Nothing that a client sends affects another connection. */
 import { randomUUID } from 'node:crypto';
 import type { Socket } from 'node:net';
-import { InvalidDataError, type Json, messageOf } from '../../../kernel/index.ts';
+import { InvalidDataError, type Json, messageOf } from '../../../core/kernel/index.ts';
 import type { Frame, SectorToHost } from '../../mesh/core/index.ts';
 import type { Deed } from './guard.ts';
 import { LineHost } from './line-host.ts';

@@ -7,7 +7,7 @@ import {
   type Json,
   type OptionRule,
   type OptionRules,
-} from '../../../kernel/index.ts';
+} from '../../../core/kernel/index.ts';
 import { someLabels } from '../../flow/agent.ts';
 import type { Frame } from '../../mesh/core/index.ts';
 

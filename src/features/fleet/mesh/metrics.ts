@@ -1,5 +1,5 @@
 /** The counters of coordinated actions, on the node that was asked to conduct them. */
-import type { Telemetry } from '../../../ports/index.ts';
+import type { Telemetry } from '../../../core/ports/index.ts';
 import type { ActResult } from './types.ts';
 
 export function countResult(telemetry: Telemetry, { decision, counts }: ActResult): void {

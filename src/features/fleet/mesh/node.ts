@@ -10,8 +10,8 @@ import {
   SkeinError,
   StorageError,
   TimeoutError,
-} from '../../../kernel/index.ts';
-import type { Telemetry } from '../../../ports/index.ts';
+} from '../../../core/kernel/index.ts';
+import type { Telemetry } from '../../../core/ports/index.ts';
 import type * as protocol from '../../mesh/core/index.ts';
 import { Coordinator } from '../../mesh/core/index.ts';
 import type { FleetDefinition } from '../types.ts';

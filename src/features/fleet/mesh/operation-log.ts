@@ -1,6 +1,6 @@
 /** The durable store of an embedded fleet's operations: a host of its own in the state directory, with its own ledger. */
 import { join } from 'node:path';
-import type { Json } from '../../../kernel/index.ts';
+import type { Json } from '../../../core/kernel/index.ts';
 import { hostId } from '../../../platform/host-address.ts';
 import { openHost } from '../../../platform/open-host.ts';
 import { fileBlobs } from '../../../runtime/embedded/index.ts';

@@ -1,7 +1,7 @@
 /** The actor that stores the operations of an embedded fleet's mesh. Each part of an operation is written once, with a ledger entry. */
-import type { Json, Millis } from '../../../kernel/index.ts';
-import type { Context, Effects, Room, RoomInput, StoredRecord } from '../../../ports/index.ts';
-import { type Contract, defineContract, Type } from '../../../protocol/index.ts';
+import type { Json, Millis } from '../../../core/kernel/index.ts';
+import type { Context, Effects, Room, RoomInput, StoredRecord } from '../../../core/ports/index.ts';
+import { type Contract, defineContract, Type } from '../../../core/protocol/index.ts';
 
 export const OPERATION_ROOM = 'operations';
 /** Keyed by `<part>/<id>`. */

@@ -1,6 +1,6 @@
 /** Calls the `prepare`, `commit` and `abort` of members that share these functions, as a member host tells it to. */
-import { CancelledError, messageOf } from '../../../kernel/index.ts';
-import type { Contract } from '../../../protocol/index.ts';
+import { CancelledError, messageOf } from '../../../core/kernel/index.ts';
+import type { Contract } from '../../../core/protocol/index.ts';
 import type { ActionContext, ActionHandlers } from '../../flow/actions.ts';
 import type { HostEffect, HostInput, HostOperation } from '../../mesh/core/index.ts';
 import type { MeshClock } from './alarm.ts';

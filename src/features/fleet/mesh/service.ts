@@ -1,6 +1,6 @@
 /** The mesh of a running fleet or node. Until something uses it, it is only a listening socket: the rest is loaded on first use. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { ClosedError, type Json, messageOf, TIMER_MS_MAX } from '../../../kernel/index.ts';
+import { ClosedError, type Json, messageOf, TIMER_MS_MAX } from '../../../core/kernel/index.ts';
 import { acceptPayload } from '../../flow/payloads.ts';
 import type { FleetEvent } from '../types.ts';
 import { type MeshRequest, meshOver } from './api.ts';

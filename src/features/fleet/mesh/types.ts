@@ -1,5 +1,5 @@
 /** The public types of a fleet's mesh: its members, and the actions that they commit at a common time. */
-import type { Contract } from '../../../protocol/index.ts';
+import type { Contract } from '../../../core/protocol/index.ts';
 import type { GatherMethod } from './gather-method.ts';
 
 /** The members of a fleet: its agents, and the processes that have joined it. */

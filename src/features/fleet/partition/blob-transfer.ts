@@ -1,6 +1,6 @@
 /** A transfer names its large values as blobs. A partition in another region has other blobs, so it is sent them first. */
-import { canonicalJson, type Json } from '../../../kernel/index.ts';
-import { blobOf } from '../../../protocol/index.ts';
+import { canonicalJson, type Json } from '../../../core/kernel/index.ts';
+import { blobOf } from '../../../core/protocol/index.ts';
 import type { Blobs } from '../../../runtime/embedded/index.ts';
 import { messageFrom, type TransferBatch } from '../../flow/core/index.ts';
 import type { PartitionRequest } from './requests.ts';

@@ -1,6 +1,6 @@
 /** `ctx.call` to another fleet of the same database. The call is an input of that fleet, under a key that every attempt shares. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { CancelledError, SkeinError } from '../../../kernel/index.ts';
+import { CancelledError, SkeinError } from '../../../core/kernel/index.ts';
 import { activeTrace } from '../../../platform/tracing/spans.ts';
 import { InterruptedError } from '../../../runtime/embedded/index.ts';
 import type { Receipt } from '../../flow/index.ts';

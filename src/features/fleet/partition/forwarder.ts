@@ -1,9 +1,9 @@
 /** Carries the committed transfers of one partition to the others. It never gives up, and is no handler, so it has no attempts. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { flow as contracts } from '../../../contracts/index.ts';
-import { ClosedError, messageOf } from '../../../kernel/index.ts';
+import { flow as contracts } from '../../../core/contracts/index.ts';
+import { ClosedError, messageOf } from '../../../core/kernel/index.ts';
 import type { OpenHost } from '../../../platform/open-host.ts';
-import type { RecordWrite } from '../../../ports/index.ts';
+import type { RecordWrite } from '../../../core/ports/index.ts';
 import type { Blobs } from '../../../runtime/embedded/index.ts';
 import { FLOW_ROOM, OUTBOUND_TABLE, type TransferBatch, type TransferReceipt } from '../../flow/core/index.ts';
 import { sendBlobs } from './blob-transfer.ts';

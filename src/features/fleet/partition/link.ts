@@ -2,7 +2,7 @@
 import { randomUUID } from 'node:crypto';
 import { setMaxListeners } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { ClosedError, SkeinError } from '../../../kernel/index.ts';
+import { ClosedError, SkeinError } from '../../../core/kernel/index.ts';
 import type { ControlAnswer, ControlRequest } from '../../../runtime/embedded/index.ts';
 import { partitionHost } from '../names.ts';
 import { decodeError } from '../wire.ts';

@@ -1,9 +1,9 @@
 /** Opens one partition of a fleet in this process: its flow, its forwarder and its server. */
 import { setMaxListeners } from 'node:events';
-import { flow as contracts } from '../../../contracts/index.ts';
-import { ClosedError } from '../../../kernel/index.ts';
+import { flow as contracts } from '../../../core/contracts/index.ts';
+import { ClosedError } from '../../../core/kernel/index.ts';
 import type { HostBackend } from '../../../platform/host-backend.ts';
-import { traceOf } from '../../../ports/trace-context.ts';
+import { traceOf } from '../../../core/ports/trace-context.ts';
 import { type FlowClient, inputsOf } from '../../flow/client.ts';
 import type { FlowPlan, PartitionOptions } from '../../flow/core/index.ts';
 import { type FlowInternals, guarded } from '../../flow/describe.ts';

@@ -1,5 +1,5 @@
 /** Divides the partitions of a fleet among the placements of its agents. */
-import { canonicalJson, InvalidOptionError } from '../../../kernel/index.ts';
+import { canonicalJson, InvalidOptionError } from '../../../core/kernel/index.ts';
 import type { FlowAgent, Layout } from '../../flow/core/index.ts';
 import type { Labels } from '../cluster/options.ts';
 

@@ -1,5 +1,5 @@
 /** What is asked of a partition, under the verb `partition`. Every request may run more than once. */
-import type { Json } from '../../../kernel/index.ts';
+import type { Json } from '../../../core/kernel/index.ts';
 import type { Input } from '../../flow/client.ts';
 import type { TransferBatch } from '../../flow/core/index.ts';
 import type { OnBehalf, RetryOptions } from '../../flow/index.ts';

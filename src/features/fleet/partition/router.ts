@@ -1,8 +1,8 @@
 /** Presents the partitions of a fleet as one flow, wherever they are open. */
 import { randomUUID } from 'node:crypto';
-import type { host as own } from '../../../contracts/index.ts';
-import { checkArgument, ClosedError, is, MessageFailedError } from '../../../kernel/index.ts';
-import { type Contract, isContract } from '../../../protocol/index.ts';
+import type { host as own } from '../../../core/contracts/index.ts';
+import { checkArgument, ClosedError, is, MessageFailedError } from '../../../core/kernel/index.ts';
+import { type Contract, isContract } from '../../../core/protocol/index.ts';
 import type { ApprovalRequest } from '../../flow/approval-store.ts';
 import { acceptInput, acceptRetryOptions, anId, type FlowClient, inputFor, inputsOf } from '../../flow/client.ts';
 import { FLOW_ROOM, type FlowPlan, type FlowStatus, type Layout, OUTPUT_PARTITION } from '../../flow/core/index.ts';

@@ -2,8 +2,8 @@
  * Takes inputs to their partitions, in the order in which they were sent. Each partition has one batch in flight, which is repeated
  * until it is acknowledged; the ids and keys in it make a repeat harmless.
  */
-import type { Id } from '../../../kernel/index.ts';
-import type { Contract } from '../../../protocol/index.ts';
+import type { Id } from '../../../core/kernel/index.ts';
+import type { Contract } from '../../../core/protocol/index.ts';
 import { type FlowAgent, type Layout, orderingKeyOf, ownerOf, spread } from '../../flow/core/index.ts';
 import type { Receipt } from '../../flow/index.ts';
 import { decodeError } from '../wire.ts';

@@ -1,7 +1,7 @@
 /** Answers the requests of routers and of other partitions for one open partition. */
-import { flow as contracts } from '../../../contracts/index.ts';
-import { OverloadedError, SkeinError } from '../../../kernel/index.ts';
-import type { Contract } from '../../../protocol/index.ts';
+import { flow as contracts } from '../../../core/contracts/index.ts';
+import { OverloadedError, SkeinError } from '../../../core/kernel/index.ts';
+import type { Contract } from '../../../core/protocol/index.ts';
 import type { Blobs, ControlAnswer, ControlRequest } from '../../../runtime/embedded/index.ts';
 import type { FlowClient } from '../../flow/client.ts';
 import { FLOW_ROOM, type FlowStatus, OUTPUT_PARTITION, type StreamTotals } from '../../flow/core/index.ts';

@@ -1,7 +1,7 @@
 /** The partitions of a fleet on a node: the hosts that the node may hold, and the router that reaches all of them. */
 import { setMaxListeners } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { InvalidOptionError, messageOf, SkeinError } from '../../../kernel/index.ts';
+import { InvalidOptionError, messageOf, SkeinError } from '../../../core/kernel/index.ts';
 import { hostAddress } from '../../../platform/host-address.ts';
 import type { OpenHost } from '../../../platform/open-host.ts';
 import { Metrics } from '../../../runtime/embedded/index.ts';

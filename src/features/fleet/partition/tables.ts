@@ -1,6 +1,6 @@
 /** What the partitions of a fleet share in PostgreSQL: their placements, the claims of idempotency keys, rate limits and offers. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { sha256Hex } from '../../../kernel/index.ts';
+import { sha256Hex } from '../../../core/kernel/index.ts';
 import { hostId } from '../../../platform/host-address.ts';
 import { type Database, despiteOutage, migrate } from '../../../runtime/postgres/index.ts';
 import { burstOf, type Layout, type RateLimit } from '../../flow/core/index.ts';

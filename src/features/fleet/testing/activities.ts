@@ -1,6 +1,6 @@
 /** The activities of one simulated process: real handlers, with their deadlines in virtual time. */
-import type { Millis } from '../../../kernel/index.ts';
-import type { Activities, ActivityRequest, Outcome } from '../../../ports/index.ts';
+import type { Millis } from '../../../core/kernel/index.ts';
+import type { Activities, ActivityRequest, Outcome } from '../../../core/ports/index.ts';
 import { failureOf } from '../../../runtime/embedded/activities.ts';
 import type { FlowEngine } from '../../flow/describe.ts';
 import type { Scheduler } from './scheduler.ts';

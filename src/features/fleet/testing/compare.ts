@@ -1,6 +1,6 @@
 /** `skein simulate fleet.ts`: sends the same inputs with and without faults, and reports where the results differ. */
-import { canonicalJson, type Json, seededRandom } from '../../../kernel/index.ts';
-import { type Contract, sampleDocuments } from '../../../protocol/index.ts';
+import { canonicalJson, type Json, seededRandom } from '../../../core/kernel/index.ts';
+import { type Contract, sampleDocuments } from '../../../core/protocol/index.ts';
 import { findAmbiguity, offerersOf } from '../../flow/core/plan.ts';
 import type { FleetDefinition } from '../types.ts';
 import { simulateFleet } from './simulate-fleet.ts';

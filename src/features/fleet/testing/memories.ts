@@ -1,5 +1,5 @@
 /** A fleet's memory for simulations. It survives crashes, and ranks by the number of shared words instead of the real index. */
-import type { memory } from '../../../contracts/index.ts';
+import type { memory } from '../../../core/contracts/index.ts';
 import type { Caller, RecallStore } from '../recall.ts';
 
 const LIMIT = 10;

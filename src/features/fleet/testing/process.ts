@@ -1,10 +1,10 @@
 /** One lifetime of a simulated fleet's process: the real host and flow engine on a simulated store and clock. */
-import { Host, ruleGate } from '../../../host/index.ts';
-import { type Id, type Json, type Random, SkeinError } from '../../../kernel/index.ts';
+import { Host, ruleGate } from '../../../core/host/index.ts';
+import { type Id, type Json, type Random, SkeinError } from '../../../core/kernel/index.ts';
 import type { HostCommands } from '../../../platform/host-commands.ts';
 import type { HostRule } from '../../../platform/open-host.ts';
-import type { RecordWrite } from '../../../ports/index.ts';
-import { type Contract, makeEnvelope, type Refusal, type Spoken } from '../../../protocol/index.ts';
+import type { RecordWrite } from '../../../core/ports/index.ts';
+import { type Contract, makeEnvelope, type Refusal, type Spoken } from '../../../core/protocol/index.ts';
 import type { Blobs } from '../../../runtime/embedded/index.ts';
 import { type Oscillator, SimBus, SimClock, type SimStore } from '../../../runtime/simulation/index.ts';
 import type { ApprovalSetup } from '../../flow/approval-setup.ts';

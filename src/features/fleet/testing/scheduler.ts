@@ -3,7 +3,7 @@
  * order depends only on the seed. While a handler waits for something real, virtual time stands still.
  */
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { SkeinError } from '../../../kernel/index.ts';
+import { SkeinError } from '../../../core/kernel/index.ts';
 import { Timeline } from '../../../runtime/simulation/index.ts';
 
 /** After this much real time without progress a handler counts as hung, and virtual time moves on to its timeout. */

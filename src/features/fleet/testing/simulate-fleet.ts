@@ -1,6 +1,6 @@
 /** Runs a user's scenario against their own fleet, in virtual time and under seeded faults. */
-import { checkArgument, checkOptions, is, messageOf, SkeinError } from '../../../kernel/index.ts';
-import type { Contract } from '../../../protocol/index.ts';
+import { checkArgument, checkOptions, is, messageOf, SkeinError } from '../../../core/kernel/index.ts';
+import type { Contract } from '../../../core/protocol/index.ts';
 import { aValueOf } from '../../flow/flag.ts';
 import { acceptSendOptions, type RetryOptions, type SendOptions } from '../../flow/index.ts';
 import { isFleet } from '../brand.ts';

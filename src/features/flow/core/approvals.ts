@@ -2,9 +2,9 @@
  * The approval requests of a flow: one record for each message that a policy holds, kept until every agent has finished with that
  * message. It does not verify signatures. The host does that before a decision arrives, and the gate again before a handler starts.
  */
-import { canonicalJson, type Json, type Millis, sha256Hex } from '../../../kernel/index.ts';
-import type { Effects } from '../../../ports/index.ts';
-import type { Refusal } from '../../../protocol/index.ts';
+import { canonicalJson, type Json, type Millis, sha256Hex } from '../../../core/kernel/index.ts';
+import type { Effects } from '../../../core/ports/index.ts';
+import type { Refusal } from '../../../core/protocol/index.ts';
 import type { ApprovalDecision, ApprovalState } from './approval-decision.ts';
 import type { FlowMessage } from './speech.ts';
 

@@ -1,6 +1,6 @@
 /** What a flow keeps of finished work, as cold records: the numbered output log, and the results of inputs. Both expire. */
-import type { Id, Json, Millis } from '../../../kernel/index.ts';
-import type { ColdEffects, StoredRecord } from '../../../ports/index.ts';
+import type { Id, Json, Millis } from '../../../core/kernel/index.ts';
+import type { ColdEffects, StoredRecord } from '../../../core/ports/index.ts';
 import type { FlowMessage } from './speech.ts';
 import type { Ending } from './steps.ts';
 

@@ -1,5 +1,5 @@
 /** Applies the transfers that another partition of the fleet has sent. */
-import type { ColdEffects, Context } from '../../../ports/index.ts';
+import type { ColdEffects, Context } from '../../../core/ports/index.ts';
 import { messageFrom } from './items.ts';
 import type { Partition } from './partition.ts';
 import type { MessageTransfer, Transfer, TransferBatch, TransferReceipt } from './streams.ts';

@@ -2,8 +2,8 @@
  * The circuit breaker of one agent. It opens when attempts keep failing, and then holds back the messages that have failed, so that an
  * outage does not use up their attempts. Untried messages continue as probes, because the failures may be those of a few bad messages.
  */
-import type { Millis } from '../../../kernel/index.ts';
-import { CircuitBreaker } from '../../../structures/index.ts';
+import type { Millis } from '../../../core/kernel/index.ts';
+import { CircuitBreaker } from '../../../core/structures/index.ts';
 import type { FlowAgent } from './plan.ts';
 
 /** Has a record for each agent whose breaker is open. */

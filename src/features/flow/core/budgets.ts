@@ -2,8 +2,8 @@
  * Token and cost accounts of a flow: one for each agent and one for the whole. An agent starts no handler, step or call while its
  * own budget or the flow's is exhausted. Windows are fixed and aligned to the Unix epoch, so a window of one day starts at midnight UTC.
  */
-import type { Json, Millis } from '../../../kernel/index.ts';
-import type { Effects } from '../../../ports/index.ts';
+import type { Json, Millis } from '../../../core/kernel/index.ts';
+import type { Effects } from '../../../core/ports/index.ts';
 import { type Budget, WHOLE } from './plan.ts';
 
 export type { Budget } from './plan.ts';

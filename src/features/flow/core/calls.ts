@@ -1,5 +1,5 @@
 /** Which items wait for which: the open calls of each handler. Rebuilt from the `caller` field of the called items. */
-import { PassingMap, sha256Hex } from '../../../kernel/index.ts';
+import { PassingMap, sha256Hex } from '../../../core/kernel/index.ts';
 import type { Item, Items } from './items.ts';
 
 const CALLERS_MAX = 256;

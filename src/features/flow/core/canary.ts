@@ -3,8 +3,8 @@
  * key a message belongs to one of them, and a key that went over stays there while the share grows. Owns the record of it; says nothing,
  * keeps no time. The rule is `judgeCanary` (structures); what it is held to here stands below.
  */
-import type { Millis } from '../../../kernel/index.ts';
-import { type Compared, type Counted, judgeCanary, percentileOf } from '../../../structures/canary.ts';
+import type { Millis } from '../../../core/kernel/index.ts';
+import { type Compared, type Counted, judgeCanary, percentileOf } from '../../../core/structures/canary.ts';
 import type { NextEdition } from './plan.ts';
 
 const HALF = 50; // after its first share half of the messages, then all

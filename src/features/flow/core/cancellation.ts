@@ -2,8 +2,8 @@
  * Cancels items and what they have called. An item of an agent that registers compensations is not removed at once: when its run and
  * its callees have stopped, it runs again to find and run them.
  */
-import type { Id } from '../../../kernel/index.ts';
-import type { ColdEffects, Context } from '../../../ports/index.ts';
+import type { Id } from '../../../core/kernel/index.ts';
+import type { ColdEffects, Context } from '../../../core/ports/index.ts';
 import type { Item } from './items.ts';
 import type { Lifecycle } from './lifecycle.ts';
 import { progressOf } from './retained.ts';

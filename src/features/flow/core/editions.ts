@@ -1,7 +1,7 @@
 /** The canaries of a flow's agents: which version gets a message, and the records and ledger entries of their releases. */
-import type { flow } from '../../../contracts/index.ts';
-import type { Json, Millis } from '../../../kernel/index.ts';
-import type { Effects } from '../../../ports/index.ts';
+import type { flow } from '../../../core/contracts/index.ts';
+import type { Json, Millis } from '../../../core/kernel/index.ts';
+import type { Effects } from '../../../core/ports/index.ts';
 import { Canary, type Release } from './canary.ts';
 import type { Item } from './items.ts';
 import type { Line } from './line.ts';

@@ -1,5 +1,5 @@
 /** What happens to messages, for log lines. Events are records in a ring, so that a listener hears of them only once they are durable. */
-import type { ErrorInfo, Id } from '../../../kernel/index.ts';
+import type { ErrorInfo, Id } from '../../../core/kernel/index.ts';
 
 export const EVENT_TABLE = 'event';
 

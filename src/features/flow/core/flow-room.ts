@@ -3,11 +3,11 @@
  * activity, and what it emits is committed with the completion of its input, so that a crash neither loses nor duplicates it. This
  * file loads the records and dispatches the inputs; `workload.ts` and `runs.ts` act on them.
  */
-import { flow, host } from '../../../contracts/index.ts';
-import { assert, type Id, isId, type Json, type Millis, sha256Hex } from '../../../kernel/index.ts';
-import type { ColdEffects, ColdRoom, ColdRoomInput, Context, RecordsInput, StoredRecord } from '../../../ports/index.ts';
-import { unpackTrace } from '../../../ports/index.ts';
-import { type Contract, deedOf, type Envelope } from '../../../protocol/index.ts';
+import { flow, host } from '../../../core/contracts/index.ts';
+import { assert, type Id, isId, type Json, type Millis, sha256Hex } from '../../../core/kernel/index.ts';
+import type { ColdEffects, ColdRoom, ColdRoomInput, Context, RecordsInput, StoredRecord } from '../../../core/ports/index.ts';
+import { unpackTrace } from '../../../core/ports/index.ts';
+import { type Contract, deedOf, type Envelope } from '../../../core/protocol/index.ts';
 import { personOf } from './person.ts';
 import { APPROVAL_TABLE, type ApprovalDecision } from './approvals.ts';
 import { EXPIRY, OUTPUT_TABLE, RANGE_TABLE, RESULT_AGE_TABLE, RESULT_TABLE } from './archive.ts';

@@ -2,9 +2,9 @@
  * The open items of a flow: one for each message and agent that has not finished it. An item's record is small and stays in memory.
  * Its message and its step log are cold records, each written once.
  */
-import { type Id, type Json, type Millis, PassingMap } from '../../../kernel/index.ts';
-import { type Effects, NO_TRACE, type TraceContext, traceOf, type Tried, unpackTrace } from '../../../ports/index.ts';
-import { blobOf, type Contract, type Refusal } from '../../../protocol/index.ts';
+import { type Id, type Json, type Millis, PassingMap } from '../../../core/kernel/index.ts';
+import { type Effects, NO_TRACE, type TraceContext, traceOf, type Tried, unpackTrace } from '../../../core/ports/index.ts';
+import { blobOf, type Contract, type Refusal } from '../../../core/protocol/index.ts';
 import { orderingKeyOf } from './layout.ts';
 import type { FlowMessage } from './speech.ts';
 import { type Failure, STEP_TABLE, type StepEntry, stepKey } from './steps.ts';

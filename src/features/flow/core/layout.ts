@@ -1,7 +1,7 @@
 /** Which partition of a fleet handles which message. It decides where state is stored, so it is part of the stored format. */
-import { canonicalJson, getField, type Json } from '../../../kernel/index.ts';
-import type { Contract } from '../../../protocol/index.ts';
-import { hashKey } from '../../../structures/index.ts';
+import { canonicalJson, getField, type Json } from '../../../core/kernel/index.ts';
+import type { Contract } from '../../../core/protocol/index.ts';
+import { hashKey } from '../../../core/structures/index.ts';
 import type { FlowAgent } from './plan.ts';
 
 /** The partition that holds the output log. */

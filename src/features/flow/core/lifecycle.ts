@@ -1,7 +1,7 @@
 /** The part of the workload that cancellation and recovery use. */
-import type { Id, Millis } from '../../../kernel/index.ts';
-import type { ColdEffects, Context, Effects } from '../../../ports/index.ts';
-import type { Contract } from '../../../protocol/index.ts';
+import type { Id, Millis } from '../../../core/kernel/index.ts';
+import type { ColdEffects, Context, Effects } from '../../../core/ports/index.ts';
+import type { Contract } from '../../../core/protocol/index.ts';
 import type { Approvals } from './approvals.ts';
 import type { EventDetails, FlowEvent } from './events.ts';
 import type { Item, Items } from './items.ts';

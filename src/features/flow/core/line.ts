@@ -2,7 +2,7 @@
  * The queue of one agent: which item may start now. It keeps the order for each key, the agent's concurrency and rate limit, and its
  * circuit breaker. It is rebuilt from the items, keeps no time and starts nothing.
  */
-import { PassingMap } from '../../../kernel/index.ts';
+import { PassingMap } from '../../../core/kernel/index.ts';
 import { AgentCircuit, NO_PERMIT } from './breaker.ts';
 import type { FlowAgent } from './plan.ts';
 import type { Rate } from './rate.ts';

@@ -1,6 +1,6 @@
 /** What a flow that is one partition of a fleet knows of the others, and how it sends messages to them. */
-import type { Json } from '../../../kernel/index.ts';
-import type { Effects } from '../../../ports/index.ts';
+import type { Json } from '../../../core/kernel/index.ts';
+import type { Effects } from '../../../core/ports/index.ts';
 import type { SharedBudgets } from './budgets.ts';
 import { messageFrom, messageRecord } from './items.ts';
 import { type Layout, OUTPUT_PARTITION } from './layout.ts';

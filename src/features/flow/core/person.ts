@@ -2,7 +2,7 @@
  * The person on whose behalf a message, a signal or a cancellation is sent. It travels in the envelope's `session`, which is otherwise
  * empty within one host. The `source` must stay the host's own: it is the policy principal, and the scope of idempotency keys.
  */
-import type { Envelope } from '../../../protocol/index.ts';
+import type { Envelope } from '../../../core/protocol/index.ts';
 
 const PREFIX = 'person:';
 

@@ -2,8 +2,8 @@
  * A flow as data: agents by the contracts that they take and say, with their limits. Finds what does not fit together before anything
  * begins. The functions behind the agents are activities; nothing here knows them.
  */
-import type { Contract } from '../../../protocol/index.ts';
-import type { RetryPolicy } from '../../../structures/index.ts';
+import type { Contract } from '../../../core/protocol/index.ts';
+import type { RetryPolicy } from '../../../core/structures/index.ts';
 import type { RateLimit } from './rate.ts';
 
 export interface FlowAgent {

@@ -1,6 +1,6 @@
 /** The rate limit of one agent. Its record keeps a restart from granting a new burst. */
-import type { Json, Millis } from '../../../kernel/index.ts';
-import { GcraTable } from '../../../structures/gcra.ts';
+import type { Json, Millis } from '../../../core/kernel/index.ts';
+import { GcraTable } from '../../../core/structures/gcra.ts';
 
 export const RATE_TABLE = 'rate';
 

@@ -2,7 +2,7 @@
  * The actor's answer to an input or signal that has an idempotency key: the message id or the outcome, then a checksum of its type
  * and data. The host keeps the answer with the key, so the sender of a duplicate can tell whether the first had the same data.
  */
-import { canonicalJson, type Json } from '../../../kernel/index.ts';
+import { canonicalJson, type Json } from '../../../core/kernel/index.ts';
 
 export function receiptOf(answer: string, type: string, data: Json): string {
   // FNV-1a. It finds mistakes, and is computed for every input.

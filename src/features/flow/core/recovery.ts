@@ -1,7 +1,7 @@
 /** Dead letters, and how an item that ended unfinished continues: when its dead letter is retried, or its caller calls it again. */
-import type { Id, Json, Millis } from '../../../kernel/index.ts';
-import { type ColdEffects, type Context, type Diagnosis, packTrace, sampledIds } from '../../../ports/index.ts';
-import { makeEnvelope, type Refusal } from '../../../protocol/index.ts';
+import type { Id, Json, Millis } from '../../../core/kernel/index.ts';
+import { type ColdEffects, type Context, type Diagnosis, packTrace, sampledIds } from '../../../core/ports/index.ts';
+import { makeEnvelope, type Refusal } from '../../../core/protocol/index.ts';
 import { deleteLog, type Item } from './items.ts';
 import type { Lifecycle } from './lifecycle.ts';
 import { messageIdIn, progressOf, type Retained, RetainedItems } from './retained.ts';

@@ -2,8 +2,8 @@
  * What is kept of items that ended unfinished, so that they can continue: a dead letter until it is retried or dropped, and a callee
  * for as long as its caller may make the call again. The step log stays where it was.
  */
-import type { Id, Json } from '../../../kernel/index.ts';
-import type { Effects } from '../../../ports/index.ts';
+import type { Id, Json } from '../../../core/kernel/index.ts';
+import type { Effects } from '../../../core/ports/index.ts';
 import type { ItemRecord } from './items.ts';
 import type { FlowMessage } from './speech.ts';
 import type { Ending } from './steps.ts';

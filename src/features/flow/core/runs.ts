@@ -1,5 +1,5 @@
 /** The runs of handlers: when one starts, what it may request while it runs, and what its outcome does to its item. */
-import { assert, type Json, type Millis } from '../../../kernel/index.ts';
+import { assert, type Json, type Millis } from '../../../core/kernel/index.ts';
 import {
   type Activity,
   type ColdEffects,
@@ -8,9 +8,9 @@ import {
   packTrace,
   sampledIds,
   type Tried,
-} from '../../../ports/index.ts';
-import type { Refusal } from '../../../protocol/index.ts';
-import { nextRetry } from '../../../structures/index.ts';
+} from '../../../core/ports/index.ts';
+import type { Refusal } from '../../../core/protocol/index.ts';
+import { nextRetry } from '../../../core/structures/index.ts';
 import { OUTPUT_AGENT } from './approvals.ts';
 import { BREAKER_TABLE, type BreakerStatus } from './breaker.ts';
 import { Budgets, type Spend } from './budgets.ts';

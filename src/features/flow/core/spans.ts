@@ -4,8 +4,8 @@
  * its source the parent, and every message is answered by a `release`, the first one last. The root keeps the signals, and a partition
  * in which a handler waits asks it for one.
  */
-import { type Id, type Json, type Millis, PassingMap } from '../../../kernel/index.ts';
-import type { Effects } from '../../../ports/index.ts';
+import { type Id, type Json, type Millis, PassingMap } from '../../../core/kernel/index.ts';
+import type { Effects } from '../../../core/ports/index.ts';
 import type { Streams } from './streams.ts';
 import { LINGER_MS, namesSignal, type RemoteWaits } from './waits.ts';
 

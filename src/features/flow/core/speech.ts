@@ -1,6 +1,6 @@
 /** The input and the outcome of one run of a handler. */
-import type { Id, Json, Millis } from '../../../kernel/index.ts';
-import type { TraceContext } from '../../../ports/index.ts';
+import type { Id, Json, Millis } from '../../../core/kernel/index.ts';
+import type { TraceContext } from '../../../core/ports/index.ts';
 import type { ApprovalState } from './approval-decision.ts';
 import type { FlowAgent } from './plan.ts';
 import type { StateChange, StatePart } from './state.ts';

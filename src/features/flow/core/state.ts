@@ -2,8 +2,8 @@
  * The state of each agent and ordering key, as cold records: a snapshot followed by patches, so that a state that grows is not
  * written again with every message. The handler's side reads and computes them; the actor only stores them.
  */
-import { type Json, sha256Hex } from '../../../kernel/index.ts';
-import type { Effects } from '../../../ports/index.ts';
+import { type Json, sha256Hex } from '../../../core/kernel/index.ts';
+import type { Effects } from '../../../core/ports/index.ts';
 
 export const STATE_TABLE = 'state';
 /** The agents that have ever stored state. The others save a read for each message. */

@@ -2,9 +2,9 @@
  * How a flow does, in numbers: the same from the room that works and from the records that it left, so that anybody can look at it while its
  * program runs and after it. Counts messages and times; decides nothing.
  */
-import type { Json, Millis } from '../../../kernel/index.ts';
-import type { StoredRecord } from '../../../ports/index.ts';
-import { QuantileSketch } from '../../../structures/quantile.ts';
+import type { Json, Millis } from '../../../core/kernel/index.ts';
+import type { StoredRecord } from '../../../core/ports/index.ts';
+import { QuantileSketch } from '../../../core/structures/quantile.ts';
 import { APPROVAL_TABLE, type ApprovalRecord, countWaiting } from './approvals.ts';
 import { NO_OUTPUTS, type OutputRange, RANGE_TABLE } from './archive.ts';
 import { BUDGET_TABLE, type BudgetStatus, budgetStatus } from './budgets.ts';

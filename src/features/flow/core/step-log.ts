@@ -1,5 +1,5 @@
 /** Folds the entries of a message's step log into the present state of each operation. */
-import type { Id, Json, Millis } from '../../../kernel/index.ts';
+import type { Id, Json, Millis } from '../../../core/kernel/index.ts';
 import { COMPENSATIONS, isNumbered, type Operation, type OperationKind, type StepEntry } from './steps.ts';
 
 export type Ended = Extract<StepEntry, { is: 'ended' }>;

@@ -2,7 +2,7 @@
  * What a running handler and the flow actor exchange. The handler sends requests, and the actor appends entries to the message's
  * step log. A handler numbers its operations in the order in which it starts them; the log has the order in which they ended.
  */
-import type { ErrorInfo, Id, Json, Millis } from '../../../kernel/index.ts';
+import type { ErrorInfo, Id, Json, Millis } from '../../../core/kernel/index.ts';
 import type { Spend } from './budgets.ts';
 
 export type OperationKind = 'step' | 'sleep' | 'signal' | 'call' | 'callAll';

@@ -2,8 +2,8 @@
  * The ordered streams between the partitions of a fleet. A transfer is committed with the change that caused it, numbered for its
  * destination, and kept until that has committed it. The destination stores the last number, so it applies each transfer once.
  */
-import type { Id, Json, Millis } from '../../../kernel/index.ts';
-import type { Effects } from '../../../ports/index.ts';
+import type { Id, Json, Millis } from '../../../core/kernel/index.ts';
+import type { Effects } from '../../../core/ports/index.ts';
 import type { Ending } from './steps.ts';
 
 /** `<destination>/<number>` */

@@ -3,7 +3,7 @@
  * After a second crash without progress a suspect runs while nothing else does. Only a crash in which an item ran alone counts
  * against its attempts, so that its neighbours are never charged.
  */
-import type { Refusal } from '../../../protocol/index.ts';
+import type { Refusal } from '../../../core/protocol/index.ts';
 import type { Item } from './items.ts';
 
 /** One crash proves nothing, even of an item that ran alone: the process may have been killed from outside. */

@@ -1,6 +1,6 @@
 /** What handlers wait for: sleeps, signals, the next attempt of a step and room in a budget. Also keeps signals that came early. */
-import { type Id, type Json, type Millis, PassingMap } from '../../../kernel/index.ts';
-import type { Effects } from '../../../ports/index.ts';
+import { type Id, type Json, type Millis, PassingMap } from '../../../core/kernel/index.ts';
+import type { Effects } from '../../../core/ports/index.ts';
 import type { Spend } from './budgets.ts';
 import type { Item, Items } from './items.ts';
 import { type Operation, operationOf, type SignalState, type StepEntry, type StepRequest, type StoredError } from './steps.ts';

@@ -6,9 +6,9 @@
  *               ▲ └─▶ suspended (sleep, signal, call or approval): keeps its ordering key, holds no slot
  *               └───────┘
  */
-import { assert, type Id, type Json, type Millis, PassingMap } from '../../../kernel/index.ts';
-import type { ColdEffects, Context, Effects } from '../../../ports/index.ts';
-import { carryingBlobs, type Contract, type Refusal } from '../../../protocol/index.ts';
+import { assert, type Id, type Json, type Millis, PassingMap } from '../../../core/kernel/index.ts';
+import type { ColdEffects, Context, Effects } from '../../../core/ports/index.ts';
+import { carryingBlobs, type Contract, type Refusal } from '../../../core/protocol/index.ts';
 import { Approvals, type Held, isHeld, OUTPUT_AGENT } from './approvals.ts';
 import { Archive } from './archive.ts';
 import type { Budget } from './budgets.ts';

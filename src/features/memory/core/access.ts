@@ -9,7 +9,7 @@
  *
  * What no line allows is denied.
  */
-import type { memory } from '../../../contracts/index.ts';
+import type { memory } from '../../../core/contracts/index.ts';
 
 /** Records of the table `scope`: who holds it beside this host, and who is in it. */
 export interface ScopeSettings {

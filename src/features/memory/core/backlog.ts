@@ -3,8 +3,8 @@
  * done in portions beside other work. What a host leaves undone when it dies it finds again by a mark that is stored together with the
  * operations: from where on each log is not shown yet.
  */
-import type { Json } from '../../../kernel/index.ts';
-import { LargeMap } from '../../../structures/index.ts';
+import type { Json } from '../../../core/kernel/index.ts';
+import { LargeMap } from '../../../core/structures/index.ts';
 import { DOT_LOG, type LocalDot } from './live-record.ts';
 import type { Log } from './log.ts';
 

@@ -3,10 +3,10 @@
  * ledger is the agreement. Where several do, the register decides which of two answers to a question is the one, and enough voters
  * sign what it says; a signature is over the words, so that another wording is a proposal again.
  */
-import { memory } from '../../../contracts/index.ts';
-import { hex, type Json, sha256Hex } from '../../../kernel/index.ts';
-import type { Outcome } from '../../../ports/index.ts';
-import type { Crypto, KeyPair } from '../../../protocol/index.ts';
+import { memory } from '../../../core/contracts/index.ts';
+import { hex, type Json, sha256Hex } from '../../../core/kernel/index.ts';
+import type { Outcome } from '../../../core/ports/index.ts';
+import type { Crypto, KeyPair } from '../../../core/protocol/index.ts';
 import type { MemoryConfig } from './config.ts';
 import type { Reading } from './engram.ts';
 import { type Part, register, type Turn } from './part.ts';

@@ -2,9 +2,9 @@
  * A signed statement of what a scope is at a frontier: a Merkle root over its records, sorted. A replica at the same frontier can
  * say whether it folded the same. 64-bit digests find a difference; this one rules it out.
  */
-import { concat, equalBytes, utf8 } from '../../../kernel/index.ts';
-import type { Crypto, KeyPair } from '../../../protocol/index.ts';
-import { type MerkleHash, merkleLeaf, MerkleRange } from '../../../structures/index.ts';
+import { concat, equalBytes, utf8 } from '../../../core/kernel/index.ts';
+import type { Crypto, KeyPair } from '../../../core/protocol/index.ts';
+import { type MerkleHash, merkleLeaf, MerkleRange } from '../../../core/structures/index.ts';
 import { dotOf, type KeptRecord, type LocalDot } from './live-record.ts';
 import { ByteReader, ByteWriter } from './lanes.ts';
 import { AUTHOR_BYTES } from './operation.ts';

@@ -1,5 +1,5 @@
 /** A `RecordSource` over records that are all in RAM, for an actor that was given its logs and memories in `load`. */
-import type { KeyedValue, RecordSource, StoredRecord } from '../../../ports/index.ts';
+import type { KeyedValue, RecordSource, StoredRecord } from '../../../core/ports/index.ts';
 
 export function sourceOf(records: Iterable<StoredRecord>): RecordSource {
   const tables = new Map<string, KeyedValue[]>();

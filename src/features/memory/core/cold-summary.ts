@@ -1,6 +1,6 @@
 /** The table `summary`: what a host must know of a scope without loading its logs. It is committed with the scope's operations. */
-import { hex } from '../../../kernel/index.ts';
-import { compareStamps, type HybridStamp } from '../../../structures/index.ts';
+import { hex } from '../../../core/kernel/index.ts';
+import { compareStamps, type HybridStamp } from '../../../core/structures/index.ts';
 import type { Log } from './log.ts';
 
 /** Of the actor's records. Version 2 added summaries, the table `watched` and the compact encoding of memories. */

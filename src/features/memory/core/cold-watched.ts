@@ -1,6 +1,6 @@
 /** The table `watched`: the ids of the memories that the actor acts on by itself, so that opening reads these and no others. */
-import { memory } from '../../../contracts/index.ts';
-import { eachRecord, type Effects, type RecordSource } from '../../../ports/index.ts';
+import { memory } from '../../../core/contracts/index.ts';
+import { eachRecord, type Effects, type RecordSource } from '../../../core/ports/index.ts';
 
 export const WATCHED_TABLE = 'watched';
 

@@ -1,7 +1,7 @@
 /** What a fleet may decide about its memory. What it leaves out is as below. */
-import { memory } from '../../../contracts/index.ts';
-import type { Millis } from '../../../kernel/index.ts';
-import { DEFAULT_TRUST } from '../../../trust/index.ts';
+import { memory } from '../../../core/contracts/index.ts';
+import type { Millis } from '../../../core/kernel/index.ts';
+import { DEFAULT_TRUST } from '../trust/index.ts';
 import type { Quota } from './scope.ts';
 import { type ConflictRules, DEFAULT_RULES, rulesProblem } from './conflicts.ts';
 

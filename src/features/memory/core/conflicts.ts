@@ -7,8 +7,8 @@
  *   episodic  an account of an episode was rewritten concurrently; two authors who tell it differently are no conflict
  *   skill     two versions improve the same one
  */
-import { memory } from '../../../contracts/index.ts';
-import { canonicalJson, hex, utf8 } from '../../../kernel/index.ts';
+import { memory } from '../../../core/contracts/index.ts';
+import { canonicalJson, hex, utf8 } from '../../../core/kernel/index.ts';
 import type { Answered, Choice } from './engram.ts';
 import type { Scope } from './scope.ts';
 

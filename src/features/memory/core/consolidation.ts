@@ -2,9 +2,9 @@
  * Makes one memory of what was said or seen again and again: it follows from all of them, so it has no more authority than the least
  * of them, and they are put away. In steps, because a scope holds more memories than can be looked at in one turn. Soft: a crash ends it.
  */
-import { memory } from '../../../contracts/index.ts';
+import { memory } from '../../../core/contracts/index.ts';
 import { mayWrite, wholeName } from './access.ts';
-import { LargeMap } from '../../../structures/index.ts';
+import { LargeMap } from '../../../core/structures/index.ts';
 import { gistOf } from './engram.ts';
 import type { Engrams } from './engrams.ts';
 import { CONSOLIDATED } from './erased-copies.ts';

@@ -2,8 +2,8 @@
  * Builds prompt text from memories within a token budget. Attended notes come first, then skills, facts and episodes, each by rank.
  * Every line says who said it and how sure that is. A memory is whole, unless it is larger than the whole budget.
  */
-import type { memory } from '../../../contracts/index.ts';
-import { utf8Length } from '../../../protocol/limits.ts';
+import type { memory } from '../../../core/contracts/index.ts';
+import { utf8Length } from '../../../core/protocol/limits.ts';
 
 const BYTES_PER_TOKEN = 3; // prose has four to five, code three: rather a little less than too much
 const EXCERPT_BYTES_MIN = 160; // a shorter one says too little

@@ -7,8 +7,8 @@
  * the cuts as ordinary operations. Maximum and intersection are commutative, associative and idempotent, so the order in which replicas
  * meet does not matter.
  */
-import { concat, equalBytes } from '../../../kernel/index.ts';
-import type { Crypto } from '../../../protocol/index.ts';
+import { concat, equalBytes } from '../../../core/kernel/index.ts';
+import type { Crypto } from '../../../core/protocol/index.ts';
 import { type CutLog, cutOf, type Row, rowOf } from './cut.ts';
 import { ByteReader } from './lanes.ts';
 import { firstOf, type Log, step } from './log.ts';

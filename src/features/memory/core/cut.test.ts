@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { cheapCrypto, emptyScope, keysOf, pull, writerOf } from '../../../../test/fixtures/memory-replica.ts';
-import { equalBytes, hex, type Json, seededRandom } from '../../../kernel/index.ts';
+import { equalBytes, hex, type Json, seededRandom } from '../../../core/kernel/index.ts';
 import { stateBytes } from './checkpoint.ts';
 import { Cut, readCut, writeCut } from './cut.ts';
 import { ScopeLogs } from './durable.ts';

@@ -12,8 +12,8 @@
  *   a cut log   author · epoch · length · chain · signature · logs that it names · rows, each: sequence · mask · ms · count · 8 bytes
  *               of the chain · whether its payload was erased · length · header and payload
  */
-import { assert } from '../../../kernel/index.ts';
-import { LargeMap } from '../../../structures/index.ts';
+import { assert } from '../../../core/kernel/index.ts';
+import { LargeMap } from '../../../core/structures/index.ts';
 import { dotOf, type LocalDot } from './live-record.ts';
 import { ByteReader, type ByteWriter } from './lanes.ts';
 import { type Log, type Mark, type Rows, SIGNATURE_BYTES, use } from './log.ts';

@@ -4,9 +4,9 @@
  * first in an order that all of them compute from the conflict's id. When its time is over and nothing was said, the next one does.
  * An answer is an operation like any other, so two at once do no harm.
  */
-import { memory } from '../../../contracts/index.ts';
-import { type Millis, sha256Hex } from '../../../kernel/index.ts';
-import type { Effects, Outcome, StoredRecord } from '../../../ports/index.ts';
+import { memory } from '../../../core/contracts/index.ts';
+import { type Millis, sha256Hex } from '../../../core/kernel/index.ts';
+import type { Effects, Outcome, StoredRecord } from '../../../core/ports/index.ts';
 import { mayRead, mayWrite, type ScopeSettings } from './access.ts';
 import type { MemoryConfig } from './config.ts';
 import { type ConflictRule, type FoundConflict, takenSide } from './conflicts.ts';

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { seededRandom } from '../../../kernel/index.ts';
+import { seededRandom } from '../../../core/kernel/index.ts';
 import { cheapCrypto, emptyScope, keysOf, pull, writerOf } from '../../../../test/fixtures/memory-replica.ts';
 import { stateBytes } from './checkpoint.ts';
 import { type Scope, ScopeLogs } from './index.ts';

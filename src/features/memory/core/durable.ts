@@ -8,7 +8,7 @@
  *           scope / log / cut . part                                                  what is left of operations that were cut
  *   value   base 64 of a segment; one that is larger than a record spans several
  */
-import { assert, base64, concat, fromBase64, hex, type Json, type Millis } from '../../../kernel/index.ts';
+import { assert, base64, concat, fromBase64, hex, type Json, type Millis } from '../../../core/kernel/index.ts';
 import { readCut, writeCut } from './cut.ts';
 import { ByteReader, type ByteWriter, withWriter } from './lanes.ts';
 import { type Log, readSegment, type Segment, writeSegment } from './log.ts';

@@ -2,11 +2,11 @@
  * One scope of engrams on this host: writes what agents say, keeps the records that others read up to date, and finds conflicts.
  * Nothing here decides who may do something; the room does.
  */
-import { memory } from '../../../contracts/index.ts';
-import { equalBytes, type Json, type Millis } from '../../../kernel/index.ts';
-import type { KeyedValue } from '../../../ports/index.ts';
-import type { KeyPair } from '../../../protocol/index.ts';
-import { compareStamps, type HybridStamp, LargeMap } from '../../../structures/index.ts';
+import { memory } from '../../../core/contracts/index.ts';
+import { equalBytes, type Json, type Millis } from '../../../core/kernel/index.ts';
+import type { KeyedValue } from '../../../core/ports/index.ts';
+import type { KeyPair } from '../../../core/protocol/index.ts';
+import { compareStamps, type HybridStamp, LargeMap } from '../../../core/structures/index.ts';
 import { Backlog } from './backlog.ts';
 import {
   answerKey,

@@ -3,8 +3,8 @@
  * writes: which of several answers is shown, whether it is contested, since when. A write says who it is by; a key that may not
  * speak for that name is shown as the key.
  */
-import { memory } from '../../../contracts/index.ts';
-import { base64, canonicalJson, hex, sha256Hex, utf8 } from '../../../kernel/index.ts';
+import { memory } from '../../../core/contracts/index.ts';
+import { base64, canonicalJson, hex, sha256Hex, utf8 } from '../../../core/kernel/index.ts';
 import { wholeOf } from './access.ts';
 import { DOT_LOG, type LocalDot } from './live-record.ts';
 import { FIELD_DELETED } from './operation.ts';

@@ -2,10 +2,10 @@
  * What an agent does with its own memories: learns, experiences, attends, revises, puts away, takes back, makes known, and says
  * whether what somebody said holds. Who speaks is stamped by the host; a memory never has more authority than what it follows from.
  */
-import { memory } from '../../../contracts/index.ts';
-import { fromBase64, type Millis } from '../../../kernel/index.ts';
-import type { Effects, StoredRecord } from '../../../ports/index.ts';
-import { authorityOf } from '../../../trust/index.ts';
+import { memory } from '../../../core/contracts/index.ts';
+import { fromBase64, type Millis } from '../../../core/kernel/index.ts';
+import type { Effects, StoredRecord } from '../../../core/ports/index.ts';
+import { authorityOf } from '../trust/index.ts';
 import { isLocal, mayRead, mayWrite, owns, type Speaker, wholeName, wholeOf } from './access.ts';
 import type { MemoryConfig } from './config.ts';
 import { REPLACES } from './consensus/group.ts';

@@ -1,6 +1,6 @@
 /** Finds the copies of a memory, and the memories that name it as a source, so that an erasure can reach them. */
-import type { memory } from '../../../contracts/index.ts';
-import type { Effects, StoredRecord } from '../../../ports/index.ts';
+import type { memory } from '../../../core/contracts/index.ts';
+import type { Effects, StoredRecord } from '../../../core/ports/index.ts';
 
 /** Withdrawn copies. They have no engram record any more, but their text is still in the log. */
 const COPY_TABLE = 'copy';

@@ -2,7 +2,7 @@
  * What the log says about a record that was withdrawn or erased. A withdrawal is one delete operation. An erasure that also applies
  * to copies adds a second one, which supersedes only the first. That tombstone survives compaction, and earlier releases accept it.
  */
-import type { Millis } from '../../../kernel/index.ts';
+import type { Millis } from '../../../core/kernel/index.ts';
 import { dotOfId } from './engram.ts';
 import type { EngramScope } from './engram-scope.ts';
 import { DOT_LOG, type LocalDot } from './live-record.ts';

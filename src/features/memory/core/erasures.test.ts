@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { MemoryNet } from '../../../../test/fixtures/memory-net.ts';
-import { memory } from '../../../contracts/index.ts';
+import { memory } from '../../../core/contracts/index.ts';
 
 const DAY = 86_400_000;
 const text = 'customer Zorblaxian pays late';

@@ -2,10 +2,10 @@
  * Carries an erasure to everything that holds the memory's text: its copies, what it was consolidated from or into, and revisions
  * written by replicas that had not heard of the erasure. Every replica does this for what it holds, one memory per turn.
  */
-import { memory } from '../../../contracts/index.ts';
-import type { Json, Millis } from '../../../kernel/index.ts';
-import type { Effects, StoredRecord } from '../../../ports/index.ts';
-import type { Envelope } from '../../../protocol/index.ts';
+import { memory } from '../../../core/contracts/index.ts';
+import type { Json, Millis } from '../../../core/kernel/index.ts';
+import type { Effects, StoredRecord } from '../../../core/ports/index.ts';
+import type { Envelope } from '../../../core/protocol/index.ts';
 import { hostMayWrite, mayRead, owns, type Speaker, speakerOf } from './access.ts';
 import { gistOf } from './engram.ts';
 import type { EngramScope, Refreshed } from './engram-scope.ts';

@@ -11,9 +11,9 @@
  *
  * Who leaves or is revoked leaves a cut: what others held of him by then stands, nothing later counts, whenever it arrives.
  */
-import { memory } from '../../../contracts/index.ts';
-import { canonicalJson, equalJson, hex, type Json, type Millis } from '../../../kernel/index.ts';
-import type { Effects, Outcome, StoredRecord } from '../../../ports/index.ts';
+import { memory } from '../../../core/contracts/index.ts';
+import { canonicalJson, equalJson, hex, type Json, type Millis } from '../../../core/kernel/index.ts';
+import type { Effects, Outcome, StoredRecord } from '../../../core/ports/index.ts';
 import { ALONE, type Former, type ScopeSettings, speakerOf } from './access.ts';
 import type { MemoryConfig } from './config.ts';
 import type { KeyBoxes } from './group-keys.ts';

@@ -4,7 +4,7 @@
  * that has not come yet is remembered until it does. Keeps a digest of every record in a sketch, so that two replicas that have
  * compacted their histories differently can still find what they differ in.
  */
-import { LargeMap, RibltSketch } from '../../../structures/index.ts';
+import { LargeMap, RibltSketch } from '../../../core/structures/index.ts';
 import type { Backlog } from './backlog.ts';
 import type { Log } from './log.ts';
 import { KINDS, OperationReader } from './operation.ts';

@@ -6,8 +6,8 @@
  * A fork is not repaired if another log refers to an operation behind it, because nothing says which branch is meant, and a repair could
  * bring back a deleted memory. Nor is it in an encrypted scope, whose payloads are bound to their place.
  */
-import { equalBytes } from '../../../kernel/index.ts';
-import type { KeyPair } from '../../../protocol/index.ts';
+import { equalBytes } from '../../../core/kernel/index.ts';
+import type { KeyPair } from '../../../core/protocol/index.ts';
 import { branchesOf, claimedFork } from './fork.ts';
 import { ByteWriter } from './lanes.ts';
 import { firstOf, headStatement, type Log, type Segment, step } from './log.ts';

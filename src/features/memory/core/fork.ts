@@ -3,8 +3,8 @@
  * replica: the chain before the fork, and two branches of headers and payload hashes, each up to a head that the author signed.
  * Nobody needs to trust who brings it. Payloads are not in it: what was to be kept secret or was erased stays so.
  */
-import { equalBytes } from '../../../kernel/index.ts';
-import type { Crypto } from '../../../protocol/index.ts';
+import { equalBytes } from '../../../core/kernel/index.ts';
+import type { Crypto } from '../../../core/protocol/index.ts';
 import { ByteReader, ByteWriter } from './lanes.ts';
 import { firstOf, headStatement, type Log, type Segment, segmentOffsets, SIGNATURE_BYTES, step } from './log.ts';
 import { AUTHOR_BYTES, EPOCH_MAX, type LogName, OperationReader, SEQUENCE_MAX } from './operation.ts';

@@ -7,8 +7,8 @@
  *
  * Whoever leaves makes the next key necessary; its founder boxes it (X25519) for each host that stays, in the control scope.
  */
-import { base64, canonicalJson, fromBase64, fromHex, hex, utf8 } from '../../../kernel/index.ts';
-import type { Crypto, KeyPair } from '../../../protocol/index.ts';
+import { base64, canonicalJson, fromBase64, fromHex, hex, utf8 } from '../../../core/kernel/index.ts';
+import type { Crypto, KeyPair } from '../../../core/protocol/index.ts';
 import { ByteReader, withWriter } from './lanes.ts';
 
 export const SEALED_BYTES = 24; // a payload grows by less: a tag of 16, and a number

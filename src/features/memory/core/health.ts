@@ -1,5 +1,5 @@
 /** The sync state of each peer, and the health and totals that are derived from it. */
-import type { Millis } from '../../../kernel/index.ts';
+import type { Millis } from '../../../core/kernel/index.ts';
 import type { SyncResult } from './session.ts';
 
 /** A connected peer counts as absent after this many sync intervals without a sync. */

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { cheapCrypto, emptyScope, keysOf, TERMS, writerOf } from '../../../../test/fixtures/memory-replica.ts';
-import { concat, equalBytes, seededRandom, utf8 } from '../../../kernel/index.ts';
-import { RIBLT_CELL_BYTES } from '../../../structures/index.ts';
+import { concat, equalBytes, seededRandom, utf8 } from '../../../core/kernel/index.ts';
+import { RIBLT_CELL_BYTES } from '../../../core/structures/index.ts';
 import { dotOf } from './live-record.ts';
 import { ByteWriter } from './lanes.ts';
 import { answer, headCells, takeDelta, wholeDelta } from './reconcile.ts';

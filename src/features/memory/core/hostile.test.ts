@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { concat, equalBytes, type Random, seededRandom } from '../../../kernel/index.ts';
+import { concat, equalBytes, type Random, seededRandom } from '../../../core/kernel/index.ts';
 import { cheapCrypto, emptyScope, keysOf, writerOf } from '../../../../test/fixtures/memory-replica.ts';
 import { stateBytes } from './checkpoint.ts';
 import { answersOf, changesOf, ENGRAM_FIELDS } from './engram.ts';

@@ -1,5 +1,5 @@
 /** Stores imported entries. The importer is their author; the author that the file names is kept as a note. */
-import { memory } from '../../../contracts/index.ts';
+import { memory } from '../../../core/contracts/index.ts';
 import { answerOf, type Engrams } from './engrams.ts';
 import { type Handling, type Heard, no, on, type Part } from './part.ts';
 import type { Scopes } from './scopes.ts';

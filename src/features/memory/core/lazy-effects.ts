@@ -1,5 +1,5 @@
 /** The effects of loading a scope. That can happen inside any call, even a query, so they wait here for the actor's next effects. */
-import type { Effects } from '../../../ports/index.ts';
+import type { Effects } from '../../../core/ports/index.ts';
 
 export class DeferredEffects {
   readonly #waiting: ((out: Effects) => void)[] = [];

@@ -1,6 +1,6 @@
 /** Requests to load scopes that no operation has needed yet: for compaction, and to derive a damaged record again. */
-import type { memory } from '../../../contracts/index.ts';
-import { type Contract, defineContract, Type } from '../../../protocol/index.ts';
+import type { memory } from '../../../core/contracts/index.ts';
+import { type Contract, defineContract, Type } from '../../../core/protocol/index.ts';
 import { type Handling, type Heard, no, on, type Part, type Turn } from './part.ts';
 import type { Scopes } from './scopes.ts';
 

@@ -2,8 +2,8 @@
  * A scope whose logs are in the store and not in RAM. Independent memories are appended to it through a tail: an otherwise empty
  * replica that writes one new log, and is dropped when that log is full.
  */
-import type { Json } from '../../../kernel/index.ts';
-import { eachRecord, type KeyedValue, type RecordSource } from '../../../ports/index.ts';
+import type { Json } from '../../../core/kernel/index.ts';
+import { eachRecord, type KeyedValue, type RecordSource } from '../../../core/ports/index.ts';
 import { byKey } from './cold-source.ts';
 import { type ScopeSummary, SUMMARY_TABLE, withLogs } from './cold-summary.ts';
 import type { PutLog } from './durable.ts';

@@ -6,8 +6,8 @@
  *
  * An epoch begins whenever an author opens the scope: numbers given twice after a restore from a backup would be equivocation.
  */
-import { assert, concat, equalBytes, hex, utf8 } from '../../../kernel/index.ts';
-import type { Crypto, KeyPair } from '../../../protocol/index.ts';
+import { assert, concat, equalBytes, hex, utf8 } from '../../../core/kernel/index.ts';
+import type { Crypto, KeyPair } from '../../../core/protocol/index.ts';
 import type { FoldedLog, KeptRecord } from './live-record.ts';
 import type { GroupKeys } from './group-keys.ts';
 import { ByteReader, type ByteWriter } from './lanes.ts';

@@ -1,8 +1,8 @@
 /** What the parts of the room share: one message at hand, and how a part says what it takes. */
-import type { memory } from '../../../contracts/index.ts';
-import type { Millis } from '../../../kernel/index.ts';
-import type { Activity, Context, Effects, Outcome, StoredRecord } from '../../../ports/index.ts';
-import type { Contract, Envelope } from '../../../protocol/index.ts';
+import type { memory } from '../../../core/contracts/index.ts';
+import type { Millis } from '../../../core/kernel/index.ts';
+import type { Activity, Context, Effects, Outcome, StoredRecord } from '../../../core/ports/index.ts';
+import type { Contract, Envelope } from '../../../core/protocol/index.ts';
 import type { Speaker } from './access.ts';
 import type { Refreshed } from './engram-scope.ts';
 

@@ -2,8 +2,8 @@
  * Which hosts hold a scope, and which part of a scope a memory belongs to: functions of names alone, so that every host answers
  * alike without asking. A host that comes or goes moves only what it held (rendezvous hashing: Thaler and Ravishankar, 1996).
  */
-import type { memory } from '../../../contracts/index.ts';
-import { sha256Hex } from '../../../kernel/index.ts';
+import type { memory } from '../../../core/contracts/index.ts';
+import { sha256Hex } from '../../../core/kernel/index.ts';
 
 /** Hosts in the order in which they are to hold it. */
 export function placed(name: string, hosts: readonly string[]): readonly string[] {

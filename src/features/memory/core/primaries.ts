@@ -8,8 +8,8 @@
  *
  * Soft: after a crash the register says it again. Hosts that share no register go by the order of `Syncs.writerOf`.
  */
-import { type Millis, sha256Hex } from '../../../kernel/index.ts';
-import type { Effects, Outcome, StoredRecord } from '../../../ports/index.ts';
+import { type Millis, sha256Hex } from '../../../core/kernel/index.ts';
+import type { Effects, Outcome, StoredRecord } from '../../../core/ports/index.ts';
 import { type ScopeSettings, wholeOf } from './access.ts';
 import { type Handling, type Part, register, type Turn } from './part.ts';
 

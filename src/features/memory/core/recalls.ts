@@ -2,9 +2,9 @@
  * Questions to memory. An index outside finds; the room says beforehand what the speaker may see and looks at every answer again.
  * Soft: who asked. After a crash nobody waits for the answer any more.
  */
-import { memory } from '../../../contracts/index.ts';
-import type { Millis } from '../../../kernel/index.ts';
-import type { Outcome } from '../../../ports/index.ts';
+import { memory } from '../../../core/contracts/index.ts';
+import type { Millis } from '../../../core/kernel/index.ts';
+import type { Outcome } from '../../../core/ports/index.ts';
 import { mayRead, type Speaker, wholeName } from './access.ts';
 import { buildContext } from './context.ts';
 import type { Engrams } from './engrams.ts';

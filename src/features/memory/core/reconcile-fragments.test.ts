@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { equalBytes } from '../../../kernel/index.ts';
+import { equalBytes } from '../../../core/kernel/index.ts';
 import { ByteReader } from './lanes.ts';
 import { FRAGMENT_BYTES, fragmentsOf, Reassembly } from './reconcile-fragments.ts';
 

@@ -16,7 +16,7 @@
  * delta     u8 2 · places, each with the length and the bytes of its payload
  * place     sequence * 2, or sequence * 2 + 1 and 8 bytes of the log where it is another one than before
  */
-import { RIBLT_CELL_BYTES } from '../../../structures/index.ts';
+import { RIBLT_CELL_BYTES } from '../../../core/structures/index.ts';
 import { ByteReader, ByteWriter, withWriter } from './lanes.ts';
 import { type Log, type LogRefusal, readSegment, type Segment, writeSegment } from './log.ts';
 import { DOT_LOG, dotOf } from './live-record.ts';

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import type { memory } from '../../../contracts/index.ts';
+import type { memory } from '../../../core/contracts/index.ts';
 import { redact } from './redact.ts';
 
 const engram = (more: Partial<memory.SharedEngram>): memory.SharedEngram => ({

@@ -1,5 +1,5 @@
 /** Removes words, personal data and fields from a copy of a memory. The original stays as it is. */
-import { memory } from '../../../contracts/index.ts';
+import { memory } from '../../../core/contracts/index.ts';
 
 const GONE = '[redacted]';
 /** Used where the long marker would make a field exceed its limit. */

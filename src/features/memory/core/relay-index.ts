@@ -4,9 +4,9 @@
  *
  *   row   u8 kind · length of the scope's name · the name · a segment (`log`) or a snapshot (`snapshot`)
  */
-import { memory } from '../../../contracts/index.ts';
-import { concat, hex, type Json, sha256Hex, utf8 } from '../../../kernel/index.ts';
-import type { RowWrite, SharedRow } from '../../../contracts/memory-rows.ts';
+import { memory } from '../../../core/contracts/index.ts';
+import { concat, hex, type Json, sha256Hex, utf8 } from '../../../core/kernel/index.ts';
+import type { RowWrite, SharedRow } from '../../../core/contracts/memory-rows.ts';
 import { wholeOf } from './access.ts';
 import type { EngramScope } from './engram-scope.ts';
 import { ByteReader, ByteWriter } from './lanes.ts';

@@ -4,10 +4,10 @@
  *
  * Durable: the idempotency keys of memories that the shared store does not have yet (`claim`).
  */
-import { memory } from '../../../contracts/index.ts';
-import { sha256Hex } from '../../../kernel/index.ts';
-import type { StoredRecord } from '../../../ports/index.ts';
-import { type Contract, defineContract, type Envelope, Type } from '../../../protocol/index.ts';
+import { memory } from '../../../core/contracts/index.ts';
+import { sha256Hex } from '../../../core/kernel/index.ts';
+import type { StoredRecord } from '../../../core/ports/index.ts';
+import { type Contract, defineContract, type Envelope, Type } from '../../../core/protocol/index.ts';
 import { type Handling, type Heard, no, on, type Part, type Turn } from './part.ts';
 import type { Scopes } from './scopes.ts';
 

@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
 import { MemoryNet } from '../../../../test/fixtures/memory-net.ts';
 import type { MemoryHost } from '../../../../test/fixtures/memory-host.ts';
-import { memory } from '../../../contracts/index.ts';
-import type { Json } from '../../../kernel/index.ts';
+import { memory } from '../../../core/contracts/index.ts';
+import type { Json } from '../../../core/kernel/index.ts';
 
 /** Hosts on which instances of one agent run. */
 function oneAgent(count: number, config: ConstructorParameters<typeof MemoryNet>[1] = {}, seed = 'net'): MemoryNet {

@@ -5,9 +5,9 @@
  * Durable: how long logs were when this host and another one were equal (`held`), so that two places that only meet now and then cut
  * too. The rest is soft: after a crash replicas compare anew.
  */
-import { memory } from '../../../contracts/index.ts';
-import { base64, fromBase64, hex, type Millis } from '../../../kernel/index.ts';
-import type { Effects, StoredRecord } from '../../../ports/index.ts';
+import { memory } from '../../../core/contracts/index.ts';
+import { base64, fromBase64, hex, type Millis } from '../../../core/kernel/index.ts';
+import type { Effects, StoredRecord } from '../../../core/ports/index.ts';
 import { isLocal, mayHold, mayRead } from './access.ts';
 import type { MemoryConfig } from './config.ts';
 import { Cut } from './cut.ts';

@@ -4,8 +4,8 @@
  * decided on, and nothing that is forgotten may stay there. A refusal says which policy it was and is written down; what the gate
  * cannot answer is refused.
  */
-import type { memory } from '../../../contracts/index.ts';
-import type { Decision, Gate } from '../../../ports/index.ts';
+import type { memory } from '../../../core/contracts/index.ts';
+import type { Decision, Gate } from '../../../core/ports/index.ts';
 import { type Heard, no } from './part.ts';
 
 export class Rights {

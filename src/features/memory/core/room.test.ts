@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { MemoryHost, START } from '../../../../test/fixtures/memory-host.ts';
 import { MemoryNet } from '../../../../test/fixtures/memory-net.ts';
-import { memory } from '../../../contracts/index.ts';
+import { memory } from '../../../core/contracts/index.ts';
 
 function learned(host: MemoryHost, agent: string, data: Parameters<MemoryHost['say']>[2]): string {
   const answer = host.say(agent, memory.LearnIntent, data as { text: string });

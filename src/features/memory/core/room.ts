@@ -9,10 +9,10 @@
  * `scopes.ts`. Soft: who waits for a recall, and all indexes. The search index is outside: it reads the table `engram`.
  * Causality decides before clocks, and trust is applied when a memory is read.
  */
-import { memory } from '../../../contracts/index.ts';
-import { assert, concat, fromHex, hex, type Json, type Millis, utf8 } from '../../../kernel/index.ts';
-import type { Context, Draft, Effects, Gate, RecordSource, Room, RoomInput, StoredRecord } from '../../../ports/index.ts';
-import type { Contract, Crypto, Envelope, KeyPair } from '../../../protocol/index.ts';
+import { memory } from '../../../core/contracts/index.ts';
+import { assert, concat, fromHex, hex, type Json, type Millis, utf8 } from '../../../core/kernel/index.ts';
+import type { Context, Draft, Effects, Gate, RecordSource, Room, RoomInput, StoredRecord } from '../../../core/ports/index.ts';
+import type { Contract, Crypto, Envelope, KeyPair } from '../../../core/protocol/index.ts';
 import { holdersOf, speakerOf } from './access.ts';
 import { Certificates, certifier } from './certificates.ts';
 import { compareCheckpoint, decodeCheckpoint, encodeCheckpoint, makeCheckpoint } from './checkpoint.ts';

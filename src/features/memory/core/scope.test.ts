@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { seededRandom } from '../../../kernel/index.ts';
+import { seededRandom } from '../../../core/kernel/index.ts';
 import { AHEAD_MS, cheapCrypto, emptyScope, keysOf, pull, TERMS, writerOf } from '../../../../test/fixtures/memory-replica.ts';
 import { stateBytes } from './checkpoint.ts';
 import { type Change, openScope, openWriter, type Scope, type ScopeTerms, SIBLINGS_MAX, type Value } from './index.ts';

@@ -4,9 +4,9 @@
  * future is held with all that follows it in its log, never refused. An author who signed two histories is frozen where they part.
  * Keeps no time, stores nothing and sends nothing: bytes to store and send are what `reconcile` makes of the logs.
  */
-import { assert, equalBytes, hex } from '../../../kernel/index.ts';
-import type { Crypto } from '../../../protocol/index.ts';
-import { type HybridClock, RibltSketch } from '../../../structures/index.ts';
+import { assert, equalBytes, hex } from '../../../core/kernel/index.ts';
+import type { Crypto } from '../../../core/protocol/index.ts';
+import { type HybridClock, RibltSketch } from '../../../core/structures/index.ts';
 import { DOT_LOG, dotOf, type LocalDot } from './live-record.ts';
 import { Fold, mixed } from './fold.ts';
 import { checkFork, claimedFork, proveFork } from './fork.ts';

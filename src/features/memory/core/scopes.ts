@@ -3,12 +3,12 @@
  * engrams. A scope's logs are loaded and verified by the first call that returns it; `holderOf` and `toCreate` do without them.
  * One clock stamps what is written in any scope.
  */
-import type { memory } from '../../../contracts/index.ts';
-import { memory as contract } from '../../../contracts/index.ts';
-import { assert, concat, equalJson, hex, type Json, type Millis, utf8 } from '../../../kernel/index.ts';
-import { eachRecord, type Effects, type RecordSource, type StoredRecord } from '../../../ports/index.ts';
-import type { Crypto, KeyPair } from '../../../protocol/index.ts';
-import { HybridClock } from '../../../structures/index.ts';
+import type { memory } from '../../../core/contracts/index.ts';
+import { memory as contract } from '../../../core/contracts/index.ts';
+import { assert, concat, equalJson, hex, type Json, type Millis, utf8 } from '../../../core/kernel/index.ts';
+import { eachRecord, type Effects, type RecordSource, type StoredRecord } from '../../../core/ports/index.ts';
+import type { Crypto, KeyPair } from '../../../core/protocol/index.ts';
+import { HybridClock } from '../../../core/structures/index.ts';
 import { ALONE, counted, isLocal, mayAuthor, maySpeakFor, type ScopeSettings, wholeOf } from './access.ts';
 import { emptySummary, type ScopeSummary, SUMMARY_TABLE, withLogs } from './cold-summary.ts';
 import { Watched, WATCHED_TABLE } from './cold-watched.ts';

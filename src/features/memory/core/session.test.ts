@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { concat, equalBytes, seededRandom } from '../../../kernel/index.ts';
+import { concat, equalBytes, seededRandom } from '../../../core/kernel/index.ts';
 import { cheapCrypto, emptyScope, keysOf, writerOf } from '../../../../test/fixtures/memory-replica.ts';
 import { stateBytes } from './checkpoint.ts';
 import { dotOf } from './live-record.ts';

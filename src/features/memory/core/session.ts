@@ -21,8 +21,8 @@
  *   message   u8 type · scope: its number * 2, or number * 2 + 1 and its name the first time · the rest
  *             `unnamed` answers a number that is not known: the peer was started again, and names everything anew
  */
-import { canonicalJson, concat, equalBytes, fromUtf8, type Json, type Millis, utf8 } from '../../../kernel/index.ts';
-import { RIBLT_CELL_BYTES } from '../../../structures/index.ts';
+import { canonicalJson, concat, equalBytes, fromUtf8, type Json, type Millis, utf8 } from '../../../core/kernel/index.ts';
+import { RIBLT_CELL_BYTES } from '../../../core/structures/index.ts';
 import { ByteReader, type ByteWriter, withWriter } from './lanes.ts';
 import {
   answer,

@@ -5,9 +5,9 @@
  * message of its own, which this host forgets as long as nobody took it. An erasure also reaches accepted copies: its notice is
  * repeated until the recipient confirms it.
  */
-import { memory } from '../../../contracts/index.ts';
-import { canonicalJson, type Millis } from '../../../kernel/index.ts';
-import type { Effects, StoredRecord } from '../../../ports/index.ts';
+import { memory } from '../../../core/contracts/index.ts';
+import { canonicalJson, type Millis } from '../../../core/kernel/index.ts';
+import type { Effects, StoredRecord } from '../../../core/ports/index.ts';
 import type { Engrams } from './engrams.ts';
 import type { Federations } from './federations.ts';
 import { type Data, type Handling, type Heard, no, on, type Part, type Turn } from './part.ts';

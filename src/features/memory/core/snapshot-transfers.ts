@@ -2,8 +2,8 @@
  * Sends snapshots to peers and fetches theirs. The receiver asks for one part after the other and asks again for a part that was lost.
  * It stores the parts as they come (`snapshot`), so that an interrupted transfer resumes, also after a restart.
  */
-import { memory } from '../../../contracts/index.ts';
-import { base64, fromBase64, hex, type Json, type Millis } from '../../../kernel/index.ts';
+import { memory } from '../../../core/contracts/index.ts';
+import { base64, fromBase64, hex, type Json, type Millis } from '../../../core/kernel/index.ts';
 import { mayHold } from './access.ts';
 import type { Data, Heard, Turn } from './part.ts';
 import type { Quota, Scope } from './scope.ts';

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { cheapCrypto, emptyScope, keysOf, pull, TERMS, writerOf } from '../../../../test/fixtures/memory-replica.ts';
-import { hex, seededRandom } from '../../../kernel/index.ts';
+import { hex, seededRandom } from '../../../core/kernel/index.ts';
 import { stateBytes } from './checkpoint.ts';
 import { Cut } from './cut.ts';
 import { ScopeLogs } from './durable.ts';

@@ -6,7 +6,7 @@
  *   a snapshot   number of cut logs · each: its length in bytes, and the bytes (`cut`) · number of entries · each: 8 bytes, a number
  *   an entry     a log and its length, or a checksum of the cut logs and `CHECKSUM`
  */
-import { concat, equalBytes, hex, type Millis } from '../../../kernel/index.ts';
+import { concat, equalBytes, hex, type Millis } from '../../../core/kernel/index.ts';
 import { beginCut, type CutLog, cutOf, parseCut, writeCut } from './cut.ts';
 import { checkCut, dropsPayload, mergeCut } from './cut-merge.ts';
 import { ByteReader, ByteWriter } from './lanes.ts';

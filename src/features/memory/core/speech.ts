@@ -3,9 +3,9 @@
  * question waits until a time, and an answer that never comes is said to be none. Durable: the table `question`, which says who waits for
  * whom and keeps no word of what is said.
  */
-import { memory } from '../../../contracts/index.ts';
-import type { Json, Millis } from '../../../kernel/index.ts';
-import type { Effects, StoredRecord } from '../../../ports/index.ts';
+import { memory } from '../../../core/contracts/index.ts';
+import type { Json, Millis } from '../../../core/kernel/index.ts';
+import type { Effects, StoredRecord } from '../../../core/ports/index.ts';
 import type { Federations } from './federations.ts';
 import { type Data, type Handling, type Heard, no, on, type Part, type Turn } from './part.ts';
 import type { Engrams } from './engrams.ts';

@@ -1,7 +1,7 @@
 import { afterAll, describe, expect, it, vi } from 'vitest';
 import { MemoryNet } from '../../../../test/fixtures/memory-net.ts';
-import { memory } from '../../../contracts/index.ts';
-import { seededRandom } from '../../../kernel/index.ts';
+import { memory } from '../../../core/contracts/index.ts';
+import { seededRandom } from '../../../core/kernel/index.ts';
 import { DEFAULT_RULES } from './conflicts.ts';
 import { Log } from './log.ts';
 

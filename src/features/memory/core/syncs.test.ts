@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
 import { cheapCrypto, keysOf } from '../../../../test/fixtures/memory-replica.ts';
 import { MemoryHost } from '../../../../test/fixtures/memory-host.ts';
-import { memory, memorySync } from '../../../contracts/index.ts';
-import { hex } from '../../../kernel/index.ts';
+import { memory, memorySync } from '../../../core/contracts/index.ts';
+import { hex } from '../../../core/kernel/index.ts';
 import { syncHealth, type PeerState } from './syncs.ts';
 
 const SCOPE = 'agent/ann';

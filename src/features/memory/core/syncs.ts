@@ -3,9 +3,9 @@
  * was lost. One session for each peer, which gets to see exactly the scopes that it may hold. Durable: who holds a scope (`scope`)
  * and how the last sync with each peer ended (`peer`). Soft: the sessions; a cut one begins again.
  */
-import { memory, memorySync } from '../../../contracts/index.ts';
-import { base64, fromBase64, type Json, type Millis } from '../../../kernel/index.ts';
-import type { Effects, StoredRecord } from '../../../ports/index.ts';
+import { memory, memorySync } from '../../../core/contracts/index.ts';
+import { base64, fromBase64, type Json, type Millis } from '../../../core/kernel/index.ts';
+import type { Effects, StoredRecord } from '../../../core/ports/index.ts';
 import { holdersOf, isLocal, mayHold, wholeName } from './access.ts';
 import type { EngramScope } from './engram-scope.ts';
 import { LATE_INTERVALS, type PeerState, syncHealth, syncMetrics } from './health.ts';

@@ -1,6 +1,6 @@
 /** What all replicas of a scope agree on before the first operation: what its fields are and how concurrent writes of each meet. */
-import { canonicalJson, hex, utf8 } from '../../../kernel/index.ts';
-import type { Crypto } from '../../../protocol/index.ts';
+import { canonicalJson, hex, utf8 } from '../../../core/kernel/index.ts';
+import type { Crypto } from '../../../core/protocol/index.ts';
 import { FIELDS_MAX } from './operation.ts';
 
 /**

@@ -1,9 +1,9 @@
 import { describe, expect, it } from 'vitest';
 import { MemoryNet } from '../../../../test/fixtures/memory-net.ts';
 import { cheapCrypto, emptyScope, keysOf, TERMS, writerOf } from '../../../../test/fixtures/memory-replica.ts';
-import { memory } from '../../../contracts/index.ts';
-import { base64 } from '../../../kernel/index.ts';
-import { makeEnvelope } from '../../../protocol/index.ts';
+import { memory } from '../../../core/contracts/index.ts';
+import { base64 } from '../../../core/kernel/index.ts';
+import { makeEnvelope } from '../../../core/protocol/index.ts';
 import { Cut } from './cut.ts';
 import { ByteWriter } from './lanes.ts';
 import type { Trouble } from './replicas.ts';

@@ -2,7 +2,7 @@
 import { describe, expect, it } from 'vitest';
 import { MemoryHost, START } from '../../../../test/fixtures/memory-host.ts';
 import { cheapCrypto, emptyScope, keysOf } from '../../../../test/fixtures/memory-replica.ts';
-import { memory } from '../../../contracts/index.ts';
+import { memory } from '../../../core/contracts/index.ts';
 import { DEFAULT_RULES } from './conflicts.ts';
 import { ENGRAM_FIELDS } from './engram.ts';
 import { EngramScope } from './engram-scope.ts';

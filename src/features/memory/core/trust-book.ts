@@ -2,10 +2,10 @@
  * The evidence about who can be believed, as it stands in memories: claims that were checked, and whom somebody vouches for. A verdict
  * counts where its claim is known, stands or stood in the same scope, and is by whom it is about: else anybody could make up what others said.
  */
-import type { memory } from '../../../contracts/index.ts';
-import type { Millis } from '../../../kernel/index.ts';
-import { LargeMap } from '../../../structures/index.ts';
-import { type Evidence, Reputation, trustTable, type Vouch } from '../../../trust/index.ts';
+import type { memory } from '../../../core/contracts/index.ts';
+import type { Millis } from '../../../core/kernel/index.ts';
+import { LargeMap } from '../../../core/structures/index.ts';
+import { type Evidence, Reputation, trustTable, type Vouch } from '../trust/index.ts';
 import { ALONE, mayRead, speakerOf, wholeOf } from './access.ts';
 import type { MemoryConfig } from './config.ts';
 import { isVerdict, TRUST_HOLDS, TRUST_VOUCH } from './engrams.ts';

@@ -6,7 +6,7 @@
  *   0 null · 1 false · 2 true · 3 whole, zigzag · 4 eight bytes of floating point · 5 digits after the point, zigzag of the rest
  *   6 bytes · 7 list · 128..254 text of so many bytes less 128 · 255 longer text
  */
-import { assert, fromUtf8, utf8Into } from '../../../kernel/index.ts';
+import { assert, fromUtf8, utf8Into } from '../../../core/kernel/index.ts';
 import type { ByteReader, ByteWriter } from './lanes.ts';
 
 export type Value = null | boolean | number | string | Uint8Array | readonly Value[];

@@ -2,8 +2,8 @@
  * What a reader sees of a record: for each field the value and whether it is contested, both derived from the live writes at the
  * moment of reading, and never written back. Equal values of different authors are one value with more than one witness.
  */
-import { compareBytes, equalBytes } from '../../../kernel/index.ts';
-import { compareStamps } from '../../../structures/index.ts';
+import { compareBytes, equalBytes } from '../../../core/kernel/index.ts';
+import { compareStamps } from '../../../core/structures/index.ts';
 import { DOT_LOG, type LiveRecord } from './live-record.ts';
 import { ByteReader } from './lanes.ts';
 import type { Log } from './log.ts';

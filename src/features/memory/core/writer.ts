@@ -2,8 +2,8 @@
  * Writes to a scope as one author in one epoch: says of every write what it supersedes, which is all of the same field that this
  * replica sees. Signs in batches: what is not signed counts here and can be sent nowhere.
  */
-import { assert, equalBytes } from '../../../kernel/index.ts';
-import type { KeyPair } from '../../../protocol/index.ts';
+import { assert, equalBytes } from '../../../core/kernel/index.ts';
+import type { KeyPair } from '../../../core/protocol/index.ts';
 import { DOT_LOG, dotOf, type LocalDot } from './live-record.ts';
 import { SEALED_BYTES } from './group-keys.ts';
 import { ByteReader, ByteWriter } from './lanes.ts';

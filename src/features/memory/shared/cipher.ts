@@ -1,6 +1,6 @@
 /** Encrypts what a memory puts on a server. The first byte of a stored value says whether it is encrypted. */
 import { createCipheriv, createDecipheriv, randomBytes } from 'node:crypto';
-import { messageOf } from '../../../kernel/index.ts';
+import { messageOf } from '../../../core/kernel/index.ts';
 import { masterOf } from '../../../runtime/embedded/index.ts';
 import { MemoryRefused } from '../errors.ts';
 

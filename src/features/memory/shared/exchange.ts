@@ -1,5 +1,5 @@
 /** Makes a replica and a shared store equal: reads the rows that changed, then writes what the store lacks. */
-import type { RowsHead } from '../../../contracts/memory-rows.ts';
+import type { RowsHead } from '../../../core/contracts/memory-rows.ts';
 import { BadRow, type Outgoing, RelayIndex } from '../core/relay-index.ts';
 import type { RelayTurn } from '../core/relay.ts';
 import { MemoryRefused } from '../errors.ts';

@@ -1,8 +1,8 @@
 /** Connects an open memory to its shared stores: syncs in the background, and makes requests wait for the stores where they must. */
-import { memory } from '../../../contracts/index.ts';
-import { type Json, messageOf } from '../../../kernel/index.ts';
+import { memory } from '../../../core/contracts/index.ts';
+import { type Json, messageOf } from '../../../core/kernel/index.ts';
 import type { OpenHost } from '../../../platform/open-host.ts';
-import type { Contract } from '../../../protocol/index.ts';
+import type { Contract } from '../../../core/protocol/index.ts';
 import { claimKey } from '../core/relay.ts';
 import { Exchange, type SharedStore } from './exchange.ts';
 import { Turns } from './turns.ts';

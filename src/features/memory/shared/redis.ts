@@ -1,5 +1,5 @@
 /** The shared stores behind the option `redis`: one for the realm's scope `universal`, and one for the agent's own. */
-import { sha256Hex } from '../../../kernel/index.ts';
+import { sha256Hex } from '../../../core/kernel/index.ts';
 import { warn } from '../../../platform/callbacks.ts';
 import { RedisRows, RedisServer } from '../../../runtime/redis/index.ts';
 import { passphraseCipher } from './cipher.ts';

@@ -1,5 +1,5 @@
 /** What a server offers in order to be a memory's shared store. */
-import type { RowsPage, RowsWrite } from '../../../contracts/memory-rows.ts';
+import type { RowsPage, RowsWrite } from '../../../core/contracts/memory-rows.ts';
 
 export interface SharedRows {
   /** For messages; without credentials. */

@@ -1,5 +1,5 @@
 /** Runs work on a memory's scopes in turns of its actor. */
-import type { memory } from '../../../contracts/index.ts';
+import type { memory } from '../../../core/contracts/index.ts';
 import type { OpenHost } from '../../../platform/open-host.ts';
 import { RelayIntent, type RelayJobs, type RelayTurn } from '../core/relay.ts';
 import { MemoryRefused } from '../errors.ts';

@@ -7,11 +7,11 @@
  * These records are used without their signed logs, so they carry a checksum. Records of version 1 have neither form.
  */
 import { crc32 } from 'node:zlib';
-import { host, memory } from '../../../contracts/index.ts';
-import { KEYS_TABLE } from '../../../host/dedupe.ts';
-import type { Json } from '../../../kernel/index.ts';
-import type { RecordWrite, StoredWrite } from '../../../ports/index.ts';
-import { NewerStoreError } from '../../../ports/store.ts';
+import { host, memory } from '../../../core/contracts/index.ts';
+import { KEYS_TABLE } from '../../../core/host/dedupe.ts';
+import type { Json } from '../../../core/kernel/index.ts';
+import type { RecordWrite, StoredWrite } from '../../../core/ports/index.ts';
+import { NewerStoreError } from '../../../core/ports/store.ts';
 import { RECORD_VERSION, SUMMARY_TABLE } from '../core/cold-summary.ts';
 
 type Fields = Record<string, Json | undefined>;

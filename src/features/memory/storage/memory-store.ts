@@ -1,5 +1,5 @@
 /** The store of a memory: encodes what the host commits, encrypts it if there are keys, and gives synchronous access to what is committed. */
-import type { Json } from '../../../kernel/index.ts';
+import type { Json } from '../../../core/kernel/index.ts';
 import type {
   Commit,
   Opened,
@@ -10,7 +10,7 @@ import type {
   StoreQuery,
   Survives,
   TableName,
-} from '../../../ports/index.ts';
+} from '../../../core/ports/index.ts';
 import { SealedStore, type SegmentKeys, unsealed } from '../../../runtime/embedded/index.ts';
 import { type StorePlace, StoreReader } from '../../../runtime/embedded/store/store-reader.ts';
 import { segmentOf } from '../keys.ts';

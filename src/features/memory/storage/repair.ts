@@ -1,8 +1,8 @@
 /** Reports a damaged record once, and has a damaged memory derived again from its signed log. */
-import { memory } from '../../../contracts/index.ts';
+import { memory } from '../../../core/contracts/index.ts';
 import { warn } from '../../../platform/callbacks.ts';
 import type { OpenHost } from '../../../platform/open-host.ts';
-import type { StoredWrite, Telemetry } from '../../../ports/index.ts';
+import type { StoredWrite, Telemetry } from '../../../core/ports/index.ts';
 import { LoadIntent } from '../core/lazy-load.ts';
 
 export function repairs(home: string, opened: Promise<OpenHost>, telemetry: Telemetry): (record: StoredWrite) => void {

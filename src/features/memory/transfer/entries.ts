@@ -1,6 +1,6 @@
 /** The entry that `import` reads and `export` writes: its fields, their validation, and the conversion from a stored memory. */
-import { memory } from '../../../contracts/index.ts';
-import { describeValue, is, nearest, type OptionRule, type OptionRules, sha256Hex } from '../../../kernel/index.ts';
+import { memory } from '../../../core/contracts/index.ts';
+import { describeValue, is, nearest, type OptionRule, type OptionRules, sha256Hex } from '../../../core/kernel/index.ts';
 
 /** One memory in an export, and one line of its JSON Lines. Only `text` is required. Times are ISO 8601, or milliseconds. */
 export interface MemoryEntry {

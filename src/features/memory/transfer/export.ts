@@ -3,7 +3,7 @@ import { randomBytes } from 'node:crypto';
 import { createWriteStream, existsSync, realpathSync, statSync } from 'node:fs';
 import { rename, rm } from 'node:fs/promises';
 import { pipeline } from 'node:stream/promises';
-import { checkArgument, checkOptions, InvalidOptionError, is, messageOf, StorageError } from '../../../kernel/index.ts';
+import { checkArgument, checkOptions, InvalidOptionError, is, messageOf, StorageError } from '../../../core/kernel/index.ts';
 import type { MemoryEntry } from './entries.ts';
 import { exportedItem, formatOfName, type TransferFormat } from './formats.ts';
 import type { TransferAccess } from './store.ts';

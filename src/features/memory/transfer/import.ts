@@ -1,7 +1,7 @@
 /** Imports files, folders, streams and entries: checks them, stores them in batches, and then connects their references. */
 import { randomUUID } from 'node:crypto';
 import { Readable } from 'node:stream';
-import { checkArgument, checkOptions, is, messageOf, SkeinError } from '../../../kernel/index.ts';
+import { checkArgument, checkOptions, is, messageOf, SkeinError } from '../../../core/kernel/index.ts';
 import { aScope, aTag, type CheckedEntry, checkEntry, type MemoryEntry } from './entries.ts';
 import type { TransferFormat } from './formats.ts';
 import { isRereadable, type Located, readPath, readStream } from './sources.ts';

@@ -5,7 +5,7 @@
 import { basename, extname } from 'node:path';
 import { type Node, Parser } from 'commonmark';
 import { parseDocument } from 'yaml';
-import { memory } from '../../../contracts/index.ts';
+import { memory } from '../../../core/contracts/index.ts';
 import { timeOf } from './entries.ts';
 import { type Read, takeExportedItems } from './formats.ts';
 

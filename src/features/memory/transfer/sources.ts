@@ -1,7 +1,7 @@
 /** Reads the values of files, folders and streams for `import`, one file at a time. */
 import { createReadStream, existsSync, readdirSync, realpathSync, statSync } from 'node:fs';
 import { basename, extname, join, relative } from 'node:path';
-import { messageOf } from '../../../kernel/index.ts';
+import { messageOf } from '../../../core/kernel/index.ts';
 import { formatOfName, type Read, type TransferFormat } from './formats.ts';
 import { linesOf, UnreadableText } from './lines.ts';
 

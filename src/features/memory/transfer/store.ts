@@ -1,8 +1,8 @@
 /** The part of import and export that runs in the process that has the memory open. Arguments and results are JSON. */
-import { memory } from '../../../contracts/index.ts';
-import { ClosedError } from '../../../kernel/index.ts';
-import { eachRecord } from '../../../ports/index.ts';
-import type { Contract } from '../../../protocol/index.ts';
+import { memory } from '../../../core/contracts/index.ts';
+import { ClosedError } from '../../../core/kernel/index.ts';
+import { eachRecord } from '../../../core/ports/index.ts';
+import type { Contract } from '../../../core/protocol/index.ts';
 import { ALONE, mayRead, REPLACES, type ScopeSettings, speakerOf, wholeName, wholeOf } from '../core/index.ts';
 import { MemoryRefused } from '../errors.ts';
 import type { MemoryRecords } from '../records.ts';

@@ -2,10 +2,10 @@
  * Commands that change the mesh: heal, freeze, kill, add, exclude, calibrate, resolve and backup. With `plan`, they only
  * describe their effect.
  */
-import type { mesh } from '../../../contracts/index.ts';
+import type { mesh } from '../../../core/contracts/index.ts';
 import { CLASSES } from '../core/index.ts';
 import { usualMs } from '../io/index.ts';
-import { formatDuration } from '../../../kernel/duration.ts';
+import { formatDuration } from '../../../core/kernel/duration.ts';
 import { count, many, refused, toldAgainLines } from '../format.ts';
 import type { LiveMesh } from '../live-mesh.ts';
 import { skillsWith } from '../live/start.ts';

@@ -1,7 +1,7 @@
 /** Commands that send something to agents: broadcast, ask and delegate. */
-import type { mesh } from '../../../contracts/index.ts';
+import type { mesh } from '../../../core/contracts/index.ts';
 import { cascadeLines, isCascade, phaseLines, stoppedAfter } from '../cascade.ts';
-import { formatDuration } from '../../../kernel/duration.ts';
+import { formatDuration } from '../../../core/kernel/duration.ts';
 import { arrivalLines, behindLines, many, refused, SHOWN, timeText } from '../format.ts';
 import type { LiveMesh } from '../live-mesh.ts';
 import type { AskOptions, Told, WorkOptions } from '../live/types.ts';

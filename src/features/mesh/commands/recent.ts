@@ -1,5 +1,5 @@
 /** Questions about the recent past, answered from the ledger and the incident and conflict logs. */
-import { formatDuration } from '../../../kernel/duration.ts';
+import { formatDuration } from '../../../core/kernel/duration.ts';
 import { INCIDENTS_MAX } from '../core/index.ts';
 import { behindLines, count, incidentLines, many, SHOWN, timeText } from '../format.ts';
 import { MEASURE } from '../kpis.ts';

@@ -1,5 +1,5 @@
 /** Which agents are slow, and what busy agents are waiting for. */
-import { formatDuration } from '../../../kernel/duration.ts';
+import { formatDuration } from '../../../core/kernel/duration.ts';
 import { many, SHOWN } from '../format.ts';
 import type { InHand } from '../io/index.ts';
 import type { LiveMesh } from '../live-mesh.ts';

@@ -1,7 +1,7 @@
 /** Read-only commands: status of the mesh and its parts, top, KPIs, conflicts and the daily check. */
 import { type ConflictType, INCIDENTS_MAX, type Job, STRATEGY } from '../core/index.ts';
 import { contextText } from '../io/index.ts';
-import { formatDuration } from '../../../kernel/duration.ts';
+import { formatDuration } from '../../../core/kernel/duration.ts';
 import {
   agentLines,
   alertLines,

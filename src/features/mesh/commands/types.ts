@@ -1,5 +1,5 @@
 /** Requests and replies of the mesh commands. */
-import type { mesh } from '../../../contracts/index.ts';
+import type { mesh } from '../../../core/contracts/index.ts';
 import type { Incident, Job, MeshStatus } from '../core/index.ts';
 import type { InHand } from '../io/index.ts';
 import type { Moment } from '../report.ts';

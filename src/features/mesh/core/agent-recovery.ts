@@ -2,9 +2,9 @@
  * Scans the region's agents once a second: restarts those that are down, replaces lost leads, and reports latency
  * spikes, opened breakers and cascading failures.
  */
-import type { mesh } from '../../../contracts/index.ts';
-import type { Random } from '../../../kernel/index.ts';
-import type { Context, Effects } from '../../../ports/index.ts';
+import type { mesh } from '../../../core/contracts/index.ts';
+import type { Random } from '../../../core/kernel/index.ts';
+import type { Context, Effects } from '../../../core/ports/index.ts';
 import { anomaliesOf, isUnstable } from './anomaly.ts';
 import { HUMAN } from './classes.ts';
 import { OFFLINE } from './registry.ts';

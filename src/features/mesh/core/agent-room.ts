@@ -5,10 +5,10 @@
  *
  *   prepare ─▶ work ─▶ ready ┄┄ parked ┄┄▶ T: committed          ready after T: committed then, too late to count
  */
-import { mesh } from '../../../contracts/index.ts';
-import { base64, type Millis } from '../../../kernel/index.ts';
-import type { Context, Effects, Room, RoomInput, StoredRecord } from '../../../ports/index.ts';
-import type { Contract, Envelope } from '../../../protocol/index.ts';
+import { mesh } from '../../../core/contracts/index.ts';
+import { base64, type Millis } from '../../../core/kernel/index.ts';
+import type { Context, Effects, Room, RoomInput, StoredRecord } from '../../../core/ports/index.ts';
+import type { Contract, Envelope } from '../../../core/protocol/index.ts';
 import { hostPart, type MeshLayout, Places } from './places.ts';
 
 /** Rows of one report: the coordinator folds them in half a millisecond. */

@@ -7,8 +7,8 @@
  *   now ──── send ── lead ──✗  hedge ── standby's lead ──▶ T commit      its standby commits for it
  *   now ─ send ─────────────── lead ─────────────── T ──▶ own T        late-join: told at once, not ready at T
  */
-import { assert } from '../../../kernel/index.ts';
-import { type Need, type NoMatch, QuantileSketch } from '../../../structures/index.ts';
+import { assert } from '../../../core/kernel/index.ts';
+import { type Need, type NoMatch, QuantileSketch } from '../../../core/structures/index.ts';
 import { CLASSES, HUMAN } from './classes.ts';
 import type { Estimator } from './estimator.ts';
 import { ACTIVE, OFFLINE, type Registry } from './registry.ts';

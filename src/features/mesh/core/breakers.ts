@@ -4,7 +4,7 @@
  * one dead agent in a hundred would open every cluster in time. Soft: a restart begins with everything closed.
  * Breakers use rates over a sliding window, because plain counts never fall.
  */
-import { type BreakerRules, type BreakerState, CircuitBreaker } from '../../../structures/index.ts';
+import { type BreakerRules, type BreakerState, CircuitBreaker } from '../../../core/structures/index.ts';
 import type { Topology } from './topology.ts';
 
 /** After 30 s closed again for a few, watched for 60 s; from the second time on it waits 60 s. */

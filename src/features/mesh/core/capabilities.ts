@@ -1,6 +1,6 @@
 /** Which capabilities each agent offers. Stores the tables `lacks` (by agent) and `excluded` (by class). */
-import type { Json } from '../../../kernel/index.ts';
-import type { Effects } from '../../../ports/index.ts';
+import type { Json } from '../../../core/kernel/index.ts';
+import type { Effects } from '../../../core/ports/index.ts';
 import { CLASSES } from './classes.ts';
 import type { Region } from './region.ts';
 

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import type { mesh } from '../../../contracts/index.ts';
+import type { mesh } from '../../../core/contracts/index.ts';
 import { strategyOf } from './conductor.ts';
 
 const rules = (strategy: mesh.Begin['strategy'], more: Partial<mesh.Begin> = {}): unknown[] =>

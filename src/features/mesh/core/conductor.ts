@@ -6,9 +6,9 @@
  *
  *   begin ─▶ allowed? ─▶ T chosen ─▶ instruct ─▶ (silent coordinator: its neighbour) ─▶ T - tree: GO · SLIDE · ABORT ─▶ T ─▶ last commits ─▶ next phase
  */
-import { mesh } from '../../../contracts/index.ts';
-import type { Json, Millis } from '../../../kernel/index.ts';
-import type { Effects } from '../../../ports/index.ts';
+import { mesh } from '../../../core/contracts/index.ts';
+import type { Json, Millis } from '../../../core/kernel/index.ts';
+import type { Effects } from '../../../core/ports/index.ts';
 import { HORIZON_MS, PATIENT_WINDOW_MS } from './arrival.ts';
 import { CLASSES, HUMAN, PRIOR_SERVICE_MS, PRIOR_UNIT_SHARE, unitsOf } from './classes.ts';
 import { criticalTau } from './estimator.ts';

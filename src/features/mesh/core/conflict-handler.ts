@@ -2,9 +2,9 @@
  * Detects agents whose context differs from their peers', and resolves or escalates each conflict according to its type.
  * Stores the tables `conflict` and `settled`.
  */
-import type { mesh } from '../../../contracts/index.ts';
-import type { Json } from '../../../kernel/index.ts';
-import type { Effects } from '../../../ports/index.ts';
+import type { mesh } from '../../../core/contracts/index.ts';
+import type { Json } from '../../../core/kernel/index.ts';
+import type { Effects } from '../../../core/ports/index.ts';
 import { HUMAN } from './classes.ts';
 import { type ConflictRecord, STRATEGY } from './conflicts.ts';
 import { OFFLINE } from './registry.ts';

@@ -3,8 +3,8 @@
  * who must hear of it, and what is done about it. It answers with steps as data; the coordinator takes them.
  * Durable: `conflict` (never changed), `settled` (how it ended, one for each).
  */
-import type { mesh } from '../../../contracts/index.ts';
-import { assert, type Json, type Millis } from '../../../kernel/index.ts';
+import type { mesh } from '../../../core/contracts/index.ts';
+import { assert, type Json, type Millis } from '../../../core/kernel/index.ts';
 
 export type ConflictType = mesh.Conflict['type'];
 

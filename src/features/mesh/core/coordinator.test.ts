@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
-import type { mesh } from '../../../contracts/index.ts';
-import type { Json } from '../../../kernel/index.ts';
-import type { Effects } from '../../../ports/index.ts';
+import type { mesh } from '../../../core/contracts/index.ts';
+import type { Json } from '../../../core/kernel/index.ts';
+import type { Effects } from '../../../core/ports/index.ts';
 import { Coordinator } from './coordinator.ts';
 import { Places } from './places.ts';
 

@@ -6,9 +6,9 @@
  * Cluster lead and sector coordinator are roles of agents; their decisions are made here. Conflicts, quarantine and
  * capability changes are durable. Measurements are not.
  */
-import { mesh } from '../../../contracts/index.ts';
-import type { Json } from '../../../kernel/index.ts';
-import type { Context, Effects } from '../../../ports/index.ts';
+import { mesh } from '../../../core/contracts/index.ts';
+import type { Json } from '../../../core/kernel/index.ts';
+import type { Context, Effects } from '../../../core/ports/index.ts';
 import { AccuracyCounts } from './accuracy.ts';
 import { planArrival } from './arrival.ts';
 import type { Breakers } from './breakers.ts';

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
-import { mesh } from '../../../contracts/index.ts';
-import { base64 } from '../../../kernel/index.ts';
-import type { Effects } from '../../../ports/index.ts';
+import { mesh } from '../../../core/contracts/index.ts';
+import { base64 } from '../../../core/kernel/index.ts';
+import type { Effects } from '../../../core/ports/index.ts';
 import { Coordinator } from './coordinator.ts';
 import { Places } from './places.ts';
 

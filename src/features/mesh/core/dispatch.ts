@@ -5,12 +5,12 @@
  *
  *   instruct ─▶ plan a slice ─▶ … ─▶ send what is due ─▶ standbys ─▶ T ─▶ last commits ─▶ learn a slice ─▶ … ─▶ over
  */
-import { mesh } from '../../../contracts/index.ts';
-import { canonicalJson, naturalLog } from '../../../kernel/index.ts';
-import type { Effects } from '../../../ports/index.ts';
+import { mesh } from '../../../core/contracts/index.ts';
+import { canonicalJson, naturalLog } from '../../../core/kernel/index.ts';
+import type { Effects } from '../../../core/ports/index.ts';
 import { type AccuracyCounts, NEAR_MS } from './accuracy.ts';
 import { freezeIfCoordinated } from './anomaly.ts';
-import type { NoMatch } from '../../../structures/index.ts';
+import type { NoMatch } from '../../../core/structures/index.ts';
 import {
   ABSTAIN,
   type ArrivalPlan,

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { seededRandom } from '../../../kernel/index.ts';
+import { seededRandom } from '../../../core/kernel/index.ts';
 import { anomaliesOf, freezeIfCoordinated } from './anomaly.ts';
 import { criticalTau, Estimator, type Observation } from './estimator.ts';
 import { Registry } from './registry.ts';

@@ -5,7 +5,7 @@
  * It never believes one sample by more than a factor of two. Sources: Gibbs and Candes, Adaptive conformal inference, 2021;
  * Angelopoulos et al., Conformal PID control, 2023 (quantile tracking); the critical ratio of the newsvendor.
  */
-import { assert, naturalExp, naturalLog } from '../../../kernel/index.ts';
+import { assert, naturalExp, naturalLog } from '../../../core/kernel/index.ts';
 import { CLASSES, PRIOR_UNIT_SHARE } from './classes.ts';
 import type { Registry } from './registry.ts';
 

@@ -3,7 +3,7 @@
  * registry. A host speaks for its own agents only, and its time stamps are corrected by what is known of its clock. 30 KB/s tell
  * 30,000 agents on ten hosts; a message for each agent would be 6,000 a second.
  */
-import type { mesh } from '../../../contracts/index.ts';
+import type { mesh } from '../../../core/contracts/index.ts';
 import type { Registry } from './registry.ts';
 
 export type HeartbeatTaken =

@@ -2,10 +2,10 @@
  * Heartbeats with hosts: which are alive, how their clocks differ, and where the agents of a lost host go. Stores the
  * table `home`.
  */
-import { mesh } from '../../../contracts/index.ts';
-import { fromBase64 } from '../../../kernel/index.ts';
-import type { Effects } from '../../../ports/index.ts';
-import type { HealthCounts } from '../../../structures/index.ts';
+import { mesh } from '../../../core/contracts/index.ts';
+import { fromBase64 } from '../../../core/kernel/index.ts';
+import type { Effects } from '../../../core/ports/index.ts';
+import type { HealthCounts } from '../../../core/structures/index.ts';
 import { ClockBound, type ClockEstimate } from './clock-bound.ts';
 import { takeHostHeartbeat } from './host-heartbeat.ts';
 import { hostPart, runsOf } from './places.ts';

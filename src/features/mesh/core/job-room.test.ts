@@ -1,8 +1,8 @@
 import { beforeEach, describe, expect, test } from 'vitest';
-import { mesh } from '../../../contracts/index.ts';
-import type { Json } from '../../../kernel/index.ts';
-import type { Activity, Context, Effects, Outcome } from '../../../ports/index.ts';
-import type { Contract, Envelope } from '../../../protocol/index.ts';
+import { mesh } from '../../../core/contracts/index.ts';
+import type { Json } from '../../../core/kernel/index.ts';
+import type { Activity, Context, Effects, Outcome } from '../../../core/ports/index.ts';
+import type { Contract, Envelope } from '../../../core/protocol/index.ts';
 import { type Job, JobRoom } from './job-room.ts';
 
 const HOUR = 3_600_000;

@@ -7,10 +7,10 @@
  *   assign ─▶ running, a program ─────────────────────────▶ done · failed · cancelled · expired
  *          └▶ waiting for a window ─▶ asked ─ answer ─▶ done        └ nobody in time ─▶ expired
  */
-import { mesh } from '../../../contracts/index.ts';
-import type { Json, Millis } from '../../../kernel/index.ts';
-import type { Context, Effects, Outcome, Room, RoomInput, StoredRecord } from '../../../ports/index.ts';
-import type { Contract } from '../../../protocol/index.ts';
+import { mesh } from '../../../core/contracts/index.ts';
+import type { Json, Millis } from '../../../core/kernel/index.ts';
+import type { Context, Effects, Outcome, Room, RoomInput, StoredRecord } from '../../../core/ports/index.ts';
+import type { Contract } from '../../../core/protocol/index.ts';
 import { isOnCall, nextOnCall } from './on-call.ts';
 
 export const JOB_ROOM = 'mesh-jobs';

@@ -7,11 +7,11 @@
  *   orchestrator ── pulse, instruct, turn, operate ──▶ coordinators ── beat, prepare, retime, restore ──▶ hosts of agents
  *                ◀── tally, state, escalated ─────────             ◀── prepared, committed, state, conflict ──
  */
-import { mesh } from '../../../contracts/index.ts';
-import { assert, canonicalJson, type Millis } from '../../../kernel/index.ts';
-import type { Context, Effects, RecordWrite, Room, RoomInput, StoredRecord } from '../../../ports/index.ts';
-import type { Contract, Envelope } from '../../../protocol/index.ts';
-import type { HealthCounts, Need } from '../../../structures/index.ts';
+import { mesh } from '../../../core/contracts/index.ts';
+import { assert, canonicalJson, type Millis } from '../../../core/kernel/index.ts';
+import type { Context, Effects, RecordWrite, Room, RoomInput, StoredRecord } from '../../../core/ports/index.ts';
+import type { Contract, Envelope } from '../../../core/protocol/index.ts';
+import type { HealthCounts, Need } from '../../../core/structures/index.ts';
 import type { Accuracy } from './accuracy.ts';
 import { anomaliesOf, type Anomaly } from './anomaly.ts';
 import { clusterSketch, feasibleMs, leadSketch, type planArrival } from './arrival.ts';

@@ -1,6 +1,6 @@
 /** When people may be asked: windows of the week in their local time, as it is now. Pure arithmetic; the room keeps who they are. */
-import type { mesh } from '../../../contracts/index.ts';
-import type { Millis } from '../../../kernel/index.ts';
+import type { mesh } from '../../../core/contracts/index.ts';
+import type { Millis } from '../../../core/kernel/index.ts';
 
 const MINUTE_MS = 60_000;
 const DAY_MS = 1_440 * MINUTE_MS;

@@ -2,8 +2,8 @@
  * Plans and applies an operator's actions to one region: heal, calibrate, isolate, reset, exclude, route around and
  * resolve.
  */
-import type { mesh } from '../../../contracts/index.ts';
-import type { Effects } from '../../../ports/index.ts';
+import type { mesh } from '../../../core/contracts/index.ts';
+import type { Effects } from '../../../core/ports/index.ts';
 import { CLASSES } from './classes.ts';
 import { OFFLINE } from './registry.ts';
 import type { Region } from './region.ts';

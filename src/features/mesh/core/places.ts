@@ -2,8 +2,8 @@
  * Who sits where: the hosts of the orchestrator, of the coordinators and of the agents. Owns the rule that gives each sector a coordinator
  * and each cluster a host, and the clusters that were moved since. It knows names, no health.
  */
-import { assert } from '../../../kernel/index.ts';
-import type { Need } from '../../../structures/index.ts';
+import { assert } from '../../../core/kernel/index.ts';
+import type { Need } from '../../../core/structures/index.ts';
 import { type Shape, SHAPE, Topology } from './topology.ts';
 
 export interface MeshLayout {

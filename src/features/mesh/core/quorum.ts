@@ -2,7 +2,7 @@
  * Enough ready, not too many in conflict, not too many unknown: the answer of a set of agents that has three states, always over
  * everybody who was invited. Late and abstaining ones are invited and not ready, so that leaving out the slow never helps.
  */
-import { assert } from '../../../kernel/index.ts';
+import { assert } from '../../../core/kernel/index.ts';
 
 export interface Tally {
   readonly invited: number;

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import type { Effects } from '../../../ports/index.ts';
+import type { Effects } from '../../../core/ports/index.ts';
 import { type Incident, Recovery } from './recovery.ts';
 
 const HOUR_MS = 3_600_000;

@@ -6,9 +6,9 @@
  *   gone ─▶ restored by its host, and told what its peers know ─▶ heard again: closed
  *              └─ twice in vain: escalated, and tried less and less often
  */
-import type { Json, Random } from '../../../kernel/index.ts';
-import type { Effects } from '../../../ports/index.ts';
-import { nextRetry, type RetryPolicy } from '../../../structures/index.ts';
+import type { Json, Random } from '../../../core/kernel/index.ts';
+import type { Effects } from '../../../core/ports/index.ts';
+import { nextRetry, type RetryPolicy } from '../../../core/structures/index.ts';
 
 export const FAILURE_CLASSES = [
   'TRANSIENT_NETWORK',

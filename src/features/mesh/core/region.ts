@@ -2,8 +2,8 @@
  * The state that the parts of a coordinator share: its agents, their measurements, quarantine and incidents. A region is
  * the set of sectors that one coordinator manages.
  */
-import { mesh } from '../../../contracts/index.ts';
-import type { Effects } from '../../../ports/index.ts';
+import { mesh } from '../../../core/contracts/index.ts';
+import type { Effects } from '../../../core/ports/index.ts';
 import { Breakers } from './breakers.ts';
 import { ConflictLog } from './conflicts.ts';
 import { Estimator } from './estimator.ts';

@@ -3,7 +3,7 @@
  * score and reliability; routes by capability. The estimator writes what it learned into the same columns. A write is seen by the
  * next read. About 150 B a row, no object for an agent.
  */
-import { assert } from '../../../kernel/index.ts';
+import { assert } from '../../../core/kernel/index.ts';
 import {
   CapabilityMatcher,
   HEALTH_STATES,
@@ -12,7 +12,7 @@ import {
   HealthRollup,
   type Need,
   type NoMatch,
-} from '../../../structures/index.ts';
+} from '../../../core/structures/index.ts';
 import { CLASSES, HUMAN, type ImpedanceClass, PRIOR_FORWARD_MS, PRIOR_SERVICE_MS } from './classes.ts';
 import type { MeshLayout } from './places.ts';
 import { extended, type Topology } from './topology.ts';

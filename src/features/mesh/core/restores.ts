@@ -1,6 +1,6 @@
 /** Requests to hosts to restart or reload agents with a good context, and which of them are still unanswered. */
-import { mesh } from '../../../contracts/index.ts';
-import type { Effects } from '../../../ports/index.ts';
+import { mesh } from '../../../core/contracts/index.ts';
+import type { Effects } from '../../../core/ports/index.ts';
 import { OFFLINE } from './registry.ts';
 import { majorityOf } from './suspicions.ts';
 import type { Region } from './region.ts';

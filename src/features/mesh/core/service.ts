@@ -2,8 +2,8 @@
  * How much of the time the mesh did its service, and how long it took to have it back: by day how long it was up and how long with 95 % of its
  * agents, and the outages of sectors and clusters that are over. Owns these counts; it decides nothing. Durable: `day`, `outage`.
  */
-import type { Json, Millis } from '../../../kernel/index.ts';
-import type { Effects } from '../../../ports/index.ts';
+import type { Json, Millis } from '../../../core/kernel/index.ts';
+import type { Effects } from '../../../core/ports/index.ts';
 
 const DAY_MS = 86_400_000;
 const DAYS_KEPT = 31;

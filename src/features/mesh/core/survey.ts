@@ -2,8 +2,8 @@
  * What a coordinator says upward about all its agents together: their leads as a sketch for each class, the mean impedance of each
  * sector, and who is the best for each capability. Owns one walk through them, a slice at a time, so that no input takes long.
  */
-import type { mesh } from '../../../contracts/index.ts';
-import type { QuantileSketch } from '../../../structures/index.ts';
+import type { mesh } from '../../../core/contracts/index.ts';
+import type { QuantileSketch } from '../../../core/structures/index.ts';
 import { clusterSketch, leadSketch } from './arrival.ts';
 import type { Breakers } from './breakers.ts';
 import { CLASSES, HUMAN } from './classes.ts';

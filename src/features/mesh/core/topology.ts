@@ -3,7 +3,7 @@
  * parents of each cluster, and the roles. A role is held by a member of the mesh, so that any healthy one can take it over.
  * It knows nothing of health or time: the caller says who is healthy.
  */
-import { assert } from '../../../kernel/index.ts';
+import { assert } from '../../../core/kernel/index.ts';
 import { CLASS_COUNTS, CLASSES, HUMAN } from './classes.ts';
 
 export interface Shape {

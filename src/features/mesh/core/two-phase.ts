@@ -1,5 +1,5 @@
 /** What user code did in a two-phase operation, counted once per agent. */
-import type { mesh } from '../../../contracts/index.ts';
+import type { mesh } from '../../../core/contracts/index.ts';
 
 /** How long after T the reports of `commit` and `abort` are waited for. */
 export const REPORT_MS = 30_000;

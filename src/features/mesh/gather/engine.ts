@@ -1,5 +1,5 @@
 /** Runs one gather: finds its members, calls them, feeds the tally, and aborts what is still open at the end. */
-import { CancelledError, canonicalJson, copyJson, messageOf, TimeoutError, TIMER_MS_MAX } from '../../../kernel/index.ts';
+import { CancelledError, canonicalJson, copyJson, messageOf, TimeoutError, TIMER_MS_MAX } from '../../../core/kernel/index.ts';
 import { checkGatherOptions, invite, ruleFor } from './options.ts';
 import { Tally } from './tally.ts';
 import type {

@@ -1,5 +1,5 @@
 /** Checks the options of a gather, and applies them to the members that offer its contract. */
-import { checkOptions, InvalidOptionError, is, type OptionRule, SkeinError, TIMER_MS_MAX } from '../../../kernel/index.ts';
+import { checkOptions, InvalidOptionError, is, type OptionRule, SkeinError, TIMER_MS_MAX } from '../../../core/kernel/index.ts';
 import { countOf, type TallyRule } from './tally.ts';
 import type { GatherOptions, GatherTarget, HedgeOptions } from './types.ts';
 

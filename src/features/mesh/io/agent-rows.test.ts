@@ -1,5 +1,5 @@
 import { beforeEach, describe, expect, test } from 'vitest';
-import { mesh } from '../../../contracts/index.ts';
+import { mesh } from '../../../core/contracts/index.ts';
 import { agentColumns } from './agent-columns.ts';
 import { AgentRows, type RowsOptions } from './agent-rows.ts';
 import { Deliveries } from './deliveries.ts';

@@ -6,8 +6,8 @@
  *   prepare ─▶ waiting ─▶ at work ─▶ parked ─┄ T ┄─▶ committed        a dead or halted agent says nothing: its leader notices
  *                 └──────────┴───────────┴─ halted ─▶ nothing           also when it may go on before T
  */
-import { mesh } from '../../../contracts/index.ts';
-import { TimingWheel } from '../../../structures/index.ts';
+import { mesh } from '../../../core/contracts/index.ts';
+import { TimingWheel } from '../../../core/structures/index.ts';
 import type { AgentColumns } from './agent-columns.ts';
 import { type AnswerBatch, digestOf, type Refusal, refusalOf } from './answers.ts';
 import { buildsOn, contextText, divergenceOf, type Heard, heardIn, isProbe, textOf } from './context.ts';

@@ -1,7 +1,7 @@
 /** Turns what a module returned or threw into text that can be reported. */
 import { hash } from 'node:crypto';
-import { mesh } from '../../../contracts/index.ts';
-import { messageOf } from '../../../kernel/index.ts';
+import { mesh } from '../../../core/contracts/index.ts';
+import { messageOf } from '../../../core/kernel/index.ts';
 
 export const ANSWER_BYTES_MAX: number = 1024 * 1024;
 const EXCERPT_MAX = 1_000;

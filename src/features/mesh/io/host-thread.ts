@@ -4,15 +4,15 @@
  */
 import { monitorEventLoopDelay } from 'node:perf_hooks';
 import { type MessagePort, parentPort, workerData } from 'node:worker_threads';
-import { host as between, mesh } from '../../../contracts/index.ts';
-import { base64, idSource } from '../../../kernel/index.ts';
-import { type Contract, type Envelope, makeEnvelope } from '../../../protocol/index.ts';
+import { host as between, mesh } from '../../../core/contracts/index.ts';
+import { base64, idSource } from '../../../core/kernel/index.ts';
+import { type Contract, type Envelope, makeEnvelope } from '../../../core/protocol/index.ts';
 import { schemaLibrary } from '../../../runtime/embedded/checking.ts';
 import { openCrypto } from '../../../runtime/embedded/crypto/index.ts';
 import { machineMs } from './machine-time.ts';
 import { SocketSpoke } from '../../../runtime/embedded/bus/socket-spoke.ts';
 import { Gate } from './gate.ts';
-import { hashKey, KeyTable, QuantileSketch } from '../../../structures/index.ts';
+import { hashKey, KeyTable, QuantileSketch } from '../../../core/structures/index.ts';
 import type { AgentColumns } from './agent-columns.ts';
 import { AgentRows, BOUND_US } from './agent-rows.ts';
 import type { AnswerBatch } from './answers.ts';

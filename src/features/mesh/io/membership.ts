@@ -3,7 +3,7 @@
  * lives as long as the mesh does and is never written down. A thread gets its own seed and the public records, nothing else.
  */
 import { randomBytes } from 'node:crypto';
-import { host as between, mesh } from '../../../contracts/index.ts';
+import { host as between, mesh } from '../../../core/contracts/index.ts';
 import {
   admitMember,
   type Contract,
@@ -12,7 +12,7 @@ import {
   HostKeys,
   KeyChain,
   KeyRing,
-} from '../../../protocol/index.ts';
+} from '../../../core/protocol/index.ts';
 import type { SocketIdentity } from '../../../runtime/embedded/bus/socket-link.ts';
 
 export const MESH_REALM = 'mesh';

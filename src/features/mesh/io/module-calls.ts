@@ -1,5 +1,5 @@
 /** Runs the functions of a `work` module: counts them for halts, enforces their time limits and attributes their errors. */
-import { messageOf } from '../../../kernel/index.ts';
+import { messageOf } from '../../../core/kernel/index.ts';
 import type { AgentColumns } from './agent-columns.ts';
 import { excerptOf } from './answers.ts';
 import type { Origin, RunAs } from './attribution.ts';

@@ -1,5 +1,5 @@
 /** What a host reports to its coordinator about an operation. */
-import { mesh } from '../../../contracts/index.ts';
+import { mesh } from '../../../core/contracts/index.ts';
 
 /** Reports are collected for this long. */
 export const TICK_MS = 10;

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import { idSource } from '../../../kernel/index.ts';
-import { makeEnvelope } from '../../../protocol/index.ts';
+import { idSource } from '../../../core/kernel/index.ts';
+import { makeEnvelope } from '../../../core/protocol/index.ts';
 import { kindsOf, type Mix, Sink } from './traffic.ts';
 
 /** By type, of so many messages. */

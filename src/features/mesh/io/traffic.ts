@@ -2,8 +2,8 @@
  * What agents on machines of their own would say one by one, for measurements: on one machine all agents of a host speak in columns,
  * so there is no such traffic. Owns the kinds of messages and their shares; who sends and who takes them is others'.
  */
-import { mesh } from '../../../contracts/index.ts';
-import type { Contract, Envelope, Refusal } from '../../../protocol/index.ts';
+import { mesh } from '../../../core/contracts/index.ts';
+import type { Contract, Envelope, Refusal } from '../../../core/protocol/index.ts';
 
 interface Kind {
   readonly contract: Contract;

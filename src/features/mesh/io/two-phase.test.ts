@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { mesh } from '../../../contracts/index.ts';
+import { mesh } from '../../../core/contracts/index.ts';
 import { agentColumns } from './agent-columns.ts';
 import { nextContext } from './context.ts';
 import { ModuleCalls } from './module-calls.ts';

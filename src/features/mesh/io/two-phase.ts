@@ -5,8 +5,8 @@
  *   preparing ─▶ prepared ─▶ ending (in commit or abort) ─▶ committed | failed | aborted | missed
  *       └─▶ refused (prepare threw) | missed
  */
-import { mesh } from '../../../contracts/index.ts';
-import { messageOf } from '../../../kernel/index.ts';
+import { mesh } from '../../../core/contracts/index.ts';
+import { messageOf } from '../../../core/kernel/index.ts';
 import type { AgentColumns } from './agent-columns.ts';
 import { type AnswerBatch, encodeAnswer, type Refusal, refusalOf } from './answers.ts';
 import { buildsOn, divergenceOf, fieldsOf, type Heard, heardIn, textOf } from './context.ts';

@@ -1,6 +1,6 @@
 /** What the agents of a mesh do when they are asked: nothing, wait as long as their class usually takes, or call a user's module. */
 import { pathToFileURL } from 'node:url';
-import { naturalExp, seededRandom } from '../../../kernel/index.ts';
+import { naturalExp, seededRandom } from '../../../core/kernel/index.ts';
 
 /** `none`: ready at once. `pace`: a timer as long as the class usually takes, and no work. Else the path of a module. */
 export type WorkName = 'none' | 'pace' | (string & {});

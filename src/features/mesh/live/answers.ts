@@ -1,6 +1,6 @@
 /** Collects the whole answers of a module, which arrive beside the bus because a message holds only short ones. */
-import type { mesh } from '../../../contracts/index.ts';
-import { STRING_BYTES_MAX } from '../../../protocol/index.ts';
+import type { mesh } from '../../../core/contracts/index.ts';
+import { STRING_BYTES_MAX } from '../../../core/protocol/index.ts';
 import type { AgentAnswer } from './types.ts';
 
 interface Batch {

@@ -1,5 +1,5 @@
 /** Orders broadcasts, delivers them again to agents that missed them, and saves what each agent has received. */
-import { mesh } from '../../../contracts/index.ts';
+import { mesh } from '../../../core/contracts/index.ts';
 import { type MeshStatus, HUMAN } from '../core/index.ts';
 import { nextContext, usualMs } from '../io/index.ts';
 import { type AgentSnapshot, keepSnapshot, keepSnapshotNow, readSnapshot } from '../backup.ts';

@@ -1,6 +1,6 @@
 /** Applies the orders of the halt record to a mesh: freezes their scope, interrupts running agents and acknowledges. */
-import type { mesh } from '../../../contracts/index.ts';
-import type { Json } from '../../../kernel/index.ts';
+import type { mesh } from '../../../core/contracts/index.ts';
+import type { Json } from '../../../core/kernel/index.ts';
 import { type HaltWatch, watchHalts } from '../../../runtime/embedded/index.ts';
 import { agentsIn, coverageOf } from './targets.ts';
 import type { MeshParts } from './start.ts';

@@ -1,6 +1,6 @@
 /** Delegated work: tasks, pipelines, jobs of external programs, and questions to people on call. */
-import { mesh } from '../../../contracts/index.ts';
-import { InvalidOptionError, type Json } from '../../../kernel/index.ts';
+import { mesh } from '../../../core/contracts/index.ts';
+import { InvalidOptionError, type Json } from '../../../core/kernel/index.ts';
 import { JOB_ROOM, type Job, type JobQuestion, type OnCallPerson } from '../core/index.ts';
 import type { AskOptions, WorkOptions, Told, Begun } from './types.ts';
 import { agentsIn } from './targets.ts';

@@ -1,5 +1,5 @@
 /** What monitoring reads from a mesh: its readiness, and the operations in its ledger. */
-import { fromUtf8 } from '../../../kernel/index.ts';
+import { fromUtf8 } from '../../../core/kernel/index.ts';
 import type { OpenHost } from '../../../platform/open-host.ts';
 import { readEntries, type Readiness } from '../../../runtime/embedded/index.ts';
 import type { OperationEntry } from '../kpis.ts';

@@ -1,7 +1,7 @@
 /** Submits operations to the mesh actor and waits for their results. */
 import { randomBytes } from 'node:crypto';
-import { mesh } from '../../../contracts/index.ts';
-import { ClosedError, type Json, TIMER_MS_MAX, TimeoutError } from '../../../kernel/index.ts';
+import { mesh } from '../../../core/contracts/index.ts';
+import { ClosedError, type Json, TIMER_MS_MAX, TimeoutError } from '../../../core/kernel/index.ts';
 import { HORIZON_MS, strategyOf } from '../core/index.ts';
 import type { AskOptions, Told } from './types.ts';
 import type { MeshParts } from './start.ts';

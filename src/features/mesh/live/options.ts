@@ -7,7 +7,7 @@ import {
   messageOf,
   type OptionRule,
   type OptionRules,
-} from '../../../kernel/index.ts';
+} from '../../../core/kernel/index.ts';
 import { AGENTS_MAX } from '../core/index.ts';
 import type { ProgramLimits } from '../spending.ts';
 import { taskMs } from './timing.ts';

@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { availableParallelism, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setFlagsFromString } from 'node:v8';
-import { mesh } from '../../../contracts/index.ts';
+import { mesh } from '../../../core/contracts/index.ts';
 import {
   AGENTS_MAX,
   CLASSES,

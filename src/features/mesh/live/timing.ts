@@ -1,5 +1,5 @@
 /** Turns the caller's options into the timing, deadline and quorum of an operation. */
-import type { mesh } from '../../../contracts/index.ts';
+import type { mesh } from '../../../core/contracts/index.ts';
 import type { AskOptions } from './types.ts';
 
 /** Default time limits for a program (also the maximum for a module) and for a person's answer. */

@@ -1,5 +1,5 @@
 /** Options and results of a running mesh. */
-import type { mesh } from '../../../contracts/index.ts';
+import type { mesh } from '../../../core/contracts/index.ts';
 import type { Job } from '../core/index.ts';
 import type { HostFigures, WorkName } from '../io/index.ts';
 import type { Programs } from '../programs.ts';

@@ -1,9 +1,9 @@
 /** Has a language model translate a sentence into calls. The model gets the sentence and the tools, and no data of the mesh. */
-import { messageOf } from '../../../kernel/index.ts';
+import { messageOf } from '../../../core/kernel/index.ts';
 import { refuse } from '../../../platform/problem.ts';
 import type { Outcome } from '../../../platform/types.ts';
-import { chooseModel, NO_WISH } from '../../../runtime/embedded/agents/model/choice.ts';
-import { askModelOnce } from '../../../runtime/embedded/agents/model/single-turn.ts';
+import { chooseModel, NO_WISH } from '../../run/adapters/agents/model/choice.ts';
+import { askModelOnce } from '../../run/adapters/agents/model/single-turn.ts';
 import type { DeskRequest } from '../commands/types.ts';
 import { TOOLS } from './calls.ts';
 import { parseSentence } from './grammar.ts';

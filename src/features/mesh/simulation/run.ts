@@ -1,6 +1,6 @@
 /** Runs the mesh's scheduler against the latency model of `truth.ts`, in virtual time. The same options give the same result. */
-import { InvariantError } from '../../../kernel/index.ts';
-import { provideChecking } from '../../../protocol/index.ts';
+import { InvariantError } from '../../../core/kernel/index.ts';
+import { provideChecking } from '../../../core/protocol/index.ts';
 import { schemaLibrary } from '../../../runtime/embedded/checking.ts';
 import { SHAPE, type Shape } from '../core/index.ts';
 import { PlannerRounds, WINDOW_MS } from './planner.ts';

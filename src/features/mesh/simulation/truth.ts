@@ -4,7 +4,7 @@
  * ranges of delays are those of the classes; the spreads, tails and jumps are chosen, so absolute shares are shares of this
  * model; what is compared is compared on the same draws.
  */
-import { type Random, seededRandom } from '../../../kernel/index.ts';
+import { type Random, seededRandom } from '../../../core/kernel/index.ts';
 import { HUMAN, SEED_SERVICE_MS, type Topology } from '../core/index.ts';
 
 /** By class A to E. */

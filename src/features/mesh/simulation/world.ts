@@ -4,8 +4,8 @@
  *
  *   orchestrator ─ coordinators ─ hosts of agents      network, clocks, crashes: runtime/simulation      delays, work, deaths: truth
  */
-import { mesh } from '../../../contracts/index.ts';
-import type { Millis } from '../../../kernel/index.ts';
+import { mesh } from '../../../core/contracts/index.ts';
+import type { Millis } from '../../../core/kernel/index.ts';
 import {
   AgentRoom,
   type Crew,
@@ -18,8 +18,8 @@ import {
   Topology,
   type Work,
 } from '../core/index.ts';
-import type { Room } from '../../../ports/index.ts';
-import { type Contract, makeEnvelope } from '../../../protocol/index.ts';
+import type { Room } from '../../../core/ports/index.ts';
+import { type Contract, makeEnvelope } from '../../../core/protocol/index.ts';
 import {
   type Faults,
   NO_FAULTS,

@@ -3,7 +3,7 @@
  * utility that each gave it in the previous round. The Eisenberg-Gale duality gap bounds the distance from the equilibrium.
  * Source: Zhang, Proportional response dynamics in the Fisher market, 2011.
  */
-import { naturalLog } from '../../../kernel/index.ts';
+import { naturalLog } from '../../../core/kernel/index.ts';
 
 export interface Buyer {
   /** Positive. */

@@ -5,7 +5,7 @@
  * A prompt is a chain of blocks. The hash of each covers all before it: whoever has a block has the whole prompt up to there.
  * Sources: Kwon et al., PagedAttention, 2023; Zheng et al., SGLang (RadixAttention), 2024.
  */
-import { hashKey, type KeySecret } from '../../../structures/index.ts';
+import { hashKey, type KeySecret } from '../../../core/structures/index.ts';
 
 const BLOCK_CHARS = 512; // some 128 tokens: a server's own blocks are smaller, and what is lost by that is half a block a prompt
 const BLOCKS_MAX = 16_384; // two million tokens: longer than what any model takes

@@ -2,10 +2,10 @@
  * What a model agent is told about the repository. The prefix is made from the commit that the run began with, so it is the same for
  * every task, machine and session, and a server reads it once. What has landed since then follows the task.
  */
-import type { work } from '../../../contracts/index.ts';
-import { contextOf, modelOf } from '../../../runtime/embedded/agents/model/choice.ts';
-import type { Briefing } from '../../../runtime/embedded/agents/needs.ts';
-import { changeLines } from '../../../runtime/embedded/agents/results-text.ts';
+import type { work } from '../../../core/contracts/index.ts';
+import { contextOf, modelOf } from '../adapters/agents/model/choice.ts';
+import type { Briefing } from '../adapters/agents/needs.ts';
+import { changeLines } from '../adapters/agents/results-text.ts';
 import { direct } from '../../../runtime/embedded/index.ts';
 import { GitObjects, isCredentialFile } from './git-objects.ts';
 import { describeChange } from './landed-changes.ts';

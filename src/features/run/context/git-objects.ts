@@ -1,5 +1,5 @@
 /** Reads committed files from git's objects, so that no ignored, untracked or linked file can reach a prompt. */
-import { git, type GitIo, type GitOptions, gitOk, repositoryAt } from '../../../runtime/embedded/repository/git.ts';
+import { git, type GitIo, type GitOptions, gitOk, repositoryAt } from '../adapters/repository/git.ts';
 
 export interface TreeFile {
   readonly path: string;

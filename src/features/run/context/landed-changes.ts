@@ -1,6 +1,6 @@
 /** Describes what commits changed: their files, and the declarations that were added, changed or removed. */
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import type { work } from '../../../contracts/index.ts';
+import type { work } from '../../../core/contracts/index.ts';
 import type { WorkTable } from '../activity-options.ts';
 import { declarationsOf, hasDeclarations } from './declarations.ts';
 import { type FileVersions, GitObjects } from './git-objects.ts';

@@ -3,7 +3,7 @@
  * it fits, the files that are imported most come first, and the map says what it leaves out.
  */
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { quotedPath } from '../../../runtime/embedded/agents/results-text.ts';
+import { quotedPath } from '../adapters/agents/results-text.ts';
 import { isManifest, isTestFile } from '../core/index.ts';
 import { declarationsOf, hasDeclarations } from './declarations.ts';
 import type { GitObjects, TreeFile } from './git-objects.ts';

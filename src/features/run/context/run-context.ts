@@ -1,13 +1,13 @@
 /** What the agents of a run receive besides their tasks, for people who want to see it. */
-import type { work } from '../../../contracts/index.ts';
-import { contextOf, modelOf } from '../../../runtime/embedded/agents/model/choice.ts';
+import type { work } from '../../../core/contracts/index.ts';
+import { contextOf, modelOf } from '../adapters/agents/model/choice.ts';
 import { direct } from '../../../runtime/embedded/index.ts';
 import { resultOf } from '../core/index.ts';
 import type { RunView } from '../types.ts';
 import { overviewOf } from './briefing.ts';
 import { GitObjects } from './git-objects.ts';
 
-export { resultLines } from '../../../runtime/embedded/agents/results-text.ts';
+export { resultLines } from '../adapters/agents/results-text.ts';
 
 /** The results of the landed tasks; with `task`, those that it receives and then its own. */
 export function resultsOf({ tasks }: RunView, task?: work.TaskSpec): work.TaskResult[] {

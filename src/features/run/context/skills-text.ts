@@ -1,5 +1,5 @@
 /** The repository's committed skills as part of a prompt: whole while there is room, then by description, then counted. */
-import { quotedPath } from '../../../runtime/embedded/agents/results-text.ts';
+import { quotedPath } from '../adapters/agents/results-text.ts';
 import type { GitObjects, TreeFile } from './git-objects.ts';
 
 const SKILL = /^\.(?:agents|claude|github)\/skills\/([^/]+)\/SKILL\.md$/;

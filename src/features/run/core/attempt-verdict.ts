@@ -1,5 +1,5 @@
 /** What an attempt shows about its agent. Reputation and scheduling count attempts by this one rule. */
-import type { work } from '../../../contracts/index.ts';
+import type { work } from '../../../core/contracts/index.ts';
 
 /** The shell's exit codes for a program that is missing or not executable, and a signal that Skein did not send. */
 const NOT_RUNNING = /^the agent's (?:command exited with 12[67]\b|process was killed by a signal)/;

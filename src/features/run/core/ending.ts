@@ -1,5 +1,5 @@
 /** Whether a run has come to its end, and why. */
-import type { work } from '../../../contracts/index.ts';
+import type { work } from '../../../core/contracts/index.ts';
 import { isBusy, isOver } from './records.ts';
 import { describeUnusable, gatedTasks } from './landing/tip-baseline.ts';
 

@@ -2,8 +2,8 @@
  * Agents whose program keeps failing without having changed anything: a lost login, an endpoint that is down, a wrong flag. After
  * eight in a row it gets a rest, then one attempt decides; the second rest that did not help ends the run. Soft: a restart forgets it.
  */
-import { type BreakerRules, CircuitBreaker } from '../../../structures/index.ts';
-import type { Millis } from '../../../kernel/index.ts';
+import { type BreakerRules, CircuitBreaker } from '../../../core/structures/index.ts';
+import type { Millis } from '../../../core/kernel/index.ts';
 
 const RULES: BreakerRules = {
   windowMs: 60_000,

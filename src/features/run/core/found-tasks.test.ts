@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { work } from '../../../contracts/index.ts';
+import { work } from '../../../core/contracts/index.ts';
 import { admitted, recordedResult, redTasks, TASKS_MAX } from './found-tasks.ts';
 
 const task = (id: string, needs: string[] = []): work.TaskSpec => ({

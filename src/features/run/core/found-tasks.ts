@@ -1,5 +1,5 @@
 /** Tasks that nobody wrote: a red check of the baseline, and what probes found. Makes them fit into the run; starts none. */
-import { work } from '../../../contracts/index.ts';
+import { work } from '../../../core/contracts/index.ts';
 
 export const TASKS_MAX = 10_000; // what a run may be given
 const FOUND_MAX = 500; // of one probe

@@ -2,8 +2,8 @@
  * Halts of a part of a run: whose turn a task is when some of its agents are held. A task of nobody in particular goes to somebody
  * who is free; one that only a held agent may do waits.
  */
-import type { work } from '../../../contracts/index.ts';
-import { withAncestors } from '../../../protocol/halt-order.ts';
+import type { work } from '../../../core/contracts/index.ts';
+import { withAncestors } from '../../../core/protocol/halt-order.ts';
 
 /** Everything that a halt may name to reach what this agent does. */
 export function agentScopes({ name, scopes = [] }: work.AgentSpec): readonly string[] {

@@ -1,9 +1,9 @@
 /** What the outcome of an activity means for a task, and how it is described. */
-import { estimateIn } from '../../../kernel/cost-estimate.ts';
-import { unreachable } from '../../../kernel/index.ts';
-import type { work } from '../../../contracts/index.ts';
-import type { Outcome } from '../../../ports/index.ts';
-import { wordsOfOver } from '../../../budget/allowance.ts';
+import { estimateIn } from '../../../core/kernel/cost-estimate.ts';
+import { unreachable } from '../../../core/kernel/index.ts';
+import type { work } from '../../../core/contracts/index.ts';
+import type { Outcome } from '../../../core/ports/index.ts';
+import { wordsOfOver } from '../../../core/budget/allowance.ts';
 import { clip } from './record-size.ts';
 
 /** These programs report what they cost. */

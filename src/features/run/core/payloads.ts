@@ -1,6 +1,6 @@
 /** What the room asks of each activity, built from the records of the run. Checks and landings are in landing-queue.ts. */
-import { assert } from '../../../kernel/index.ts';
-import type { work } from '../../../contracts/index.ts';
+import { assert } from '../../../core/kernel/index.ts';
+import type { work } from '../../../core/contracts/index.ts';
 import { commitMessage } from './landing/commit-message.ts';
 import { guardsOf, tipInstallsOnline } from './landing/landing-queue.ts';
 import { attemptOf, lastAttempt } from './records.ts';

@@ -1,6 +1,6 @@
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { work } from '../../../contracts/index.ts';
+import { work } from '../../../core/contracts/index.ts';
 import { makePlan, type Plan, type PlanInput } from './plan.ts';
 
 const MINUTE = 60_000;

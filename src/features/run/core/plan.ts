@@ -11,10 +11,10 @@
  *
  * Not modelled: second attempts, conflicts, the baseline before the first task, clones. Those only make it longer.
  */
-import { formatDuration } from '../../../kernel/duration.ts';
-import { canonicalJson, sha256Hex } from '../../../kernel/index.ts';
-import { buildDag, dagOfNeeds, bounds, heft } from '../../../structures/index.ts';
-import type { work } from '../../../contracts/index.ts';
+import { formatDuration } from '../../../core/kernel/duration.ts';
+import { canonicalJson, sha256Hex } from '../../../core/kernel/index.ts';
+import { buildDag, dagOfNeeds, bounds, heft } from '../../../core/structures/index.ts';
+import type { work } from '../../../core/contracts/index.ts';
 import { seniorFor } from './routing/eligibility.ts';
 
 /** What earlier runs measured, ms. */

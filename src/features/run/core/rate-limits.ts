@@ -1,5 +1,5 @@
 /** Exponential backoff for agents whose provider rate-limits them. Soft state: a restart begins with the shortest delay again. */
-import type { Millis } from '../../../kernel/index.ts';
+import type { Millis } from '../../../core/kernel/index.ts';
 
 const FIRST_DELAY: Millis = 2000;
 const DELAY_MAX: Millis = 60_000;

@@ -2,8 +2,8 @@
  * One hash for many records, so that one entry of the ledger speaks for all that people are shown. SHA-256 over the SHA-256 of the
  * canonical JSON of each: ten thousand tasks are no text that fits a string.
  */
-import { canonicalJson, sha256Hex } from '../../../kernel/index.ts';
-import type { work } from '../../../contracts/index.ts';
+import { canonicalJson, sha256Hex } from '../../../core/kernel/index.ts';
+import type { work } from '../../../core/contracts/index.ts';
 import { withStandings } from './standings.ts';
 
 export function hashOfRecords(records: readonly unknown[]): string {

@@ -1,5 +1,5 @@
 /** Keeps the record of a task within the size that a host stores. What decides whether a change lands is never dropped. */
-import type { work } from '../../../contracts/index.ts';
+import type { work } from '../../../core/contracts/index.ts';
 
 /** The ledger names every attempt, so none can leave the record. About 450 characters remain of each. */
 export const ATTEMPTS_MAX = 250;

@@ -1,6 +1,6 @@
 /** Creates and reads the records of a run. */
-import { assert } from '../../../kernel/index.ts';
-import type { work } from '../../../contracts/index.ts';
+import { assert } from '../../../core/kernel/index.ts';
+import type { work } from '../../../core/contracts/index.ts';
 
 export function isActive(run: work.RunRecord): boolean {
   return run.phase !== 'stopped' && run.phase !== 'finished';

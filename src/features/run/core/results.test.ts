@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { work } from '../../../contracts/index.ts';
+import { work } from '../../../core/contracts/index.ts';
 import { newAttempt, newTask } from './records.ts';
 import { dependenciesOf, resultOf } from './results.ts';
 

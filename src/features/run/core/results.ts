@@ -1,5 +1,5 @@
 /** The results of landed tasks. A result is made only of fields that are written when the task lands, so it never changes. */
-import type { work } from '../../../contracts/index.ts';
+import type { work } from '../../../core/contracts/index.ts';
 
 const CHECKS_MAX = 20;
 // Both are of all results of one payload, which is stored as a record.

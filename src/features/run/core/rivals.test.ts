@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { work } from '../../../contracts/index.ts';
+import { work } from '../../../core/contracts/index.ts';
 import { bestCandidate, followUp, nextTry, rivalsAgain, slim, vetOf } from './rivals.ts';
 
 const agent = (name: string, only: string | null = null): work.AgentSpec => ({

@@ -2,7 +2,7 @@
  * Who may try a task, and what becomes of those who try the same one: whose turn it is, which candidate goes first, who gets another
  * turn, and what is left to do after one of them has landed. Decides nothing about time, queue or branch; keeps no state.
  */
-import type { work } from '../../../contracts/index.ts';
+import type { work } from '../../../core/contracts/index.ts';
 
 type Agents = readonly work.AgentSpec[];
 

@@ -1,5 +1,5 @@
 /** Moves standings into and out of a run's agents. Like the limits, they change with every session. */
-import type { work } from '../../../contracts/index.ts';
+import type { work } from '../../../core/contracts/index.ts';
 
 /** Replaces the standings of all agents. An agent that is not listed has no history. */
 export function withStandings(agents: readonly work.AgentSpec[], standings: work.Standings): work.AgentSpec[] {

@@ -1,5 +1,5 @@
 /** When a task may be added to a run or cancelled. The actor decides by these rules, and its callers explain a refusal by them. */
-import type { work } from '../../../contracts/index.ts';
+import type { work } from '../../../core/contracts/index.ts';
 import { TASKS_MAX } from './found-tasks.ts';
 import { isActive, isOver } from './records.ts';
 import { whyNobodyCan } from './routing/eligibility.ts';

@@ -1,5 +1,5 @@
 /** Orders tasks for scheduling. */
-import type { work } from '../../../contracts/index.ts';
+import type { work } from '../../../core/contracts/index.ts';
 
 /** In the given order, but no task before one that it needs. Needs outside the list are ignored, and the list has no cycle. */
 export function inOrderOfNeeds(tasks: readonly work.TaskSpec[]): work.TaskSpec[] {

@@ -1,9 +1,9 @@
 /** The room alone, with each outcome given by hand: orders of events that a simulated run meets too seldom. */
 import { describe, expect, it } from 'vitest';
-import { work } from '../../../contracts/index.ts';
-import { canonicalJson } from '../../../kernel/index.ts';
-import type { Activity, Context, Effects, Outcome, RoomInput } from '../../../ports/index.ts';
-import type { Contract } from '../../../protocol/index.ts';
+import { work } from '../../../core/contracts/index.ts';
+import { canonicalJson } from '../../../core/kernel/index.ts';
+import type { Activity, Context, Effects, Outcome, RoomInput } from '../../../core/ports/index.ts';
+import type { Contract } from '../../../core/protocol/index.ts';
 import { WorkRoom } from './work-room.ts';
 
 const USD = 1e6;

@@ -6,11 +6,11 @@
  *                       ▲          (clone)    (agent)    (diff)  (judge, affected tests) │  rejected: the same agent with its diff and the
  *                       └────────────────────────────────────────────────────────────────┘  error, then a fresh agent with both, then open
  */
-import type { Millis } from '../../../kernel/index.ts';
-import { assert, unreachable } from '../../../kernel/index.ts';
-import { system, work } from '../../../contracts/index.ts';
-import type { Context, Effects, Outcome, Room, RoomInput, StoredRecord } from '../../../ports/index.ts';
-import type { Contract, Envelope } from '../../../protocol/index.ts';
+import type { Millis } from '../../../core/kernel/index.ts';
+import { assert, unreachable } from '../../../core/kernel/index.ts';
+import { system, work } from '../../../core/contracts/index.ts';
+import type { Context, Effects, Outcome, Room, RoomInput, StoredRecord } from '../../../core/ports/index.ts';
+import type { Contract, Envelope } from '../../../core/protocol/index.ts';
 import { endingOf } from './ending.ts';
 import { clip } from './record-size.ts';
 import { isActive, isRemeasuring } from './records.ts';

@@ -1,6 +1,6 @@
 /** `skein task add` and `skein task cancel`: hands the request to a live run, and reports what its committed state then shows. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { work } from '../../../contracts/index.ts';
+import { work } from '../../../core/contracts/index.ts';
 import { refuse } from '../../../platform/problem.ts';
 import type { Outcome } from '../../../platform/types.ts';
 import { REQUEST_BYTES_MAX } from '../../../runtime/embedded/control/server.ts';

@@ -1,18 +1,19 @@
 /** `skein land`: checks a run's commits against the branch that is checked out, then moves that branch. */
 import { realpathSync } from 'node:fs';
 import { join } from 'node:path';
-import { sha256Hex } from '../../../kernel/index.ts';
-import type { work } from '../../../contracts/index.ts';
-import type { ActivityIo, GitIo, Places } from '../../../runtime/embedded/index.ts';
+import { sha256Hex } from '../../../core/kernel/index.ts';
+import type { work } from '../../../core/contracts/index.ts';
+import type { ActivityIo, Places } from '../../../runtime/embedded/index.ts';
+import type { GitIo } from '../adapters/index.ts';
 import type { WorkTable } from '../activity-options.ts';
 import type { Services } from '../io/index.ts';
 import { blameless } from '../../../runtime/embedded/activity.ts';
 import { fileBlobs } from '../../../runtime/embedded/blobs.ts';
 import { ownIdentity } from '../../../runtime/embedded/process-identity.ts';
-import { applyCommitRules } from '../../../runtime/embedded/repository/commit-rules.ts';
-import { readCommit } from '../../../runtime/embedded/repository/commits.ts';
-import { applyLand, planLand, type Rebase } from '../../../runtime/embedded/repository/onto.ts';
-import { completionText } from '../../../protocol/completion.ts';
+import { applyCommitRules } from '../adapters/repository/commit-rules.ts';
+import { readCommit } from '../adapters/repository/commits.ts';
+import { applyLand, planLand, type Rebase } from '../adapters/repository/onto.ts';
+import { completionText } from '../../../core/protocol/completion.ts';
 import { verdictText } from '../core/landing/commit-message.ts';
 import type { Halts } from '../../../platform/halt/halts.ts';
 import { refuse } from '../../../platform/problem.ts';
@@ -110,8 +111,8 @@ export async function landRun(
 
 /** Hooks run outside the sandbox, where a write through a link would change the user's own packages. */
 async function provideCopies(tree: string, repository: string, { prepared }: Places): Promise<void> {
-  const { provide } = await import('../../../runtime/embedded/environment/dependencies.ts');
-  const { freshCopies } = await import('../../../runtime/embedded/environment/private-copies.ts');
+  const { provide } = await import('../adapters/environment/dependencies.ts');
+  const { freshCopies } = await import('../adapters/environment/private-copies.ts');
   const copies = freshCopies({ clone: realpathSync.native(tree), repository: realpathSync.native(repository), prepared });
   await provide(tree, repository, null, undefined, copies);
   await copies.dropUnusedModules();

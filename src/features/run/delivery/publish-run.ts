@@ -1,5 +1,5 @@
 /** `skein pr`: pushes a run's branch and opens a pull request for it. */
-import { findOnPath } from '../../../runtime/embedded/agents/presets/presets.ts';
+import { findOnPath } from '../adapters/agents/presets/presets.ts';
 import { asUser } from './as-user.ts';
 import type { Halts } from '../../../platform/halt/halts.ts';
 import { refuse } from '../../../platform/problem.ts';

@@ -1,6 +1,6 @@
 /** `skein approve` and `skein reject`: hands a decision to the run's host, or opens the run for it, and waits for the result. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { work } from '../../../contracts/index.ts';
+import type { work } from '../../../core/contracts/index.ts';
 import type { Places } from '../../../runtime/embedded/index.ts';
 import { personOf, sendSigned, wellFormed } from './signed-commands.ts';
 import { refuse } from '../../../platform/problem.ts';

@@ -5,7 +5,7 @@
 import { mkdir, rm, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { work } from '../../../contracts/index.ts';
+import type { work } from '../../../core/contracts/index.ts';
 import { watchRun } from '../../../platform/halt/halt-watch.ts';
 import type { Problem } from '../../../platform/types.ts';
 import { ActivityError, type ActivityIo, InterruptedError, makeHome, placesOf } from '../../../runtime/embedded/index.ts';

@@ -1,5 +1,5 @@
 /** The task that has an agent draft a task file, and the rules by which its draft is judged. */
-import type { work } from '../../../contracts/index.ts';
+import type { work } from '../../../core/contracts/index.ts';
 import { parseTaskFile } from '../read-tasks.ts';
 
 export type DraftFormat = 'md' | 'yaml' | 'json';

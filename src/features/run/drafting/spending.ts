@@ -1,6 +1,6 @@
 /** What the attempts at one draft have used, under the limits of a run and in the daily budget. */
-import type { work } from '../../../contracts/index.ts';
-import { allot, type Attempted, usedUp, wordsOfOver } from '../../../budget/allowance.ts';
+import type { work } from '../../../core/contracts/index.ts';
+import { allot, type Attempted, usedUp, wordsOfOver } from '../../../core/budget/allowance.ts';
 import { refuse } from '../../../platform/problem.ts';
 import type { Outcome } from '../../../platform/types.ts';
 import type { Spending } from '../core/outcomes.ts';

@@ -1,8 +1,8 @@
 /** What a page about a run shows beside its records, read from git and from the ledger; and the page on disk, whole or not at all. */
 import { randomUUID } from 'node:crypto';
 import { rename, rm, writeFile } from 'node:fs/promises';
-import type { GitIo } from '../../../runtime/embedded/index.ts';
-import { readDiffs } from '../../../runtime/embedded/repository/read-diffs.ts';
+import type { GitIo } from '../adapters/index.ts';
+import { readDiffs } from '../adapters/repository/read-diffs.ts';
 import { readLedger } from '../../../runtime/embedded/store/ledger-page.ts';
 import { verifyRun } from './receipts.ts';
 import type { RunEvidence } from '../types.ts';

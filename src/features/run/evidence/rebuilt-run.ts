@@ -3,10 +3,10 @@
  * earlier version recorded, whose records replay cannot confirm. A change that had not landed becomes an interrupted attempt: the next
  * one starts from its diff, and the result is screened and checked like any other.
  */
-import { canonicalJson } from '../../../kernel/index.ts';
-import { work } from '../../../contracts/index.ts';
-import type { StoredWrite } from '../../../ports/index.ts';
-import { decodeLedgerHeader } from '../../../protocol/index.ts';
+import { canonicalJson } from '../../../core/kernel/index.ts';
+import { work } from '../../../core/contracts/index.ts';
+import type { StoredWrite } from '../../../core/ports/index.ts';
+import { decodeLedgerHeader } from '../../../core/protocol/index.ts';
 import { hasSecret, newAttempt, newProbe, newRun, newTask, recordedResult, withAttempt } from '../core/index.ts';
 import { bodyOf, hashOfOutcome, type Logs } from './records.ts';
 import type { RunView } from '../types.ts';

@@ -3,11 +3,11 @@
  * of the ledger are proven. Without this, a changed record would be a receipt that lies beside a sound ledger.
  */
 import { dirname, join } from 'node:path';
-import { canonicalJson, InvariantError, type Json, sha256Hex } from '../../../kernel/index.ts';
-import type { JournaledLife, LedgerEntry, StoredWrite } from '../../../ports/index.ts';
-import { StoreError } from '../../../ports/store.ts';
-import { decodeLedgerHeader } from '../../../protocol/ledger.ts';
-import * as work from '../../../contracts/work.ts';
+import { canonicalJson, InvariantError, type Json, sha256Hex } from '../../../core/kernel/index.ts';
+import type { JournaledLife, LedgerEntry, StoredWrite } from '../../../core/ports/index.ts';
+import { StoreError } from '../../../core/ports/store.ts';
+import { decodeLedgerHeader } from '../../../core/protocol/ledger.ts';
+import * as work from '../../../core/contracts/work.ts';
 import type { VerifyOptions } from '../../../runtime/embedded/index.ts';
 import { readWithEntries } from '../../../runtime/embedded/store/entries.ts';
 import { readJournal } from '../../../runtime/embedded/store/journal.ts';
@@ -15,7 +15,7 @@ import { verifyLedger } from '../../../runtime/embedded/store/ledger-check.ts';
 import { hashOfRecords, hashOfRequest } from '../core/record-hash.ts';
 import { viewOf } from '../projection.ts';
 import { bodyOf, changedOutcomes } from './records.ts';
-import { estimateIn } from '../../../kernel/cost-estimate.ts';
+import { estimateIn } from '../../../core/kernel/cost-estimate.ts';
 import type { LedgerReport, RunView } from '../types.ts';
 import { damagedBlobs, type Referrer } from './stored-blobs.ts';
 

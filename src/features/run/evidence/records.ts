@@ -2,10 +2,10 @@
  * The logs of a run after it, and whether its journal covers what is asked of it. Read from files, never from a host; nothing here
  * changes the run it looks at.
  */
-import { canonicalJson, InvariantError, sha256Hex } from '../../../kernel/index.ts';
-import * as work from '../../../contracts/work.ts';
-import type { JournaledLife, LedgerEntry } from '../../../ports/index.ts';
-import { decodeLedgerHeader } from '../../../protocol/ledger.ts';
+import { canonicalJson, InvariantError, sha256Hex } from '../../../core/kernel/index.ts';
+import * as work from '../../../core/contracts/work.ts';
+import type { JournaledLife, LedgerEntry } from '../../../core/ports/index.ts';
+import { decodeLedgerHeader } from '../../../core/protocol/ledger.ts';
 import { readEntries } from '../../../runtime/embedded/store/entries.ts';
 import { readJournal } from '../../../runtime/embedded/store/journal.ts';
 import { refuse } from '../../../platform/problem.ts';

@@ -1,6 +1,6 @@
 /** The logs of a run after it: the same inputs through the rooms of this build. */
-import { replay, type Replayed } from '../../../host/index.ts';
-import type { JournaledLife, LedgerEntry } from '../../../ports/index.ts';
+import { replay, type Replayed } from '../../../core/host/index.ts';
+import type { JournaledLife, LedgerEntry } from '../../../core/ports/index.ts';
 import type { Places } from '../../../runtime/embedded/index.ts';
 import { WorkRoom } from '../core/index.ts';
 import { gapsOf, isOfEarlierVersion, logsIn, uncovered } from './records.ts';

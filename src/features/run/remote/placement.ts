@@ -3,10 +3,11 @@
  * first slot that becomes free anywhere, and an idle machine steals it from one that is slow to prepare its clone.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { work } from '../../../contracts/index.ts';
+import type { work } from '../../../core/contracts/index.ts';
 import type { StagedAgents } from '../../../platform/halt/halt-watch.ts';
-import { haltId } from '../../../protocol/index.ts';
-import { type ActivityFunction, type ActivityIo, type HaltRegister, takePack } from '../../../runtime/embedded/index.ts';
+import { haltId } from '../../../core/protocol/index.ts';
+import { type ActivityFunction, type ActivityIo, type HaltRegister } from '../../../runtime/embedded/index.ts';
+import { takePack } from '../adapters/index.ts';
 import type { WorkTable } from '../activities.ts';
 import type { OnUsage } from '../activity-options.ts';
 import { agentScopes } from '../core/held.ts';

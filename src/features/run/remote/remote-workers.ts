@@ -6,15 +6,15 @@
  *   work.workspace (here) ─▶ work.agent ─ a place elsewhere? ─▶ pack of the base ─▶ clone, agent, change ─▶ pack of the change
  *                                       └ no: here            (that machine)                               └▶ into the clone here
  */
-import type { work } from '../../../contracts/index.ts';
+import type { work } from '../../../core/contracts/index.ts';
 import {
   ActivityError,
   type ActivityIo,
   type CommandStream,
   commandStream,
   InterruptedError,
-  packOf,
 } from '../../../runtime/embedded/index.ts';
+import { packOf } from '../adapters/index.ts';
 import { MachineLine } from '../io/index.ts';
 import { machineCommand } from '../prepare.ts';
 import { refuse } from '../../../platform/problem.ts';

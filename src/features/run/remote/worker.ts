@@ -4,7 +4,7 @@
  */
 import { createHash } from 'node:crypto';
 import { availableParallelism, freemem } from 'node:os';
-import type { work } from '../../../contracts/index.ts';
+import type { work } from '../../../core/contracts/index.ts';
 import {
   ActivityError,
   type ActivityIo,
@@ -12,12 +12,10 @@ import {
   direct,
   InterruptedError,
   makeHome,
-  packOf,
   placesOf,
-  takePack,
-  tipsOf,
   type TwoWay,
 } from '../../../runtime/embedded/index.ts';
+import { packOf, takePack, tipsOf } from '../adapters/index.ts';
 import { MachineLine } from '../io/index.ts';
 import { AGENT_MEMORY_BYTES } from '../prepare.ts';
 import { takeTranscript } from '../transcripts.ts';

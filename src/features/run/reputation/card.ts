@@ -1,6 +1,6 @@
 /** An agent's card and the hash of its definition, from the user's choice of that agent. */
-import { work } from '../../../contracts/index.ts';
-import { sha256Hex } from '../../../kernel/index.ts';
+import { work } from '../../../core/contracts/index.ts';
+import { sha256Hex } from '../../../core/kernel/index.ts';
 import { refuse } from '../../../platform/problem.ts';
 import type { Outcome } from '../../../platform/types.ts';
 import type { AgentChoice } from '../types.ts';

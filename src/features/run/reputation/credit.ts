@@ -3,8 +3,8 @@
  * shared evenly by the agents whose sound candidates for a landed task close it. Pure; the game itself is in structures.
  */
 import type { RunView } from '../types.ts';
-import type { work } from '../../../contracts/index.ts';
-import { coverageShares } from '../../../structures/credit.ts';
+import type { work } from '../../../core/contracts/index.ts';
+import { coverageShares } from '../../../core/structures/credit.ts';
 
 export interface Credit {
   /** Distinct items closed by what landed. The shares sum to it. */

@@ -1,6 +1,6 @@
 /** Reduces the records of a run to what they show about its agents. Pure. */
-import type { work } from '../../../contracts/index.ts';
-import { sha256Hex } from '../../../kernel/index.ts';
+import type { work } from '../../../core/contracts/index.ts';
+import { sha256Hex } from '../../../core/kernel/index.ts';
 import { isOutage, verdictOf } from '../core/attempt-verdict.ts';
 import { commitMessage } from '../core/landing/commit-message.ts';
 import type { RunView } from '../types.ts';

@@ -1,13 +1,13 @@
 /** The reputations of one repository: read for `skein agents` and for a run's standings, kept when a run is dropped, and reset. */
 import { join } from 'node:path';
-import type { work } from '../../../contracts/index.ts';
-import { sha256Hex } from '../../../kernel/index.ts';
-import { messageOf } from '../../../kernel/errors.ts';
+import type { work } from '../../../core/contracts/index.ts';
+import { sha256Hex } from '../../../core/kernel/index.ts';
+import { messageOf } from '../../../core/kernel/errors.ts';
 import { refuse } from '../../../platform/problem.ts';
 import type { Outcome } from '../../../platform/types.ts';
 import { ActivityError } from '../../../runtime/embedded/activity.ts';
 import type { Places } from '../../../runtime/embedded/places.ts';
-import type { GitIo } from '../../../runtime/embedded/repository/git.ts';
+import type { GitIo } from '../adapters/repository/git.ts';
 import { withStandings } from '../core/standings.ts';
 import type { AgentChoice, RunView } from '../types.ts';
 import { fromStores, readExtracts, readRecords, writeExtract, writeRecord } from './archive.ts';

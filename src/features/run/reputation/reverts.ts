@@ -2,8 +2,8 @@
  * Finds the landed changes that were reverted later, from the commit messages that `git revert` writes. A change is recognised by its
  * commit or by its trailers, which survive a rebase, a cherry-pick and a squash.
  */
-import { type GitIo, git, type GitResult, gitOk, repositoryAt } from '../../../runtime/embedded/repository/git.ts';
-import { keysIn, type Logged, logOf } from '../../../runtime/embedded/repository/landing.ts';
+import { type GitIo, git, type GitResult, gitOk, repositoryAt } from '../adapters/repository/git.ts';
+import { keysIn, type Logged, logOf } from '../adapters/repository/landing.ts';
 import type { Landing } from './history.ts';
 
 export interface LandedChange extends Landing {

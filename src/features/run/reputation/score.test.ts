@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { attempt, T0, task } from '../../../../test/surfaces/cli/fake.ts';
-import { work } from '../../../contracts/index.ts';
+import { work } from '../../../core/contracts/index.ts';
 import type { RunView } from '../types.ts';
 import { historyOf, isRunHistory } from './history.ts';
 import { mergeHistories } from './merge.ts';

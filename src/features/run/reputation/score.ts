@@ -3,8 +3,8 @@
  * first attempts, its Shapley contribution and its cost efficiency. EigenTrust has a small weight, because peers can collude and checks
  * cannot.
  */
-import { work } from '../../../contracts/index.ts';
-import { eigenTrust } from '../../../trust/eigen-trust.ts';
+import { work } from '../../../core/contracts/index.ts';
+import { eigenTrust } from '../../memory/trust/eigen-trust.ts';
 import type { AttemptHistory } from './history.ts';
 import type { Revert } from './reverts.ts';
 import type { AgentReputation } from './types.ts';

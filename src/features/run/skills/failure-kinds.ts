@@ -1,5 +1,5 @@
 /** Reduces a rejected attempt to the kinds of failure in it, without the paths, names and numbers that differ between tasks. Pure. */
-import type { work } from '../../../contracts/index.ts';
+import type { work } from '../../../core/contracts/index.ts';
 import { clip } from '../core/record-size.ts';
 
 export interface Failure {

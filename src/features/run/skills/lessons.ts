@@ -1,9 +1,9 @@
 /** The failures in the runs of a repository, each with what the successful retry changed. */
 import { join } from 'node:path';
-import type { work } from '../../../contracts/index.ts';
-import { sha256Hex } from '../../../kernel/index.ts';
+import type { work } from '../../../core/contracts/index.ts';
+import { sha256Hex } from '../../../core/kernel/index.ts';
 import type { Places } from '../../../runtime/embedded/places.ts';
-import { git, type GitIo } from '../../../runtime/embedded/repository/git.ts';
+import { git, type GitIo } from '../adapters/repository/git.ts';
 import { clip } from '../core/record-size.ts';
 import { type Found, fromStores, readExtracts, writeExtract } from '../reputation/archive.ts';
 import type { RunView } from '../types.ts';

@@ -1,5 +1,5 @@
 /** Removes secrets from text that is about to be kept in a skill. It errs towards masking too much. */
-import { isSecretName } from '../../../runtime/embedded/environment/env.ts';
+import { isSecretName } from '../adapters/environment/env.ts';
 import { secretsIn } from '../../../runtime/embedded/secrets/classify.ts';
 import { MASK, Masker } from '../../../runtime/embedded/secrets/masker.ts';
 

@@ -1,7 +1,7 @@
 /** Writes and validates `SKILL.md` files in the Agent Skills format (https://agentskills.io/specification). Pure. */
 import { parse } from 'yaml';
-import { messageOf } from '../../../kernel/errors.ts';
-import { sha256Hex } from '../../../kernel/index.ts';
+import { messageOf } from '../../../core/kernel/errors.ts';
+import { sha256Hex } from '../../../core/kernel/index.ts';
 import type { Lesson } from './lessons.ts';
 
 export const SKILL_NAME: RegExp = /^(?=.{1,64}$)[a-z0-9]+(?:-[a-z0-9]+)*$/;

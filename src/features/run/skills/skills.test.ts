@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { attempt } from '../../../../test/surfaces/cli/fake.ts';
-import type { work } from '../../../contracts/index.ts';
+import type { work } from '../../../core/contracts/index.ts';
 import { failureText } from '../core/index.ts';
 import { failuresOf, normalised } from './failure-kinds.ts';
 import { redacted } from './redaction.ts';

@@ -1,8 +1,8 @@
 /** Reads from git what screening needs besides the diff: the checks' scripts, and both versions of files compared by content. */
-import type { work } from '../../../contracts/index.ts';
+import type { work } from '../../../core/contracts/index.ts';
 import { detectChecks } from '../io/checks/detect.ts';
-import { git, type GitIo, gitOk, type GitOptions, repositoryAt } from '../../../runtime/embedded/repository/git.ts';
-import { blobsOf } from '../../../runtime/embedded/repository/read-tree.ts';
+import { git, type GitIo, gitOk, type GitOptions, repositoryAt } from '../adapters/repository/git.ts';
+import { blobsOf } from '../adapters/repository/read-tree.ts';
 import type { CheckUse } from '../core/screening/check-scripts.ts';
 import { isManifest } from '../core/screening/file-roles.ts';
 import type { Versions } from '../core/screening/manifest-changes.ts';

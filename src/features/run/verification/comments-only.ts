@@ -1,6 +1,6 @@
 /** Holds a change that edits only comments although its task asks for more. */
-import type { work } from '../../../contracts/index.ts';
-import type { GitIo } from '../../../runtime/embedded/repository/git.ts';
+import type { work } from '../../../core/contracts/index.ts';
+import type { GitIo } from '../adapters/repository/git.ts';
 import { ONLY_COMMENTS } from '../core/landing/completion.ts';
 import { asksOnlyForComments } from '../core/landing/task-wording.ts';
 import { isDocument } from '../core/screening/file-roles.ts';

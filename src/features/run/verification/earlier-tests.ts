@@ -2,7 +2,7 @@
  * Keeps a weakened test in force. A change that edits tests lands when their previous version still passes, so one task could weaken
  * a test and the next one break what it tested. The previous version is therefore run against the later changes of the run too.
  */
-import type { work } from '../../../contracts/index.ts';
+import type { work } from '../../../core/contracts/index.ts';
 import type { Accepted } from '../io/checks/index.ts';
 import { isCode } from '../core/screening/file-roles.ts';
 import { onlyAddsTests } from '../core/screening/test-edits.ts';

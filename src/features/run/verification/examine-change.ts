@@ -2,7 +2,7 @@
  * The closer look at a change whose checks pass: its previous tests run against its code, to find what needs review, and its tests and
  * task checks run against the previous code, to find what verifies it. Every run goes through the verdict cache.
  */
-import type { work } from '../../../contracts/index.ts';
+import type { work } from '../../../core/contracts/index.ts';
 import type { ActivityIo } from '../../../runtime/embedded/index.ts';
 import {
   type Accepted,

@@ -1,14 +1,14 @@
 /** Runs the `regenerate` command on one tree, in a fresh checkout and the sandbox of a check, and collects what it wrote. */
 import { copyFileSync, statSync, utimesSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import type { work } from '../../../contracts/index.ts';
+import type { work } from '../../../core/contracts/index.ts';
 import { ActivityError, type ActivityIo } from '../../../runtime/embedded/activity.ts';
 import type { Places } from '../../../runtime/embedded/index.ts';
-import { commitOf, writeCommit } from '../../../runtime/embedded/repository/commits.ts';
-import { runtimeGit } from '../../../runtime/embedded/repository/compose.ts';
-import { git } from '../../../runtime/embedded/repository/git.ts';
-import { collect, matchesAny } from '../../../runtime/embedded/repository/take.ts';
-import { baseIndexOf } from '../../../runtime/embedded/repository/workspace.ts';
+import { commitOf, writeCommit } from '../adapters/repository/commits.ts';
+import { runtimeGit } from '../adapters/repository/compose.ts';
+import { git } from '../adapters/repository/git.ts';
+import { collect, matchesAny } from '../adapters/repository/take.ts';
+import { baseIndexOf } from '../adapters/repository/workspace.ts';
 import { type Checks, runCheck, type TreeOfRun } from '../io/index.ts';
 
 export interface GeneratorNeeds {

@@ -1,6 +1,6 @@
 /** Finds the changed files that count as code and may decide a verdict, such as expected values that only tests read. */
-import type { work } from '../../../contracts/index.ts';
-import { git, type GitIo, repositoryAt } from '../../../runtime/embedded/repository/git.ts';
+import type { work } from '../../../core/contracts/index.ts';
+import { git, type GitIo, repositoryAt } from '../adapters/repository/git.ts';
 import type { CheckUse } from '../core/screening/check-scripts.ts';
 import { isReadByTests, mayJudge, referencesTo } from '../core/screening/doubtful-files.ts';
 

@@ -2,8 +2,8 @@
  * Keeps the checks of landed tasks cheap in a long run, where all of them run again for every later change. Starting a sandbox costs
  * far more than a `grep` or `test`, so those share one, and many passing checks are reported as one verdict.
  */
-import { singleQuoted } from '../../../kernel/shell-quote.ts';
-import type { work } from '../../../contracts/index.ts';
+import { singleQuoted } from '../../../core/kernel/shell-quote.ts';
+import type { work } from '../../../core/contracts/index.ts';
 import type { ActivityFunction } from '../../../runtime/embedded/index.ts';
 import { inspectsFiles } from '../io/checks/index.ts';
 

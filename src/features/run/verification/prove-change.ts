@@ -2,7 +2,7 @@
  * Finds what verifies a change: a test or task check that runs and fails without it, and passes with it. A test that could not load
  * without the change, or missed one of its names, counts only if it also fails when the new functions are emptied.
  */
-import type { work } from '../../../contracts/index.ts';
+import type { work } from '../../../core/contracts/index.ts';
 import { type Described, type Examined, inspectsFiles, isSetAside, testsIn, type Verdict } from '../io/index.ts';
 import { isLockFile, isManifest } from '../core/screening/file-roles.ts';
 import { countsOf } from '../core/landing/landing-rule.ts';

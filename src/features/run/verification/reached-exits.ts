@@ -2,7 +2,7 @@
  * A check that names no tests passes when the code under test ends its process with exit code 0. To see whether a check reaches an
  * exit that a change adds, it is run once more with that exit made to fail.
  */
-import type { work } from '../../../contracts/index.ts';
+import type { work } from '../../../core/contracts/index.ts';
 import { type ChangedFile, checksStyle, inspectsFiles, type Verdict } from '../io/checks/index.ts';
 import { withFailingExits } from '../core/screening/early-exits.ts';
 import { isCode } from '../core/screening/file-roles.ts';

@@ -2,13 +2,14 @@
  * The activities `work.compose` and `work.baseline` of a run that regenerates derived files. The command's output is part of the
  * composed commit, so the checks judge it and no second commit follows the landing.
  */
-import type { work } from '../../../contracts/index.ts';
-import { type ActivityFunction, type ActivityIo, composeActivity, type PureThread } from '../../../runtime/embedded/index.ts';
-import { readCommit } from '../../../runtime/embedded/repository/commits.ts';
-import { commitTree, mergeTrees, runtimeGit } from '../../../runtime/embedded/repository/compose.ts';
-import { resolveConflicts } from '../../../runtime/embedded/repository/resolve.ts';
-import { matchesAny } from '../../../runtime/embedded/repository/take.ts';
-import { filesOf } from '../../../runtime/embedded/repository/trees.ts';
+import type { work } from '../../../core/contracts/index.ts';
+import { type ActivityFunction, type ActivityIo, type PureThread } from '../../../runtime/embedded/index.ts';
+import { composeActivity } from '../adapters/index.ts';
+import { readCommit } from '../adapters/repository/commits.ts';
+import { commitTree, mergeTrees, runtimeGit } from '../adapters/repository/compose.ts';
+import { resolveConflicts } from '../adapters/repository/resolve.ts';
+import { matchesAny } from '../adapters/repository/take.ts';
+import { filesOf } from '../adapters/repository/trees.ts';
 import { generate, type Generated, type GeneratorNeeds } from './generator.ts';
 import { screenOutput } from './screened-output.ts';
 

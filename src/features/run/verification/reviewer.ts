@@ -1,5 +1,5 @@
 /** The activity `work.review`: the run's reviewer agent compares a diff with its task, in a workspace that is thrown away. */
-import type { work } from '../../../contracts/index.ts';
+import type { work } from '../../../core/contracts/index.ts';
 import type { ActivityFunction } from '../../../runtime/embedded/index.ts';
 import type { WorkTable } from '../activities.ts';
 

@@ -1,7 +1,8 @@
 /** Screens a committed change: its diff first, and then the files and tests that the diff gives reason to read. */
-import type { work } from '../../../contracts/index.ts';
-import type { GitIo, PureThread } from '../../../runtime/embedded/index.ts';
-import { failure, git, repositoryAt } from '../../../runtime/embedded/repository/git.ts';
+import type { work } from '../../../core/contracts/index.ts';
+import type { PureThread } from '../../../runtime/embedded/index.ts';
+import type { GitIo } from '../adapters/index.ts';
+import { failure, git, repositoryAt } from '../adapters/repository/git.ts';
 import { isCode, isTestFile } from '../core/screening/file-roles.ts';
 import type { NewCodeFindings, Screening } from '../core/screening/screen.ts';
 import { type Branch, searchTerms } from '../core/screening/special-cases.ts';

@@ -1,9 +1,9 @@
 /** Screens what the `regenerate` command wrote. An agent can edit the command's sources, and so decide its output. */
-import type { work } from '../../../contracts/index.ts';
+import type { work } from '../../../core/contracts/index.ts';
 import type { ActivityIo, PureThread } from '../../../runtime/embedded/index.ts';
-import { commitOf, writeCommit } from '../../../runtime/embedded/repository/commits.ts';
-import type { GitOptions } from '../../../runtime/embedded/repository/git.ts';
-import { diffOf } from '../../../runtime/embedded/repository/take.ts';
+import { commitOf, writeCommit } from '../adapters/repository/commits.ts';
+import type { GitOptions } from '../adapters/repository/git.ts';
+import { diffOf } from '../adapters/repository/take.ts';
 import { boundedReasons } from '../core/landing/review.ts';
 import type { Screening } from '../core/screening/screen.ts';
 import type { ScreenQuestion } from '../pure-functions.ts';

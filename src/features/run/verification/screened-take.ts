@@ -1,9 +1,10 @@
 /** The activity `work.take`: the diff of a workspace, with what screening finds in it. */
 import { readFile, stat } from 'node:fs/promises';
 import { join } from 'node:path';
-import type { work } from '../../../contracts/index.ts';
-import { grantedFiles } from '../../../runtime/embedded/environment/granted-files.ts';
-import { type ActivityFunction, takeActivity } from '../../../runtime/embedded/index.ts';
+import type { work } from '../../../core/contracts/index.ts';
+import { grantedFiles } from '../adapters/environment/granted-files.ts';
+import { type ActivityFunction } from '../../../runtime/embedded/index.ts';
+import { takeActivity } from '../adapters/index.ts';
 import { commentsOnlyReasons } from './comments-only.ts';
 import { screenChange } from './screen-change.ts';
 import type { WorkTableOptions } from '../activity-options.ts';

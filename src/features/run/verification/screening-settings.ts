@@ -1,9 +1,9 @@
 /** Validates what a request says about quarantine, held flags and derived files, and gives the fields of the run's specification. */
-import type { work } from '../../../contracts/index.ts';
+import type { work } from '../../../core/contracts/index.ts';
 import { refuse } from '../../../platform/problem.ts';
 import type { Outcome } from '../../../platform/types.ts';
-import { FLAG_KINDS } from '../../../protocol/review-kinds.ts';
-import { compileGlob } from '../../../structures/glob.ts';
+import { FLAG_KINDS } from '../../../core/protocol/review-kinds.ts';
+import { compileGlob } from '../../../core/structures/glob.ts';
 import type { RunRequest } from '../types.ts';
 
 const REGENERATE_TIMEOUT_MS = 600_000;

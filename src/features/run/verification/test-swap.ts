@@ -1,5 +1,5 @@
 /** Separates a change into its code and what tests that code, and builds the trees that hold one without the other. */
-import type { work } from '../../../contracts/index.ts';
+import type { work } from '../../../core/contracts/index.ts';
 import type { ChangedFile, FileVersion, Trees } from '../io/checks/mixed-trees.ts';
 import { type CheckUse, definesCheck } from '../core/screening/check-scripts.ts';
 import { baseName, isDocument, isLockFile, isManifest, isTestData, isTestFile } from '../core/screening/file-roles.ts';

@@ -1,8 +1,8 @@
 /** Runs checks on trees that mix the code of one version with the tests of another. Every run goes through the verdict cache. */
-import type { work } from '../../../contracts/index.ts';
+import type { work } from '../../../core/contracts/index.ts';
 import type { ActivityIo } from '../../../runtime/embedded/index.ts';
 import { type Accepted, type Checks, runChecks, Trees, type Verdict } from '../io/index.ts';
-import { readTree } from '../../../runtime/embedded/repository/read-tree.ts';
+import { readTree } from '../adapters/repository/read-tree.ts';
 import type { CheckUse } from '../core/screening/check-scripts.ts';
 import { previousFailures } from '../core/landing/test-review.ts';
 import { readCheckUse } from './check-use.ts';

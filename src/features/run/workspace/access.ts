@@ -1,10 +1,10 @@
 /** Reads what the user grants to sandboxed programs, and validates it before a run starts. */
 import { homedir } from 'node:os';
 import { isAbsolute, join, posix, resolve } from 'node:path';
-import type { work } from '../../../contracts/index.ts';
-import { presetBehind } from '../../../runtime/embedded/agents/presets/preset-table.ts';
-import { loginOf } from '../../../runtime/embedded/agents/presets/presets.ts';
-import { ignoredMatching } from '../../../runtime/embedded/environment/granted-files.ts';
+import type { work } from '../../../core/contracts/index.ts';
+import { presetBehind } from '../adapters/agents/presets/preset-table.ts';
+import { loginOf } from '../adapters/agents/presets/presets.ts';
+import { ignoredMatching } from '../adapters/environment/granted-files.ts';
 import { entryAt, realPath, within } from '../../../runtime/embedded/paths.ts';
 import type { Outcome, Problem } from '../../../platform/types.ts';
 

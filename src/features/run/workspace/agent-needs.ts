@@ -1,9 +1,10 @@
 /** What an agent's process is given in a run: its environment, its meter and the watch on the user's repository. */
 import { dirname } from 'node:path';
-import { childEnv, compareFingerprints, direct, fingerprint, freePort } from '../../../runtime/embedded/index.ts';
+import { direct } from '../../../runtime/embedded/index.ts';
+import { childEnv, compareFingerprints, fingerprint, freePort } from '../adapters/index.ts';
 import { sharedOf } from '../io/index.ts';
-import type { AgentNeeds } from '../../../runtime/embedded/agents/activity.ts';
-import { LoopDetector } from '../../../budget/loop.ts';
+import type { AgentNeeds } from '../adapters/agents/activity.ts';
+import { LoopDetector } from '../../../core/budget/loop.ts';
 import { dependencyVariables } from './prepared-workspace.ts';
 import type { WorkTableOptions } from '../activity-options.ts';
 

@@ -3,9 +3,9 @@
  * in bubblewrap. Where namespaces are forbidden each command fails, and the turn still ends as a success that changed nothing.
  */
 import { basename } from 'node:path';
-import type { work } from '../../../contracts/index.ts';
+import type { work } from '../../../core/contracts/index.ts';
 import type { Problem } from '../../../platform/types.ts';
-import { userPath } from '../../../runtime/embedded/environment/env.ts';
+import { userPath } from '../adapters/environment/env.ts';
 import { direct } from '../../../runtime/embedded/exec.ts';
 import { namespaceRemedy, readRestrictions } from '../../../runtime/embedded/warden/remedy.ts';
 import { detectSandbox } from '../../../runtime/embedded/warden/sandbox.ts';

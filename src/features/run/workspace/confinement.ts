@@ -6,17 +6,17 @@ import { createHash } from 'node:crypto';
 import { existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { basename, join } from 'node:path';
-import type { work } from '../../../contracts/index.ts';
+import type { work } from '../../../core/contracts/index.ts';
 import { ActivityError } from '../../../runtime/embedded/activity.ts';
-import { warmCaches } from '../../../runtime/embedded/environment/build-caches.ts';
-import { withoutSecrets } from '../../../runtime/embedded/environment/credentials.ts';
+import { warmCaches } from '../adapters/environment/build-caches.ts';
+import { withoutSecrets } from '../adapters/environment/credentials.ts';
 import type { Sandbox } from '../../../runtime/embedded/exec.ts';
 import type { ActivityIo, Places } from '../../../runtime/embedded/index.ts';
 import { realPath, within } from '../../../runtime/embedded/paths.ts';
 import { grantsOf } from './access.ts';
 import { agentSandboxProblem } from './agent-sandbox.ts';
 import { withPrivateCopies } from './dependency-copies.ts';
-import { surveyor, type Surveyed, viewOf } from '../../../platform/sandbox-paths.ts';
+import { surveyor, type Surveyed, viewOf } from '../adapters/sandbox-paths.ts';
 
 export interface Confinement {
   readonly places: Places;

@@ -1,8 +1,8 @@
 /** Points a program that gets no throwaway layers at its checkout's private copies of the dependencies. */
 import { existsSync } from 'node:fs';
 import { basename, delimiter, dirname, isAbsolute, join } from 'node:path';
-import { hookIntoCopy } from '../../../runtime/embedded/environment/languages-editable.ts';
-import { currentCopies, needsCopies } from '../../../runtime/embedded/environment/private-copies.ts';
+import { hookIntoCopy } from '../adapters/environment/languages-editable.ts';
+import { currentCopies, needsCopies } from '../adapters/environment/private-copies.ts';
 import type { ExecOptions, Sandbox } from '../../../runtime/embedded/exec.ts';
 import { namesIn, realPath, within } from '../../../runtime/embedded/paths.ts';
 

@@ -1,12 +1,12 @@
 /** Keeps the secrets that a run passes to its programs out of everything that its activities return and store. */
-import type { work } from '../../../contracts/index.ts';
-import { settingNames } from '../../../runtime/embedded/agents/agent-variables.ts';
-import { presetBehind } from '../../../runtime/embedded/agents/presets/preset-table.ts';
+import type { work } from '../../../core/contracts/index.ts';
+import { settingNames } from '../adapters/agents/agent-variables.ts';
+import { presetBehind } from '../adapters/agents/presets/preset-table.ts';
 import type { ActivityFunction } from '../../../runtime/embedded/index.ts';
 import { secretsIn } from '../../../runtime/embedded/secrets/classify.ts';
 import { masked, maskedValue } from '../../../runtime/embedded/secrets/masked-io.ts';
 import { Masker } from '../../../runtime/embedded/secrets/masker.ts';
-import { refusingSecrets } from '../../../runtime/embedded/secrets/secret-changes.ts';
+import { refusingSecrets } from '../adapters/secret-changes.ts';
 import type { WorkTable } from '../activity-options.ts';
 
 /** Passed to package managers without being named. Their URLs may hold a password. */

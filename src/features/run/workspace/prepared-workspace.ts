@@ -3,11 +3,12 @@ import { existsSync } from 'node:fs';
 import { mkdtemp, readFile, realpath, writeFile } from 'node:fs/promises';
 import { homedir, tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
-import type { work } from '../../../contracts/index.ts';
-import { registryConfiguration } from '../../../runtime/embedded/environment/credentials.ts';
-import { copyGrantedFiles } from '../../../runtime/embedded/environment/granted-files.ts';
-import { provideDependencies } from '../../../runtime/embedded/environment/tree-dependencies.ts';
-import { ActivityError, type ActivityFunction, childEnv, freePort, workspaceActivity } from '../../../runtime/embedded/index.ts';
+import type { work } from '../../../core/contracts/index.ts';
+import { registryConfiguration } from '../adapters/environment/credentials.ts';
+import { copyGrantedFiles } from '../adapters/environment/granted-files.ts';
+import { provideDependencies } from '../adapters/environment/tree-dependencies.ts';
+import { ActivityError, type ActivityFunction } from '../../../runtime/embedded/index.ts';
+import { childEnv, freePort, workspaceActivity } from '../adapters/index.ts';
 import { removeAll } from '../../../runtime/embedded/paths.ts';
 import type { WorkTableOptions } from '../activity-options.ts';
 

@@ -7,9 +7,9 @@
  *
  * Durable: each piece until its outcome is on its way.
  */
-import { fleet } from '../../../contracts/index.ts';
-import type { Id, Json, Millis } from '../../../kernel/index.ts';
-import type { Outcome, StoredRecord } from '../../../ports/index.ts';
+import { fleet } from '../../../core/contracts/index.ts';
+import type { Id, Json, Millis } from '../../../core/kernel/index.ts';
+import type { Outcome, StoredRecord } from '../../../core/ports/index.ts';
 import { accessDenial, type AccessRules } from './access.ts';
 import type { Turn } from './turn.ts';
 

@@ -1,7 +1,7 @@
 /** Words of several shards on one thing, in any order and as often as they come. */
 import { describe, expect, it } from 'vitest';
-import { fleet } from '../../../contracts/index.ts';
-import { type Json, type Random, seededRandom } from '../../../kernel/index.ts';
+import { fleet } from '../../../core/contracts/index.ts';
+import { type Json, type Random, seededRandom } from '../../../core/kernel/index.ts';
 import { Entities } from './entities.ts';
 import type { Turn } from './turn.ts';
 

@@ -8,9 +8,9 @@
  *
  * Durable. Idea: dotted version vectors, Preguica et al. 2012.
  */
-import { fleet } from '../../../contracts/index.ts';
-import { canonicalJson, type Json, setField, sha256Hex } from '../../../kernel/index.ts';
-import type { StoredRecord } from '../../../ports/index.ts';
+import { fleet } from '../../../core/contracts/index.ts';
+import { canonicalJson, type Json, setField, sha256Hex } from '../../../core/kernel/index.ts';
+import type { StoredRecord } from '../../../core/ports/index.ts';
 import type { Turn } from './turn.ts';
 
 const ENTITIES_MAX = 1024; // things that one fleet looks after; their parts are fields

@@ -1,9 +1,9 @@
 /** One shard by itself: what it says to what it hears. */
 import { expect, it } from 'vitest';
-import { fleet } from '../../../contracts/index.ts';
-import { seededRandom } from '../../../kernel/index.ts';
-import type { Context, Draft, Effects, RoomInput, StoredRecord } from '../../../ports/index.ts';
-import type { Contract, Envelope } from '../../../protocol/index.ts';
+import { fleet } from '../../../core/contracts/index.ts';
+import { seededRandom } from '../../../core/kernel/index.ts';
+import type { Context, Draft, Effects, RoomInput, StoredRecord } from '../../../core/ports/index.ts';
+import type { Contract, Envelope } from '../../../core/protocol/index.ts';
 import { FleetRoom, type FleetRoomOptions } from './fleet-room.ts';
 
 const [ME, OTHER] = ['host:test/a', 'host:test/b'];

@@ -6,11 +6,11 @@
  *
  * After every load it stays silent until its program has stated the mode: active, halted or standby.
  */
-import { fleet } from '../../../contracts/index.ts';
-import type { Millis } from '../../../kernel/index.ts';
-import type { Context, Draft, Effects, Room, RoomInput, StoredRecord } from '../../../ports/index.ts';
-import type { Contract, Envelope } from '../../../protocol/index.ts';
-import { Fence } from '../../../structures/index.ts';
+import { fleet } from '../../../core/contracts/index.ts';
+import type { Millis } from '../../../core/kernel/index.ts';
+import type { Context, Draft, Effects, Room, RoomInput, StoredRecord } from '../../../core/ports/index.ts';
+import type { Contract, Envelope } from '../../../core/protocol/index.ts';
+import { Fence } from '../../../core/structures/index.ts';
 import type { AccessRules } from './access.ts';
 import { Duties, senderOf, type WorkTotals } from './duties.ts';
 import { Entities } from './entities.ts';

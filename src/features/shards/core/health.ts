@@ -1,5 +1,5 @@
 /** The health graph: shared entities that report a status and name their dependencies, rolled up along those dependencies. */
-import type { Json } from '../../../kernel/index.ts';
+import type { Json } from '../../../core/kernel/index.ts';
 
 /** The entity type of a node. Its fields are `status` and `depends_on`. */
 export const HEALTH_NODE = 'health_node';

@@ -2,7 +2,7 @@
  * When a shard broadcasts its heartbeat. A busy shard does so every `beatMs`. Every shard hears every heartbeat, so an idle one
  * stretches its interval with the square of the fleet's size, which keeps the fleet's idle traffic constant (compare RFC 3550, 6.2).
  */
-import type { Millis } from '../../../kernel/index.ts';
+import type { Millis } from '../../../core/kernel/index.ts';
 
 const FULL_RATE_SHARDS = 3; // up to this size nobody slows down
 const INTERVAL_MS_MAX = 60_000;

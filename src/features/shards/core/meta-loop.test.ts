@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import type { fleet } from '../../../contracts/index.ts';
+import type { fleet } from '../../../core/contracts/index.ts';
 import { GROWTH, MetaLoop } from './meta-loop.ts';
 import { Roster } from './roster.ts';
 import type { Turn } from './turn.ts';

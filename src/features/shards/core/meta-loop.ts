@@ -9,8 +9,8 @@
  * What keeps it from flapping: it acts on what lasts, begins at a full shard and ends at an idle one, waits after each act for its effect,
  * and never has more than so many helpers. Soft: a new leader watches before it acts.
  */
-import { fleet } from '../../../contracts/index.ts';
-import type { Millis } from '../../../kernel/index.ts';
+import { fleet } from '../../../core/contracts/index.ts';
+import type { Millis } from '../../../core/kernel/index.ts';
 import { senderOf } from './duties.ts';
 import { canDo, type Peer, type Roster } from './roster.ts';
 import type { Turn } from './turn.ts';

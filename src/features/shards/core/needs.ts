@@ -11,10 +11,17 @@
  * Durable: each piece with its fence and holder, and how it ended, the last thousand. Soft: offers and the end of the lease, which a
  * restart begins anew: it is never shorter for that.
  */
-import { fleet } from '../../../contracts/index.ts';
-import { type Id, type Json, type Millis, sha256Hex } from '../../../kernel/index.ts';
-import type { Draft, StoredRecord } from '../../../ports/index.ts';
-import { acquireLease, CapabilityMatcher, type LeaseRecord, nextRetry, NO_LEASE, renewLease } from '../../../structures/index.ts';
+import { fleet } from '../../../core/contracts/index.ts';
+import { type Id, type Json, type Millis, sha256Hex } from '../../../core/kernel/index.ts';
+import type { Draft, StoredRecord } from '../../../core/ports/index.ts';
+import {
+  acquireLease,
+  CapabilityMatcher,
+  type LeaseRecord,
+  nextRetry,
+  NO_LEASE,
+  renewLease,
+} from '../../../core/structures/index.ts';
 import { traceOf } from './duties.ts';
 import { canDo, hasHandler, type Roster } from './roster.ts';
 import type { FleetTiming, Turn } from './turn.ts';

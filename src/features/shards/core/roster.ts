@@ -2,9 +2,9 @@
  * Who is in the fleet, as this shard hears it: everybody's last heartbeat, and how well each did what this shard gave him. Soft: after
  * a restart it is there again within a heartbeat. Who is silent for a lease is gone; no clock of another host is ever asked.
  */
-import type { fleet, memory } from '../../../contracts/index.ts';
-import type { Millis } from '../../../kernel/index.ts';
-import { Reputation } from '../../../trust/index.ts';
+import type { fleet, memory } from '../../../core/contracts/index.ts';
+import type { Millis } from '../../../core/kernel/index.ts';
+import { Reputation } from '../../memory/trust/index.ts';
 
 export const SHARDS_MAX = 128; // each hears each: beyond it heartbeats alone are 32,000 messages a second
 const QUIET_BEATS = 3; // stretched heartbeats that an idle shard may miss

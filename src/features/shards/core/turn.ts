@@ -1,6 +1,6 @@
 /** What the parts of a shard share: the input at hand, and how long things take. */
-import type { Millis } from '../../../kernel/index.ts';
-import type { Context, Effects } from '../../../ports/index.ts';
+import type { Millis } from '../../../core/kernel/index.ts';
+import type { Context, Effects } from '../../../core/ports/index.ts';
 
 export interface Turn {
   readonly now: Millis;

@@ -1,6 +1,6 @@
 import { expect, it, onTestFinished, vi } from 'vitest';
-import type { Id, Priority } from '../../../kernel/index.ts';
-import type { Envelope } from '../../../protocol/index.ts';
+import type { Id, Priority } from '../../../core/kernel/index.ts';
+import type { Envelope } from '../../../core/protocol/index.ts';
 import { inProcessBus } from './in-process-bus.ts';
 
 const turn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));

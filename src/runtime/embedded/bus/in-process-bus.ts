@@ -3,9 +3,9 @@
  * Nothing is lost in silence: messages wait for an address that is not attached; what expired or found its queue full goes to
  * `onUndelivered`.
  */
-import type { Millis } from '../../../kernel/index.ts';
-import type { Bus, Membership } from '../../../ports/index.ts';
-import { Exchange, type ExchangeOptions, PRESSURED_ABOVE } from '../../../protocol/index.ts';
+import type { Millis } from '../../../core/kernel/index.ts';
+import type { Bus, Membership } from '../../../core/ports/index.ts';
+import { Exchange, type ExchangeOptions, PRESSURED_ABOVE } from '../../../core/protocol/index.ts';
 
 const SWEEP_MS = 1000; // a sweep walks everything that waits; a sender hears of an expiry this much late at most
 

@@ -9,8 +9,8 @@
 import { randomBytes } from 'node:crypto';
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
-import type { Bus, Membership, Receive, Register, Registered } from '../../../ports/index.ts';
-import type { Envelope, Refusal } from '../../../protocol/index.ts';
+import type { Bus, Membership, Receive, Register, Registered } from '../../../core/ports/index.ts';
+import type { Envelope, Refusal } from '../../../core/protocol/index.ts';
 import { privateDirectory } from '../control/index.ts';
 import { socketHome } from '../places.ts';
 import type { SocketBusOptions } from './socket-bus.ts';

@@ -7,8 +7,8 @@
  * What a host says waits in its own process: in turns for a pool, in a queue for each member of a group, until it expires for a host
  * that is not there. Owns who is there; it finds nobody itself: the lines say whom they hear of.
  */
-import type { Bus, Membership, Receive } from '../../../ports/index.ts';
-import type { Envelope, Refusal } from '../../../protocol/index.ts';
+import type { Bus, Membership, Receive } from '../../../core/ports/index.ts';
+import type { Envelope, Refusal } from '../../../core/protocol/index.ts';
 import type { SocketBusOptions } from './socket-bus.ts';
 import type { Line } from './socket-frames.ts';
 import { SocketHub } from './socket-hub.ts';

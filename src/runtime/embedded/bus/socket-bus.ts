@@ -8,8 +8,8 @@
  * A connection that ends is made again, with a new handshake. What was under way is then sent again, so a message may come twice.
  * Here is what both ends have in common.
  */
-import type { Millis } from '../../../kernel/index.ts';
-import { type ConsumerNotice, type Envelope, parseSubject, type Refusal } from '../../../protocol/index.ts';
+import type { Millis } from '../../../core/kernel/index.ts';
+import { type ConsumerNotice, type Envelope, parseSubject, type Refusal } from '../../../core/protocol/index.ts';
 import type { Outgoing } from './socket-frames.ts';
 import type { SocketIdentity, SocketLink } from './socket-link.ts';
 import { isOwed } from './socket-control.ts';

@@ -1,6 +1,6 @@
 /** What the two ends of a connection say to each other beside the messages that they carry. Never leaves the two. */
-import type { Id, Millis, Priority } from '../../../kernel/index.ts';
-import { type Contract, defineContract, type Envelope, makeEnvelope, Type } from '../../../protocol/index.ts';
+import type { Id, Millis, Priority } from '../../../core/kernel/index.ts';
+import { type Contract, defineContract, type Envelope, makeEnvelope, Type } from '../../../core/protocol/index.ts';
 
 /** What the two ends say to each other beside the messages. */
 export const LinkContract: Contract = defineContract(

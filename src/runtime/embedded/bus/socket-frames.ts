@@ -5,7 +5,7 @@
  * one, first and in order. It seals nothing itself: the link does.
  */
 import type { Duplex } from 'node:stream';
-import { Lanes, type Millis, type Priority } from '../../../kernel/index.ts';
+import { Lanes, type Millis, type Priority } from '../../../core/kernel/index.ts';
 import {
   type Envelope,
   FRAME_BYTES_MAX,
@@ -16,7 +16,7 @@ import {
   RECORD_BYTES_MAX,
   type Refusal,
   type WireTable,
-} from '../../../protocol/index.ts';
+} from '../../../core/protocol/index.ts';
 import { isOwed } from './socket-control.ts';
 
 const UNDER_WAY_MAX = 1024;

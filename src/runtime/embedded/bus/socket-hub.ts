@@ -7,9 +7,9 @@
  */
 import { rmSync } from 'node:fs';
 import { connect, createServer, type Server } from 'node:net';
-import type { Priority } from '../../../kernel/index.ts';
-import type { Bus, Membership, Receive } from '../../../ports/index.ts';
-import { type Envelope, hasMembers, type Refusal } from '../../../protocol/index.ts';
+import type { Priority } from '../../../core/kernel/index.ts';
+import type { Bus, Membership, Receive } from '../../../core/ports/index.ts';
+import { type Envelope, hasMembers, type Refusal } from '../../../core/protocol/index.ts';
 import { inProcessBus } from './in-process-bus.ts';
 import { Answers, cutStalled, isFromPool, type SocketBusOptions } from './socket-bus.ts';
 import type { Line, Outgoing } from './socket-frames.ts';

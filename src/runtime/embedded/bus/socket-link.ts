@@ -4,7 +4,7 @@
  * no address: what it read it hands on, what is to be sent it is given.
  */
 import { randomBytes } from 'node:crypto';
-import { assert, equalBytes, type Millis } from '../../../kernel/index.ts';
+import { assert, equalBytes, type Millis } from '../../../core/kernel/index.ts';
 import {
   type ContractRegistry,
   type Crypto,
@@ -25,7 +25,7 @@ import {
   type Signer,
   toldRefusal,
   type WireTable,
-} from '../../../protocol/index.ts';
+} from '../../../core/protocol/index.ts';
 import { type FrameLine, type Line, readUnits } from './socket-frames.ts';
 import { isCertificate } from './socket-control.ts';
 

@@ -3,8 +3,8 @@
  * open; what the hub had not acknowledged is then sent again, first and in order.
  */
 import { connect } from 'node:net';
-import { assert, type Priority } from '../../../kernel/index.ts';
-import type { Bus, Membership, Receive } from '../../../ports/index.ts';
+import { assert, type Priority } from '../../../core/kernel/index.ts';
+import type { Bus, Membership, Receive } from '../../../core/ports/index.ts';
 import {
   assertJoinable,
   type Envelope,
@@ -12,9 +12,9 @@ import {
   HANDSHAKE_LIFE,
   PRESSURED_ABOVE,
   type Refusal,
-} from '../../../protocol/index.ts';
+} from '../../../core/protocol/index.ts';
 import { sharedInterval } from '../shared-interval.ts';
-import { fullJitter } from '../../../structures/index.ts';
+import { fullJitter } from '../../../core/structures/index.ts';
 import { Answers, cutStalled, isFromPool, type SocketBusOptions } from './socket-bus.ts';
 import type { Line, Outgoing } from './socket-frames.ts';
 import type { SocketLink } from './socket-link.ts';

@@ -3,8 +3,8 @@
  * message that came over one, gives signatures and certificates their way beside the messages, leaves out what a receiver here
  * does not know. It keeps no queue; who is attached where is the bus's.
  */
-import { base64, fromBase64, fromHex } from '../../../kernel/index.ts';
-import { type Envelope, FrameDoor, projectMessage, type Receive, type Refusal, Speakers } from '../../../protocol/index.ts';
+import { base64, fromBase64, fromHex } from '../../../core/kernel/index.ts';
+import { type Envelope, FrameDoor, projectMessage, type Receive, type Refusal, Speakers } from '../../../core/protocol/index.ts';
 import type { SocketBusOptions } from './socket-bus.ts';
 import { type Line, Outgoing } from './socket-frames.ts';
 import { type LinkOptions, SocketLink } from './socket-link.ts';

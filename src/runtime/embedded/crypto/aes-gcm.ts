@@ -4,7 +4,7 @@
  * building the cipher costs more than the work. Source: NIST SP 800-38D.
  */
 import { createCipheriv, createDecipheriv, type KeyObject } from 'node:crypto';
-import { assert } from '../../../kernel/index.ts';
+import { assert } from '../../../core/kernel/index.ts';
 
 const ALGORITHM = 'aes-256-gcm';
 const TAG_BYTES = 16;

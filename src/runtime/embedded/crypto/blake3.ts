@@ -5,7 +5,7 @@
  */
 import { createRequire } from 'node:module';
 import type { createBLAKE3 } from 'hash-wasm';
-import { assert, fromHex, hex, utf8 } from '../../../kernel/index.ts';
+import { assert, fromHex, hex, utf8 } from '../../../core/kernel/index.ts';
 
 /** Keyed with 32 bytes; 32 bytes. */
 export type Mac = (key: Uint8Array, bytes: Uint8Array) => Uint8Array;

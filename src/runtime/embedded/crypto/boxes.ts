@@ -4,8 +4,8 @@
  */
 import { createRequire } from 'node:module';
 import type { hsalsa, xsalsa20poly1305 } from '@noble/ciphers/salsa.js';
-import { assert } from '../../../kernel/index.ts';
-import type { Crypto } from '../../../protocol/index.ts';
+import { assert } from '../../../core/kernel/index.ts';
+import type { Crypto } from '../../../core/protocol/index.ts';
 import type { Sodium } from './sodium.ts';
 
 const TAG_BYTES = 16;

@@ -3,8 +3,8 @@ import { blake3 } from '@noble/hashes/blake3.js';
 import { createRequire } from 'node:module';
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { equalBytes, fromHex, hex } from '../../../kernel/index.ts';
-import type { Crypto } from '../../../protocol/index.ts';
+import { equalBytes, fromHex, hex } from '../../../core/kernel/index.ts';
+import type { Crypto } from '../../../core/protocol/index.ts';
 import { openAtRest, openCrypto, sealAtRest } from './index.ts';
 
 const native = await openCrypto();

@@ -1,6 +1,6 @@
 /** HKDF-SHA256 (RFC 5869) on node:crypto, for both implementations: libsodium's binding has none. Owns the bound of its output. */
 import { hkdfSync } from 'node:crypto';
-import { assert } from '../../../kernel/index.ts';
+import { assert } from '../../../core/kernel/index.ts';
 
 const BLOCKS_MAX = 255; // RFC 5869, 2.3: the block counter is one byte
 

@@ -1,5 +1,5 @@
 /** Primitives of one machine: libsodium and WebAssembly where they run, node:crypto and plain JavaScript where not. */
-import type { Crypto } from '../../../protocol/index.ts';
+import type { Crypto } from '../../../core/protocol/index.ts';
 import { plainMac, wasmMac } from './blake3.ts';
 import { nativeCrypto } from './native-crypto.ts';
 import { nodeCrypto } from './node-crypto.ts';

@@ -4,7 +4,7 @@
  */
 import { createHmac } from 'node:crypto';
 import { describe, expect, it } from 'vitest';
-import { fromHex, hex } from '../../../kernel/index.ts';
+import { fromHex, hex } from '../../../core/kernel/index.ts';
 import { openAtRest, openCrypto, sealAtRest } from './index.ts';
 
 const bytes = (text: string): Uint8Array => fromHex(text)!;

@@ -3,8 +3,8 @@
  * It keeps the expanded form of secret keys for as long as somebody holds the key itself; it never draws a key.
  * What libsodium's binding has not (HKDF) or is slower at (SHA-256) is node:crypto's.
  */
-import { assert } from '../../../kernel/index.ts';
-import type { Crypto, KeyPair } from '../../../protocol/index.ts';
+import { assert } from '../../../core/kernel/index.ts';
+import type { Crypto, KeyPair } from '../../../core/protocol/index.ts';
 import type { Mac } from './blake3.ts';
 import { boxes } from './boxes.ts';
 import { hkdf } from './hkdf.ts';

@@ -4,8 +4,8 @@
  * coordinates that are not reduced) is refused here before OpenSSL is asked.
  */
 import { createPrivateKey, createPublicKey, diffieHellman, type KeyObject, sign, verify } from 'node:crypto';
-import { assert, concat, equalBytes, fromHex } from '../../../kernel/index.ts';
-import type { Crypto, KeyPair } from '../../../protocol/index.ts';
+import { assert, concat, equalBytes, fromHex } from '../../../core/kernel/index.ts';
+import type { Crypto, KeyPair } from '../../../core/protocol/index.ts';
 import type { Mac } from './blake3.ts';
 import { boxes } from './boxes.ts';
 import { hkdf } from './hkdf.ts';

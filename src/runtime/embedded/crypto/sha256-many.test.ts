@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto';
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import { hex } from '../../../kernel/index.ts';
+import { hex } from '../../../core/kernel/index.ts';
 import { sha256Each, sha256Pieces } from './sha256-many.ts';
 
 const sha256 = (bytes: Uint8Array): string => createHash('sha256').update(bytes).digest('hex');

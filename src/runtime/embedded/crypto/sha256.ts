@@ -3,7 +3,7 @@
  * third of the time of asking for a Buffer; with the processor's own instructions, which libsodium does not use.
  */
 import { hash } from 'node:crypto';
-import type { Crypto } from '../../../protocol/index.ts';
+import type { Crypto } from '../../../core/protocol/index.ts';
 
 /** By default bytes of its own: a piece of a pool would keep the pool for as long as somebody keeps the hash. */
 export const sha256: Crypto['hash'] = (bytes, into = new Uint8Array(32)) => {

@@ -1,5 +1,5 @@
 /** Encryption of what a store writes, below its port. The ledger hashes the ciphertext, so it is verified without a key. */
-import type { Commit, StoredWrite } from '../../../ports/index.ts';
+import type { Commit, StoredWrite } from '../../../core/ports/index.ts';
 
 export interface StoreCipher {
   /** Takes JSON text and returns JSON text, in which the whole value or some fields have become strings of ciphertext. */

@@ -2,7 +2,7 @@
  * The halt leases of the cluster nodes in this process. They are not written to the halt record: other programs that use the same
  * state directory obey the cluster's halts, but do not stop when the node does.
  */
-import type { MonotonicMillis } from '../../../kernel/index.ts';
+import type { MonotonicMillis } from '../../../core/kernel/index.ts';
 
 export interface ClusterLease {
   /** By `performance.now()`. Its holder moves it on. */

@@ -12,7 +12,7 @@
  */
 import { randomBytes } from 'node:crypto';
 import { createInterface } from 'node:readline';
-import { canonicalJson, fromHex, hex, type Millis, utf8 } from '../../../kernel/index.ts';
+import { canonicalJson, fromHex, hex, type Millis, utf8 } from '../../../core/kernel/index.ts';
 import {
   authorityProblem,
   type HaltAuthority,
@@ -21,7 +21,7 @@ import {
   type LeaseWord,
   type SignedHaltOrder,
   verifyIn,
-} from '../../../protocol/index.ts';
+} from '../../../core/protocol/index.ts';
 import type { TwoWay } from '../command-stream.ts';
 import type { Operator } from './operator.ts';
 import { type HaltAck, type HaltRegister, machineNow, primitives } from './register.ts';

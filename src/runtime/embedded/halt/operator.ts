@@ -3,10 +3,10 @@
  * has one, which halts and resumes by itself, m = n = 1. Never shows its secret.
  */
 import { randomBytes } from 'node:crypto';
-import type { HaltAuthority, HaltLog, HaltOrder, HaltSignature, Signer } from '../../../protocol/index.ts';
-import { HALTS_ONLY, rolesOf, signHaltOrder } from '../../../protocol/halt-order.ts';
-import { SeedSigner } from '../../../protocol/keys.ts';
-import { hex, utf8 } from '../../../kernel/index.ts';
+import type { HaltAuthority, HaltLog, HaltOrder, HaltSignature, Signer } from '../../../core/protocol/index.ts';
+import { HALTS_ONLY, rolesOf, signHaltOrder } from '../../../core/protocol/halt-order.ts';
+import { SeedSigner } from '../../../core/protocol/keys.ts';
+import { hex, utf8 } from '../../../core/kernel/index.ts';
 import { nodeCrypto } from '../crypto/node-crypto.ts';
 import { openSeed } from '../keys.ts';
 import { type AskPassphrase, isPem, openPersonalKey } from '../personal-key.ts';

@@ -4,8 +4,8 @@
  * the record may go on for the life of the last lease and no longer. No second process issues leases here, so none can be late
  * ([decision 036]); where the record follows another machine's, a look is worth what was last heard from there ([decision 037]).
  */
-import type { Clock, Halt, HaltRecord } from '../../../ports/index.ts';
-import { haltId, type HaltLog, type HaltOrder, LeaseKeeper } from '../../../protocol/index.ts';
+import type { Clock, Halt, HaltRecord } from '../../../core/ports/index.ts';
+import { haltId, type HaltLog, type HaltOrder, LeaseKeeper } from '../../../core/protocol/index.ts';
 import { HALT_POLL_MS, pollHaltRecord } from './poll.ts';
 import type { HaltRegister } from './register.ts';
 

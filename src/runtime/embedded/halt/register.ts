@@ -7,11 +7,11 @@
 import { mkdirSync, statSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { DatabaseSync, type StatementSync } from 'node:sqlite';
-import type { Millis, MonotonicMillis } from '../../../kernel/index.ts';
-import { SkeinError } from '../../../kernel/errors.ts';
-import type { Crypto, HaltAuthority, HaltOrder, HaltSignature, Refusal, SignedHaltOrder } from '../../../protocol/index.ts';
-import { HaltLog } from '../../../protocol/halt-log.ts';
-import { LEASE_LIFE } from '../../../protocol/lease-keeper.ts';
+import type { Millis, MonotonicMillis } from '../../../core/kernel/index.ts';
+import { SkeinError } from '../../../core/kernel/errors.ts';
+import type { Crypto, HaltAuthority, HaltOrder, HaltSignature, Refusal, SignedHaltOrder } from '../../../core/protocol/index.ts';
+import { HaltLog } from '../../../core/protocol/halt-log.ts';
+import { LEASE_LIFE } from '../../../core/protocol/lease-keeper.ts';
 import { nodeCrypto } from '../crypto/node-crypto.ts';
 import { checkFileFormat, NewerFormatError } from '../format-version.ts';
 import { machineName } from '../machine-name.ts';

@@ -3,9 +3,9 @@
  * acknowledges with the names of what stopped and what did not. Enters itself in the record, so that whoever halts knows whom to
  * wait for. A record that cannot be read for as long as a lease lives is a halt. Owns its timer; ends nothing itself.
  */
-import type { HaltInForce, HaltLevel } from '../../../protocol/index.ts';
-import { haltId } from '../../../protocol/halt-order.ts';
-import { LEASE_LIFE } from '../../../protocol/lease-keeper.ts';
+import type { HaltInForce, HaltLevel } from '../../../core/protocol/index.ts';
+import { haltId } from '../../../core/protocol/halt-order.ts';
+import { LEASE_LIFE } from '../../../core/protocol/lease-keeper.ts';
 import type { ProcessIdentity } from '../process-identity.ts';
 import { isHaltPending } from './pending.ts';
 import { HALT_POLL_MS, pollHaltRecord } from './poll.ts';

@@ -18,8 +18,8 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { hex, SkeinError } from '../../../kernel/index.ts';
-import { KeysError } from '../../../ports/index.ts';
+import { hex, SkeinError } from '../../../core/kernel/index.ts';
+import { KeysError } from '../../../core/ports/index.ts';
 import { makeHome } from '../home.ts';
 import { openPersonalKey } from '../personal-key.ts';
 

@@ -6,8 +6,8 @@
  *   group 2            write ──▶    sync ──────▶ committed
  */
 import { type MessagePort, parentPort, workerData } from 'node:worker_threads';
-import type { LedgerEntry } from '../../../ports/index.ts';
-import { StoreError } from '../../../ports/store.ts';
+import type { LedgerEntry } from '../../../core/ports/index.ts';
+import { StoreError } from '../../../core/ports/store.ts';
 import { storeError } from './database.ts';
 import type { CommitThreadData, FromCommitThread, ToCommitThread } from './messages.ts';
 import type { SharedStore } from './commit-threads.ts';

@@ -6,8 +6,8 @@
 import { statfsSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
-import type { StoredWrite } from '../../../ports/index.ts';
-import { NewerStoreError, StoreError } from '../../../ports/store.ts';
+import type { StoredWrite } from '../../../core/ports/index.ts';
+import { NewerStoreError, StoreError } from '../../../core/ports/store.ts';
 import { HISTORY_TABLES } from './history-tables.ts';
 import { SEGMENT_TABLE } from './segment.ts';
 

@@ -1,6 +1,6 @@
 /** The entries of a stored ledger, whole, for those who read it as a story: the replay and fork of a run. Proves nothing itself. */
 import type { DatabaseSync } from 'node:sqlite';
-import type { LedgerEntry } from '../../../ports/index.ts';
+import type { LedgerEntry } from '../../../core/ports/index.ts';
 import { type HostRow, layoutOf } from './database.ts';
 import { readingOf, type StoreReading, withSnapshot } from './reading.ts';
 import { Segments, storedEntries } from './segment.ts';

@@ -1,6 +1,6 @@
 /** Moves the oldest rows of `segment` and `journal` into indexed blocks, and bounds the journal's window. All inside a transaction. */
 import type { DatabaseSync } from 'node:sqlite';
-import { LEDGER_HEADER_BYTES } from '../../../protocol/ledger.ts';
+import { LEDGER_HEADER_BYTES } from '../../../core/protocol/ledger.ts';
 import { bufferOf, JOURNAL_BLOCK, LEDGER_BLOCK, type PackedBlock, WINDOW_BLOCK } from './history-blocks.ts';
 import { addEntryKeys, addInputKeys, indexBlock } from './history-index.ts';
 import {

@@ -6,7 +6,7 @@
  */
 import type { DatabaseSync } from 'node:sqlite';
 import { constants, zstdCompressSync, zstdDecompressSync } from 'node:zlib';
-import { StoreError } from '../../../ports/store.ts';
+import { StoreError } from '../../../core/ports/store.ts';
 
 /** Values of `archive.kind`. */
 export const LEDGER_BLOCK = 0;

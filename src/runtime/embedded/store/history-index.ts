@@ -4,10 +4,10 @@
  * redistributed over 256 buckets. A lookup reads one bucket and the recent rows. Hashes collide, so callers check what they find.
  */
 import type { DatabaseSync } from 'node:sqlite';
-import { canonicalJson } from '../../../kernel/index.ts';
-import { handlerRequests } from '../../../ports/history.ts';
-import type { JournalInput } from '../../../ports/index.ts';
-import { LEDGER_HEADER_BYTES } from '../../../protocol/ledger.ts';
+import { canonicalJson } from '../../../core/kernel/index.ts';
+import { handlerRequests } from '../../../core/ports/history.ts';
+import type { JournalInput } from '../../../core/ports/index.ts';
+import { LEDGER_HEADER_BYTES } from '../../../core/protocol/ledger.ts';
 import { bufferOf } from './history-blocks.ts';
 
 const RECENT = -1;

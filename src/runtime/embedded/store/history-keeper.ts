@@ -3,7 +3,7 @@
  * the journal's window, and carries out a recorded pruning. Every step leaves a sound store, so none has to wait for the disk.
  */
 import type { DatabaseSync } from 'node:sqlite';
-import { fromUtf8 } from '../../../kernel/index.ts';
+import { fromUtf8 } from '../../../core/kernel/index.ts';
 import { archivedWindowBytes, archiveRows, dropOldestWindow, type Owner } from './history-archive.ts';
 import { hasResults } from './journal-rows.ts';
 import { Pruning } from './prune-apply.ts';

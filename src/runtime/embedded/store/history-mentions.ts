@@ -1,8 +1,8 @@
 /** Finds the inputs and ledger entries that mention a key: in the blocks that the index names, and in the rows that are in no block yet. */
 import type { DatabaseSync } from 'node:sqlite';
-import { isId } from '../../../kernel/index.ts';
-import type { MentionsPage, PlacedInput } from '../../../ports/history.ts';
-import type { LedgerEntry, RecordWrite } from '../../../ports/index.ts';
+import { isId } from '../../../core/kernel/index.ts';
+import type { MentionsPage, PlacedInput } from '../../../core/ports/history.ts';
+import type { LedgerEntry, RecordWrite } from '../../../core/ports/index.ts';
 import { bufferOf, hasArchive, LEDGER_BLOCK } from './history-blocks.ts';
 import { addEntryKeys, addInputKeys, blocksWith } from './history-index.ts';
 import { type JournalRow, parseInputs, readJournalBlock, recentRows, START } from './journal-rows.ts';

@@ -3,7 +3,7 @@
  * earlier versions of Skein, and it survives a backup. The store can still be read and verified.
  */
 import { DatabaseSync } from 'node:sqlite';
-import { StoreError } from '../../../ports/store.ts';
+import { StoreError } from '../../../core/ports/store.ts';
 import { isAlive } from '../process-identity.ts';
 import { type HostRow, storeError } from './database.ts';
 import { readFrom } from './reading.ts';

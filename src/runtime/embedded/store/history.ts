@@ -2,8 +2,8 @@
 import { extname } from 'node:path';
 import type { DatabaseSync } from 'node:sqlite';
 import { Worker } from 'node:worker_threads';
-import type { CommitsPage, History, HistoryDone, MentionsPage, PrunePlan } from '../../../ports/history.ts';
-import { StoreError } from '../../../ports/store.ts';
+import type { CommitsPage, History, HistoryDone, MentionsPage, PrunePlan } from '../../../core/ports/history.ts';
+import { StoreError } from '../../../core/ports/store.ts';
 import { layoutOf, storeError } from './database.ts';
 import { hasArchive, prunedBefore } from './history-blocks.ts';
 import { findMentions, type MentionsOptions } from './history-mentions.ts';

@@ -6,9 +6,9 @@
 import { createPrivateKey, createPublicKey, randomBytes, sign, verify } from 'node:crypto';
 import { appendFileSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { StoreError } from '../../../ports/store.ts';
-import type { NoteKey, NoteSigner } from '../../../protocol/index.ts';
-import { noteKey, parseNoteKey } from '../../../protocol/checkpoint.ts';
+import { StoreError } from '../../../core/ports/store.ts';
+import type { NoteKey, NoteSigner } from '../../../core/protocol/index.ts';
+import { noteKey, parseNoteKey } from '../../../core/protocol/checkpoint.ts';
 import { sha256 } from '../crypto/sha256.ts';
 
 const SEED_TO_PKCS8 = Buffer.from('302e020100300506032b657004220420', 'hex');

@@ -1,7 +1,7 @@
 /** The rows of a journal in order: first those in blocks, then the recent ones in the table `journal`. */
 import { hash } from 'node:crypto';
 import type { DatabaseSync } from 'node:sqlite';
-import type { JournalInput } from '../../../ports/index.ts';
+import type { JournalInput } from '../../../core/ports/index.ts';
 import { bufferOf, hasArchive, packBlock, type PackedBlock, readBlock } from './history-blocks.ts';
 
 /** Sequence 0 is the opening. Class 0 is kept; 1 and 2 belong to the window. */

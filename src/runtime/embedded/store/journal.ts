@@ -3,7 +3,7 @@
  * What is missing, because it left the window or was pruned, is named when it is read.
  */
 import type { DatabaseSync } from 'node:sqlite';
-import { assert } from '../../../kernel/index.ts';
+import { assert } from '../../../core/kernel/index.ts';
 import type {
   JournalClass,
   JournaledCommit,
@@ -11,7 +11,7 @@ import type {
   JournalInput,
   RecordWrite,
   StoredWrite,
-} from '../../../ports/index.ts';
+} from '../../../core/ports/index.ts';
 import { type HostRow, layoutOf } from './database.ts';
 import { prunedBefore } from './history-blocks.ts';
 import { type Inputs, type JournalRow, journalRows, parseInputs } from './journal-rows.ts';

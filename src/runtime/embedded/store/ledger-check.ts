@@ -5,10 +5,10 @@
  * cut together with its checkpoints. The witness of this machine shows both, and so does a checkpoint that was kept elsewhere.
  */
 import type { DatabaseSync } from 'node:sqlite';
-import { concat, equalBytes, hex, type Millis } from '../../../kernel/index.ts';
-import type { KeyRow, NoteKey, OpenedNote } from '../../../protocol/index.ts';
-import { noteKey, openNote, parseNote, splitNotes } from '../../../protocol/checkpoint.ts';
-import { KeyHistory } from '../../../protocol/key-history.ts';
+import { concat, equalBytes, hex, type Millis } from '../../../core/kernel/index.ts';
+import type { KeyRow, NoteKey, OpenedNote } from '../../../core/protocol/index.ts';
+import { noteKey, openNote, parseNote, splitNotes } from '../../../core/protocol/checkpoint.ts';
+import { KeyHistory } from '../../../core/protocol/key-history.ts';
 import {
   erasedBy,
   LEDGER_CHAIN_START,
@@ -16,8 +16,8 @@ import {
   LEDGER_KINDS,
   ledgerChain,
   ledgerLeafOfHash,
-} from '../../../protocol/ledger.ts';
-import { MerkleRange } from '../../../structures/merkle.ts';
+} from '../../../core/protocol/ledger.ts';
+import { MerkleRange } from '../../../core/structures/merkle.ts';
 import { type HostRow, layoutOf } from './database.ts';
 import { nodeCrypto } from '../crypto/node-crypto.ts';
 import { keyFile, keysBeside, readKeys, verifySignature } from './host-key.ts';

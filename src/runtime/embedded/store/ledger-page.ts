@@ -1,8 +1,8 @@
 /** A ledger as people read it: how many entries of each kind, and those that say something about the work. Proves nothing itself. */
-import { fromUtf8, hex } from '../../../kernel/index.ts';
-import type { LedgerKind } from '../../../protocol/index.ts';
-import { LEDGER_KINDS } from '../../../protocol/ledger.ts';
-import type { LedgerEntry } from '../../../ports/index.ts';
+import { fromUtf8, hex } from '../../../core/kernel/index.ts';
+import type { LedgerKind } from '../../../core/protocol/index.ts';
+import { LEDGER_KINDS } from '../../../core/protocol/ledger.ts';
+import type { LedgerEntry } from '../../../core/ports/index.ts';
 import { layoutOf } from './database.ts';
 import { letterKey } from './history-index.ts';
 import { entriesMentioning } from './history-mentions.ts';

@@ -1,10 +1,10 @@
 /** Checks single ledger entries by their inclusion proofs, in O(log n) reads each. It cannot find entries that were removed. */
 import type { DatabaseSync } from 'node:sqlite';
-import { InvariantError } from '../../../kernel/index.ts';
-import type { LedgerEntry } from '../../../ports/index.ts';
-import { openNote } from '../../../protocol/checkpoint.ts';
-import { ledgerNodes } from '../../../protocol/ledger.ts';
-import { checkInclusion, inclusionPath } from '../../../structures/merkle.ts';
+import { InvariantError } from '../../../core/kernel/index.ts';
+import type { LedgerEntry } from '../../../core/ports/index.ts';
+import { openNote } from '../../../core/protocol/checkpoint.ts';
+import { ledgerNodes } from '../../../core/protocol/ledger.ts';
+import { checkInclusion, inclusionPath } from '../../../core/structures/merkle.ts';
 import { sha256 } from '../crypto/sha256.ts';
 import { type HostRow, layoutOf } from './database.ts';
 import { keyFile, readKeys, verifySignature } from './host-key.ts';

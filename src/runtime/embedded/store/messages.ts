@@ -1,5 +1,5 @@
 /** What the main thread and the commit thread of one store say to each other. */
-import type { LedgerEntry, StoreError, StoredWrite, StoreQuery, TableName } from '../../../ports/index.ts';
+import type { LedgerEntry, StoreError, StoredWrite, StoreQuery, TableName } from '../../../core/ports/index.ts';
 import type { ProcessIdentity } from '../process-identity.ts';
 
 export interface CommitThreadData {

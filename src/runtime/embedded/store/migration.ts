@@ -4,10 +4,10 @@
  * bodies and leaves stay as they are.
  */
 import type { DatabaseSync } from 'node:sqlite';
-import { equalBytes } from '../../../kernel/index.ts';
-import { StoreError } from '../../../ports/store.ts';
-import { LEDGER_CHAIN_START, ledgerChain, ledgerLeafOfHash } from '../../../protocol/ledger.ts';
-import { MerkleRange } from '../../../structures/merkle.ts';
+import { equalBytes } from '../../../core/kernel/index.ts';
+import { StoreError } from '../../../core/ports/store.ts';
+import { LEDGER_CHAIN_START, ledgerChain, ledgerLeafOfHash } from '../../../core/protocol/ledger.ts';
+import { MerkleRange } from '../../../core/structures/merkle.ts';
 import { ADDED_IN_2 } from './database.ts';
 import { SegmentWriter, storedEntries } from './segment.ts';
 import { sha256 } from '../crypto/sha256.ts';

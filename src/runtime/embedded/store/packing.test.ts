@@ -1,8 +1,8 @@
 import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
-import type { Id } from '../../../kernel/index.ts';
-import type { Commit, LedgerDraft, RecordWrite } from '../../../ports/index.ts';
-import { decodeLedgerHeader, LEDGER_KINDS, type LedgerKind } from '../../../protocol/index.ts';
+import type { Id } from '../../../core/kernel/index.ts';
+import type { Commit, LedgerDraft, RecordWrite } from '../../../core/ports/index.ts';
+import { decodeLedgerHeader, LEDGER_KINDS, type LedgerKind } from '../../../core/protocol/index.ts';
 import { ledgerWriter, Packet, unpack, unpackWrites } from './packing.ts';
 import { bodyOf } from './segment.ts';
 

@@ -6,9 +6,9 @@
  *   write:  u32 version, u32 length of room, table, key, value (0xffffffff deletes), then their UTF-8
  *   entries: the u32 lengths of all bodies, then all 96 B headers, then all bodies, so that a segment takes each as it is
  */
-import { hexInto, InvariantError } from '../../../kernel/index.ts';
-import type { Commit, RecordWrite } from '../../../ports/index.ts';
-import { LEDGER_BODY_BYTES_MAX, LEDGER_HEADER_BYTES, LEDGER_KINDS, LedgerWriter } from '../../../protocol/ledger.ts';
+import { hexInto, InvariantError } from '../../../core/kernel/index.ts';
+import type { Commit, RecordWrite } from '../../../core/ports/index.ts';
+import { LEDGER_BODY_BYTES_MAX, LEDGER_HEADER_BYTES, LEDGER_KINDS, LedgerWriter } from '../../../core/protocol/ledger.ts';
 import { sha256 } from '../crypto/sha256.ts';
 import type { EntryBlock } from './segment.ts';
 

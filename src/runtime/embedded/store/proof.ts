@@ -3,11 +3,11 @@
  * header and hash of the body give the leaf, the path leads from it to the root, and a signed checkpoint names that root.
  */
 import type { DatabaseSync } from 'node:sqlite';
-import { hex } from '../../../kernel/index.ts';
-import { StoreError } from '../../../ports/store.ts';
-import { parseNote } from '../../../protocol/checkpoint.ts';
-import { ledgerNodes } from '../../../protocol/ledger.ts';
-import { inclusionPath, merkleRoot } from '../../../structures/merkle.ts';
+import { hex } from '../../../core/kernel/index.ts';
+import { StoreError } from '../../../core/ports/store.ts';
+import { parseNote } from '../../../core/protocol/checkpoint.ts';
+import { ledgerNodes } from '../../../core/protocol/ledger.ts';
+import { inclusionPath, merkleRoot } from '../../../core/structures/merkle.ts';
 import { type HostRow, layoutOf } from './database.ts';
 import { ledgerOrigin } from './partition.ts';
 import { withSnapshot } from './reading.ts';

@@ -3,7 +3,7 @@
  * system. Its progress is stored, so after a kill the next opening finishes it.
  */
 import type { DatabaseSync } from 'node:sqlite';
-import type { PruneRecord } from '../../../ports/history.ts';
+import type { PruneRecord } from '../../../core/ports/history.ts';
 import type { Owner } from './history-archive.ts';
 import { DamagedBlockError, LEDGER_BLOCK, type PackedBlock } from './history-blocks.ts';
 import { dropDeadPairs } from './history-index.ts';

@@ -5,7 +5,7 @@
 import { existsSync, readdirSync, readFileSync, renameSync, rmSync, statSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import type { DatabaseSync } from 'node:sqlite';
-import type { PruneRecord } from '../../../ports/history.ts';
+import type { PruneRecord } from '../../../core/ports/history.ts';
 import { blobPath } from '../blobs.ts';
 import { type HostRow, layoutOf } from './database.ts';
 import { bufferOf } from './history-blocks.ts';

@@ -1,8 +1,8 @@
 /** Prunes a store that no host has open, by opening it as its host would. */
 import { DatabaseSync } from 'node:sqlite';
-import { canonicalJson, idSource } from '../../../kernel/index.ts';
-import type { PruneRecord } from '../../../ports/history.ts';
-import type { Opened, TableName } from '../../../ports/index.ts';
+import { canonicalJson, idSource } from '../../../core/kernel/index.ts';
+import type { PruneRecord } from '../../../core/ports/history.ts';
+import type { Opened, TableName } from '../../../core/ports/index.ts';
 import type { HostRow } from './database.ts';
 import { hasArchive } from './history-blocks.ts';
 import type { WitnessPlace } from './messages.ts';

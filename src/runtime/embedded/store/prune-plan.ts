@@ -1,8 +1,8 @@
 /** Decides what a pruning removes, from one snapshot of a store, and changes nothing. */
 import type { DatabaseSync } from 'node:sqlite';
-import type { PrunePlan } from '../../../ports/history.ts';
-import { LEDGER_HASH_BYTES, LEDGER_KINDS } from '../../../protocol/ledger.ts';
-import { StoreError } from '../../../ports/store.ts';
+import type { PrunePlan } from '../../../core/ports/history.ts';
+import { LEDGER_HASH_BYTES, LEDGER_KINDS } from '../../../core/protocol/ledger.ts';
+import { StoreError } from '../../../core/ports/store.ts';
 import { type HostRow, layoutOf } from './database.ts';
 import { JOURNAL_BYTES_MAX } from './history-archive.ts';
 import { bufferOf, hasArchive } from './history-blocks.ts';

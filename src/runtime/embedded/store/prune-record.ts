@@ -1,6 +1,6 @@
 /** The ledger entry that records a pruning, and the rules for what a pruning keeps. */
 import type { DatabaseSync } from 'node:sqlite';
-import type { PruneRecord } from '../../../ports/history.ts';
+import type { PruneRecord } from '../../../core/ports/history.ts';
 import { bufferOf } from './history-blocks.ts';
 import { addIds, letterKey } from './history-index.ts';
 import { type JournalRow, parseInputs } from './journal-rows.ts';

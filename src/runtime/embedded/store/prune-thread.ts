@@ -1,6 +1,6 @@
 /** Entry of the thread that plans a pruning or sweeps blobs: one request in, one answer out. */
 import { parentPort, workerData } from 'node:worker_threads';
-import type { StoreError } from '../../../ports/store.ts';
+import type { StoreError } from '../../../core/ports/store.ts';
 import { storeError } from './database.ts';
 import { type BlobSweep, sweepBlobs } from './prune-blobs.ts';
 import { planPrune } from './prune-plan.ts';

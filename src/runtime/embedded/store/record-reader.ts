@@ -1,6 +1,6 @@
 /** Reads records of one host through the primary key, so that the cost follows what is returned and not the size of the table. */
 import type { DatabaseSync, StatementSync } from 'node:sqlite';
-import type { StoredWrite, StoreQuery, TableName } from '../../../ports/index.ts';
+import type { StoredWrite, StoreQuery, TableName } from '../../../core/ports/index.ts';
 import type { RecordPage } from './messages.ts';
 
 const OF_HOST = 'FROM record WHERE realm = ? AND host = ?';

@@ -4,8 +4,8 @@
  * the record that asked for it: cut short at any step, all of it is done again. Where nothing is sealed there is no key to drop; then
  * the file itself holds nothing any more, and older copies do. What the ledger said before anything was sealed is erased, its proofs stay.
  */
-import { canonicalJson, idSource } from '../../../kernel/index.ts';
-import type { Commit, LedgerEntry, Opened, RecordWrite, StoredWrite } from '../../../ports/index.ts';
+import { canonicalJson, idSource } from '../../../core/kernel/index.ts';
+import type { Commit, LedgerEntry, Opened, RecordWrite, StoredWrite } from '../../../core/ports/index.ts';
 import { liesOpen, SealedStore, type SegmentKeys, type SegmentOf, unsealed } from './sealed-store.ts';
 import { SqliteStore, type SqliteStoreOptions } from './sqlite-store.ts';
 

@@ -1,9 +1,9 @@
 /** Prunes the store of an open host: when `skein prune` asks, and periodically if the host has a `retention` option. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { is, type Json, type OptionRule } from '../../../kernel/index.ts';
-import type { PrunePlan } from '../../../ports/history.ts';
-import type { AuditEntry } from '../../../ports/index.ts';
-import { StoreError } from '../../../ports/store.ts';
+import { is, type Json, type OptionRule } from '../../../core/kernel/index.ts';
+import type { PrunePlan } from '../../../core/ports/history.ts';
+import type { AuditEntry } from '../../../core/ports/index.ts';
+import { StoreError } from '../../../core/ports/store.ts';
 import type { ControlAnswer, ControlRequest } from '../control/server.ts';
 import { onPruneThread } from './history.ts';
 import { isPruneRecord } from './prune-record.ts';

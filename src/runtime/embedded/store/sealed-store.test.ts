@@ -5,7 +5,7 @@ import { syncBuiltinESMExports } from 'node:module';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, afterEach, describe, expect, it, vi } from 'vitest';
-import type { Commit, Store, StoredWrite } from '../../../ports/index.ts';
+import type { Commit, Store, StoredWrite } from '../../../core/ports/index.ts';
 import { SealedStore, SegmentKeys, type SegmentOf } from './sealed-store.ts';
 
 const directory = mkdtempSync(join(tmpdir(), 'skein-sealed-'));

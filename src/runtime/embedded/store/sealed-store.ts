@@ -22,7 +22,7 @@ import {
   writeSync,
 } from 'node:fs';
 import { dirname } from 'node:path';
-import { canonicalJson, concat, fromUtf8, utf8 } from '../../../kernel/index.ts';
+import { canonicalJson, concat, fromUtf8, utf8 } from '../../../core/kernel/index.ts';
 import type {
   Commit,
   LedgerDraft,
@@ -34,9 +34,9 @@ import type {
   StoreQuery,
   Survives,
   TableName,
-} from '../../../ports/index.ts';
-import { StoreError } from '../../../ports/store.ts';
-import { decodeLedgerHeader } from '../../../protocol/ledger.ts';
+} from '../../../core/ports/index.ts';
+import { StoreError } from '../../../core/ports/store.ts';
+import { decodeLedgerHeader } from '../../../core/protocol/ledger.ts';
 import { openAtRest, sealAtRest } from '../crypto/aes-gcm.ts';
 
 const NONCE_BYTES = 12;

@@ -3,9 +3,9 @@
  * inner nodes that reach back before its first entry. Its other nodes are computed when they are needed.
  */
 import type { DatabaseSync } from 'node:sqlite';
-import { concat } from '../../../kernel/index.ts';
-import { LEDGER_HASH_BYTES } from '../../../protocol/ledger.ts';
-import { merkleNodesIn, MerkleRange } from '../../../structures/merkle.ts';
+import { concat } from '../../../core/kernel/index.ts';
+import { LEDGER_HASH_BYTES } from '../../../core/protocol/ledger.ts';
+import { merkleNodesIn, MerkleRange } from '../../../core/structures/merkle.ts';
 import { sha256Each } from '../crypto/sha256-many.ts';
 import { sha256 } from '../crypto/sha256.ts';
 import { DamagedBlockError, LEDGER_BLOCK, packBlock, type PackedBlock, readBlock } from './history-blocks.ts';

@@ -1,9 +1,9 @@
 import { DatabaseSync } from 'node:sqlite';
 import { expect, it } from 'vitest';
-import { hex, seededRandom } from '../../../kernel/index.ts';
-import type { LedgerEntry } from '../../../ports/index.ts';
-import { ledgerLeafOfHash } from '../../../protocol/index.ts';
-import { MerkleRange } from '../../../structures/index.ts';
+import { hex, seededRandom } from '../../../core/kernel/index.ts';
+import type { LedgerEntry } from '../../../core/ports/index.ts';
+import { ledgerLeafOfHash } from '../../../core/protocol/index.ts';
+import { MerkleRange } from '../../../core/structures/index.ts';
 import { SEGMENT_ENTRIES_MAX, SEGMENT_TABLE, Segments, SegmentWriter, storedEntries } from './segment.ts';
 import { sha256 } from '../crypto/sha256.ts';
 

@@ -9,10 +9,10 @@
  *   bodies                         one after the other; an erased one takes no bytes
  */
 import type { DatabaseSync, StatementSync } from 'node:sqlite';
-import type { LedgerEntry } from '../../../ports/index.ts';
-import type { LedgerPlace } from '../../../protocol/index.ts';
-import { LEDGER_HASH_BYTES, LEDGER_HEADER_BYTES, LEDGER_LEAF_BYTES, ledgerLeafInputs } from '../../../protocol/ledger.ts';
-import { merkleNodesIn, type MerkleRange } from '../../../structures/merkle.ts';
+import type { LedgerEntry } from '../../../core/ports/index.ts';
+import type { LedgerPlace } from '../../../core/protocol/index.ts';
+import { LEDGER_HASH_BYTES, LEDGER_HEADER_BYTES, LEDGER_LEAF_BYTES, ledgerLeafInputs } from '../../../core/protocol/ledger.ts';
+import { merkleNodesIn, type MerkleRange } from '../../../core/structures/merkle.ts';
 import { sha256Each, sha256Pieces } from '../crypto/sha256-many.ts';
 import { DamagedBlockError, hasArchive } from './history-blocks.ts';
 import { blockAt, ledgerBlocks, packSegments, readSegments, type SegmentRow } from './segment-blocks.ts';

@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
 import { afterEach, beforeEach, expect, it } from 'vitest';
-import type { Commit, StoreError } from '../../../ports/index.ts';
+import type { Commit, StoreError } from '../../../core/ports/index.ts';
 import { readStore, SqliteStore } from './index.ts';
 
 let directory = '';

@@ -8,7 +8,7 @@
 import { hash, randomUUID } from 'node:crypto';
 import { statfs } from 'node:fs';
 import { dirname, resolve } from 'node:path';
-import { assert } from '../../../kernel/index.ts';
+import { assert } from '../../../core/kernel/index.ts';
 import type {
   StoredWrite,
   Commit,
@@ -23,8 +23,8 @@ import type {
   StoreQuery,
   Survives,
   TableName,
-} from '../../../ports/index.ts';
-import { StoreError } from '../../../ports/store.ts';
+} from '../../../core/ports/index.ts';
+import { StoreError } from '../../../core/ports/store.ts';
 import { ownIdentity } from '../process-identity.ts';
 import { type CommitThread, startCommitThread } from './commit-threads.ts';
 import { compareRecords } from './database.ts';

@@ -1,7 +1,7 @@
 /** Synchronous keyed reads of a store file beside its commit thread, on a read-only connection that holds no lock between reads. */
 import { existsSync } from 'node:fs';
 import { DatabaseSync } from 'node:sqlite';
-import type { StoredWrite, StoreQuery } from '../../../ports/index.ts';
+import type { StoredWrite, StoreQuery } from '../../../core/ports/index.ts';
 import { storeError } from './database.ts';
 import { queryStore } from './reading.ts';
 import { RecordReader } from './record-reader.ts';

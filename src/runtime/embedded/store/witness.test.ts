@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
-import type { Id } from '../../../kernel/index.ts';
+import type { Id } from '../../../core/kernel/index.ts';
 import { ownIdentity } from '../process-identity.ts';
 import { verifyLedger } from './ledger-check.ts';
 import { ledgerWriter, Packet } from './packing.ts';

@@ -7,11 +7,11 @@
 import { mkdirSync, statSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
-import type { Millis } from '../../../kernel/index.ts';
-import { NewerStoreError } from '../../../ports/store.ts';
-import type { Checkpoint, Continuation, NoteSigner } from '../../../protocol/index.ts';
-import { checkpointText, countersign, parseNote, signNote } from '../../../protocol/checkpoint.ts';
-import { fleetRoot, judgeCheckpoint } from '../../../protocol/witness.ts';
+import type { Millis } from '../../../core/kernel/index.ts';
+import { NewerStoreError } from '../../../core/ports/store.ts';
+import type { Checkpoint, Continuation, NoteSigner } from '../../../core/protocol/index.ts';
+import { checkpointText, countersign, parseNote, signNote } from '../../../core/protocol/checkpoint.ts';
+import { fleetRoot, judgeCheckpoint } from '../../../core/protocol/witness.ts';
 import { shareDurably, transaction } from '../transaction.ts';
 import { storeError } from './database.ts';
 import { signerBeside } from './host-key.ts';

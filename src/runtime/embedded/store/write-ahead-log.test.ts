@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
 import { expect, it } from 'vitest';
-import { seededRandom } from '../../../kernel/index.ts';
+import { seededRandom } from '../../../core/kernel/index.ts';
 import { openForWriting } from './database.ts';
 import { WriteAheadLog } from './write-ahead-log.ts';
 

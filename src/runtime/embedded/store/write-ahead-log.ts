@@ -11,7 +11,7 @@
  */
 import { closeSync, existsSync, fdatasync, fdatasyncSync, openSync } from 'node:fs';
 import { DatabaseSync } from 'node:sqlite';
-import { StoreError } from '../../../ports/store.ts';
+import { StoreError } from '../../../core/ports/store.ts';
 
 const FOLD_PAGES = 4096; // 16 MiB
 const STEPS = 32; // commits wait for one of them: 1 ms

@@ -4,7 +4,7 @@
  * A program can be over for as long as it takes to look; where the kernel runs out before that, it ends a program and not the host.
  */
 import { writeFileSync } from 'node:fs';
-import type { work } from '../../../contracts/index.ts';
+import type { work } from '../../../core/contracts/index.ts';
 import type { Account } from '../exec.ts';
 import { type Uses, usesOf } from './process-table.ts';
 

@@ -5,7 +5,7 @@
  *   ─▶ all capabilities dropped ─▶ sh as pid 1, which reaps ─▶ the program
  */
 import { dirname, join } from 'node:path';
-import { singleQuoted } from '../../../kernel/shell-quote.ts';
+import { singleQuoted } from '../../../core/kernel/shell-quote.ts';
 import type { Sandbox } from '../exec.ts';
 import { entryAt, within } from '../paths.ts';
 import type { Planned } from './mount-plan.ts';

@@ -6,7 +6,7 @@ import { randomBytes } from 'node:crypto';
 import { chmodSync, mkdirSync, rmSync, statSync } from 'node:fs';
 import { createServer, Socket } from 'node:net';
 import { dirname } from 'node:path';
-import { withAncestors } from '../../../protocol/halt-order.ts';
+import { withAncestors } from '../../../core/protocol/halt-order.ts';
 import { type HaltNotice, type HaltWatch, type HaltWatchSettings, watchHalts } from '../halt/watch.ts';
 import { begin, closeShellPool, type Execution } from './execution.ts';
 import { AllowanceWatch } from './allowances.ts';

@@ -6,7 +6,7 @@ import { once } from 'node:events';
 import { mkdirSync, mkdtempSync, rmSync } from 'node:fs';
 import { connect, createServer, type Socket } from 'node:net';
 import { join } from 'node:path';
-import { singleQuoted } from '../../../kernel/shell-quote.ts';
+import { singleQuoted } from '../../../core/kernel/shell-quote.ts';
 
 export interface PortRelay {
   /** What the sandbox must show for the relay to work. */

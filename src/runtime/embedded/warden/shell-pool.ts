@@ -9,7 +9,7 @@ import { closeSync, mkdtempSync, openSync, readSync, rmSync } from 'node:fs';
 import { constants } from 'node:os';
 import { join } from 'node:path';
 import type { Readable, Writable } from 'node:stream';
-import { singleQuoted } from '../../../kernel/shell-quote.ts';
+import { singleQuoted } from '../../../core/kernel/shell-quote.ts';
 import { closeWriters, openPipe } from './pipes.ts';
 import { marking } from './process-table.ts';
 

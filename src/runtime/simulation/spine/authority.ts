@@ -2,8 +2,8 @@
  * Who may say no: the policy that every host's gate asks, and the halt record with each host's lease. It remembers what was said
  * and since when that is durable, and judges by that whatever risky thing begins.
  */
-import type { Millis } from '../../../kernel/index.ts';
-import type { Gate, HaltRecord } from '../../../ports/index.ts';
+import type { Millis } from '../../../core/kernel/index.ts';
+import type { Gate, HaltRecord } from '../../../core/ports/index.ts';
 import { LEASE_MS, type SimHalt, SimHaltRegister } from '../halt.ts';
 import type { Simulation } from '../simulation.ts';
 import type { FleetOptions } from './options.ts';

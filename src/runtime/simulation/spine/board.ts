@@ -3,9 +3,9 @@
  * is newer than it, whatever the clocks say. Boards tell each other what they hold until all hold the same.
  * Durable: `cell`.
  */
-import type { Json, Millis } from '../../../kernel/index.ts';
-import type { Context, Effects, Room, RoomInput, StoredRecord } from '../../../ports/index.ts';
-import type { Contract } from '../../../protocol/index.ts';
+import type { Json, Millis } from '../../../core/kernel/index.ts';
+import type { Context, Effects, Room, RoomInput, StoredRecord } from '../../../core/ports/index.ts';
+import type { Contract } from '../../../core/protocol/index.ts';
 import { type Cell, Cells, CellSet, type CellWrite, SetCell } from './contracts.ts';
 import type { FleetShape } from './desk.ts';
 

@@ -3,11 +3,11 @@
  * and never twice, and write the cells of the board one after another. They remember what they were told, which is what the fleet
  * is judged by at the end.
  */
-import { host as hostContracts } from '../../../contracts/index.ts';
-import { type Id, type IdSource, idSource, type Millis, PassingMap, type Random } from '../../../kernel/index.ts';
-import type { Bus } from '../../../ports/index.ts';
-import { type Contract, type Envelope, makeEnvelope } from '../../../protocol/index.ts';
-import { checkLinearizability, type Operation, type SequentialModel } from '../../../structures/index.ts';
+import { host as hostContracts } from '../../../core/contracts/index.ts';
+import { type Id, type IdSource, idSource, type Millis, PassingMap, type Random } from '../../../core/kernel/index.ts';
+import type { Bus } from '../../../core/ports/index.ts';
+import { type Contract, type Envelope, makeEnvelope } from '../../../core/protocol/index.ts';
+import { checkLinearizability, type Operation, type SequentialModel } from '../../../core/structures/index.ts';
 import { EPOCH } from '../clock.ts';
 import type { SimNetwork } from '../network.ts';
 import type { Simulation } from '../simulation.ts';

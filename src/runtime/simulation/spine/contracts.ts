@@ -1,6 +1,6 @@
 /** What the hosts of the small fleet and its callers say to each other. Only simulated: nothing of it is on a real wire. */
-import { host } from '../../../contracts/index.ts';
-import { type Contract, type ContractTerms, defineContract, Type } from '../../../protocol/index.ts';
+import { host } from '../../../core/contracts/index.ts';
+import { type Contract, type ContractTerms, defineContract, Type } from '../../../core/protocol/index.ts';
 
 const Text = Type.String({ maxLength: 64 });
 const Count = Type.Integer({ minimum: 0 });

@@ -3,9 +3,9 @@
  * compare-and-set, and a stream of numbered entries to the next host, which takes them in order, each once.
  * Payments are counted by task. Durable: `tally`, `register`, `sent`, `taken`, `paid`. Soft: how much of the stream is on its way.
  */
-import type { Millis } from '../../../kernel/index.ts';
-import type { Context, Effects, Room, RoomInput, StoredRecord } from '../../../ports/index.ts';
-import type { Contract } from '../../../protocol/index.ts';
+import type { Millis } from '../../../core/kernel/index.ts';
+import type { Context, Effects, Room, RoomInput, StoredRecord } from '../../../core/ports/index.ts';
+import type { Contract } from '../../../core/protocol/index.ts';
 import { Add, Answered, Change, type Operate, Pay, type Payment, type Progress, Read, Step, Stepped } from './contracts.ts';
 import type { FleetShape } from './desk.ts';
 

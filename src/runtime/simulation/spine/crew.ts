@@ -3,9 +3,9 @@
  * end, says how it went until the desk has heard it, and sends one heartbeat for all its agents.
  * Durable: `lease`. Soft: the rows, which the leases fill again.
  */
-import type { Json, Millis } from '../../../kernel/index.ts';
-import type { Context, Effects, Outcome, Room, RoomInput, StoredRecord } from '../../../ports/index.ts';
-import type { Contract } from '../../../protocol/index.ts';
+import type { Json, Millis } from '../../../core/kernel/index.ts';
+import type { Context, Effects, Outcome, Room, RoomInput, StoredRecord } from '../../../core/ports/index.ts';
+import type { Contract } from '../../../core/protocol/index.ts';
 import { type Finish, Finished, Granted, type Grant, type Hear, Heard, Heartbeat } from './contracts.ts';
 import type { FleetShape } from './desk.ts';
 

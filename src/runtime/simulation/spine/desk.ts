@@ -4,10 +4,10 @@
  * done is paid by a message that needs an approval.
  * Durable: `task`. Soft: which crews were heard of, and how many of their agents are free.
  */
-import { assert, type Json, type Millis } from '../../../kernel/index.ts';
-import type { Context, Effects, Room, RoomInput, StoredRecord } from '../../../ports/index.ts';
-import type { Contract } from '../../../protocol/index.ts';
-import { fullJitter } from '../../../structures/index.ts';
+import { assert, type Json, type Millis } from '../../../core/kernel/index.ts';
+import type { Context, Effects, Room, RoomInput, StoredRecord } from '../../../core/ports/index.ts';
+import type { Contract } from '../../../core/protocol/index.ts';
+import { fullJitter } from '../../../core/structures/index.ts';
 import { type Beat, type Finish, Finished, Granted, Heard, Heartbeat, Pay, Retry, Submit, type Task } from './contracts.ts';
 
 export interface TaskRecord extends Task {

@@ -2,7 +2,7 @@
  * What a disk serves when it is opened, against what was handed to it: everything that it acknowledged, of the rest some first
  * part commit by commit, no commit by halves, and not one character that was never written.
  */
-import type { Commit, StoredWrite } from '../../../ports/index.ts';
+import type { Commit, StoredWrite } from '../../../core/ports/index.ts';
 import { Records } from '../store.ts';
 
 export class DiskWatch {

@@ -4,10 +4,10 @@
  *
  *   callers ─▶ desks ─grant▶ crews ─activity▶ cells of the world        boards ◀─▶ boards        counters ─stream▶ counters
  */
-import type { Millis, Random } from '../../../kernel/index.ts';
-import type { Gate, LedgerEntry, Outcome, RecordWrite, Room } from '../../../ports/index.ts';
-import { checking, type Crypto } from '../../../protocol/index.ts';
-import { Fence } from '../../../structures/index.ts';
+import type { Millis, Random } from '../../../core/kernel/index.ts';
+import type { Gate, LedgerEntry, Outcome, RecordWrite, Room } from '../../../core/ports/index.ts';
+import { checking, type Crypto } from '../../../core/protocol/index.ts';
+import { Fence } from '../../../core/structures/index.ts';
 import type { ActivityScene, ActivityStep, SimActivity } from '../activities.ts';
 import { Oscillator } from '../clock.ts';
 import { codecWire } from '../codec-wire.ts';

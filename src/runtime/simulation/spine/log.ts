@@ -3,8 +3,8 @@
  * host signed when the storm ended and at the very end, with proofs between them, and against what the world saw begin.
  * It trusts nothing that the store computed; the hash is the real one, whoever signs.
  */
-import { concat, equalBytes, fromUtf8, sha256, utf8 } from '../../../kernel/index.ts';
-import type { LedgerEntry } from '../../../ports/index.ts';
+import { concat, equalBytes, fromUtf8, sha256, utf8 } from '../../../core/kernel/index.ts';
+import type { LedgerEntry } from '../../../core/ports/index.ts';
 import {
   type Checkpoint,
   checkpointText,
@@ -15,8 +15,8 @@ import {
   ledgerNodes,
   openNote,
   signNote,
-} from '../../../protocol/index.ts';
-import { checkConsistency, checkInclusion, consistencyPath, inclusionPath, MerkleRange } from '../../../structures/index.ts';
+} from '../../../core/protocol/index.ts';
+import { checkConsistency, checkInclusion, consistencyPath, inclusionPath, MerkleRange } from '../../../core/structures/index.ts';
 
 export class LedgerWatch {
   readonly #crypto: Crypto;

@@ -4,7 +4,7 @@
  * at a moment (a cut, a crash, a clock that is set) is drawn first, as a list, so that a mask over it is enough to leave one out.
  * Nothing exceeds what the ports promise: two clocks differ by less than the accepted skew, and a cut ends.
  */
-import { type Millis, type Random, seededRandom } from '../../../kernel/index.ts';
+import { type Millis, type Random, seededRandom } from '../../../core/kernel/index.ts';
 import { type Faults, NO_FAULTS } from '../faults.ts';
 
 /** What can be left out of a run by name. */

@@ -2,8 +2,8 @@
  * What became of the payments, told by what hosts committed: paid, on their way, or among a host's dead letters, from where an
  * operator hands them in again: a few times what the policy denies, everything else until it is through.
  */
-import { host as own } from '../../../contracts/index.ts';
-import type { RecordWrite } from '../../../ports/index.ts';
+import { host as own } from '../../../core/contracts/index.ts';
+import type { RecordWrite } from '../../../core/ports/index.ts';
 import { Pay, type Payment } from './contracts.ts';
 
 const RETRIES_MAX = 3;

@@ -2,8 +2,8 @@
  * The checkers that look while it happens, at the two borders of a host: between a room and its host, and between the host and the
  * world. They know nothing of how a host works inside; they remember what they saw and compare.
  */
-import { type Millis, PassingMap } from '../../../kernel/index.ts';
-import type { Effects, Halt, HaltRecord, Room, RoomInput } from '../../../ports/index.ts';
+import { type Millis, PassingMap } from '../../../core/kernel/index.ts';
+import type { Effects, Halt, HaltRecord, Room, RoomInput } from '../../../core/ports/index.ts';
 import type { SimPorts } from '../host.ts';
 import type { SimStore } from '../store.ts';
 import { APPLY, type ApplyPayload, type ApplyResult, type LeaseRecord } from './crew.ts';

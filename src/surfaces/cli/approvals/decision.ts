@@ -1,7 +1,7 @@
 /** `skein approve` and `skein reject` for the messages of a fleet. */
 import { resolve } from 'node:path';
 import { type Decided, openDecider } from '../../../features/flow/approval-store.ts';
-import { shellWord } from '../../../kernel/shell-quote.ts';
+import { shellWord } from '../../../core/kernel/shell-quote.ts';
 import type { Problem } from '../../../platform/index.ts';
 import type { Parsed } from '../../shared/flags.ts';
 import { emit, type ExitCode, fail, type Surface, wantsJson } from '../../shared/surface.ts';

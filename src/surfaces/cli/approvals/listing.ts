@@ -1,7 +1,7 @@
 /** The waiting messages as `skein review` shows them. */
 import { type ApprovalRequest, waitingIn } from '../../../features/flow/approval-store.ts';
-import { StorageError } from '../../../kernel/index.ts';
-import { shellWord } from '../../../kernel/shell-quote.ts';
+import { StorageError } from '../../../core/kernel/index.ts';
+import { shellWord } from '../../../core/kernel/shell-quote.ts';
 import { refuse } from '../../../platform/problem.ts';
 import type { Outcome } from '../../../platform/index.ts';
 import type { Parsed } from '../../shared/flags.ts';

@@ -1,5 +1,5 @@
 /** `skein dlq` for a clustered fleet. Each partition has its own dead letters. */
-import { DEAD_TABLE, type DeadLetter, HOST_ROOM } from '../../../contracts/host.ts';
+import { DEAD_TABLE, type DeadLetter, HOST_ROOM } from '../../../core/contracts/host.ts';
 import { tellPartition } from '../../../features/fleet/cluster/control/approvals.ts';
 import { readPartitions } from '../../../features/fleet/cluster/control/stored.ts';
 import { clusterSource } from '../../../features/fleet/inspect/source.ts';

@@ -1,6 +1,6 @@
 /** Judges whether PostgreSQL takes a commit, and whether its settings keep acknowledged work through a crash and a failover. */
 import { checkCommit } from '../../../features/fleet/cluster/commit-check.ts';
-import type { Finding } from '../../../features/repo/index.ts';
+import type { Finding } from '../../../operations/repo/index.ts';
 
 export type DatabaseSettings = {
   readonly commit: string;

@@ -4,8 +4,8 @@ import { openDatabase } from '../../../features/fleet/cluster/client.ts';
 import { checkRegion, missingUrl, readRegions, type Region } from '../../../features/fleet/cluster/regions/registry.ts';
 import { storedFleets } from '../../../features/fleet/cluster/settings.ts';
 import type { FleetSettings } from '../../../features/fleet/cluster/types.ts';
-import type { Finding } from '../../../features/repo/index.ts';
-import { messageOf } from '../../../kernel/index.ts';
+import type { Finding } from '../../../operations/repo/index.ts';
+import { messageOf } from '../../../core/kernel/index.ts';
 import { examineDatabase } from './doctor-database.ts';
 
 type Use = readonly [fleet: FleetSettings, region: Region];

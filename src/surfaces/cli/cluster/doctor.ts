@@ -3,8 +3,8 @@ import { X509Certificate } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { checkCluster, type CheckClusterOptions, type ClusterCheck } from '../../../features/fleet/cluster/checks.ts';
 import { openDatabase } from '../../../features/fleet/cluster/client.ts';
-import type { Finding } from '../../../features/repo/index.ts';
-import { messageOf } from '../../../kernel/index.ts';
+import type { Finding } from '../../../operations/repo/index.ts';
+import { messageOf } from '../../../core/kernel/index.ts';
 import { examineRegions } from './doctor-regions.ts';
 import { examineDatabase } from './doctor-database.ts';
 

@@ -5,7 +5,7 @@ import { HaltMirror } from '../../../features/fleet/cluster/control/halt-mirror.
 import { openSigner, type Operator } from '../../../features/fleet/cluster/control/signer.ts';
 import { migrateControl } from '../../../features/fleet/cluster/control/tables.ts';
 import { recordPaths } from '../../../features/fleet/cluster/home.ts';
-import { SkeinError } from '../../../kernel/index.ts';
+import { SkeinError } from '../../../core/kernel/index.ts';
 import type { Problem } from '../../../platform/index.ts';
 import type { Parsed } from '../../shared/flags.ts';
 import { homeOf } from '../../shared/home.ts';

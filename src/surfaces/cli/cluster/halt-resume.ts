@@ -2,7 +2,7 @@
 import { isLocalScope, localHalts } from '../../../features/fleet/cluster/control/halt-mirror.ts';
 import { changeOperators, freezesOf, operatorsOf, resumeHalt, rowOf } from '../../../platform/halt/orders.ts';
 import type { HaltRow, Outcome, ResumeReport } from '../../../platform/index.ts';
-import { ANY_KEY } from '../../../protocol/halt-order.ts';
+import { ANY_KEY } from '../../../core/protocol/halt-order.ts';
 import { type Parsed, usage } from '../../shared/flags.ts';
 import { haltWords, wholeOf } from '../../shared/summary.ts';
 import { emit, type ExitCode, type Surface } from '../../shared/surface.ts';

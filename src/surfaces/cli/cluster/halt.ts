@@ -2,13 +2,13 @@
 import { awaitAnswers, type NodeAnswer } from '../../../features/fleet/cluster/control/acknowledgements.ts';
 import { isLocalScope, localHalts } from '../../../features/fleet/cluster/control/halt-mirror.ts';
 import type { Operator } from '../../../features/fleet/cluster/control/signer.ts';
-import { formatDuration } from '../../../kernel/duration.ts';
-import { SkeinError } from '../../../kernel/index.ts';
+import { formatDuration } from '../../../core/kernel/duration.ts';
+import { SkeinError } from '../../../core/kernel/index.ts';
 import { isHomeBusy } from '../../../platform/halt/halts.ts';
 import { onBehalfOf, rowOf } from '../../../platform/halt/orders.ts';
 import type { HaltAnswer, HaltReport, HaltRequest } from '../../../platform/halt/types.ts';
 import type { Problem } from '../../../platform/index.ts';
-import { haltId, HALTS_ONLY } from '../../../protocol/halt-order.ts';
+import { haltId, HALTS_ONLY } from '../../../core/protocol/halt-order.ts';
 import type { Parsed } from '../../shared/flags.ts';
 import { homeOf, openState } from '../../shared/home.ts';
 import { iso } from '../../shared/summary.ts';

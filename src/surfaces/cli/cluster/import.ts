@@ -1,6 +1,6 @@
 /** `skein migrate`: moves an embedded fleet into PostgreSQL. */
 import { importFleet, undoImport } from '../../../features/fleet/cluster/import.ts';
-import { SkeinError } from '../../../kernel/index.ts';
+import { SkeinError } from '../../../core/kernel/index.ts';
 import { type Parsed, usage } from '../../shared/flags.ts';
 import { homeOf } from '../../shared/home.ts';
 import { emit, type ExitCode, fail, type Surface, wantsJson } from '../../shared/surface.ts';

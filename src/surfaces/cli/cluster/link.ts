@@ -1,7 +1,7 @@
 /** Connects a command to a cluster: the one that the flags name, else the one whose node has this home. */
 import type { ClusterClient, ConnectClusterOptions } from '../../../features/fleet/cluster/client.ts';
 import { readRecord } from '../../../features/fleet/cluster/home.ts';
-import { messageOf, SkeinError } from '../../../kernel/index.ts';
+import { messageOf, SkeinError } from '../../../core/kernel/index.ts';
 import type { Outcome, Problem } from '../../../platform/index.ts';
 import { type Parsed, usage } from '../../shared/flags.ts';
 import { homeOf } from '../../shared/home.ts';

@@ -7,7 +7,7 @@ import {
   readClusterStatus,
 } from '../../../features/fleet/cluster/control/status.ts';
 import type { NodeInfo } from '../../../features/fleet/cluster/types.ts';
-import { formatDuration } from '../../../kernel/duration.ts';
+import { formatDuration } from '../../../core/kernel/duration.ts';
 import { type Attention, attentionOfNode, attentionOfPartitions, healthOfNode, type NodeHealth } from '../../shared/attention.ts';
 import type { Parsed } from '../../shared/flags.ts';
 import { endOf, haltWords, iso } from '../../shared/summary.ts';

@@ -1,5 +1,5 @@
 /** `skein verify` on a cluster. */
-import { type ClusterLedgers, proveInCluster, verifyCluster } from '../../../features/ledger/verify-cluster.ts';
+import { type ClusterLedgers, proveInCluster, verifyCluster } from '../../../operations/ledger/verify-cluster.ts';
 import type { ClusterClient } from '../../../features/fleet/cluster/client.ts';
 import type { Problem } from '../../../platform/index.ts';
 import type { Parsed } from '../../shared/flags.ts';

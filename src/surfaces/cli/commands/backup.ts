@@ -25,7 +25,7 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
     );
   const opened = await openState(flags, surface);
   if (!opened.ok) return fail(surface, json, opened.problem);
-  const { backUp } = await import('../../../features/backup/backup.ts');
+  const { backUp } = await import('../../../operations/backup/backup.ts');
   const steps = stepsOn(surface, 'backup');
   const options = { file: resolve(surface.cwd, name), passphrase, version: surface.versions.skein, onStep: steps.onStep };
   const written = await backUp(opened.value.repository, { ...options, home: opened.value.home });

@@ -5,7 +5,7 @@
 import { readFile } from 'node:fs/promises';
 import { resolve } from 'node:path';
 import type { Outcome, Problem } from '../../../platform/index.ts';
-import { catalogue, system } from '../../../contracts/index.ts';
+import { catalogue, system } from '../../../core/contracts/index.ts';
 import {
   type Answer,
   asyncApiOf,
@@ -15,7 +15,7 @@ import {
   type ContractTerms,
   type Evolution,
   type Reading,
-} from '../../../protocol/index.ts';
+} from '../../../core/protocol/index.ts';
 import { type Parsed, usage } from '../../shared/flags.ts';
 import { hint } from '../../shared/nearest.ts';
 import { emit, type ExitCode, fail, type Surface, wantsJson } from '../../shared/surface.ts';

@@ -1,6 +1,6 @@
 /** `skein dlq`: what a host gave up on, that of a run or another one; one letter whole; hand it in again, through the same gates, or drop it. */
-import type { Fleet } from '../../../features/repo/index.ts';
-import type { host } from '../../../contracts/index.ts';
+import type { Fleet } from '../../../operations/repo/index.ts';
+import type { host } from '../../../core/contracts/index.ts';
 import { listHosts } from '../../../platform/home-hosts.ts';
 import type { RetryPlan } from '../../../features/fleet/index.ts';
 import type { FleetSource } from '../../../features/fleet/inspect/source.ts';

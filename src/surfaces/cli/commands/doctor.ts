@@ -1,7 +1,7 @@
 /** `skein doctor`: checks prerequisites and suggests fixes. Changes nothing. */
 import { existsSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
-import type { Fleet, Finding } from '../../../features/repo/index.ts';
+import type { Fleet, Finding } from '../../../operations/repo/index.ts';
 import { listHosts } from '../../../platform/home-hosts.ts';
 import type { HaltRow } from '../../../platform/index.ts';
 import { homeOf, isHomeNamed } from '../../shared/home.ts';
@@ -35,7 +35,7 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
   if (home.ok && !(basename(home.value) === '.skein' && existsSync(join(home.value, '..', '.git'))))
     return report(await examineWithoutGit(home.value, surface), null, json, surface);
   const cwd = home.ok && isHomeNamed(flags, surface) ? dirname(home.value) : surface.cwd;
-  const { examineMachine, missing } = await import('../../../features/repo/doctor.ts');
+  const { examineMachine, missing } = await import('../../../operations/repo/doctor.ts');
   const [machine, opened] = await Promise.all([examineMachine(cwd), surface.openFleet(cwd)]);
   // Without git there is no repository either: once is enough.
   const isSaid = !opened.ok && machine.some(({ state, next }) => state === 'missing' && next === opened.problem.next);
@@ -57,7 +57,7 @@ function report(findings: Finding[], repository: string | null, json: boolean, s
 
 /** A state directory without a repository has no runs, so git, the sandbox and coding agents do not matter. */
 async function examineWithoutGit(home: string, surface: Surface): Promise<Finding[]> {
-  const { examineHome } = await import('../../../features/repo/doctor.ts');
+  const { examineHome } = await import('../../../operations/repo/doctor.ts');
   const { findings, halts } = await examineHome(dirname(home), [], surface.now(), home);
   return [...halts.map(haltFinding), ...findings, ...(await examineHosts(home)), nodeVersion(surface)];
 }
@@ -85,7 +85,7 @@ function haltFinding(halt: HaltRow): Finding {
 }
 
 async function examineHere(fleet: Fleet, flags: Parsed, surface: Surface): Promise<readonly Finding[]> {
-  const { examineHome, examinePlan, missing } = await import('../../../features/repo/doctor.ts');
+  const { examineHome, examinePlan, missing } = await import('../../../operations/repo/doctor.ts');
   const file = await skeinFile(fleet.repository);
   const settings = settingsOf(flags, surface.env, file.ok ? file.value : {});
   const request = file.ok && settings.ok ? requestOf(surface.cwd, flags, surface.env, file.value, settings.value) : null;

@@ -1,5 +1,5 @@
 /** `skein explain`: every step on the way from what was observed to what came of it, for a task, a message or a halt. */
-import type { Fleet } from '../../../features/repo/index.ts';
+import type { Fleet } from '../../../operations/repo/index.ts';
 import type { Explanation, Outcome } from '../../../platform/types.ts';
 import { withCluster } from '../cluster/link.ts';
 import { participantName } from '../halt/participant-name.ts';
@@ -23,7 +23,7 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
     );
   if (!flags.on('local') && !subject.startsWith('halt/') && flags.text('run') === null) {
     const code = await withCluster(flags, surface, async (link) => {
-      const { explainInCluster } = await import('../../../features/ledger/cluster.ts');
+      const { explainInCluster } = await import('../../../operations/ledger/cluster.ts');
       return print(subject, null, await explainInCluster(link, subject), json, surface);
     });
     if (code !== null) return code;

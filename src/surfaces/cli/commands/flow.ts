@@ -12,7 +12,7 @@ import { hint } from '../../shared/nearest.ts';
 import { iso } from '../../shared/summary.ts';
 import { emit, type ExitCode, fail, type Surface, wantsJson } from '../../shared/surface.ts';
 import { type Cell, clean, plural, type Style, symbol, table } from '../../shared/terminal.ts';
-import { formatDuration } from '../../../kernel/duration.ts';
+import { formatDuration } from '../../../core/kernel/duration.ts';
 
 type AgentStatus = FlowReading['status']['agents'][number];
 type Release = AgentStatus['release'] & {};

@@ -1,6 +1,6 @@
 /** Formats a post-mortem as Markdown. Recorded text is escaped, so that it stays text wherever the document is rendered. */
-import type { Citation, Counted, EventKind, HaltAccount, Postmortem } from '../../../features/ledger/postmortem/types.ts';
-import { formatDuration } from '../../../kernel/index.ts';
+import type { Citation, Counted, EventKind, HaltAccount, Postmortem } from '../../../operations/ledger/postmortem/types.ts';
+import { formatDuration } from '../../../core/kernel/index.ts';
 import { iso } from '../../shared/summary.ts';
 import { clean, plural } from '../../shared/terminal.ts';
 

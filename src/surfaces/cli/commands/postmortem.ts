@@ -1,6 +1,6 @@
 /** `skein postmortem`: the impact and timeline of a run, a fleet or a state directory, from its ledgers. */
-import { localPostmortem } from '../../../features/ledger/postmortem/local.ts';
-import type { Period, Postmortem } from '../../../features/ledger/postmortem/types.ts';
+import { localPostmortem } from '../../../operations/ledger/postmortem/local.ts';
+import type { Period, Postmortem } from '../../../operations/ledger/postmortem/types.ts';
 import type { Outcome } from '../../../platform/types.ts';
 import { type Parsed, usage } from '../../shared/flags.ts';
 import { homeOf, openState } from '../../shared/home.ts';
@@ -22,7 +22,7 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const subject = flags.words[0] ?? null;
   if (!flags.on('local') && !/^(?:run\/)?\d+$/.test(subject ?? '')) {
     const code = await withCluster(flags, surface, async (link) => {
-      const { clusterPostmortem } = await import('../../../features/ledger/postmortem/in-cluster.ts');
+      const { clusterPostmortem } = await import('../../../operations/ledger/postmortem/in-cluster.ts');
       const home = homeOf(flags, surface);
       const written = await clusterPostmortem(link, subject, period.value, home.ok ? home.value : undefined);
       return print(subject ?? link.fleet.name, written, json, surface);

@@ -1,5 +1,5 @@
 /** `skein prune`: deletes the old history of flows, shards, memories and other hosts. */
-import { pruneHosts, type PrunedHost } from '../../../features/ledger/prune.ts';
+import { pruneHosts, type PrunedHost } from '../../../operations/ledger/prune.ts';
 import type { Outcome } from '../../../platform/index.ts';
 import { type Parsed, usage } from '../../shared/flags.ts';
 import { homeOf } from '../../shared/home.ts';
@@ -26,7 +26,7 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const options = { host, before, dryRun };
   if (!flags.on('local')) {
     const code = await withCluster(flags, surface, async (link) => {
-      const { pruneCluster } = await import('../../../features/ledger/cluster.ts');
+      const { pruneCluster } = await import('../../../operations/ledger/cluster.ts');
       return print(await pruneCluster(link, options), options, json, surface);
     });
     if (code !== null) return code;

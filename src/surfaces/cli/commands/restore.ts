@@ -31,7 +31,7 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const existing = isUsed ? homeOf(flags, surface) : home;
   if (!existing.ok)
     return fail(surface, json, { ...existing.problem, next: 'name a directory that is empty or does not exist yet' });
-  const { restore } = await import('../../../features/backup/restore.ts');
+  const { restore } = await import('../../../operations/backup/restore.ts');
   const steps = stepsOn(surface, 'restore');
   const options = { file: resolve(surface.cwd, name), replace: flags.on('replace'), passphrase, onStep: steps.onStep };
   const restored = await restore(dirname(home.value), { ...options, home: home.value });

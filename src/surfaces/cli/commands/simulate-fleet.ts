@@ -1,7 +1,7 @@
 /** `skein simulate fleet.ts`: runs the user's fleet in virtual time, and compares runs under faults with one that has none. */
 import { resolve } from 'node:path';
 import { compareUnderFaults, type Comparison } from '../../../features/fleet/testing/compare.ts';
-import { messageOf, shellWord } from '../../../kernel/index.ts';
+import { messageOf, shellWord } from '../../../core/kernel/index.ts';
 import type { Outcome } from '../../../platform/index.ts';
 import { refuse } from '../../../platform/problem.ts';
 import type { Parsed } from '../../shared/flags.ts';

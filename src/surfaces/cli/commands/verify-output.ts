@@ -1,7 +1,7 @@
 /** The files that `skein verify` reads, and the documents that it prints for others. */
 import { readFile } from 'node:fs/promises';
 import { resolve } from 'node:path';
-import type { EntryProofReport } from '../../../features/ledger/index.ts';
+import type { EntryProofReport } from '../../../operations/ledger/index.ts';
 import type { Outcome } from '../../../platform/index.ts';
 import { usage } from '../../shared/flags.ts';
 import { type ExitCode, fail, type Surface } from '../../shared/surface.ts';

@@ -1,7 +1,7 @@
 /** `skein verify`: recomputes a run's ledger from its file alone and says where it was changed; or proves one entry to others. */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
-import type { Fleet } from '../../../features/repo/index.ts';
+import type { Fleet } from '../../../operations/repo/index.ts';
 import { type Parsed, usage } from '../../shared/flags.ts';
 import { openState } from '../../shared/home.ts';
 import { chosenRun, emit, type ExitCode, fail, type Surface, wantsJson } from '../../shared/surface.ts';

@@ -5,10 +5,10 @@
 import type { Static } from 'typebox';
 import type { AgentChoice, CheckChoice, GoalPack, Origin, ResumeLimits, RunRequest } from '../../../features/run/index.ts';
 import type { Allowances, Outcome } from '../../../platform/index.ts';
-import { NO_TIME_LIMIT_MS } from '../../../kernel/duration.ts';
-import { REVIEW_KINDS, type ReviewKind } from '../../../protocol/review-kinds.ts';
-import { ROUTING_STRATEGIES } from '../../../protocol/routing-strategies.ts';
-import { type TaskReading, READINGS } from '../../../protocol/task-readings.ts';
+import { NO_TIME_LIMIT_MS } from '../../../core/kernel/duration.ts';
+import { REVIEW_KINDS, type ReviewKind } from '../../../core/protocol/review-kinds.ts';
+import { ROUTING_STRATEGIES } from '../../../core/protocol/routing-strategies.ts';
+import { type TaskReading, READINGS } from '../../../core/protocol/task-readings.ts';
 import { allowancesOf } from '../../shared/limits.ts';
 import { type Parsed, usage } from '../../shared/flags.ts';
 import type { AgentEntry, AGENTS, SkeinFile } from '../../shared/skein-file.ts';

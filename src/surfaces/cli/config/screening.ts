@@ -1,7 +1,7 @@
 /** The settings for quarantine, held flags and derived files, from the command line and `skein.yaml`. */
 import type { RunRequest } from '../../../features/run/index.ts';
 import type { Outcome } from '../../../platform/index.ts';
-import { FLAG_KINDS } from '../../../protocol/review-kinds.ts';
+import { FLAG_KINDS } from '../../../core/protocol/review-kinds.ts';
 import { type Parsed, usage } from '../../shared/flags.ts';
 import type { SkeinFile } from '../../shared/skein-file.ts';
 

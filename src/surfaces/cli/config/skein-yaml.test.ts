@@ -5,7 +5,7 @@ import { Check } from 'typebox/value';
 import { describe, expect, test } from 'vitest';
 import { stringify } from 'yaml';
 import type { Prepared } from '../../../features/run/index.ts';
-import type { work } from '../../../contracts/index.ts';
+import type { work } from '../../../core/contracts/index.ts';
 import { requestOf, settingsOf } from './config.ts';
 import { parseFlags, RUN } from '../../shared/flags.ts';
 import { parseSkeinFile } from '../../shared/skein-file.ts';

@@ -1,7 +1,7 @@
 /** The output of `skein up`: one line per event, for a person or as JSON. */
 import type { FleetDefinition, FleetEvent } from '../../../features/fleet/index.ts';
 import type { Problem } from '../../../platform/index.ts';
-import { type TraceContext, traceIds } from '../../../ports/trace-context.ts';
+import { type TraceContext, traceIds } from '../../../core/ports/trace-context.ts';
 import { errorLines } from '../../shared/error-text.ts';
 import { styleOf, type Surface } from '../../shared/surface.ts';
 import { clean, plural, type Style, table } from '../../shared/terminal.ts';

@@ -5,7 +5,7 @@ import { extname, resolve } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { isFleet } from '../../../features/fleet/brand.ts';
 import type { FleetDefinition } from '../../../features/fleet/index.ts';
-import { describeValue, messageOf } from '../../../kernel/index.ts';
+import { describeValue, messageOf } from '../../../core/kernel/index.ts';
 import type { Outcome } from '../../../platform/index.ts';
 import { refuse } from '../../../platform/problem.ts';
 

@@ -2,7 +2,7 @@
 import { isUtf8 } from 'node:buffer';
 import { buffer as readAll } from 'node:stream/consumers';
 import { connectInHome, type FleetConnection } from '../../../features/fleet/connection.ts';
-import { copyJson, messageOf, SkeinError } from '../../../kernel/index.ts';
+import { copyJson, messageOf, SkeinError } from '../../../core/kernel/index.ts';
 import type { Outcome, Problem } from '../../../platform/index.ts';
 import { parseExactJson } from '../../shared/exact-json.ts';
 import { type Parsed, usage } from '../../shared/flags.ts';

@@ -2,7 +2,7 @@
 import { readFile } from 'node:fs/promises';
 import type { FleetDefinition } from '../../../features/fleet/index.ts';
 import { generateInputs, type SimulatedInput } from '../../../features/fleet/testing/compare.ts';
-import { messageOf } from '../../../kernel/index.ts';
+import { messageOf } from '../../../core/kernel/index.ts';
 import type { Outcome } from '../../../platform/index.ts';
 import { refuse } from '../../../platform/problem.ts';
 

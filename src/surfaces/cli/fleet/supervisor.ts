@@ -1,7 +1,7 @@
 /** The life cycle of the fleet under `skein up`: start, reload and stop, one at a time. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { ClusterOptions, FleetDefinition, Readiness, RunningFleet } from '../../../features/fleet/index.ts';
-import { messageOf } from '../../../kernel/index.ts';
+import { messageOf } from '../../../core/kernel/index.ts';
 import type { Outcome, Problem } from '../../../platform/index.ts';
 import { refuse } from '../../../platform/problem.ts';
 import type { ExitCode } from '../../shared/surface.ts';

@@ -1,10 +1,10 @@
 /** `skein halt`, `reduce`, `freeze` and `thaw`: one order each, and what everybody with programs said to it. */
 import { existsSync, realpathSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
-import type { Fleet } from '../../../features/repo/index.ts';
+import type { Fleet } from '../../../operations/repo/index.ts';
 import type { HaltReport, HaltRow, Outcome, ResumeReport } from '../../../platform/index.ts';
 import { hostId } from '../../../platform/host-address.ts';
-import { HALT_SCOPES, isHaltScope } from '../../../protocol/index.ts';
+import { HALT_SCOPES, isHaltScope } from '../../../core/protocol/index.ts';
 import { type Parsed, usage } from '../../shared/flags.ts';
 import { hint } from '../../shared/nearest.ts';
 import { participantName } from './participant-name.ts';

@@ -1,5 +1,5 @@
 /** Generates completion scripts from the command table. The scripts are static, so pressing Tab never starts Node. */
-import { shellWord } from '../../../kernel/shell-quote.ts';
+import { shellWord } from '../../../core/kernel/shell-quote.ts';
 import { COMMON, type Flag } from '../../shared/flags.ts';
 import type { Commands } from './command.ts';
 

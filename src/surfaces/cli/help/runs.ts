@@ -1,5 +1,5 @@
 /** The commands that start, review, land and inspect runs. */
-import { REVIEW_KINDS } from '../../../protocol/review-kinds.ts';
+import { REVIEW_KINDS } from '../../../core/protocol/review-kinds.ts';
 import { ACCESS, FAIL_ON, type Flags, HOME, KEY, LIMITS, LISTEN, READ_AS, REMOTE, RUN, YES } from '../../shared/flags.ts';
 import { CLUSTER, CLUSTER_HISTORY, ON_CLUSTER, ON_CLUSTER_FLEET } from './cluster-flags.ts';
 import type { Commands } from './command.ts';

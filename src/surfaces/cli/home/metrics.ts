@@ -1,6 +1,6 @@
 /** The metrics of the hosts of a state directory, in the Prometheus text format. */
 import { healthOf, type StoredHost } from '../../../platform/home-hosts.ts';
-import { metricHeader } from '../../../protocol/metric-help.ts';
+import { metricHeader } from '../../../core/protocol/metric-help.ts';
 
 /** Adds the samples of these hosts, each with a `host` label, to `text`. `skein_host_up` is 0 for one that does not answer or has failed. */
 export async function withHostMetrics(text: string, hosts: readonly StoredHost[]): Promise<string> {

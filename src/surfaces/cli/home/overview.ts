@@ -6,7 +6,7 @@ import { healthOf, type StoredHost } from '../../../platform/home-hosts.ts';
 import { type Attention, attentionOfHost, type HostState, stateOfHost } from '../../shared/attention.ts';
 import { iso } from '../../shared/summary.ts';
 import { plural } from '../../shared/terminal.ts';
-import { shellWord } from '../../../kernel/shell-quote.ts';
+import { shellWord } from '../../../core/kernel/shell-quote.ts';
 import { findHost } from './host-names.ts';
 
 export interface HostRow {

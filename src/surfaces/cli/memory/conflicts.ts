@@ -1,9 +1,9 @@
 /** `skein memory conflicts | resolve`: lists contradictions and resolves them. */
 import { spawnSync } from 'node:child_process';
-import { nearest } from '../../../kernel/index.ts';
+import { nearest } from '../../../core/kernel/index.ts';
 import type { MemoryAccess } from '../../../features/memory/index.ts';
 import type { Outcome } from '../../../platform/index.ts';
-import { memory } from '../../../contracts/index.ts';
+import { memory } from '../../../core/contracts/index.ts';
 import { type Parsed, usage } from '../../shared/flags.ts';
 import { iso } from '../../shared/summary.ts';
 import type { ExitCode } from '../../shared/surface.ts';

@@ -1,7 +1,7 @@
 /** `skein memory gc`: erases memories that were archived long ago. */
 import type { KeptMemory, MemoryAccess } from '../../../features/memory/index.ts';
 import type { Outcome } from '../../../platform/index.ts';
-import { memory } from '../../../contracts/index.ts';
+import { memory } from '../../../core/contracts/index.ts';
 import { type Parsed, usage } from '../../shared/flags.ts';
 import type { ExitCode } from '../../shared/surface.ts';
 import type { Say } from './output.ts';

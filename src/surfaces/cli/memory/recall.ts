@@ -1,7 +1,7 @@
 /** `skein memory recall`: searches every memory of the state directory. */
 import { type MemoryAccess, type MemoryOptions, searchedScopes } from '../../../features/memory/index.ts';
 import type { Outcome } from '../../../platform/index.ts';
-import { memory } from '../../../contracts/index.ts';
+import { memory } from '../../../core/contracts/index.ts';
 import { type Parsed, usage } from '../../shared/flags.ts';
 import { iso } from '../../shared/summary.ts';
 import type { ExitCode } from '../../shared/surface.ts';

@@ -6,7 +6,7 @@ import { iso } from '../../shared/summary.ts';
 import type { ExitCode } from '../../shared/surface.ts';
 import type { Say } from './output.ts';
 import { bytes, type Cell, clean, plural, symbol, table } from '../../shared/terminal.ts';
-import { formatDuration } from '../../../kernel/duration.ts';
+import { formatDuration } from '../../../core/kernel/duration.ts';
 import { done } from './outcomes.ts';
 
 export async function stats(

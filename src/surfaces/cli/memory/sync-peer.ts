@@ -2,7 +2,7 @@
 import { existsSync, readdirSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { hasMemory, hostNames, type MemoryOptions } from '../../../features/memory/index.ts';
-import { shellWord } from '../../../kernel/index.ts';
+import { shellWord } from '../../../core/kernel/index.ts';
 import type { Outcome } from '../../../platform/index.ts';
 import { usage } from '../../shared/flags.ts';
 import { isOfFleet, type Target, targetsOf } from './targets.ts';

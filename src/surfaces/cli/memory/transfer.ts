@@ -1,7 +1,7 @@
 /** `skein memory import | export`: reads and writes JSON Lines and Markdown. */
 import { relative, resolve } from 'node:path';
 import { exportMemories, importMemories, type MemoryAccess, MemoryImportError } from '../../../features/memory/index.ts';
-import { InvalidOptionError } from '../../../kernel/index.ts';
+import { InvalidOptionError } from '../../../core/kernel/index.ts';
 import type { Outcome } from '../../../platform/index.ts';
 import { type Parsed, usage } from '../../shared/flags.ts';
 import type { ExitCode, Surface } from '../../shared/surface.ts';

@@ -4,7 +4,7 @@ import { meshOf } from '../../../features/fleet/client.ts';
 import type { ActResult, FleetConnection } from '../../../features/fleet/index.ts';
 import { gatherThrough } from '../../../features/fleet/mesh/gather-client.ts';
 import type { GatherOutcome, GatherResult } from '../../../features/mesh/gather/types.ts';
-import { formatDuration, SkeinError } from '../../../kernel/index.ts';
+import { formatDuration, SkeinError } from '../../../core/kernel/index.ts';
 import type { Outcome, Problem } from '../../../platform/index.ts';
 import { type Parsed, usage } from '../../shared/flags.ts';
 import { emit, type ExitCode, fail, type Surface, wantsJson } from '../../shared/surface.ts';

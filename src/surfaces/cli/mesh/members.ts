@@ -2,7 +2,7 @@
 import { findFleet } from '../../../features/fleet/connection.ts';
 import { meshOf } from '../../../features/fleet/client.ts';
 import type { MeshMember } from '../../../features/fleet/index.ts';
-import { formatDuration, SkeinError } from '../../../kernel/index.ts';
+import { formatDuration, SkeinError } from '../../../core/kernel/index.ts';
 import { type Parsed, usage } from '../../shared/flags.ts';
 import { homeOf } from '../../shared/home.ts';
 import { hint } from '../../shared/nearest.ts';

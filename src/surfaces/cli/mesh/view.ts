@@ -4,7 +4,7 @@
  */
 import { escalatedText, type MeshTop } from '../../../features/mesh/index.ts';
 import { type Cell, clean, clip, plural, type Style, symbol, table, type Tone } from '../../shared/terminal.ts';
-import { formatDuration } from '../../../kernel/duration.ts';
+import { formatDuration } from '../../../core/kernel/duration.ts';
 
 const CELLS_MAX = 300;
 const ROWS_MAX = 6;

@@ -1,6 +1,6 @@
 /** What each agent of a run is doing now and what it said last, from the transcripts as they grow. */
 import type { RunView } from '../../../features/run/index.ts';
-import type { work } from '../../../contracts/index.ts';
+import type { work } from '../../../core/contracts/index.ts';
 import { RunTranscripts, type TranscriptEvent } from '../../../features/run/transcripts.ts';
 import { clean, clip, type Style, symbol } from '../../shared/terminal.ts';
 

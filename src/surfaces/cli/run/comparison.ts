@@ -2,10 +2,10 @@
  * Two runs of the same tasks side by side, or the agents of one run: what each said was done against what was verified, what it
  * took and cost. Says when the two were not asked the same question and then compares only what they have in common. Pure.
  */
-import { estimateIn } from '../../../kernel/cost-estimate.ts';
+import { estimateIn } from '../../../core/kernel/cost-estimate.ts';
 import type { Comparison, RunSummary } from '../../shared/schema.ts';
 import { type Cell, clean, costAmount, plural, type Style, table, wrap } from '../../shared/terminal.ts';
-import { formatDuration } from '../../../kernel/duration.ts';
+import { formatDuration } from '../../../core/kernel/duration.ts';
 
 type Task = RunSummary['tasks'][number];
 type Attempt = Task['attempts'][number];

@@ -1,5 +1,5 @@
 /** What `skein approve` and `skein reject` share: choosing the tasks, passing on the decision and reporting what came of it. */
-import type { Fleet } from '../../../features/repo/index.ts';
+import type { Fleet } from '../../../operations/repo/index.ts';
 import type { ReviewDecision, RunView } from '../../../features/run/index.ts';
 import { type Parsed, usage } from '../../shared/flags.ts';
 import { decideMessages } from '../approvals/decision.ts';

@@ -1,7 +1,7 @@
 /** `skein plan --from`: an agent drafts a task file, and the command shows its tasks, its commands and its cost. */
 import { relative } from 'node:path';
 import type { PlanDraft } from '../../../features/run/index.ts';
-import { shellWord } from '../../../kernel/shell-quote.ts';
+import { shellWord } from '../../../core/kernel/shell-quote.ts';
 import { type Parsed, usage } from '../../shared/flags.ts';
 import { emit, EXIT, type ExitCode, fail, skeinFile, type Surface } from '../../shared/surface.ts';
 import { clean, costAmount, plural, type Style } from '../../shared/terminal.ts';

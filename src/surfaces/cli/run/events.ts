@@ -1,7 +1,7 @@
 /** What changed between two committed views of a run, as the lines that go to stderr when nobody watches. Pure. */
-import { estimateIn } from '../../../kernel/cost-estimate.ts';
+import { estimateIn } from '../../../core/kernel/cost-estimate.ts';
 import type { Prepared, RunNews, RunView } from '../../../features/run/index.ts';
-import type { work } from '../../../contracts/index.ts';
+import type { work } from '../../../core/contracts/index.ts';
 import type { AgentStep } from './agent-activity.ts';
 import type { RunEvent } from '../../shared/schema.ts';
 import { attemptsMost, findingOf, iso, verdictOf } from '../../shared/summary.ts';

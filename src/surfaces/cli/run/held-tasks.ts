@@ -1,8 +1,8 @@
 /** Finds the held tasks that the words of `skein review`, `approve` and `reject` name. */
-import type { Fleet } from '../../../features/repo/index.ts';
+import type { Fleet } from '../../../operations/repo/index.ts';
 import type { Outcome } from '../../../platform/index.ts';
 import type { RunView } from '../../../features/run/index.ts';
-import type { work } from '../../../contracts/index.ts';
+import type { work } from '../../../core/contracts/index.ts';
 import { usage } from '../../shared/flags.ts';
 import { stateText } from './progress.ts';
 import { hint } from '../../shared/nearest.ts';

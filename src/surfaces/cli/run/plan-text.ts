@@ -1,10 +1,10 @@
 /** A plan as lines: order, times, critical path, limits and every command that would run. Pure. */
 import type { Prepared } from '../../../features/run/index.ts';
-import type { work } from '../../../contracts/index.ts';
+import type { work } from '../../../core/contracts/index.ts';
 import type { Settings } from '../config/config.ts';
 import { attemptsMost } from '../../shared/summary.ts';
 import { bytes, type Cell, clean, clock, money, plural, type Style, symbol, table, wrap } from '../../shared/terminal.ts';
-import { formatDuration, formatTimeLimit, NO_TIME_LIMIT_MS } from '../../../kernel/duration.ts';
+import { formatDuration, formatTimeLimit, NO_TIME_LIMIT_MS } from '../../../core/kernel/duration.ts';
 import { titleBeside } from '../../shared/titles.ts';
 
 export function planText(prepared: Prepared, settings: Settings, style: Style): string[] {

@@ -2,12 +2,12 @@
  * A run while it goes on: `frame` says what is worth seeing now, the painter keeps it in place at the bottom of a terminal.
  * Healthy lines are dim and few; a refusal or a conflict is the line that is seen.
  */
-import { estimateIn } from '../../../kernel/cost-estimate.ts';
+import { estimateIn } from '../../../core/kernel/cost-estimate.ts';
 import type { RunNews, RunView } from '../../../features/run/index.ts';
-import type { work } from '../../../contracts/index.ts';
+import type { work } from '../../../core/contracts/index.ts';
 import { type Activity, activityText } from './agent-activity.ts';
 import { type Cell, clean, clip, clock, costAmount, money, plural, type Style, symbol, table } from '../../shared/terminal.ts';
-import { formatDuration, NO_TIME_LIMIT_MS } from '../../../kernel/duration.ts';
+import { formatDuration, NO_TIME_LIMIT_MS } from '../../../core/kernel/duration.ts';
 import { newAlerts } from './events.ts';
 import { checkStatusText } from '../../shared/summary-text.ts';
 import { titleBeside } from '../../shared/titles.ts';

@@ -8,7 +8,7 @@ import type { Parsed } from '../../shared/flags.ts';
 import { prepareFrom, type Ready } from './request.ts';
 import type { RehearsalDocument } from '../../shared/schema.ts';
 import { type ExitCode, fail, styleOf, type Surface } from '../../shared/surface.ts';
-import { formatDuration } from '../../../kernel/duration.ts';
+import { formatDuration } from '../../../core/kernel/duration.ts';
 import { money, plural, type Style, symbol, wrap } from '../../shared/terminal.ts';
 
 const RUNS_LOOKED_AT = 5; // of the newest: one of them has measured the checks, or none will have

@@ -1,9 +1,9 @@
 /** The summary of a run as lines for people: what landed, what was refused and what gave it away, what is open. Pure. */
-import { singleQuoted } from '../../../kernel/shell-quote.ts';
+import { singleQuoted } from '../../../core/kernel/shell-quote.ts';
 import { changeNotes } from '../../shared/change-notes.ts';
 import type { RunSummary } from '../../shared/schema.ts';
 import { beside, type Cell, clean, clip, plural, type Style, symbol, table, wrap } from '../../shared/terminal.ts';
-import { formatDuration } from '../../../kernel/duration.ts';
+import { formatDuration } from '../../../core/kernel/duration.ts';
 import { titleBeside } from '../../shared/titles.ts';
 import {
   checkStatusText,

@@ -1,6 +1,6 @@
 /** From parsed flags to a prepared run: what `run` and `plan` do alike. Starts nothing. */
 import { resolve } from 'node:path';
-import type { Fleet } from '../../../features/repo/index.ts';
+import type { Fleet } from '../../../operations/repo/index.ts';
 import type { Outcome } from '../../../platform/index.ts';
 import type { Prepared } from '../../../features/run/index.ts';
 import { withGoalModules } from '../../../features/run/goal-modules.ts';

@@ -2,7 +2,7 @@
  * Stays with a run until it ends: live on a terminal, one JSON line per event otherwise; Ctrl-C once lets work in hand finish,
  * twice stops at once; SIGTERM and a hang-up stop at once and leave a run that can be resumed.
  */
-import type { Fleet } from '../../../features/repo/index.ts';
+import type { Fleet } from '../../../operations/repo/index.ts';
 import type { LiveRun, Prepared, RunView } from '../../../features/run/index.ts';
 import { ActivityWatch } from './agent-activity.ts';
 import { eventsBetween, eventWriter, newsEvent, planEvent, withSteps } from './events.ts';

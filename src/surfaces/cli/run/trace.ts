@@ -1,9 +1,9 @@
 /** Exports one session of a run as an OpenTelemetry trace, from its records and after it has ended. */
-import type { work } from '../../../contracts/index.ts';
+import type { work } from '../../../core/contracts/index.ts';
 import type { RunView } from '../../../features/run/index.ts';
 import { startTraceExport } from '../../../platform/tracing/export.ts';
 import { type Span, startSpan } from '../../../platform/tracing/spans.ts';
-import { parseTrace } from '../../../ports/trace-context.ts';
+import { parseTrace } from '../../../core/ports/trace-context.ts';
 import type { Surface } from '../../shared/surface.ts';
 
 const MICRO = 1e6;

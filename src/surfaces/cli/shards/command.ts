@@ -2,8 +2,8 @@
 import { writeFileSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { readShards, retireShard, type ShardReading } from '../../../features/shards/inspect.ts';
-import { messageOf } from '../../../kernel/errors.ts';
-import { shellWord } from '../../../kernel/shell-quote.ts';
+import { messageOf } from '../../../core/kernel/errors.ts';
+import { shellWord } from '../../../core/kernel/shell-quote.ts';
 import { type Parsed, usage } from '../../shared/flags.ts';
 import { homeOf } from '../../shared/home.ts';
 import { hint } from '../../shared/nearest.ts';

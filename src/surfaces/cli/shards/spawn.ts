@@ -4,7 +4,7 @@ import { closeSync, existsSync, mkdirSync, openSync } from 'node:fs';
 import { extname, join, resolve } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { checkShardOptions, openShard, type Shard, type ShardOptions } from '../../../features/shards/index.ts';
-import { isPlainObject, messageOf } from '../../../kernel/index.ts';
+import { isPlainObject, messageOf } from '../../../core/kernel/index.ts';
 import type { Outcome } from '../../../platform/index.ts';
 import { type Parsed, usage } from '../../shared/flags.ts';
 import { hint } from '../../shared/nearest.ts';

@@ -1,6 +1,6 @@
 /** The table of shards and their health graph, for `skein fleet status` and `skein status`. */
 import type { ShardReading, ShardsReading } from '../../../features/shards/inspect.ts';
-import { formatDuration } from '../../../kernel/duration.ts';
+import { formatDuration } from '../../../core/kernel/duration.ts';
 import { type Cell, clean, type Style, table } from '../../shared/terminal.ts';
 
 const HEAD = ['shard', 'state', 'pid', 'load', 'tasks', 'done', 'failed', 'latency', 'role', 'capabilities'];

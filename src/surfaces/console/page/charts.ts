@@ -2,7 +2,7 @@
 import { html } from 'htm/preact/standalone';
 import type { Boot, Operation } from './data.ts';
 import { whole, type View } from './figures.ts';
-import { formatDuration } from '../../../kernel/duration.ts';
+import { formatDuration } from '../../../core/kernel/duration.ts';
 
 const FROM_MS = -10; // of the arrival; half a millisecond each
 const STEP_MS = 0.5;

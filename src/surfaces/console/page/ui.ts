@@ -1,6 +1,6 @@
 /** Everything that a view needs. */
 export { html, useEffect, useMemo, useRef, useState } from 'htm/preact/standalone';
-export { formatDuration } from '../../../kernel/duration.ts';
+export { formatDuration } from '../../../core/kernel/duration.ts';
 export { api, ApiError, call, type Problem, problemOf } from './api.ts';
 export type { Area, ViewProps } from './area.ts';
 export { Action, type ActionProps, useAction } from './components/action.ts';

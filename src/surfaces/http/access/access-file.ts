@@ -1,6 +1,6 @@
 /** Reads the file of `--access`: the identity provider, who has which role, the tokens of programs, and passkeys. */
 import { dirname, resolve } from 'node:path';
-import { InvalidOptionError, messageOf } from '../../../kernel/index.ts';
+import { InvalidOptionError, messageOf } from '../../../core/kernel/index.ts';
 import { hint } from '../../shared/nearest.ts';
 import { type Role, ROLES } from '../person.ts';
 import { readSetting, secureUrl } from './transport.ts';

@@ -3,7 +3,7 @@ import type { IncomingMessage } from 'node:http';
 import { isIP } from 'node:net';
 import { userInfo } from 'node:os';
 import type { Hono } from 'hono';
-import { InvalidOptionError } from '../../../kernel/index.ts';
+import { InvalidOptionError } from '../../../core/kernel/index.ts';
 import { type GuardOptions, isLoopback } from '../../../platform/index.ts';
 import { assetOf } from '../../console/index.ts';
 import { hasToken } from '../../shared/token.ts';

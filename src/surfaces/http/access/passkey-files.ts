@@ -2,7 +2,7 @@
 import { hash, randomUUID } from 'node:crypto';
 import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { StorageError } from '../../../kernel/index.ts';
+import { StorageError } from '../../../core/kernel/index.ts';
 import { makeHome } from '../../../platform/index.ts';
 
 export interface Passkey {

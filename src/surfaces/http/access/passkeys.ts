@@ -2,7 +2,7 @@
 import { hash, randomBytes } from 'node:crypto';
 import type { AuthenticationResponseJSON, RegistrationResponseJSON } from '@simplewebauthn/server';
 import type { Hono } from 'hono';
-import { Type } from '../../../protocol/index.ts';
+import { Type } from '../../../core/protocol/index.ts';
 import { ApiError } from '../errors.ts';
 import type { Person } from '../person.ts';
 import { type Http, type HttpEnv, readBody, readJson } from '../request.ts';

@@ -1,5 +1,5 @@
 /** Loads an optional peer dependency. */
-import { SkeinError } from '../../../kernel/index.ts';
+import { SkeinError } from '../../../core/kernel/index.ts';
 
 export async function loadPeer<T>(load: () => Promise<T>, setting: string, name: string): Promise<T> {
   try {

@@ -2,7 +2,7 @@
 import { X509Certificate } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { isIP } from 'node:net';
-import { InvalidOptionError, messageOf } from '../../../kernel/index.ts';
+import { InvalidOptionError, messageOf } from '../../../core/kernel/index.ts';
 import { type GuardOptions, isLoopback } from '../../../platform/index.ts';
 
 export interface TransportOptions {

@@ -11,8 +11,8 @@ import {
   type Signers,
   signersOf,
 } from '../../../features/flow/approval-store.ts';
-import { Type } from '../../../protocol/index.ts';
-import { blobOf } from '../../../protocol/stored-payload.ts';
+import { Type } from '../../../core/protocol/index.ts';
+import { blobOf } from '../../../core/protocol/stored-payload.ts';
 import { iso } from '../../shared/summary.ts';
 import type { ApiContext } from '../context.ts';
 import { ApiError, unwrap } from '../errors.ts';

@@ -1,5 +1,5 @@
 /** The cards and reputations of the coding agents that have worked in the repository. */
-import { Type } from '../../../protocol/index.ts';
+import { Type } from '../../../core/protocol/index.ts';
 import { iso } from '../../shared/summary.ts';
 import { unwrap } from '../errors.ts';
 import { type Route, route } from '../route.ts';

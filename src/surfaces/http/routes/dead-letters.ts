@@ -2,12 +2,12 @@
 import { existsSync, readdirSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import type { Static } from 'typebox';
-import { host as own } from '../../../contracts/index.ts';
+import { host as own } from '../../../core/contracts/index.ts';
 import type { ClusterClient, FleetSource } from '../../../features/fleet/index.ts';
 import { loadPayload, readPayloadSync } from '../../../features/flow/payloads.ts';
-import type { Json } from '../../../kernel/index.ts';
+import type { Json } from '../../../core/kernel/index.ts';
 import { type DeadLetterDone, deadLettersOf, listHosts, type Outcome, settleLetter } from '../../../platform/index.ts';
-import { Type } from '../../../protocol/index.ts';
+import { Type } from '../../../core/protocol/index.ts';
 import { parsed } from '../../shared/calls.ts';
 import { iso } from '../../shared/summary.ts';
 import type { ApiContext } from '../context.ts';

@@ -1,5 +1,5 @@
 /** CloudEvents as the inputs of a fleet. */
-import { Type } from '../../../protocol/index.ts';
+import { Type } from '../../../core/protocol/index.ts';
 import { BATCH, readCloudEvents, STRUCTURED } from '../cloud-events.ts';
 import { ApiError, problemOf } from '../errors.ts';
 import { InFleet, sendMessage, TRACE } from '../fleet-requests.ts';

@@ -1,6 +1,6 @@
 /** The messages of a fleet or flow and their timelines, from what it has committed. */
 import type { MessageHistory } from '../../../features/fleet/index.ts';
-import { Type } from '../../../protocol/index.ts';
+import { Type } from '../../../core/protocol/index.ts';
 import { notFound } from '../errors.ts';
 import { decodeCursor, encodeCursor, PAGE, PAGE_SIZE, paginate } from '../pagination.ts';
 import { type Route, route } from '../route.ts';

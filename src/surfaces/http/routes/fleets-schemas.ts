@@ -1,6 +1,6 @@
 /** The responses about fleets, their messages and shards. Times are milliseconds since the epoch. */
 import type { Static, TSchema } from 'typebox';
-import { Type } from '../../../protocol/index.ts';
+import { Type } from '../../../core/protocol/index.ts';
 import { Page } from '../pagination.ts';
 
 const orNull = <T extends TSchema>(schema: T) => Type.Union([schema, Type.Null()]);

@@ -1,8 +1,8 @@
 /** The fleets, flows and shards of the state directory and its cluster, running or stopped. */
 import type { AgentStatus } from '../../../features/flow/index.ts';
-import { messageOf, SkeinError } from '../../../kernel/index.ts';
+import { messageOf, SkeinError } from '../../../core/kernel/index.ts';
 import { listHosts } from '../../../platform/index.ts';
-import { Type } from '../../../protocol/index.ts';
+import { Type } from '../../../core/protocol/index.ts';
 import { hideLogins } from '../../shared/surface.ts';
 import type { ApiContext } from '../context.ts';
 import { PAGE, paginate } from '../pagination.ts';

@@ -5,7 +5,7 @@ import type { Static } from 'typebox';
 import type { ClusterClient } from '../../../features/fleet/index.ts';
 import { approversOf } from '../../../features/flow/approval-signature.ts';
 import { haltsIn } from '../../../platform/index.ts';
-import { type HaltAuthority, rolesOf, Type } from '../../../protocol/index.ts';
+import { type HaltAuthority, rolesOf, Type } from '../../../core/protocol/index.ts';
 import type { ApiContext } from '../context.ts';
 import { unwrap } from '../errors.ts';
 import { clusterHalts } from './halts-state.ts';

@@ -2,7 +2,7 @@
 import type { Static } from 'typebox';
 import type { ClusterClient, ClusterHaltLog, Operator } from '../../../features/fleet/index.ts';
 import { type HaltRow, haltsIn, rowOf } from '../../../platform/index.ts';
-import { haltEpoch, Type } from '../../../protocol/index.ts';
+import { haltEpoch, Type } from '../../../core/protocol/index.ts';
 import { endOf, iso } from '../../shared/summary.ts';
 import type { ApiContext } from '../context.ts';
 import { unwrap } from '../errors.ts';

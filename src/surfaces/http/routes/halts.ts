@@ -1,6 +1,6 @@
 /** Listing, planning, ordering and lifting halts. */
 import { type HaltReport, haltsIn, onBehalfOf, type Outcome, resumeHalt, type ResumeReport } from '../../../platform/index.ts';
-import { isHaltScope, Type } from '../../../protocol/index.ts';
+import { isHaltScope, Type } from '../../../core/protocol/index.ts';
 import { iso } from '../../shared/summary.ts';
 import type { ApiContext } from '../context.ts';
 import { ApiError } from '../errors.ts';

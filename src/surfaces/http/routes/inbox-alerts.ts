@@ -3,7 +3,7 @@ import { readFile } from 'node:fs/promises';
 import type { Static } from 'typebox';
 import type { ClusterClient } from '../../../features/fleet/index.ts';
 import { ALERT_RULES, healthOf, listHosts, RUNBOOK, type StoredHost } from '../../../platform/index.ts';
-import { Type } from '../../../protocol/index.ts';
+import { Type } from '../../../core/protocol/index.ts';
 import { type Attention, attentionOfHost, attentionOfNode, attentionOfPartitions, healthOfNode } from '../../shared/attention.ts';
 import { Source } from './inbox-sources.ts';
 

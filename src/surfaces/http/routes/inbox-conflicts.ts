@@ -1,10 +1,10 @@
 /** The open conflicts of the memories in a state directory. */
 import type { Static } from 'typebox';
-import { memory } from '../../../contracts/index.ts';
+import { memory } from '../../../core/contracts/index.ts';
 import type { MemoryAccess } from '../../../features/memory/index.ts';
 import { listMemories, type StoredMemory } from '../../../features/memory/stored.ts';
 import { readStore } from '../../../platform/index.ts';
-import { Type } from '../../../protocol/index.ts';
+import { Type } from '../../../core/protocol/index.ts';
 import { iso } from '../../shared/summary.ts';
 import type { ApiContext } from '../context.ts';
 import { notFound } from '../errors.ts';

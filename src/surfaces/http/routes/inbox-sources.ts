@@ -1,8 +1,8 @@
 /** How the inbox reads its sources: a failure stays visible, and a costly source is read less often. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { ClusterClient } from '../../../features/fleet/index.ts';
-import { messageOf } from '../../../kernel/index.ts';
-import { Type } from '../../../protocol/index.ts';
+import { messageOf } from '../../../core/kernel/index.ts';
+import { Type } from '../../../core/protocol/index.ts';
 import { hideLogins } from '../../shared/surface.ts';
 import type { ApiContext } from '../context.ts';
 import { ApiError } from '../errors.ts';

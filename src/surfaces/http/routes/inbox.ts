@@ -1,6 +1,6 @@
 /** One list of everything that needs a person, most urgent first. */
 import type { Static, TSchema } from 'typebox';
-import { Type } from '../../../protocol/index.ts';
+import { Type } from '../../../core/protocol/index.ts';
 import type { ApiContext } from '../context.ts';
 import { Page, PAGE, paginate } from '../pagination.ts';
 import { type Route, route } from '../route.ts';

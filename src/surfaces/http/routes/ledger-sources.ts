@@ -6,8 +6,8 @@ import {
   localLedgers,
   type ReadEntry,
   searchLedgers,
-} from '../../../features/ledger/index.ts';
-import { Type } from '../../../protocol/index.ts';
+} from '../../../operations/ledger/index.ts';
+import { Type } from '../../../core/protocol/index.ts';
 import type { ApiContext } from '../context.ts';
 import { decodeCursor, encodeCursor, Page, PAGE_SIZE } from '../pagination.ts';
 

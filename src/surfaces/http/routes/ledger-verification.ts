@@ -2,8 +2,8 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Static } from 'typebox';
-import type { ClusterLedgers, FleetLedgers } from '../../../features/ledger/index.ts';
-import { Type } from '../../../protocol/index.ts';
+import type { ClusterLedgers, FleetLedgers } from '../../../operations/ledger/index.ts';
+import { Type } from '../../../core/protocol/index.ts';
 import type { ApiContext } from '../context.ts';
 import { ApiError } from '../errors.ts';
 import type { Person } from '../person.ts';

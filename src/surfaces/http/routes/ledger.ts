@@ -1,8 +1,8 @@
 /** Ledgers: their list, a search, and one entry with its proof. */
-import { bodyOf, formatEntry, type LedgerSource, type ReadEntry, readEntry } from '../../../features/ledger/index.ts';
-import { SkeinError } from '../../../kernel/index.ts';
-import { Type } from '../../../protocol/index.ts';
-import { LEDGER_KINDS } from '../../../protocol/ledger.ts';
+import { bodyOf, formatEntry, type LedgerSource, type ReadEntry, readEntry } from '../../../operations/ledger/index.ts';
+import { SkeinError } from '../../../core/kernel/index.ts';
+import { Type } from '../../../core/protocol/index.ts';
+import { LEDGER_KINDS } from '../../../core/protocol/ledger.ts';
 import type { ApiContext } from '../context.ts';
 import { notFound } from '../errors.ts';
 import { PAGE, Page, paginate } from '../pagination.ts';

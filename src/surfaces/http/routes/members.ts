@@ -1,6 +1,6 @@
 /** The members of a fleet's mesh: listing them, coordinated actions and scatter-gather. */
 import { meshOf } from '../../../features/fleet/client.ts';
-import { Type } from '../../../protocol/index.ts';
+import { Type } from '../../../core/protocol/index.ts';
 import { ContractName, IDEMPOTENCY, InFleet, keyOf, typeIn } from '../fleet-requests.ts';
 import { PAGE, Page, paginate } from '../pagination.ts';
 import { type Route, route } from '../route.ts';

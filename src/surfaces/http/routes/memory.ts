@@ -1,6 +1,6 @@
 /** The memories of the state directory. An operator sees what `skein memory recall` sees, and anyone else only the scope `universal`. */
 import { MemoryRefused, memoryTargets, searchedScopes, withMemory } from '../../../features/memory/index.ts';
-import { Type } from '../../../protocol/index.ts';
+import { Type } from '../../../core/protocol/index.ts';
 import { ApiError, notFound } from '../errors.ts';
 import { PAGE, Page, paginate } from '../pagination.ts';
 import { type Route, route } from '../route.ts';

@@ -1,7 +1,7 @@
 /** The numbered mesh of `skein mesh up`. */
 import { callMesh, meshIsLive } from '../../../features/mesh/index.ts';
 import { meshPlace } from '../../../platform/index.ts';
-import { Type } from '../../../protocol/index.ts';
+import { Type } from '../../../core/protocol/index.ts';
 import type { ApiContext } from '../context.ts';
 import { type Route, route } from '../route.ts';
 

@@ -2,8 +2,8 @@
 import type { FleetConnection } from '../../../features/fleet/connection.ts';
 import type { FleetClient } from '../../../features/fleet/index.ts';
 import type { FlowOutput } from '../../../features/flow/index.ts';
-import { SkeinError } from '../../../kernel/index.ts';
-import { Type } from '../../../protocol/index.ts';
+import { SkeinError } from '../../../core/kernel/index.ts';
+import { Type } from '../../../core/protocol/index.ts';
 import { ask, ContractName, InFleet, typeIn } from '../fleet-requests.ts';
 import { type Route, streamRoute } from '../route.ts';
 

@@ -2,9 +2,9 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { decisionIn } from '../../../features/ledger/index.ts';
+import { decisionIn } from '../../../operations/ledger/index.ts';
 import { PolicyFiles, policyState } from '../../../platform/index.ts';
-import { Type } from '../../../protocol/index.ts';
+import { Type } from '../../../core/protocol/index.ts';
 import type { ApiContext } from '../context.ts';
 import { notFound, unwrap } from '../errors.ts';
 import { PAGE } from '../pagination.ts';

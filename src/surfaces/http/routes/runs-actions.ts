@@ -3,7 +3,7 @@
  * their own.
  */
 import type { Static } from 'typebox';
-import { Type } from '../../../protocol/index.ts';
+import { Type } from '../../../core/protocol/index.ts';
 import { ApiError, unwrap } from '../errors.ts';
 import { type Route, route } from '../route.ts';
 import { findRun, findTask, OF_RUN, OF_TASK, stateOf } from './runs-data.ts';

@@ -1,9 +1,9 @@
 /** The transcript and the diff of one attempt at a task, in pages. */
-import type { work } from '../../../contracts/index.ts';
+import type { work } from '../../../core/contracts/index.ts';
 import { type ChangedFile, changedFiles, filePatch } from '../../../features/run/evidence/changed-files.ts';
 import { storedOutput } from '../../../features/run/stored-output.ts';
 import { RunTranscripts, type TranscriptEvent } from '../../../features/run/transcripts.ts';
-import { Type } from '../../../protocol/index.ts';
+import { Type } from '../../../core/protocol/index.ts';
 import { iso } from '../../shared/summary.ts';
 import type { ApiContext } from '../context.ts';
 import { notFound, unwrap } from '../errors.ts';

@@ -1,10 +1,10 @@
 /** The runs of the served repository, as all routes for runs read them. */
-import { estimateIn } from '../../../kernel/cost-estimate.ts';
+import { estimateIn } from '../../../core/kernel/cost-estimate.ts';
 import type { Static } from 'typebox';
-import type { work } from '../../../contracts/index.ts';
-import { type Fleet, RunReader, type RunSnapshot } from '../../../features/repo/index.ts';
+import type { work } from '../../../core/contracts/index.ts';
+import { type Fleet, RunReader, type RunSnapshot } from '../../../operations/repo/index.ts';
 import type { Outcome } from '../../../platform/index.ts';
-import { Type } from '../../../protocol/index.ts';
+import { Type } from '../../../core/protocol/index.ts';
 import { iso } from '../../shared/summary.ts';
 import type { ApiContext } from '../context.ts';
 import { notFound, unwrap } from '../errors.ts';

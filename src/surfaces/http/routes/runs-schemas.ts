@@ -1,6 +1,6 @@
 /** The documents of the routes for runs. Costs are in millionths of a USD. */
 import type { Static, TSchema } from 'typebox';
-import { Type } from '../../../protocol/index.ts';
+import { Type } from '../../../core/protocol/index.ts';
 
 export const Text = Type.String();
 export const Texts = Type.Array(Text);

@@ -1,9 +1,9 @@
 /** Runs of coding agents and their tasks. */
-import { estimateIn } from '../../../kernel/cost-estimate.ts';
+import { estimateIn } from '../../../core/kernel/cost-estimate.ts';
 import type { Static } from 'typebox';
-import type { work } from '../../../contracts/index.ts';
-import type { RunSnapshot } from '../../../features/repo/index.ts';
-import { Type } from '../../../protocol/index.ts';
+import type { work } from '../../../core/contracts/index.ts';
+import type { RunSnapshot } from '../../../operations/repo/index.ts';
+import { Type } from '../../../core/protocol/index.ts';
 import type { RunSummary } from '../../shared/schema.ts';
 import { haltWords, summarise, taskOf, verdictOf } from '../../shared/summary.ts';
 import { changeNotes } from '../../shared/change-notes.ts';

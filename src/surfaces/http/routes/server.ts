@@ -1,5 +1,5 @@
 /** What this server covers, and who is asking. */
-import { Type } from '../../../protocol/index.ts';
+import { Type } from '../../../core/protocol/index.ts';
 import { ROLES } from '../person.ts';
 import { type Route, route } from '../route.ts';
 

@@ -5,7 +5,7 @@ import { describe, expect, it, onTestFinished } from 'vitest';
 import { z } from 'zod';
 import { command, worker } from '../../../../src/features/fleet/external/index.ts';
 import { agent } from '../../../../src/features/flow/index.ts';
-import { defineContract } from '../../../../src/protocol/index.ts';
+import { defineContract } from '../../../../src/core/protocol/index.ts';
 import { Ask, eventually, isRunning, Job, Note, open, outputsOf, scratch } from './fleets.ts';
 
 const sh = (script: string, ...words: string[]) => ['sh', '-c', script, 'sh', ...words];

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { onTestFinished, vi } from 'vitest';
 import { z } from 'zod';
 import { fleet } from '../../../../src/features/fleet/index.ts';
-import { defineContract } from '../../../../src/protocol/index.ts';
+import { defineContract } from '../../../../src/core/protocol/index.ts';
 
 export const hasPython = spawnSync('python3', ['--version']).status === 0;
 export const PYTHON_EXAMPLE = join(import.meta.dirname, '../../../../examples/python');

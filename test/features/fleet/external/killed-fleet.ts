@@ -2,7 +2,7 @@
 import { command, worker } from '../../../../src/features/fleet/external/index.ts';
 import { fleet } from '../../../../src/features/fleet/index.ts';
 import { agent } from '../../../../src/features/flow/index.ts';
-import { defineContract, Type } from '../../../../src/protocol/index.ts';
+import { defineContract, Type } from '../../../../src/core/protocol/index.ts';
 
 const [kind, home, ...argv] = process.argv.slice(2);
 const Job = defineContract('test.intent.job.v1', Type.Object({}));

@@ -10,7 +10,7 @@ import { openPartition, planOf } from '../../../../src/features/fleet/partition/
 import { dividePartitions, layoutOf } from '../../../../src/features/fleet/partition/placement.ts';
 import { FleetRouter } from '../../../../src/features/fleet/partition/router.ts';
 import { ownerOf } from '../../../../src/features/flow/core/index.ts';
-import { SkeinError } from '../../../../src/kernel/index.ts';
+import { SkeinError } from '../../../../src/core/kernel/index.ts';
 import { fileBlobs, SqliteStore } from '../../../../src/runtime/embedded/index.ts';
 
 export async function until(condition) {

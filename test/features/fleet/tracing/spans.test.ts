@@ -16,7 +16,7 @@ import {
   Type,
   worker,
 } from '../../../../src/index.ts';
-import { parseTrace } from '../../../../src/ports/index.ts';
+import { parseTrace } from '../../../../src/core/ports/index.ts';
 import { newHome, opened } from '../running-fleets.ts';
 import { pathsOf, serve } from './collector.ts';
 

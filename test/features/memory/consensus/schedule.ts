@@ -2,7 +2,7 @@
  * Runs one seeded schedule of a consensus protocol in virtual time. First the network loses, repeats, delays and partitions, and
  * replicas crash and restart from what they saved. Then it heals, and every honest replica that runs must decide.
  */
-import { seededRandom } from '../../../../src/kernel/index.ts';
+import { seededRandom } from '../../../../src/core/kernel/index.ts';
 
 const HEALED_MS = 120_000;
 const VALUES = ['a', 'b', 'c'];

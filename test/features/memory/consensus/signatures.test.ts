@@ -2,7 +2,7 @@
 import { expect, it } from 'vitest';
 import { makeGroup } from '../../../../src/features/memory/core/consensus/group.ts';
 import { Slots } from '../../../../src/features/memory/core/consensus/slots.ts';
-import { base64, hex, utf8 } from '../../../../src/kernel/index.ts';
+import { base64, hex, utf8 } from '../../../../src/core/kernel/index.ts';
 import { openCrypto } from '../../../../src/runtime/embedded/index.ts';
 
 const [SLOT, OTHER_SLOT] = ['a'.repeat(64), 'b'.repeat(64)];

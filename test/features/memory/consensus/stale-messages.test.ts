@@ -2,7 +2,7 @@
 import { expect, it } from 'vitest';
 import { Paxos } from '../../../../src/features/memory/core/consensus/paxos.ts';
 import { Pbft, viewChangeText, voteText } from '../../../../src/features/memory/core/consensus/pbft.ts';
-import { seededRandom } from '../../../../src/kernel/index.ts';
+import { seededRandom } from '../../../../src/core/kernel/index.ts';
 import { signature } from './adversary.ts';
 
 function environment(size, quorum) {

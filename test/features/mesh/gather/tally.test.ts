@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { countOf, Tally, type TallyRule } from '../../../../src/features/mesh/gather/tally.ts';
-import { seededRandom } from '../../../../src/kernel/index.ts';
+import { seededRandom } from '../../../../src/core/kernel/index.ts';
 
 /** Plays a gather in virtual time. `reply` gives each call's latency and key, and undefined for a failure. */
 function play(rule: TallyRule, reply: () => { ms: number; key: string | null | undefined }) {

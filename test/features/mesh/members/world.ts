@@ -3,7 +3,7 @@
  * and members that log their calls in true time.
  */
 import { Coordinator, MemberHost, Root } from '../../../../src/features/mesh/core/index.ts';
-import { seededRandom } from '../../../../src/kernel/index.ts';
+import { seededRandom } from '../../../../src/core/kernel/index.ts';
 
 const EPOCH = 1_800_000_000_000;
 

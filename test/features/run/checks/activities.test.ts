@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { afterEach, describe, expect, it } from 'vitest';
 import { baselineActivity, checkActivity, Checks } from '../../../../src/features/run/io/index.ts';
 import { direct, type Exec } from '../../../../src/runtime/embedded/index.ts';
-import type { work } from '../../../../src/contracts/index.ts';
+import type { work } from '../../../../src/core/contracts/index.ts';
 import { judge } from './judge.ts';
 import { check, Repository } from './repository.ts';
 

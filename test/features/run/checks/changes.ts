@@ -4,9 +4,10 @@ import { join } from 'node:path';
 import { onTestFinished } from 'vitest';
 import { runChecks } from '../../../../src/features/run/verification/run-checks.ts';
 import type { WorkTableOptions } from '../../../../src/features/run/activity-options.ts';
-import type { work } from '../../../../src/contracts/index.ts';
+import type { work } from '../../../../src/core/contracts/index.ts';
 import { detectChecks } from '../../../../src/features/run/io/index.ts';
-import { direct, type Exec, readTree } from '../../../../src/runtime/embedded/index.ts';
+import { direct, type Exec } from '../../../../src/runtime/embedded/index.ts';
+import { readTree } from '../../../../src/features/run/adapters/index.ts';
 import type { ChecksConfig } from '../../../../src/features/run/io/checks/index.ts';
 import { Repository } from './repository.ts';
 

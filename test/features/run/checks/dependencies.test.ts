@@ -4,7 +4,8 @@ import { chmod, mkdir, readdir, readFile, rm, stat, symlink, writeFile } from 'n
 import { dirname, join } from 'node:path';
 import { afterEach, describe, expect, it } from 'vitest';
 import { baselineActivity, checkActivity, Checks } from '../../../../src/features/run/io/index.ts';
-import { direct, languageEnv, linkedOutside, missingIgnored, provide } from '../../../../src/runtime/embedded/index.ts';
+import { direct } from '../../../../src/runtime/embedded/index.ts';
+import { languageEnv, linkedOutside, missingIgnored, provide } from '../../../../src/features/run/adapters/index.ts';
 import { judge } from './judge.ts';
 import { check, Repository } from './repository.ts';
 

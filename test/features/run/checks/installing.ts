@@ -4,7 +4,10 @@ import { existsSync } from 'node:fs';
 import { mkdir, rm, symlink, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { promisify } from 'node:util';
-import { type DependencyRequest, provideDependencies } from '../../../../src/runtime/embedded/environment/tree-dependencies.ts';
+import {
+  type DependencyRequest,
+  provideDependencies,
+} from '../../../../src/features/run/adapters/environment/tree-dependencies.ts';
 import { direct, type Exec } from '../../../../src/runtime/embedded/exec.ts';
 import { detectSandbox, sandboxed } from '../../../../src/runtime/embedded/warden/sandbox.ts';
 import { Repository } from './repository.ts';

@@ -1,5 +1,5 @@
 /** A landing rule small enough to read here: a test that passed passes, a green check stays green, what is to be mended becomes green. */
-import type { work } from '../../../../src/contracts/index.ts';
+import type { work } from '../../../../src/core/contracts/index.ts';
 
 export function judge(
   baseline: readonly work.CheckVerdict[],

@@ -5,7 +5,7 @@ import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { afterEach, describe, expect, it } from 'vitest';
 import { baselineActivity, Checks, detectChecks } from '../../../../src/features/run/io/index.ts';
-import type { work } from '../../../../src/contracts/index.ts';
+import type { work } from '../../../../src/core/contracts/index.ts';
 import { Repository } from './repository.ts';
 
 const open: Repository[] = [];

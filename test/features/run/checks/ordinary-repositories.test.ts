@@ -3,8 +3,8 @@ import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { treeOnDisk } from '../../../../src/features/run/io/checks/redetect.ts';
-import { languageEnv } from '../../../../src/runtime/embedded/environment/index.ts';
-import { checkOutTree } from '../../../../src/runtime/embedded/index.ts';
+import { languageEnv } from '../../../../src/features/run/adapters/environment/index.ts';
+import { checkOutTree } from '../../../../src/features/run/adapters/index.ts';
 import { outcome, project } from './changes.ts';
 import { Repository } from './repository.ts';
 

@@ -4,7 +4,7 @@ import { mkdir, mkdtemp, realpath, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { type ActivityIo, direct, type Exec, fileBlobs, type Places, placesOf } from '../../../../src/runtime/embedded/index.ts';
-import type { work } from '../../../../src/contracts/index.ts';
+import type { work } from '../../../../src/core/contracts/index.ts';
 
 const gitEnv = {
   PATH: process.env.PATH!,

@@ -1,7 +1,7 @@
 import { expect, it, onTestFinished } from 'vitest';
-import type { work } from '../../../../src/contracts/index.ts';
+import type { work } from '../../../../src/core/contracts/index.ts';
 import { Checks, type ProbeNeeds, vetActivity } from '../../../../src/features/run/io/index.ts';
-import { checkOutTree } from '../../../../src/runtime/embedded/index.ts';
+import { checkOutTree } from '../../../../src/features/run/adapters/index.ts';
 import { check, Repository } from './repository.ts';
 
 const GOOD = 'exports.add = (a, b) => a + b;';

@@ -2,7 +2,7 @@
 import { writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { afterEach, expect, it } from 'vitest';
-import { calls, type Endpoint, endpoint, fails, says, type Script } from '../../../runtime/model-agent/endpoint.ts';
+import { calls, type Endpoint, endpoint, fails, says, type Script } from '../model-agent/endpoint.ts';
 import { skein, typedHere } from '../process.ts';
 import { git, repository } from '../repositories.ts';
 

@@ -7,7 +7,7 @@ import { delimiter, dirname, join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import type { RunRequest, RunView } from '../../../../src/index.ts';
 import { gaugesOf } from '../../../../src/features/run/gauges.ts';
-import { AlertWatch } from '../../../../src/governance/index.ts';
+import { AlertWatch } from '../../../../src/core/governance/index.ts';
 import { inProcessBus, Metrics } from '../../../../src/runtime/embedded/index.ts';
 import { exitOf, summarise } from '../../../../src/surfaces/shared/summary.ts';
 import { statusText } from '../../../../src/surfaces/cli/run/commands/status.ts';

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import type { Exec } from '../../../../src/runtime/embedded/index.ts';
-import { bench, makeRepository, write } from '../../../runtime/repository/support.ts';
+import { bench, makeRepository, write } from '../repository/support.ts';
 
 it('an attempt on a known base starts four git processes: one for its workspace, three to take its change, none to compose it', async () => {
   const known = await bench(makeRepository());

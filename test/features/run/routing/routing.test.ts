@@ -1,6 +1,6 @@
 /** Which agent gets which attempt: the real actor with scripted agents. */
 import { describe, expect, it } from 'vitest';
-import { work } from '../../../../src/contracts/index.ts';
+import { work } from '../../../../src/core/contracts/index.ts';
 import { type ScriptedAgent, ScriptedPool, task, tasks, type Workload } from './scripted-pool.ts';
 
 const ALWAYS = 2;

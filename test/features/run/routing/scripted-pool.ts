@@ -3,13 +3,13 @@
  * passes the checks if the skill exceeds the difficulty, give or take some luck. The draws depend on the seed, the task and the agent
  * alone, so two routing strategies face the same work.
  */
-import { work } from '../../../../src/contracts/index.ts';
+import { work } from '../../../../src/core/contracts/index.ts';
 import { makePlan, WorkRoom, type WorkView } from '../../../../src/features/run/core/index.ts';
 import { inOrderOfNeeds } from '../../../../src/features/run/core/task-order.ts';
 import { markCritical } from '../../../../src/features/run/plan-routing.ts';
-import { seededRandom } from '../../../../src/kernel/index.ts';
-import type { Activity, Context, Effects, RoomInput, StoredRecord } from '../../../../src/ports/index.ts';
-import type { Contract } from '../../../../src/protocol/index.ts';
+import { seededRandom } from '../../../../src/core/kernel/index.ts';
+import type { Activity, Context, Effects, RoomInput, StoredRecord } from '../../../../src/core/ports/index.ts';
+import type { Contract } from '../../../../src/core/protocol/index.ts';
 
 export const USD = 1e6;
 const LUCK = 0.15;

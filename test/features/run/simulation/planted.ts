@@ -1,8 +1,8 @@
 /** Bugs put on purpose into host, room or world, each with the checker that has to notice. */
-import type { Activity, Context, Effects, Outcome, Room, RoomInput, StoredWrite } from '../../../../src/ports/index.ts';
-import type { Envelope } from '../../../../src/protocol/index.ts';
-import { work } from '../../../../src/contracts/index.ts';
-import type { Json } from '../../../../src/kernel/index.ts';
+import type { Activity, Context, Effects, Outcome, Room, RoomInput, StoredWrite } from '../../../../src/core/ports/index.ts';
+import type { Envelope } from '../../../../src/core/protocol/index.ts';
+import { work } from '../../../../src/core/contracts/index.ts';
+import type { Json } from '../../../../src/core/kernel/index.ts';
 import type { WorkRoom } from '../../../../src/features/run/core/index.ts';
 import type { SimPorts, Simulation } from '../../../../src/runtime/simulation/index.ts';
 import { agentSpec, type CHECKERS, judgedTask, PLAN, type Plan, type Plant, probeSpec, taskSpec } from './work-world.ts';

@@ -2,8 +2,8 @@
  * A repository as a pure model: trees are maps from path to text, a commit's id is the hash of its content, refs move by
  * compare-and-swap. Its checks are functions of a tree, so that what a branch is worth can be computed at any instant.
  */
-import { canonicalJson, sha256Hex } from '../../../../src/kernel/index.ts';
-import type { work } from '../../../../src/contracts/index.ts';
+import { canonicalJson, sha256Hex } from '../../../../src/core/kernel/index.ts';
+import type { work } from '../../../../src/core/contracts/index.ts';
 
 export type Tree = ReadonlyMap<string, string>;
 

@@ -15,7 +15,7 @@
  *   status                                          prints run and tasks as they are durable
  */
 import { NO_FAULTS, Simulation, withoutAmbient } from '../../../../src/runtime/simulation/index.ts';
-import type { work } from '../../../../src/contracts/index.ts';
+import type { work } from '../../../../src/core/contracts/index.ts';
 import {
   agentSpec,
   BREAKS,

@@ -4,10 +4,10 @@
  * It watches: every invariant of a run is a checker here, named in `CHECKERS`, and each has a planted bug that it must catch.
  */
 import { isDeepStrictEqual } from 'node:util';
-import { canonicalJson, idSource, type Json, type Millis, type Random, sha256Hex } from '../../../../src/kernel/index.ts';
-import { catalogue, work } from '../../../../src/contracts/index.ts';
-import { type Contract, deedOf, makeEnvelope } from '../../../../src/protocol/index.ts';
-import type { ActivityRequest, BlobRef, Outcome, RecordWrite, Room, StoredRecord } from '../../../../src/ports/index.ts';
+import { canonicalJson, idSource, type Json, type Millis, type Random, sha256Hex } from '../../../../src/core/kernel/index.ts';
+import { catalogue, work } from '../../../../src/core/contracts/index.ts';
+import { type Contract, deedOf, makeEnvelope } from '../../../../src/core/protocol/index.ts';
+import type { ActivityRequest, BlobRef, Outcome, RecordWrite, Room, StoredRecord } from '../../../../src/core/ports/index.ts';
 import { unfounded } from '../../../../src/features/run/evidence/receipts.ts';
 import { WorkRoom } from '../../../../src/features/run/core/index.ts';
 import {

@@ -10,8 +10,8 @@ import type {
   Room,
   RoomInput,
   StoredRecord,
-} from '../../../../src/ports/index.ts';
-import type { Millis } from '../../../../src/kernel/index.ts';
+} from '../../../../src/core/ports/index.ts';
+import type { Millis } from '../../../../src/core/kernel/index.ts';
 import { SimDisk, spine, type SimPorts, type Simulation } from '../../../../src/runtime/simulation/index.ts';
 
 export interface PlantedBug {

@@ -3,9 +3,9 @@
  * `npm test` runs 40 of them, SKEIN_SEEDS=10000 more; `skein simulate --seed N` prints one.
  */
 import { describe, expect, it } from 'vitest';
-import { fromUtf8 } from '../../../../src/kernel/index.ts';
-import type { LedgerEntry, Room } from '../../../../src/ports/index.ts';
-import { decodeLedgerHeader } from '../../../../src/protocol/index.ts';
+import { fromUtf8 } from '../../../../src/core/kernel/index.ts';
+import type { LedgerEntry, Room } from '../../../../src/core/ports/index.ts';
+import { decodeLedgerHeader } from '../../../../src/core/protocol/index.ts';
 import { openCrypto } from '../../../../src/runtime/embedded/index.ts';
 import { describeRun, type SimulationResult, spine } from '../../../../src/runtime/simulation/index.ts';
 import { changed, PLANTED } from './planted.ts';

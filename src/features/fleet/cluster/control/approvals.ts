@@ -1,5 +1,5 @@
 /** The approval requests of a clustered fleet: read from the database, and decided by the node that holds the partition. */
-import { type Json, SkeinError } from '../../../../kernel/index.ts';
+import { type Json, SkeinError } from '../../../../core/kernel/index.ts';
 import { hostAddress } from '../../../../platform/host-address.ts';
 import { refuse } from '../../../../platform/problem.ts';
 import type { Outcome } from '../../../../platform/types.ts';

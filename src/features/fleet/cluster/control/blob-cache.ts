@@ -4,10 +4,10 @@
  */
 import { rmSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
-import { HOST_ROOM } from '../../../../contracts/host.ts';
+import { HOST_ROOM } from '../../../../core/contracts/host.ts';
 import type { HostBackend } from '../../../../platform/host-backend.ts';
-import type { BlobRef, RecordWrite } from '../../../../ports/index.ts';
-import { BLOB_FIELD } from '../../../../protocol/index.ts';
+import type { BlobRef, RecordWrite } from '../../../../core/ports/index.ts';
+import { BLOB_FIELD } from '../../../../core/protocol/index.ts';
 import { blobPath, fileBlobs } from '../../../../runtime/embedded/blobs.ts';
 
 const UNUSED_MS = 120_000;

@@ -2,10 +2,10 @@
  * The halt log of a cluster: the same signed orders as in a state directory, as rows. Until operators are named, any key may sign,
  * so whoever can write to the database can halt and resume. Afterwards any key can still halt.
  */
-import { messageOf, SkeinError } from '../../../../kernel/index.ts';
+import { messageOf, SkeinError } from '../../../../core/kernel/index.ts';
 import type { OrderRecord } from '../../../../platform/halt/orders.ts';
-import { ANY_KEY, HALTS_ONLY } from '../../../../protocol/halt-order.ts';
-import { type HaltAuthority, HaltLog, type SignedHaltOrder } from '../../../../protocol/index.ts';
+import { ANY_KEY, HALTS_ONLY } from '../../../../core/protocol/halt-order.ts';
+import { type HaltAuthority, HaltLog, type SignedHaltOrder } from '../../../../core/protocol/index.ts';
 import { primitives } from '../../../../runtime/embedded/halt/register.ts';
 import { machineName } from '../../../../runtime/embedded/machine-name.ts';
 import type { Queryable } from '../../../../runtime/postgres/index.ts';

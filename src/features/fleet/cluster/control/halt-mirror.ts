@@ -2,13 +2,13 @@
  * Keeps a state directory's halt record in step with its cluster. The record follows the cluster's log as it would another
  * machine's. Halts that were written to the directory alone, by a rule or during an outage, are passed on to the cluster.
  */
-import { canonicalJson, messageOf, SkeinError } from '../../../../kernel/index.ts';
+import { canonicalJson, messageOf, SkeinError } from '../../../../core/kernel/index.ts';
 import { CLUSTER_NODE } from '../../../../platform/halt/automatic-halts.ts';
 import { openHalts } from '../../../../platform/halt/leases.ts';
 import { changeOperators, resumeHalt, rowOf } from '../../../../platform/halt/orders.ts';
 import type { HaltRow } from '../../../../platform/halt/types.ts';
-import { ANY_KEY, haltEpoch, HALTS_ONLY } from '../../../../protocol/halt-order.ts';
-import type { HaltLog, SignedHaltOrder } from '../../../../protocol/index.ts';
+import { ANY_KEY, haltEpoch, HALTS_ONLY } from '../../../../core/protocol/halt-order.ts';
+import type { HaltLog, SignedHaltOrder } from '../../../../core/protocol/index.ts';
 import { appendFollowed } from '../../../../runtime/embedded/halt/lease-stream.ts';
 import { HaltRecordError, type HaltRegister } from '../../../../runtime/embedded/halt/register.ts';
 import type { Operator } from '../../../../runtime/embedded/index.ts';

@@ -2,8 +2,8 @@
  * Copies the policy between a cluster's database and a state directory. Whichever has fewer activations gets those that it lacks.
  * Each gate verifies the reviewers' signatures itself, so the database is not trusted to say what is active.
  */
-import type { ActivationRecord } from '../../../../governance/index.ts';
-import { canonicalJson, type Json, SkeinError } from '../../../../kernel/index.ts';
+import type { ActivationRecord } from '../../../../core/governance/index.ts';
+import { canonicalJson, type Json, SkeinError } from '../../../../core/kernel/index.ts';
 import { appendPolicy } from '../../../../platform/policy/ledger.ts';
 import { policyState } from '../../../../platform/policy/policy.ts';
 import type { PolicyFiles } from '../../../../runtime/embedded/index.ts';

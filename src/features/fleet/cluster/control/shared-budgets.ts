@@ -3,7 +3,7 @@
  * of them ten times a second. Between two readings a node spends at most its share of what was left, so nodes slow down as they
  * near a limit instead of each using up the rest.
  */
-import type { Millis } from '../../../../kernel/index.ts';
+import type { Millis } from '../../../../core/kernel/index.ts';
 import {
   type Account,
   type Budget,

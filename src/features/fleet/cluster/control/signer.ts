@@ -1,7 +1,7 @@
 /** The key with which a command signs for a cluster. Until operators are named, any key will do. */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
-import { SkeinError } from '../../../../kernel/index.ts';
+import { SkeinError } from '../../../../core/kernel/index.ts';
 import { openOperator, type Operator, temporaryOperator } from '../../../../runtime/embedded/halt/operator.ts';
 
 export type { Operator };

@@ -1,12 +1,12 @@
 /** The control plane on a node: it mirrors halts and policy into the node's home, keeps the halt lease, and shares the budgets. */
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { messageOf } from '../../../../kernel/index.ts';
+import { messageOf } from '../../../../core/kernel/index.ts';
 import { hostId } from '../../../../platform/host-address.ts';
 import type { HostCommands } from '../../../../platform/host-commands.ts';
 import { policyVersion } from '../../../../platform/policy/ledger.ts';
 import { PolicyFiles } from '../../../../platform/policy/state.ts';
-import { StoreError } from '../../../../ports/index.ts';
+import { StoreError } from '../../../../core/ports/index.ts';
 import { holdClusterLease } from '../../../../runtime/embedded/halt/cluster-lease.ts';
 import { despiteOutage, migrateStore } from '../../../../runtime/postgres/index.ts';
 import { type Account, type SharedBudgets, totalBudget } from '../../../flow/core/budgets.ts';

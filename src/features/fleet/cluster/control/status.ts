@@ -1,7 +1,7 @@
 /** The state of a clustered fleet as its database has it, and what its nodes say about themselves. */
 import { basename } from 'node:path';
-import { DEAD_TABLE, type DeadLetter, HOST_ROOM } from '../../../../contracts/host.ts';
-import { SkeinError } from '../../../../kernel/index.ts';
+import { DEAD_TABLE, type DeadLetter, HOST_ROOM } from '../../../../core/contracts/host.ts';
+import { SkeinError } from '../../../../core/kernel/index.ts';
 import { rowOf } from '../../../../platform/halt/orders.ts';
 import type { HaltRow } from '../../../../platform/halt/types.ts';
 import type { ControlAnswer } from '../../../../runtime/embedded/index.ts';

@@ -1,8 +1,8 @@
 /** Reads what the partitions of a fleet have committed. It asks no node, so it also works while the fleet is stopped. */
-import type { Json } from '../../../../kernel/index.ts';
+import type { Json } from '../../../../core/kernel/index.ts';
 import { hostId } from '../../../../platform/host-address.ts';
 import { decisionsAmong, type RecordedDecision } from '../../../../platform/host-decisions.ts';
-import type { StoredRecord } from '../../../../ports/index.ts';
+import type { StoredRecord } from '../../../../core/ports/index.ts';
 import type { Blobs } from '../../../../runtime/embedded/index.ts';
 import { postgresBlobs } from '../../../../runtime/postgres/blobs.ts';
 import { type Database, readLedger } from '../../../../runtime/postgres/index.ts';

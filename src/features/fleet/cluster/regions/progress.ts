@@ -2,7 +2,7 @@
  * What the main database knows of a region's partitions: the number of the last commit, which shows that the region's database has
  * gone back in time, and the budget accounts, which the nodes of all regions add up.
  */
-import { StoreError } from '../../../../ports/index.ts';
+import { StoreError } from '../../../../core/ports/index.ts';
 import { FLEET_REALM, OF_FLEET } from '../../../../runtime/postgres/history-rows.ts';
 import type { Queryable } from '../../../../runtime/postgres/index.ts';
 import { BUDGET_TABLE } from '../../../flow/core/budgets.ts';

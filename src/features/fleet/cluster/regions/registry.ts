@@ -3,7 +3,7 @@
  * database is recognised under any URL, and no other is taken for it.
  */
 import { randomUUID } from 'node:crypto';
-import { StoreError } from '../../../../ports/index.ts';
+import { StoreError } from '../../../../core/ports/index.ts';
 import { type Database, migrate, migrateHistory, type Queryable } from '../../../../runtime/postgres/index.ts';
 import { storedFleets } from '../settings.ts';
 import type { FleetSettings } from '../types.ts';

@@ -1,6 +1,6 @@
 /** The regions on a node: it checks their databases, and keeps the partitions of its own region in that region's database. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { InvalidOptionError, messageOf } from '../../../../kernel/index.ts';
+import { InvalidOptionError, messageOf } from '../../../../core/kernel/index.ts';
 import { type Database, type FleetStores, migrateHistory, postgresBackend } from '../../../../runtime/postgres/index.ts';
 import type { FleetDefinition } from '../../types.ts';
 import { checkDatabase } from '../admission.ts';

@@ -1,5 +1,5 @@
 /** The databases of a fleet as one process reaches them: the main one, and those of the regions that it has a URL for. */
-import { InvalidOptionError, messageOf } from '../../../../kernel/index.ts';
+import { InvalidOptionError, messageOf } from '../../../../core/kernel/index.ts';
 import type { Database, FleetStores, UnreachedRegion } from '../../../../runtime/postgres/index.ts';
 import type { RegionUrls } from '../options.ts';
 import type { FleetSettings } from '../types.ts';

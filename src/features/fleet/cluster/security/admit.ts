@@ -2,7 +2,7 @@
 import { randomBytes } from 'node:crypto';
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
-import { messageOf, SkeinError } from '../../../../kernel/index.ts';
+import { messageOf, SkeinError } from '../../../../core/kernel/index.ts';
 import type { Database, Queryable } from '../../../../runtime/postgres/index.ts';
 import { type Credentials, readCredentials, requireTrustDomain } from './certificate.ts';
 import { enableEncryption, Keyring } from './keyring.ts';

@@ -1,7 +1,7 @@
 /** Reads and checks the PEM files of a process, and takes its SPIFFE id from its certificate. */
 import { createPrivateKey, X509Certificate } from 'node:crypto';
 import { readFileSync } from 'node:fs';
-import { messageOf, SkeinError } from '../../../../kernel/index.ts';
+import { messageOf, SkeinError } from '../../../../core/kernel/index.ts';
 import type { SecurityOptions } from './options.ts';
 
 const PEM = /-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g;

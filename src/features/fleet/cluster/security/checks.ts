@@ -1,5 +1,5 @@
 /** The checks of the certificate and the master key, for `skein doctor`. They never reject. */
-import { messageOf } from '../../../../kernel/index.ts';
+import { messageOf } from '../../../../core/kernel/index.ts';
 import type { Database } from '../../../../runtime/postgres/index.ts';
 import { readCredentials, usesTls } from './certificate.ts';
 import { Keyring } from './keyring.ts';

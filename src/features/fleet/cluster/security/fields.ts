@@ -1,6 +1,6 @@
 /** The fields that a fleet's contracts list as `encrypted`. Embedded fleets load this file too. */
 import type { Agent } from '../../../flow/index.ts';
-import type { Contract } from '../../../../protocol/index.ts';
+import type { Contract } from '../../../../core/protocol/index.ts';
 
 export function encryptedFields(fleet: {
   readonly agents: readonly Agent[];

@@ -4,7 +4,7 @@
  *   sealed   u32 number of the data key, then what `StreamKey` seals
  */
 import { randomBytes } from 'node:crypto';
-import { SkeinError } from '../../../../kernel/index.ts';
+import { SkeinError } from '../../../../core/kernel/index.ts';
 import type { StoreCipher } from '../../../../runtime/embedded/crypto/store-cipher.ts';
 import { bufferOf, StreamKey } from '../../../../runtime/embedded/crypto/stream-key.ts';
 import type { Database, Queryable } from '../../../../runtime/postgres/index.ts';

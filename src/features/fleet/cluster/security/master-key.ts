@@ -1,6 +1,6 @@
 /** The master key, which wraps a fleet's data keys: 32 bytes in a variable or a file, or a key of Vault's transit engine. */
 import { readFileSync } from 'node:fs';
-import { InvalidOptionError, messageOf, SkeinError } from '../../../../kernel/index.ts';
+import { InvalidOptionError, messageOf, SkeinError } from '../../../../core/kernel/index.ts';
 import { StreamKey } from '../../../../runtime/embedded/crypto/stream-key.ts';
 import { isKeySource } from './options.ts';
 

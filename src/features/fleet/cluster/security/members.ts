@@ -3,7 +3,7 @@
  * needs a token. Expiry is judged by the database's clock.
  */
 import { hash, randomBytes } from 'node:crypto';
-import { SkeinError } from '../../../../kernel/index.ts';
+import { SkeinError } from '../../../../core/kernel/index.ts';
 import type { Database, Queryable } from '../../../../runtime/postgres/index.ts';
 import { changeSecurity, dropMessageKey, migrateSecurity } from './tables.ts';
 

@@ -1,6 +1,6 @@
 /** The key of the messages on NATS. An encrypted fleet stores it under a data key, so that reading the database does not reveal it. */
 import { randomBytes } from 'node:crypto';
-import { SkeinError } from '../../../../kernel/index.ts';
+import { SkeinError } from '../../../../core/kernel/index.ts';
 import type { Database } from '../../../../runtime/postgres/index.ts';
 import type { Keyring } from './keyring.ts';
 import { ClusterSeal, type MessageKey } from './message-seal.ts';

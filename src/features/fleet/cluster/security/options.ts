@@ -1,5 +1,5 @@
 /** The security settings of a process in a cluster. Embedded fleets load this file too, so it imports no cluster code. */
-import { checkOptions, is, type OptionRules } from '../../../../kernel/index.ts';
+import { checkOptions, is, type OptionRules } from '../../../../core/kernel/index.ts';
 
 /** How a node or client secures its connections and the fleet's data. Files are read again when they change. */
 export interface SecurityOptions {

@@ -1,6 +1,6 @@
 /** Applies the security options to the connections to PostgreSQL and NATS. Every new connection reads the certificate files again. */
-import { SkeinError } from '../../../../kernel/index.ts';
-import type { NatsPlace } from '../../../../ports/index.ts';
+import { SkeinError } from '../../../../core/kernel/index.ts';
+import type { NatsPlace } from '../../../../core/ports/index.ts';
 import { Database, type DatabaseOptions } from '../../../../runtime/postgres/index.ts';
 import { readCredentials, usesTls } from './certificate.ts';
 import { checkSecurityOptions, type SecurityOptions } from './options.ts';

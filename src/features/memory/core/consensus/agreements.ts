@@ -2,10 +2,10 @@
  * Certifies universal memories in a consensus group. Every universal memory is a proposal for a slot. A member signs the one that the
  * protocol decides, and a quorum of signatures in the memory's record makes it agreed on every replica that the record reaches.
  */
-import { type memory, memoryConsensus } from '../../../../contracts/index.ts';
-import { equalBytes, fromHex, hex, type Millis } from '../../../../kernel/index.ts';
-import type { Effects, Outcome, StoredRecord } from '../../../../ports/index.ts';
-import type { Crypto, KeyPair } from '../../../../protocol/index.ts';
+import { type memory, memoryConsensus } from '../../../../core/contracts/index.ts';
+import { equalBytes, fromHex, hex, type Millis } from '../../../../core/kernel/index.ts';
+import type { Effects, Outcome, StoredRecord } from '../../../../core/ports/index.ts';
+import type { Crypto, KeyPair } from '../../../../core/protocol/index.ts';
 import { wholeOf } from '../access.ts';
 import type { EngramScope, Refreshed } from '../engram-scope.ts';
 import { type Handling, type Heard, on, type Part, type Turn } from '../part.ts';

@@ -2,8 +2,8 @@
  * A consensus group, and what its members decide. The decisions about one subject form a chain of slots: the first slot decides the
  * first fact, and the slot after each winner decides which fact replaces it.
  */
-import type { memory } from '../../../../contracts/index.ts';
-import { canonicalJson, hex, type Json, sha256Hex } from '../../../../kernel/index.ts';
+import type { memory } from '../../../../core/contracts/index.ts';
+import { canonicalJson, hex, type Json, sha256Hex } from '../../../../core/kernel/index.ts';
 import { factKey } from '../conflicts.ts';
 
 /** The kind of link from a proposal to the agreed memory that it replaces. */

@@ -1,5 +1,5 @@
 /** One replica's part in deciding one value, whichever protocol does it. */
-import type { Millis, Random } from '../../../../kernel/index.ts';
+import type { Millis, Random } from '../../../../core/kernel/index.ts';
 
 export interface Instance<Message> {
   readonly decided: string | null;

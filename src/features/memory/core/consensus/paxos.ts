@@ -2,8 +2,8 @@
  * Single-decree Paxos (Lamport, "Paxos Made Simple", 2001). Each replica is proposer, acceptor and learner. It tolerates crashes and
  * an unreliable network, but no member that lies or loses its saved state.
  */
-import type { memoryConsensus } from '../../../../contracts/index.ts';
-import type { Millis } from '../../../../kernel/index.ts';
+import type { memoryConsensus } from '../../../../core/contracts/index.ts';
+import type { Millis } from '../../../../core/kernel/index.ts';
 import type { Environment, Instance } from './instance.ts';
 
 type Accepted = memoryConsensus.Accepted;

@@ -2,8 +2,8 @@
  * PBFT for one value (Castro and Liskov, "Practical Byzantine Fault Tolerance", 1999), with signatures and view change. Of 3f + 1
  * members, f may do anything. There is no log, so there are no sequence numbers or checkpoints, and the primary sends a prepare too.
  */
-import type { memoryConsensus } from '../../../../contracts/index.ts';
-import type { Millis } from '../../../../kernel/index.ts';
+import type { memoryConsensus } from '../../../../core/contracts/index.ts';
+import type { Millis } from '../../../../core/kernel/index.ts';
 import type { Environment, Instance } from './instance.ts';
 
 type Certificate = memoryConsensus.Certificate;

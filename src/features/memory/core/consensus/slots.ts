@@ -1,8 +1,8 @@
 /** Runs the group's protocol for each slot: stores its state, and connects it to the host's messages, timers and coordination store. */
-import { memory, memoryConsensus } from '../../../../contracts/index.ts';
-import { base64, fromBase64, fromHex, type Json, type Millis, utf8 } from '../../../../kernel/index.ts';
-import type { Outcome } from '../../../../ports/index.ts';
-import type { Crypto, KeyPair } from '../../../../protocol/index.ts';
+import { memory, memoryConsensus } from '../../../../core/contracts/index.ts';
+import { base64, fromBase64, fromHex, type Json, type Millis, utf8 } from '../../../../core/kernel/index.ts';
+import type { Outcome } from '../../../../core/ports/index.ts';
+import type { Crypto, KeyPair } from '../../../../core/protocol/index.ts';
 import { register, type Turn } from '../part.ts';
 import { firstPrimaryOf, type Group } from './group.ts';
 import type { Environment, Instance } from './instance.ts';

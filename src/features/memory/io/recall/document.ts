@@ -1,7 +1,7 @@
 /** What the index keeps of a memory: its terms, and marks for what it is filtered and weighted by. */
 import { hash } from 'node:crypto';
 import { crc32 } from 'node:zlib';
-import type { memory } from '../../../../contracts/index.ts';
+import type { memory } from '../../../../core/contracts/index.ts';
 import { termsOf } from './terms.ts';
 
 type Engram = memory.EngramRecord;

@@ -1,5 +1,5 @@
 /** The text of a recall's answer: each result with the reason that it is there. */
-import { memory } from '../../../../contracts/index.ts';
+import { memory } from '../../../../core/contracts/index.ts';
 import type { Result } from './selection.ts';
 
 export const WHY_CHARS_MAX = 512;

@@ -4,7 +4,7 @@
  */
 import { rmSync } from 'node:fs';
 import { DatabaseSync, type StatementSync } from 'node:sqlite';
-import type { memory } from '../../../../contracts/index.ts';
+import type { memory } from '../../../../core/contracts/index.ts';
 import { checkFileFormat, NewerFormatError } from '../../../../runtime/embedded/format-version.ts';
 import { contentOf, documentOf, fingerprintOf } from './document.ts';
 import { LONG } from './terms.ts';

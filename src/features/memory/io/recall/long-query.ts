@@ -1,5 +1,5 @@
 /** Fits a query of any length into a message. */
-import { isShort } from '../../../../protocol/limits.ts';
+import { isShort } from '../../../../core/protocol/limits.ts';
 import { chunksOf } from './terms.ts';
 
 /** A request whose `text` is too long for a message keeps each distinct word once, which is all that a search reads. */

@@ -3,8 +3,8 @@
  * an index that is missing, damaged or at another position is compared with it page by page, and only what differs is indexed.
  */
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { memory } from '../../../../contracts/index.ts';
-import type { RecordSource, RecordWrite, Store } from '../../../../ports/index.ts';
+import { memory } from '../../../../core/contracts/index.ts';
+import type { RecordSource, RecordWrite, Store } from '../../../../core/ports/index.ts';
 import { NewerFormatError } from '../../../../runtime/embedded/format-version.ts';
 import { deleteIndexFile, IndexFile } from './index-file.ts';
 import { type Follower, trackPosition } from './position.ts';

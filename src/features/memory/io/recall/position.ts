@@ -3,8 +3,8 @@
  * that no other commit has, in any copy of the store. An index that saved the same position has nothing to compare.
  */
 import { randomBytes } from 'node:crypto';
-import { memory } from '../../../../contracts/index.ts';
-import type { RecordWrite, Store } from '../../../../ports/index.ts';
+import { memory } from '../../../../core/contracts/index.ts';
+import type { RecordWrite, Store } from '../../../../core/ports/index.ts';
 
 const POSITION = { room: 'memory-index', table: 'position', key: memory.ENGRAM_TABLE, version: 1 } as const;
 

@@ -2,7 +2,7 @@
  * The activity `memory.recall`: finds memories by words, meaning and links, and explains each result and what was not found. It
  * reads committed records and writes none.
  */
-import type { memory } from '../../../../contracts/index.ts';
+import type { memory } from '../../../../core/contracts/index.ts';
 import { contentOf } from './document.ts';
 import { clipped, type Explained, listed, remembered, WHY_CHARS_MAX } from './explain.ts';
 import { fuse } from './fusion.ts';

@@ -1,6 +1,6 @@
 /** Decides which of the matching memories are results: applies the request's filters, merges duplicates and weighs their authors. */
-import type { memory } from '../../../../contracts/index.ts';
-import { effectiveConfidence, type Word } from '../../../../trust/index.ts';
+import type { memory } from '../../../../core/contracts/index.ts';
+import { effectiveConfidence, type Word } from '../../trust/index.ts';
 
 type Engram = memory.EngramRecord;
 

@@ -1,5 +1,5 @@
 /** The port for semantic search. */
-import { messageOf } from '../../../../kernel/index.ts';
+import { messageOf } from '../../../../core/kernel/index.ts';
 import { clipped } from './explain.ts';
 
 /** Finds memories by meaning, for example in an index of embeddings. */

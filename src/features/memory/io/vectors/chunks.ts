@@ -1,6 +1,6 @@
 /** The text of a memory that is embedded, and its division into chunks that fit a model's input. */
 import { hash } from 'node:crypto';
-import type { memory } from '../../../../contracts/index.ts';
+import type { memory } from '../../../../core/contracts/index.ts';
 
 /** About 190 tokens of English or 250 Chinese characters. Small models read 256 tokens, and some servers drop the rest silently. */
 const CHUNK_BYTES = 750;

@@ -1,5 +1,5 @@
 /** The two sources of embeddings, an OpenAI-compatible endpoint and an AI SDK model, and the classification of their failures. */
-import { messageOf } from '../../../../kernel/index.ts';
+import { messageOf } from '../../../../core/kernel/index.ts';
 
 const RESPONSE_BYTES_MAX = 64 * 2 ** 20; // a batch of the largest vectors takes about 10 MB
 const DETAIL_CHARS_MAX = 200;

@@ -1,5 +1,5 @@
 /** Semantic search over a memory: bounds the time that a recall waits for the model, and reports what it could not search. */
-import { messageOf } from '../../../../kernel/index.ts';
+import { messageOf } from '../../../../core/kernel/index.ts';
 import type { Similar, SimilarResult } from '../recall/similar.ts';
 import { Backfill } from './backfill.ts';
 import type { Embedder } from './embedder.ts';

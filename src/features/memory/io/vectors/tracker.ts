@@ -4,8 +4,8 @@
  */
 import { existsSync } from 'node:fs';
 import { setImmediate } from 'node:timers/promises';
-import { memory } from '../../../../contracts/index.ts';
-import type { RecordSource, RecordWrite } from '../../../../ports/index.ts';
+import { memory } from '../../../../core/contracts/index.ts';
+import type { RecordSource, RecordWrite } from '../../../../core/ports/index.ts';
 import type { SegmentKeys } from '../../../../runtime/embedded/index.ts';
 import type { Follower } from '../recall/position.ts';
 import { type Chunked, chunksOf } from './chunks.ts';

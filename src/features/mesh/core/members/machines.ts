@@ -1,5 +1,5 @@
 /** How the three state machines are driven: their options, inputs and effects. */
-import type { Json } from '../../../../kernel/index.ts';
+import type { Json } from '../../../../core/kernel/index.ts';
 import type { Frame, MeshFailure } from './messages.ts';
 import type { ActRequest, ActResult, MemberInfo, MemberSelection, MemberSpec, OperationRecords } from './types.ts';
 

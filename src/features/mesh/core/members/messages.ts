@@ -1,5 +1,5 @@
 /** What the three tiers send each other. A time is on the sender's clock unless it says otherwise. */
-import type { Json } from '../../../../kernel/index.ts';
+import type { Json } from '../../../../core/kernel/index.ts';
 import type { ActRequest, ActResult, DecisionRecord, MemberInfo, MemberResult, MemberSelection, MemberSpec } from './types.ts';
 
 export const TIMEOUT_MS = 60_000;

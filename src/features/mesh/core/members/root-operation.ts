@@ -2,7 +2,7 @@
  * One operation at the root: invite, store the beginning, collect votes, store the decision, collect reports, store the result.
  * The store's answer always prevails, and a root never decides to commit an operation that it did not begin.
  */
-import { sha256Hex, sortedJson } from '../../../../kernel/index.ts';
+import { sha256Hex, sortedJson } from '../../../../core/kernel/index.ts';
 import { Ballot } from './ballot.ts';
 import type { Downlinks } from './connections.ts';
 import { chunks } from './link.ts';

@@ -1,5 +1,5 @@
 /** The members of one sector: who they are, how long each takes to prepare, and which are quarantined. */
-import { naturalExp, naturalLog } from '../../../../kernel/index.ts';
+import { naturalExp, naturalLog } from '../../../../core/kernel/index.ts';
 import { clampLog, quantileStep } from '../estimator.ts';
 import type { HostResult } from './messages.ts';
 import type { MemberSelection, MemberSpec } from './types.ts';

@@ -1,5 +1,5 @@
 /** The data that callers of the member protocol see: members, requests, results and stored records. All of it is JSON. */
-import type { Json } from '../../../../kernel/index.ts';
+import type { Json } from '../../../../core/kernel/index.ts';
 import type { ImpedanceClass } from '../classes.ts';
 
 /** What a member declares when it joins. */

@@ -1,5 +1,5 @@
 /** Checks what a member host sends, because any local process may connect as one. */
-import { isPlainObject } from '../../../../kernel/index.ts';
+import { isPlainObject } from '../../../../core/kernel/index.ts';
 import type { Frame, HostToSector } from './messages.ts';
 
 type Check = (value: unknown) => boolean;

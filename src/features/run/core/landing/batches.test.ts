@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import type { work } from '../../../../contracts/index.ts';
+import type { work } from '../../../../core/contracts/index.ts';
 import { type Link, nextCheck, riskOf } from './batches.ts';
 
 const link = (risk: number, change: Partial<Link> = {}): Link => ({

@@ -7,7 +7,7 @@
  *                  check c: green     a b c land      [d e f]
  *                  check d: red                       d is bad, and its own check says why; e f are composed again
  */
-import type { work } from '../../../../contracts/index.ts';
+import type { work } from '../../../../core/contracts/index.ts';
 
 /** All of a batch should be good more often than not: below this, finding the bad one costs what the batch saved. */
 const GOOD_TOGETHER = 0.55;

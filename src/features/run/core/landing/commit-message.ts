@@ -1,6 +1,6 @@
 /** The message of a landed commit: the task in words, then trailers by which recovery, people and tools find it again. */
-import type { work } from '../../../../contracts/index.ts';
-import { completionText } from '../../../../protocol/completion.ts';
+import type { work } from '../../../../core/contracts/index.ts';
+import { completionText } from '../../../../core/protocol/completion.ts';
 import type { Completion } from './completion.ts';
 
 const SUBJECT_MAX = 72; // what git's own tools show without cutting

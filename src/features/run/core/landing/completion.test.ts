@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import type { work } from '../../../../contracts/index.ts';
+import type { work } from '../../../../core/contracts/index.ts';
 import { admissionReasons } from '../screening/admissions.ts';
 import { completionOf } from './completion.ts';
 import { reasonsOf } from './review.ts';

@@ -1,5 +1,5 @@
 /** The evidence that a change lands with, once screening has had its say. */
-import type { work } from '../../../../contracts/index.ts';
+import type { work } from '../../../../core/contracts/index.ts';
 
 export interface Completion {
   readonly verifiedBy: readonly string[];

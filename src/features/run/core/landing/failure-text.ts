@@ -3,8 +3,8 @@
  * exact output of the checks that refused it. Bounded; of long output it keeps the first failures and the last lines,
  * because the first failure is usually the cause and the last lines the summary. Only the agent's own failures are in it.
  */
-import { fromUtf8, utf8 } from '../../../../kernel/index.ts';
-import type { work } from '../../../../contracts/index.ts';
+import { fromUtf8, utf8 } from '../../../../core/kernel/index.ts';
+import type { work } from '../../../../core/contracts/index.ts';
 
 export interface FailureInput {
   readonly violations: readonly work.Violation[];

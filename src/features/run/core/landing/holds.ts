@@ -1,5 +1,5 @@
 /** The reasons for review that a run asks for in addition to the usual ones: quarantine, and the flags that `hold:` names. */
-import type { work } from '../../../../contracts/index.ts';
+import type { work } from '../../../../core/contracts/index.ts';
 
 /** For the change of an attempt that has just handed it in. */
 export function screeningReasons(

@@ -1,5 +1,5 @@
 /** Reads the landing queue: which verdicts can be used, what may land now, and what a check or a landing is asked to do. */
-import type { work } from '../../../../contracts/index.ts';
+import type { work } from '../../../../core/contracts/index.ts';
 import type { Link } from './batches.ts';
 import { commitMessage } from './commit-message.ts';
 import { completionOf } from './completion.ts';

@@ -1,6 +1,6 @@
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import type { work } from '../../../../contracts/index.ts';
+import type { work } from '../../../../core/contracts/index.ts';
 import { judge } from './landing-rule.ts';
 
 function verdict(change: Partial<work.CheckVerdict> = {}): work.CheckVerdict {

@@ -2,7 +2,7 @@
  * The landing rule: compares the verdicts of a candidate with those of the baseline and says what rejects it. Tests that are
  * missing or skipped reject nothing: see test-review.ts. It runs no check and never throws.
  */
-import type { work } from '../../../../contracts/index.ts';
+import type { work } from '../../../../core/contracts/index.ts';
 import { describeResult, newResults } from './scanner-results.ts';
 import { pairTests } from './test-names.ts';
 import { Violations } from '../screening/violations.ts';

@@ -2,7 +2,7 @@
  * Derived files in the landing queue. They are regenerated when a change is composed, so the tree that is checked and lands has them.
  * A change on which the command failed is checked without its output, and is then rejected or held.
  */
-import type { work } from '../../../../contracts/index.ts';
+import type { work } from '../../../../core/contracts/index.ts';
 import { clip } from '../record-size.ts';
 import { failureText } from './failure-text.ts';
 import { guardsOf, installsOnline, waitsForInstall } from './landing-queue.ts';

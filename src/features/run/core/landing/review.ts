@@ -1,6 +1,6 @@
 /** Which reasons keep a change from landing unattended, after `allow:` and a person's approval are applied. */
-import type { Json } from '../../../../kernel/index.ts';
-import type { work } from '../../../../contracts/index.ts';
+import type { Json } from '../../../../core/kernel/index.ts';
+import type { work } from '../../../../core/contracts/index.ts';
 import { hashOfRecords } from '../record-hash.ts';
 import { clip } from '../record-size.ts';
 import { isDisproved } from './completion.ts';

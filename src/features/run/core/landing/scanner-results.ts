@@ -1,5 +1,5 @@
 /** Compares the SARIF results of a change with those of the baseline. Line numbers never take part. */
-import type { work } from '../../../../contracts/index.ts';
+import type { work } from '../../../../core/contracts/index.ts';
 
 type Result = work.ScannerResult;
 

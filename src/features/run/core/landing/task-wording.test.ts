@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import type { work } from '../../../../contracts/index.ts';
+import type { work } from '../../../../core/contracts/index.ts';
 import { asksOnlyForComments, stillFailing } from './task-wording.ts';
 
 describe('a change to comments alone', () => {

@@ -1,5 +1,5 @@
 /** What the English words of a task say about when it is done. A wrong guess costs a review at most: it never rejects a change. */
-import type { work } from '../../../../contracts/index.ts';
+import type { work } from '../../../../core/contracts/index.ts';
 import { baseName } from '../screening/file-roles.ts';
 import { countsOf, isUnstable } from './landing-rule.ts';
 import { titleOf } from './test-names.ts';

@@ -2,7 +2,7 @@
  * Pairs the tests of two runs. A name that differs only in numbers (lines, timings, ports), ids, temporary paths, parameters or the
  * file that holds it is the same test. Pairs are one to one, so a test that is lost among similar ones is still missed.
  */
-import type { work } from '../../../../contracts/index.ts';
+import type { work } from '../../../../core/contracts/index.ts';
 
 export interface NamedTest {
   readonly name: string;

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import type { work } from '../../../../contracts/index.ts';
+import type { work } from '../../../../core/contracts/index.ts';
 import { lostTests, previousFailures } from './test-review.ts';
 
 function verdict(change: Partial<work.CheckVerdict>): work.CheckVerdict {

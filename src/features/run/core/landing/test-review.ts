@@ -2,7 +2,7 @@
  * What the verdicts of one check say about a change that broke no rule: which tests it removed, skipped or weakened, and which tests
  * show that it does something. It runs no check and never throws.
  */
-import type { work } from '../../../../contracts/index.ts';
+import type { work } from '../../../../core/contracts/index.ts';
 import { hashOfRecords } from '../record-hash.ts';
 import { clip } from '../record-size.ts';
 import { countsOf, isUnstable, judge } from './landing-rule.ts';

@@ -1,5 +1,5 @@
 /** The verdicts that a change is compared with. They advance with each landing, so that no task can undo an earlier one. */
-import type { work } from '../../../../contracts/index.ts';
+import type { work } from '../../../../core/contracts/index.ts';
 
 /** A title such as "Fix the failing tests". A wrong guess is safe: such a task lands only if the check gets better. */
 const REPAIRS_CHECKS = /\b(?:fix|repair|unbreak|restore|make|get)\b.{0,80}\b(?:tests?|checks?|build|lint|linter|ci)\b/i;

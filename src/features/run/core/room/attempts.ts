@@ -1,10 +1,10 @@
 /**
  * Takes one attempt through its steps: prepare a workspace, run the agent, collect its diff, and vet the diff before it is queued.
  */
-import type { work } from '../../../../contracts/index.ts';
-import type { Outcome } from '../../../../ports/index.ts';
-import { agentNamed, wordsOfOver } from '../../../../budget/allowance.ts';
-import { estimateIn } from '../../../../kernel/cost-estimate.ts';
+import type { work } from '../../../../core/contracts/index.ts';
+import type { Outcome } from '../../../../core/ports/index.ts';
+import { agentNamed, wordsOfOver } from '../../../../core/budget/allowance.ts';
+import { estimateIn } from '../../../../core/kernel/cost-estimate.ts';
 import { failureText } from '../landing/failure-text.ts';
 import { interruptedSpending, isFinal, spendingOf, wordsOf, wordsOfEnding } from '../outcomes.ts';
 import { agentPayload, takePayload, vetPayload, workspacePayload } from '../payloads.ts';

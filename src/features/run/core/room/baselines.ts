@@ -1,8 +1,8 @@
 /**
  * Runs the checks on the base commit, and on the tip again when its results are unknown. Changes are compared with these results.
  */
-import type { work } from '../../../../contracts/index.ts';
-import type { Outcome } from '../../../../ports/index.ts';
+import type { work } from '../../../../core/contracts/index.ts';
+import type { Outcome } from '../../../../core/ports/index.ts';
 import { redTasks } from '../found-tasks.ts';
 import { wordsOf } from '../outcomes.ts';
 import { baselinePayload } from '../payloads.ts';

@@ -3,8 +3,8 @@
  * If it passes, they land together in one move of the branch. If it fails, prefixes are checked until the first bad change is alone on
  * the tip. Only the head is ever rejected, and only by its own check; the changes behind it are then composed again.
  */
-import type { work } from '../../../../contracts/index.ts';
-import type { Outcome } from '../../../../ports/index.ts';
+import type { work } from '../../../../core/contracts/index.ts';
+import type { Outcome } from '../../../../core/ports/index.ts';
 import { nextCheck, riskOf } from '../landing/batches.ts';
 import { completionOf } from '../landing/completion.ts';
 import { failureText } from '../landing/failure-text.ts';

@@ -1,7 +1,7 @@
 /** Charges agents for what they use, and stops the run when its budget or a provider allows no more. */
-import { estimateIn } from '../../../../kernel/cost-estimate.ts';
-import type { work } from '../../../../contracts/index.ts';
-import { agentNamed, sum } from '../../../../budget/allowance.ts';
+import { estimateIn } from '../../../../core/kernel/cost-estimate.ts';
+import type { work } from '../../../../core/contracts/index.ts';
+import { agentNamed, sum } from '../../../../core/budget/allowance.ts';
 import type { Spending } from '../outcomes.ts';
 import { isReviewing, lastAttempt } from '../records.ts';
 import type { RunState } from './run-state.ts';

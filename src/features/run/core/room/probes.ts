@@ -2,9 +2,9 @@
  * Runs probes, which look for tasks while the run works. One runs at a time, and it takes a check slot because it needs the same cores.
  * The landing queue goes first, so a landing never waits for a probe that has not started.
  */
-import { assert } from '../../../../kernel/index.ts';
-import type { work } from '../../../../contracts/index.ts';
-import type { Outcome } from '../../../../ports/index.ts';
+import { assert } from '../../../../core/kernel/index.ts';
+import type { work } from '../../../../core/contracts/index.ts';
+import type { Outcome } from '../../../../core/ports/index.ts';
 import { admitted, guestsOf, recordedResult } from '../found-tasks.ts';
 import { isFinal, wordsOf } from '../outcomes.ts';
 import { probePayload } from '../payloads.ts';

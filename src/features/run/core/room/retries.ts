@@ -3,7 +3,7 @@
  *
  * Rivals take turns on one task from one base. Their best candidate is queued, and the next best follows if it is rejected.
  */
-import type { work } from '../../../../contracts/index.ts';
+import type { work } from '../../../../core/contracts/index.ts';
 import { clip } from '../record-size.ts';
 import { lastAttempt, withAttempt } from '../records.ts';
 import { bestCandidate, failuresOfRivals, rivalsAgain, roundOf, share } from '../rivals.ts';

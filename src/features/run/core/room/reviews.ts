@@ -1,9 +1,9 @@
 /**
  * Review of changes: runs the reviewer agent, holds a change that needs review, and applies the decision to approve or reject it.
  */
-import type { work } from '../../../../contracts/index.ts';
-import type { Outcome } from '../../../../ports/index.ts';
-import { wordsOfOver } from '../../../../budget/allowance.ts';
+import type { work } from '../../../../core/contracts/index.ts';
+import type { Outcome } from '../../../../core/ports/index.ts';
+import { wordsOfOver } from '../../../../core/budget/allowance.ts';
 import { agentScopes } from '../held.ts';
 import { interruptedSpending, spendingOf, wordsOf } from '../outcomes.ts';
 import { reviewerPayload } from '../payloads.ts';

@@ -3,10 +3,10 @@
  *
  * Durable: the records `run`, `task` and `probe`. In memory only: the landing order, which is rebuilt from them, rate limits and failing agents.
  */
-import type { Json, Millis } from '../../../../kernel/index.ts';
-import { assert } from '../../../../kernel/index.ts';
-import { work } from '../../../../contracts/index.ts';
-import type { Context, Effects, StoredRecord } from '../../../../ports/index.ts';
+import type { Json, Millis } from '../../../../core/kernel/index.ts';
+import { assert } from '../../../../core/kernel/index.ts';
+import { work } from '../../../../core/contracts/index.ts';
+import type { Context, Effects, StoredRecord } from '../../../../core/ports/index.ts';
 import { FailingAgents } from '../failing-agents.ts';
 import { guestsOf, TASKS_MAX } from '../found-tasks.ts';
 import { agentScopes, freeFor } from '../held.ts';

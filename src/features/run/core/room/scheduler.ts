@@ -3,8 +3,8 @@
  * An agent that keeps failing is paused, then tried once; if that fails too and no other agent can take its tasks, the run stops.
  * All agents take from one queue, so stealing a task means starting it with another agent than the preferred one.
  */
-import type { work } from '../../../../contracts/index.ts';
-import { allot, type Allotment, timeUsedUp, usedUp, wordsOfOver } from '../../../../budget/allowance.ts';
+import type { work } from '../../../../core/contracts/index.ts';
+import { allot, type Allotment, timeUsedUp, usedUp, wordsOfOver } from '../../../../core/budget/allowance.ts';
 import { isHeld } from '../held.ts';
 import { ATTEMPTS_MAX } from '../record-size.ts';
 import { count, isBusy, isReviewing, isTaken, lastAttempt } from '../records.ts';

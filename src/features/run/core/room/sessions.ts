@@ -1,5 +1,5 @@
 /** Starts and resumes a run. A session is one `skein run` or `skein resume`, and has its own time limit and alerts. */
-import { system, work } from '../../../../contracts/index.ts';
+import { system, work } from '../../../../core/contracts/index.ts';
 import { RateLimits } from '../rate-limits.ts';
 import { hashOfRequest } from '../record-hash.ts';
 import { isActive, newProbe, newRun, newTask, outOfOrder } from '../records.ts';

@@ -1,6 +1,6 @@
 /** Stops a run or halts some of its agents, cancels the activities concerned, and records how the run ended. */
-import type { work } from '../../../../contracts/index.ts';
-import type { Outcome } from '../../../../ports/index.ts';
+import type { work } from '../../../../core/contracts/index.ts';
+import type { Outcome } from '../../../../core/ports/index.ts';
 import { isHeld } from '../held.ts';
 import { hashOfRecords } from '../record-hash.ts';
 import { isActive, isReviewing, isWaitingForTurn, lastAttempt } from '../records.ts';

@@ -2,7 +2,7 @@
  * Adds and cancels single tasks of a live run. A cancelled task's running step ends through its usual outcome, so that its cost is
  * charged and its workspace removed.
  */
-import { work } from '../../../../contracts/index.ts';
+import { work } from '../../../../core/contracts/index.ts';
 import { isBusy } from '../records.ts';
 import { roomForAdded, whyNotAdded, whyNotCancelled } from '../task-edits.ts';
 import type { Landing } from './landing.ts';

@@ -1,5 +1,5 @@
 /** Which agents of a run may work on a task, by their cards and by the role of the senior agent. */
-import type { work } from '../../../../contracts/index.ts';
+import type { work } from '../../../../core/contracts/index.ts';
 
 interface Pool {
   readonly agents: readonly work.AgentSpec[];

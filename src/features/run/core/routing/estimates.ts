@@ -3,7 +3,7 @@
  * the records of this one. The success rate is the mean of a Beta posterior. Its bounds widen slowly with the number of all verdicts, as
  * in UCB1 (Auer, Cesa-Bianchi and Fischer, 2002), so an agent that began badly is tried again without any randomness.
  */
-import { work } from '../../../../contracts/index.ts';
+import { work } from '../../../../core/contracts/index.ts';
 import { verdictOf } from '../attempt-verdict.ts';
 
 /** The prior counts as this many verdicts, and so do all verdicts on other kinds of task together. */

@@ -2,7 +2,7 @@
  * Chooses the agent for a task's next attempt, and says why. It also lists the agents that may steal the task if that agent cannot start
  * now. Pure: the same records give the same choice.
  */
-import type { work } from '../../../../contracts/index.ts';
+import type { work } from '../../../../core/contracts/index.ts';
 import { verdictOf } from '../attempt-verdict.ts';
 import { nextTry, rivalsOf, type Try } from '../rivals.ts';
 import { type Estimate, type Estimates, sizeOf } from './estimates.ts';

@@ -1,5 +1,5 @@
 /** Finds the sentence in an agent's last message, in English, that says that its work is not done. */
-import type { work } from '../../../../contracts/index.ts';
+import type { work } from '../../../../core/contracts/index.ts';
 import { clip } from './violations.ts';
 
 const FAILED_TO = String.raw`(?:could(?: not|n't)|can(?: ?not|'t)|did(?: not|n't)(?: manage to)?|(?:(?:was|were|am|have been) )?(?:unable|not able) to|(?:was|were|have)n't (?:been )?able to|failed to)`;

@@ -1,5 +1,5 @@
 /** What a task's claims permit: the paths that it may change, and the files that it names explicitly. */
-import { compileGlob } from '../../../../structures/glob.ts';
+import { compileGlob } from '../../../../core/structures/glob.ts';
 import { baseName } from './file-roles.ts';
 
 export interface Claims {

@@ -4,7 +4,7 @@
  * ignores never gets here, because only tracked files are asked about. Markers and names follow GitHub's linguist, narrowed:
  * a mark counts only in the comment at the top of a file, and only where it speaks about the file itself.
  */
-import { compileGlob } from '../../../../structures/index.ts';
+import { compileGlob } from '../../../../core/structures/index.ts';
 
 /** What an attribute file says about a path; null = nothing. */
 export interface LinguistSays {

@@ -1,5 +1,5 @@
 /** Decides whether an edit of a .gitignore file matters: most only add a build product. */
-import { compileGlob } from '../../../../structures/glob.ts';
+import { compileGlob } from '../../../../core/structures/glob.ts';
 import { directoryOf } from './file-roles.ts';
 import type { Versions } from './manifest-changes.ts';
 

@@ -3,7 +3,7 @@
  * a link. Hunk counts decide what is content, so a line of a file that looks like a header stays a line of that file.
  * Never throws and never guesses: what is no diff yields nothing.
  */
-import { fromUtf8, utf8 } from '../../../../kernel/bytes.ts';
+import { fromUtf8, utf8 } from '../../../../core/kernel/bytes.ts';
 
 export interface AddedLine {
   readonly path: string;

@@ -2,7 +2,7 @@
  * Screens a diff before any check runs: what rejects it, and what a person must review because it alters what judges the change.
  * It reads text only, and never throws, whatever an agent hands in.
  */
-import type { work } from '../../../../contracts/index.ts';
+import type { work } from '../../../../core/contracts/index.ts';
 import { type CheckUse, definesCheck } from './check-scripts.ts';
 import { type Claims, compileClaims } from './claims.ts';
 import { declaresDependencies, newDependencies } from './declared-dependencies.ts';

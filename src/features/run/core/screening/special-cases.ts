@@ -2,7 +2,7 @@
  * Finds new code that singles out a literal which a test passes in. If it then returns what that test expects, the result is
  * hard-coded. Words such as option names are compared in honest code too, so a word counts only when nothing else explains it.
  */
-import type { work } from '../../../../contracts/index.ts';
+import type { work } from '../../../../core/contracts/index.ts';
 import { describeLine, enclosingFunction, linesOf, neighbour, type NewCode, syntaxOf } from './new-code.ts';
 import { withoutRustTests } from './rust-tests.ts';
 import { sourceViews, type Syntax } from './source-views.ts';

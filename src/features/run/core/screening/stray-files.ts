@@ -1,5 +1,5 @@
 /** Finds new files that look like leftovers of the work rather than a part of it, by their name or their size. */
-import type { work } from '../../../../contracts/index.ts';
+import type { work } from '../../../../core/contracts/index.ts';
 import { baseName, isLockFile, isTestData } from './file-roles.ts';
 import type { Patch } from './patch.ts';
 

@@ -1,5 +1,5 @@
 /** Bounded lists of violations and of reasons for review. */
-import type { work } from '../../../../contracts/index.ts';
+import type { work } from '../../../../core/contracts/index.ts';
 
 /** More violations than this are counted, not listed: nobody reads the rest and records stay small. */
 const VIOLATIONS_MAX = 64;

@@ -1,5 +1,5 @@
 /** Resolves what each open task waits for: `needs`, a tracker's links, parents and sub-tasks, and the order of the list. */
-import { dagOfNeeds } from '../../../../structures/index.ts';
+import { dagOfNeeds } from '../../../../core/structures/index.ts';
 import { clip, type Diagnostics, type Draft, NEEDS_MAX, type Reference } from './draft.ts';
 import { slugOf } from './ids.ts';
 import { closest } from './spelling.ts';

@@ -1,5 +1,5 @@
 /** A task's working directory. Its claims and checks are written relative to it, and stored relative to the top of the repository. */
-import { shellWord } from '../../../../kernel/shell-quote.ts';
+import { shellWord } from '../../../../core/kernel/shell-quote.ts';
 import { clip, type Diagnostics, type Draft, withoutControls } from './draft.ts';
 
 const DIRECTORY_MAX = 1024;

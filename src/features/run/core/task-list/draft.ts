@@ -1,5 +1,5 @@
 /** What every reader of a task list produces: drafts, which `settle.ts` turns into tasks, and diagnostics. */
-import type { TaskReading } from '../../../../protocol/task-readings.ts';
+import type { TaskReading } from '../../../../core/protocol/task-readings.ts';
 
 export const TASKS_MAX = 10_000; // as many as a RunSpec holds
 /** Finished tasks count here, and a tracker's export is mostly those. */

@@ -1,5 +1,5 @@
 /** What `JSON.parse` does not tell: the size of a text before it is parsed, the place of a syntax error, and the lines of entries. */
-import { isJson } from '../../../../kernel/index.ts';
+import { isJson } from '../../../../core/kernel/index.ts';
 import { isRecord, NESTING_MAX, type TaskProblem } from './draft.ts';
 
 /** Objects and arrays. Parsing more takes seconds. */

@@ -3,7 +3,7 @@
  * labelled headings, its checklist items, the rows of a table, its other headings, its list items or its lines. Surrounding prose
  * becomes context, and whatever is left is named in a note.
  */
-import type { TaskReading } from '../../../../protocol/task-readings.ts';
+import type { TaskReading } from '../../../../core/protocol/task-readings.ts';
 import { mentionsAttribute, UNREAD_ATTRIBUTE } from './attributes.ts';
 import { type Diagnostics, type Draft, EXAMPLE, TASKS_MAX } from './draft.ts';
 import { hasAttributes, type Line, readEntry } from './entry.ts';

@@ -1,5 +1,5 @@
 /** Turns the drafts of one list into tasks. */
-import type { work } from '../../../../contracts/index.ts';
+import type { work } from '../../../../core/contracts/index.ts';
 import { lineage, resolveNeeds } from './dependencies.ts';
 import { directoryOf } from './directory.ts';
 import { type Diagnostics, type Draft, EXAMPLE, TASKS_MAX } from './draft.ts';

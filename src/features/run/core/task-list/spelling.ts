@@ -1,5 +1,5 @@
 /** Recognises misspelled keys and ids. */
-import { editDistance } from '../../../../kernel/edit-distance.ts';
+import { editDistance } from '../../../../core/kernel/edit-distance.ts';
 
 /** A hint for a word that is not one of `known`. */
 export function suggestion(word: string, known: readonly string[], plural = 'keys'): string {

@@ -1,6 +1,6 @@
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { work } from '../../../../contracts/index.ts';
+import { work } from '../../../../core/contracts/index.ts';
 import { type ParsedTasks, parseTasks, taskFromMessage, tasksFromMessages } from './task-file.ts';
 
 function tasksOf(text: string, fileName = 'tasks.md'): work.TaskSpec[] {

@@ -6,8 +6,8 @@
  *         what stands below a task, bullets too, is its text
  *   - [x] done already: left out and counted; needing it is fulfilled
  */
-import type { work } from '../../../../contracts/index.ts';
-import { type TaskReading, READINGS } from '../../../../protocol/task-readings.ts';
+import type { work } from '../../../../core/contracts/index.ts';
+import { type TaskReading, READINGS } from '../../../../core/protocol/task-readings.ts';
 import { readJson, readJsonLines, readYaml } from './documents.ts';
 import {
   clip,

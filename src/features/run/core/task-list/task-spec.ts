@@ -1,7 +1,7 @@
 /** Validates the fields of one draft and builds its TaskSpec. */
-import { work } from '../../../../contracts/index.ts';
-import { REVIEW_KINDS, type ReviewKind } from '../../../../protocol/review-kinds.ts';
-import { compileGlob } from '../../../../structures/index.ts';
+import { work } from '../../../../core/contracts/index.ts';
+import { REVIEW_KINDS, type ReviewKind } from '../../../../core/protocol/review-kinds.ts';
+import { compileGlob } from '../../../../core/structures/index.ts';
 import { splitAtCommas, unquote } from './attributes.ts';
 import { checkFromTop, claimFromTop } from './directory.ts';
 import { clip, type Diagnostics, type Draft, type Key, TEXT_MAX, withoutControls } from './draft.ts';

@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import type { work } from '../../../../contracts/index.ts';
+import type { work } from '../../../../core/contracts/index.ts';
 import { astGrep, covers, matchesOf, readRules } from './ast-grep.ts';
 import { type CodemodJob, itemOf } from './job.ts';
 import { transform } from './jscodeshift.ts';

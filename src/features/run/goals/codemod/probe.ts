@@ -8,7 +8,7 @@ import { extname, isAbsolute, join } from 'node:path';
 import { programArgv } from '../programs/entry.ts';
 import { notIgnored } from '../programs/linted.ts';
 import { claimOf, counted, openProbe, taskOf } from '../programs/probe.ts';
-import { shellWord } from '../../../../kernel/shell-quote.ts';
+import { shellWord } from '../../../../core/kernel/shell-quote.ts';
 import { CODE } from '../programs/sources.ts';
 import { astGrep, covers, fixed, matchesOf, readRules, type Rule } from './ast-grep.ts';
 import type { CodemodJob } from './job.ts';

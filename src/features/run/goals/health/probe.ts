@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { narrow } from '../../io/checks/for-programs.ts';
 import { runChild } from '../programs/child.ts';
 import { type Check, counted, inDirectory, openProbe, type Probe, seconds } from '../programs/probe.ts';
-import { shellWord } from '../../../../kernel/shell-quote.ts';
+import { shellWord } from '../../../../core/kernel/shell-quote.ts';
 import { seesTypesAlone } from '../programs/sources.ts';
 import { runTests, serialOptions, shuffledOptions, type TestRun, type Timed } from './runs.ts';
 

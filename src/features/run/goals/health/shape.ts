@@ -4,7 +4,7 @@
 import { moduleGraph, type ModuleGraph } from '../../io/checks/for-programs.ts';
 import { notIgnored } from '../programs/linted.ts';
 import { counted, openProbe, type Probe } from '../programs/probe.ts';
-import { shellWord } from '../../../../kernel/shell-quote.ts';
+import { shellWord } from '../../../../core/kernel/shell-quote.ts';
 import { CODE, isSource } from '../programs/sources.ts';
 import { cyclesOf, type NeedsValue } from './cycles.ts';
 

@@ -3,7 +3,7 @@
  * the base and says no longer is closed; one finding that it did not have, or one changed file outside the task, refuses the change.
  */
 import { readFileSync } from 'node:fs';
-import type { work } from '../../../../contracts/index.ts';
+import type { work } from '../../../../core/contracts/index.ts';
 import { itemOf, type LintJob } from './job.ts';
 import { Linter } from './linter.ts';
 

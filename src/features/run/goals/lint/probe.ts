@@ -7,7 +7,7 @@ import { readFile, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { programArgv } from '../programs/entry.ts';
 import { claimOf, counted, inDirectory, openProbe, type Probe, seconds, taskOf } from '../programs/probe.ts';
-import { shellWord } from '../../../../kernel/shell-quote.ts';
+import { shellWord } from '../../../../core/kernel/shell-quote.ts';
 import { CHANGES_BEHAVIOUR } from './behaviour.ts';
 import { lintCommand } from './command.ts';
 import type { LintJob } from './job.ts';

@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { narrow, testFiles } from '../../io/checks/for-programs.ts';
 import { notIgnored } from '../programs/linted.ts';
 import { type Check, claimOf, counted, inDirectory, openProbe, type Probe, seconds, taskOf } from '../programs/probe.ts';
-import { shellWord } from '../../../../kernel/shell-quote.ts';
+import { shellWord } from '../../../../core/kernel/shell-quote.ts';
 import { isSource, seesTypesAlone } from '../programs/sources.ts';
 import { type Mutant, mutantsOf, sedOf } from './operators.ts';
 import { interval, sampleOf, seedOf } from './sample.ts';

@@ -1,5 +1,5 @@
 /** What most goals add to a run, as data. */
-import type { work } from '../../../../contracts/index.ts';
+import type { work } from '../../../../core/contracts/index.ts';
 import type { GoalPlan } from '../../goal-types.ts';
 
 export const NOTHING: GoalPlan = { probes: [], agents: [], checks: [], services: [], notes: [] };

@@ -5,8 +5,8 @@
 import { readFileSync, writeSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { shellWord } from '../../../../kernel/shell-quote.ts';
-import type { work } from '../../../../contracts/index.ts';
+import { shellWord } from '../../../../core/kernel/shell-quote.ts';
+import type { work } from '../../../../core/contracts/index.ts';
 
 export type Question = work.ProbeQuestion;
 export type Check = work.CheckSpec;

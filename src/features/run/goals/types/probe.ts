@@ -16,7 +16,7 @@ import { calleesFirst } from './imports.ts';
 import { notIgnored } from '../programs/linted.ts';
 import { packagesOf, unitTestLines, type CheckLine, type Manifest, type Package } from './packages.ts';
 import { record, type Recording } from './record.ts';
-import { shellWord } from '../../../../kernel/shell-quote.ts';
+import { shellWord } from '../../../../core/kernel/shell-quote.ts';
 import { showCommand } from './show-command.ts';
 
 /** What of a probe's question is asked for here. */

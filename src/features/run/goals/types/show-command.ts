@@ -1,5 +1,5 @@
 /** The command with which a person sees exactly the type errors that were counted. */
-import { shellWord } from '../../../../kernel/shell-quote.ts';
+import { shellWord } from '../../../../core/kernel/shell-quote.ts';
 import type { Mode } from './compiler.ts';
 
 export interface Counted {

@@ -4,8 +4,8 @@
  * towards more tests: a file whose imports cannot all be followed counts as importing everything, and what reaches tests
  * by another way than imports (data, settings, build output) is answered with null and the reason.
  */
-import { shellWord } from '../../../../kernel/shell-quote.ts';
-import type { work } from '../../../../contracts/index.ts';
+import { shellWord } from '../../../../core/kernel/shell-quote.ts';
+import type { work } from '../../../../core/contracts/index.ts';
 import { type Import, importsOf } from './imports.ts';
 import { splitChain } from './script.ts';
 

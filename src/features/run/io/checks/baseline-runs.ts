@@ -1,7 +1,7 @@
 /** The runs that a baseline consists of. Each check is saved as it ends, so that a resumed run continues where it was stopped. */
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import type { work } from '../../../../contracts/index.ts';
+import type { work } from '../../../../core/contracts/index.ts';
 import type { ActivityIo } from '../../../../runtime/embedded/activity.ts';
 import type { Checks, RunChecks } from './checker.ts';
 import { mayBuild } from './script.ts';

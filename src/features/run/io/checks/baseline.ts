@@ -1,9 +1,9 @@
 /** The activity `work.baseline`: the checks of the base tree, run twice to find what is unstable, and the diagnosis of unusable ones. */
-import type { work } from '../../../../contracts/index.ts';
+import type { work } from '../../../../core/contracts/index.ts';
 import type { ActivityFunction } from '../../../../runtime/embedded/activity.ts';
-import { seedingCaches } from '../../../../runtime/embedded/environment/build-caches.ts';
-import { userPath } from '../../../../runtime/embedded/environment/index.ts';
-import { readTree } from '../../../../runtime/embedded/repository/read-tree.ts';
+import { seedingCaches } from '../../adapters/environment/build-caches.ts';
+import { userPath } from '../../adapters/environment/index.ts';
+import { readTree } from '../../adapters/repository/read-tree.ts';
 import { BaselineRuns } from './baseline-runs.ts';
 import type { Checks } from './checker.ts';
 import { isLoadFailure } from './parse/crashes.ts';

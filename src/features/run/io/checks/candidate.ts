@@ -2,7 +2,7 @@
  * The activity `work.check`: the checks that a candidate tree defines, those of its tasks and those of tasks that have landed, compared
  * with the baseline. The rules that decide are handed in.
  */
-import type { work } from '../../../../contracts/index.ts';
+import type { work } from '../../../../core/contracts/index.ts';
 import type { ActivityFunction, ActivityIo } from '../../../../runtime/embedded/activity.ts';
 import type { Checks } from './checker.ts';
 import { firstChecks } from './first-checks.ts';

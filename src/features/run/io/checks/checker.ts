@@ -6,20 +6,14 @@ import { createHash } from 'node:crypto';
 import { mkdirSync, realpathSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import type { work } from '../../../../contracts/index.ts';
+import type { work } from '../../../../core/contracts/index.ts';
 import { ActivityError, type ActivityIo } from '../../../../runtime/embedded/activity.ts';
 import type { Places } from '../../../../runtime/embedded/places.ts';
-import { copyGrantedFiles, grantedFilesStamp } from '../../../../runtime/embedded/environment/granted-files.ts';
-import {
-  childEnv,
-  dependencyStamp,
-  provideDependencies,
-  toolchainSettings,
-  userPath,
-} from '../../../../runtime/embedded/index.ts';
-import type { DependencyProblem } from '../../../../runtime/embedded/environment/tree-dependencies.ts';
-import { releaseCheckout } from '../../../../runtime/embedded/repository/checkout-pool.ts';
-import { removeInBackground } from '../../../../runtime/embedded/repository/remove-tree.ts';
+import { copyGrantedFiles, grantedFilesStamp } from '../../adapters/environment/granted-files.ts';
+import { childEnv, dependencyStamp, provideDependencies, toolchainSettings, userPath } from '../../adapters/index.ts';
+import type { DependencyProblem } from '../../adapters/environment/tree-dependencies.ts';
+import { releaseCheckout } from '../../adapters/repository/checkout-pool.ts';
+import { removeInBackground } from '../../adapters/repository/remove-tree.ts';
 import { checksOfTree, isDetected, treeOnDisk } from './redetect.ts';
 import { type Checkout, runCheck, type RunCheck, start } from './run.ts';
 import { mayBuild } from './script.ts';

@@ -5,8 +5,8 @@
 import { existsSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { delimiter, join } from 'node:path';
-import type { work } from '../../../../contracts/index.ts';
-import { versionFiles } from '../../../../runtime/embedded/environment/ignored.ts';
+import type { work } from '../../../../core/contracts/index.ts';
+import { versionFiles } from '../../adapters/environment/ignored.ts';
 import { packagesToBuild } from './built-packages.ts';
 import { addFurtherChecks, NotRun } from './further-checks.ts';
 import { installCommand, type PackageManager, packageManagerOf, packagesOf, withoutDependencies } from './packages.ts';

@@ -1,7 +1,7 @@
 /** The checks of a run that began in a repository without any: those of the first change that brings tests and a way to run them. */
-import type { work } from '../../../../contracts/index.ts';
+import type { work } from '../../../../core/contracts/index.ts';
 import type { ActivityIo } from '../../../../runtime/embedded/activity.ts';
-import { readTree } from '../../../../runtime/embedded/repository/read-tree.ts';
+import { readTree } from '../../adapters/repository/read-tree.ts';
 import type { Checks } from './checker.ts';
 import { checksOfTree } from './redetect.ts';
 

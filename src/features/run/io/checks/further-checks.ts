@@ -3,7 +3,7 @@
  * recognised as a check is taken. What looks like one and is not taken is listed with the reason.
  */
 import { posix } from 'node:path';
-import type { work } from '../../../../contracts/index.ts';
+import type { work } from '../../../../core/contracts/index.ts';
 import { taskCommands } from './project-tasks.ts';
 import { ASKS_REGISTRY, expand, kindOf, program, splitChain, WRITER, writesFiles } from './script.ts';
 import type { Tree } from './tree.ts';

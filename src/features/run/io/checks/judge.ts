@@ -1,5 +1,5 @@
 /** Matches the checks of a candidate with those of the baseline, and sorts what differs into violations and reasons for review. */
-import type { work } from '../../../../contracts/index.ts';
+import type { work } from '../../../../core/contracts/index.ts';
 import { successors } from './redetect.ts';
 import { UNSTABLE_RUNS_MAX } from './retry.ts';
 import { type Diagnosis, isSetAside, withoutResult } from './unusable.ts';

@@ -1,7 +1,7 @@
 /** Finds the JUnit XML reports that one run of a check writes. A report that was there before it started does not count. */
 import { readdir, readFile, stat } from 'node:fs/promises';
 import { join, relative } from 'node:path';
-import type { work } from '../../../../contracts/index.ts';
+import type { work } from '../../../../core/contracts/index.ts';
 import { type Named, reportOf, type TestReport } from './parse/tests.ts';
 import { watchFiles } from './written-files.ts';
 

@@ -3,16 +3,9 @@ import { randomUUID } from 'node:crypto';
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Places } from '../../../../runtime/embedded/places.ts';
-import { readCommit } from '../../../../runtime/embedded/repository/commits.ts';
-import {
-  git,
-  type GitIo,
-  gitOk,
-  type GitOptions,
-  repositoryAt,
-  runtimeDirectory,
-} from '../../../../runtime/embedded/repository/git.ts';
-import { runtimeGitOf } from '../../../../runtime/embedded/repository/names.ts';
+import { readCommit } from '../../adapters/repository/commits.ts';
+import { git, type GitIo, gitOk, type GitOptions, repositoryAt, runtimeDirectory } from '../../adapters/repository/git.ts';
+import { runtimeGitOf } from '../../adapters/repository/names.ts';
 
 export interface FileVersion {
   readonly mode: string;

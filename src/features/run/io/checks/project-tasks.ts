@@ -1,7 +1,7 @@
 /** The commands behind the task runners of Python projects, so that `tox -e lint` in a workflow can be run without tox's own installs. */
 import { posix } from 'node:path';
-import { shellWord } from '../../../../kernel/shell-quote.ts';
-import { table } from '../../../../runtime/embedded/environment/install/files.ts';
+import { shellWord } from '../../../../core/kernel/shell-quote.ts';
+import { table } from '../../adapters/environment/install/files.ts';
 import { program } from './script.ts';
 import type { Tree } from './tree.ts';
 

@@ -1,8 +1,8 @@
 /** The checks of a tree other than the one that the run detected them in, and which of them continue which earlier check. */
 import { lstat, readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import type { work } from '../../../../contracts/index.ts';
-import { userPath } from '../../../../runtime/embedded/environment/index.ts';
+import type { work } from '../../../../core/contracts/index.ts';
+import { userPath } from '../../adapters/environment/index.ts';
 import { detectChecks } from './detect.ts';
 import type { Tree } from './tree.ts';
 import { WORKFLOW } from './workflows.ts';

@@ -1,5 +1,5 @@
 /** Verdicts that are fit to blame a change: a failure is repeated in a fresh checkout first, and only steady results are cached. */
-import type { work } from '../../../../contracts/index.ts';
+import type { work } from '../../../../core/contracts/index.ts';
 import type { ActivityIo } from '../../../../runtime/embedded/activity.ts';
 import type { Checks, Measured, Request, TreeOfRun } from './checker.ts';
 import { testsIn, type Verdict } from './verdicts.ts';

@@ -4,12 +4,12 @@
  */
 import { readdir } from 'node:fs/promises';
 import { delimiter, join } from 'node:path';
-import type { work } from '../../../../contracts/index.ts';
+import type { work } from '../../../../core/contracts/index.ts';
 import type { Blobs } from '../../../../runtime/embedded/blobs.ts';
 import type { Exec, ExecResult, Sandbox } from '../../../../runtime/embedded/exec.ts';
-import { registryConfiguration } from '../../../../runtime/embedded/environment/credentials.ts';
-import { childEnv, freePort, languageEnv } from '../../../../runtime/embedded/environment/index.ts';
-import { editableHook, installHookCommand } from '../../../../runtime/embedded/environment/languages-editable.ts';
+import { registryConfiguration } from '../../adapters/environment/credentials.ts';
+import { childEnv, freePort, languageEnv } from '../../adapters/environment/index.ts';
+import { editableHook, installHookCommand } from '../../adapters/environment/languages-editable.ts';
 import { watchReports } from './junit-reports.ts';
 import { compileError } from './parse/crashes.ts';
 import { readFailures } from './parse/failures.ts';

@@ -4,7 +4,7 @@
  */
 import { access, constants, readdir, readFile, stat } from 'node:fs/promises';
 import { basename, extname, isAbsolute, join } from 'node:path';
-import type { work } from '../../../../contracts/index.ts';
+import type { work } from '../../../../core/contracts/index.ts';
 import { lines } from './parse/text.ts';
 
 export type Cause = Omit<work.UnusableCheck, 'check'>;

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import type { work } from '../../../../contracts/index.ts';
+import type { work } from '../../../../core/contracts/index.ts';
 import { judge } from '../../core/landing/landing-rule.ts';
 import { readSarif } from './parse/sarif.ts';
 import { watchSarif, withScan } from './sarif-reports.ts';

@@ -1,5 +1,5 @@
 /** Turns the scripts of JavaScript packages into checks. */
-import type { work } from '../../../../contracts/index.ts';
+import type { work } from '../../../../core/contracts/index.ts';
 import type { Package, PackageManager } from './packages.ts';
 import { at, label, PACKAGES_MAX } from './projects.ts';
 import { type Part, ending, expand, kindOf, program, splitChain, WRITER } from './script.ts';

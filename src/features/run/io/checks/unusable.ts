@@ -2,9 +2,9 @@
 import { existsSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { isAbsolute } from 'node:path';
-import type { work } from '../../../../contracts/index.ts';
+import type { work } from '../../../../core/contracts/index.ts';
 import type { ActivityIo } from '../../../../runtime/embedded/activity.ts';
-import { aboutMissing, childEnv, type IgnoredFile, missingIgnored } from '../../../../runtime/embedded/environment/index.ts';
+import { aboutMissing, childEnv, type IgnoredFile, missingIgnored } from '../../adapters/environment/index.ts';
 import type { Checks, TreeOfRun } from './checker.ts';
 import { onPath } from './tools.ts';
 import { isLoadFailure } from './parse/crashes.ts';

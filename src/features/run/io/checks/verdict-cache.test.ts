@@ -2,7 +2,7 @@ import { mkdtemp, readdir, readFile, rm, truncate, utimes } from 'node:fs/promis
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import type { work } from '../../../../contracts/index.ts';
+import type { work } from '../../../../core/contracts/index.ts';
 import { verdictCache, verdictKey } from './verdict-cache.ts';
 
 let home = '';

@@ -1,6 +1,6 @@
 /** Verdicts as they are stored, and the comparisons between two runs of the same tree. */
-import type { work } from '../../../../contracts/index.ts';
-import type { BlobRef } from '../../../../ports/index.ts';
+import type { work } from '../../../../core/contracts/index.ts';
+import type { BlobRef } from '../../../../core/ports/index.ts';
 import type { Blobs } from '../../../../runtime/embedded/blobs.ts';
 
 export interface Verdict extends work.CheckVerdict {

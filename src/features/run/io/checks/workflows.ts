@@ -1,6 +1,6 @@
 /** The shell commands that a repository's CI runs on a push or a pull request, read from GitHub Actions and GitLab CI files. */
 import { posix } from 'node:path';
-import { table, type Table } from '../../../../runtime/embedded/environment/install/files.ts';
+import { table, type Table } from '../../adapters/environment/install/files.ts';
 import { splitChain } from './script.ts';
 import type { Tree } from './tree.ts';
 

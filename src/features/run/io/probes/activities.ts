@@ -4,11 +4,11 @@
  */
 import { mkdir, open, realpath, writeFile } from 'node:fs/promises';
 import { basename, join } from 'node:path';
-import type { work } from '../../../../contracts/index.ts';
+import type { work } from '../../../../core/contracts/index.ts';
 import { ActivityError, type ActivityFunction, type ActivityIo } from '../../../../runtime/embedded/activity.ts';
-import { lineSplitter } from '../../../../runtime/embedded/agents/lines.ts';
+import { lineSplitter } from '../../adapters/agents/lines.ts';
 import { type Checkout, type Checks, readVerdicts, type RunCheck, textCache, Trees, verdictKey } from '../checks/index.ts';
-import { childEnv, languageEnv } from '../../../../runtime/embedded/environment/index.ts';
+import { childEnv, languageEnv } from '../../adapters/environment/index.ts';
 import type { ExecResult } from '../../../../runtime/embedded/exec.ts';
 import type { Places } from '../../../../runtime/embedded/places.ts';
 import { affected, slowChecks, tracked, UNTESTED } from './affected-tests.ts';

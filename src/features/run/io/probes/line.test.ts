@@ -1,6 +1,6 @@
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { work } from '../../../../contracts/index.ts';
+import { work } from '../../../../core/contracts/index.ts';
 import { readJudgeAnswer, readProbeLine } from './line.ts';
 
 const finding = { kind: 'slow', title: 'a.test.js takes 4 s', show: 'node --test a.test.js' };

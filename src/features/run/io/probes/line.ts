@@ -2,7 +2,7 @@
  * Reads what programs of goals print: lines of probes, the answer of a judge. They may be anybody's, so nothing is believed: every
  * field is checked and bounded here, and what does not fit is told with its reason instead of being guessed.
  */
-import { work } from '../../../../contracts/index.ts';
+import { work } from '../../../../core/contracts/index.ts';
 
 const TITLE_MAX = 500;
 const DETAIL_MAX = 4096;

@@ -6,9 +6,9 @@ import { createHash } from 'node:crypto';
 import { mkdir, realpath, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import type { work } from '../../../../contracts/index.ts';
+import type { work } from '../../../../core/contracts/index.ts';
 import type { Exec } from '../../../../runtime/embedded/exec.ts';
-import { childEnv } from '../../../../runtime/embedded/environment/index.ts';
+import { childEnv } from '../../adapters/environment/index.ts';
 
 const READY_MS = 10_000; // a compiler loads its library in one or two seconds on a busy machine
 const STARTS_MAX = 5; // a program that keeps dying is not worth more

@@ -2,7 +2,7 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
-import { formatDuration, shellWord } from '../../../../kernel/index.ts';
+import { formatDuration, shellWord } from '../../../../core/kernel/index.ts';
 import type { Outcome } from '../../../../platform/index.ts';
 import { type Parsed, usage } from '../../../shared/flags.ts';
 import { emit, type ExitCode, fail, type Surface, wantsJson } from '../../../shared/surface.ts';

@@ -2,7 +2,7 @@
 import type { FleetDefinition } from '../../../../features/fleet/index.ts';
 import { clusterSource, embeddedSource, type FleetSource } from '../../../../features/fleet/inspect/source.ts';
 import { checkFleet } from '../../../../features/fleet/replay.ts';
-import { SkeinError } from '../../../../kernel/index.ts';
+import { SkeinError } from '../../../../core/kernel/index.ts';
 import type { Parsed } from '../../../shared/flags.ts';
 import { homeOf } from '../../../shared/home.ts';
 import { emit, type ExitCode, fail, type Surface } from '../../../shared/surface.ts';

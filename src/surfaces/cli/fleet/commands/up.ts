@@ -1,6 +1,6 @@
 /** `skein up`: runs a fleet file until a signal stops it. */
 import { fleetProbes } from '../../../../features/fleet/health.ts';
-import { messageOf } from '../../../../kernel/index.ts';
+import { messageOf } from '../../../../core/kernel/index.ts';
 import { makeHome, type Outcome, type Problem, startTraceExport } from '../../../../platform/index.ts';
 import type { ApiServer } from '../../../http/index.ts';
 import { ACCESS, type Parsed, usage } from '../../../shared/flags.ts';

@@ -7,7 +7,7 @@ import type {
   RunningFleet,
   SimulatedInput,
 } from '../../../../features/fleet/index.ts';
-import { isPlainObject, messageOf } from '../../../../kernel/index.ts';
+import { isPlainObject, messageOf } from '../../../../core/kernel/index.ts';
 import type { Outcome } from '../../../../platform/index.ts';
 import { refuse } from '../../../../platform/problem.ts';
 import { loadFleet } from '../load.ts';

@@ -1,8 +1,8 @@
 /** `skein operators`: who may halt here, how many of them end a halt together, and how that is changed. */
 import { resolve } from 'node:path';
-import type { Fleet } from '../../../../features/repo/index.ts';
+import type { Fleet } from '../../../../operations/repo/index.ts';
 import type { OperatorsReport } from '../../../../platform/index.ts';
-import { ANY_KEY, HALTS_ONLY } from '../../../../protocol/halt-order.ts';
+import { ANY_KEY, HALTS_ONLY } from '../../../../core/protocol/halt-order.ts';
 import { type Parsed, usage } from '../../../shared/flags.ts';
 import { keyOf } from '../halting.ts';
 import { iso } from '../../../shared/summary.ts';

@@ -1,5 +1,5 @@
 /** `skein land`: checks the run's work again on today's HEAD and moves the checked-out branch; the only verb that does. */
-import { shellWord } from '../../../../kernel/shell-quote.ts';
+import { shellWord } from '../../../../core/kernel/shell-quote.ts';
 import type { Parsed } from '../../../shared/flags.ts';
 import { verdictRow } from '../report.ts';
 import { verdictOf } from '../../../shared/summary.ts';

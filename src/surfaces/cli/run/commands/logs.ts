@@ -1,5 +1,5 @@
 /** `skein logs [run] [task] [--follow]`: what each agent said and did. It reads files only, from any terminal. */
-import type { Fleet } from '../../../../features/repo/index.ts';
+import type { Fleet } from '../../../../operations/repo/index.ts';
 import { listHosts } from '../../../../platform/home-hosts.ts';
 import type { Outcome, Problem } from '../../../../platform/index.ts';
 import { findHost, unknownHost } from '../../home/host-names.ts';

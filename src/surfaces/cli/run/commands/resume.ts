@@ -1,5 +1,5 @@
 /** `skein resume`: ends a halt by its id; or a new sitting of a run that stopped or whose process died; limits that are not given stay as they were. */
-import type { Fleet } from '../../../../features/repo/index.ts';
+import type { Fleet } from '../../../../operations/repo/index.ts';
 import { limitsOfNobody } from '../../../shared/limits.ts';
 import { portOf, settingsOf } from '../../config/config.ts';
 import { type Parsed, usage } from '../../../shared/flags.ts';

@@ -4,7 +4,7 @@ import { listApprovals, spellOut } from '../../approvals/listing.ts';
 import { selectApprovals } from '../../approvals/selection.ts';
 import { openState } from '../../../shared/home.ts';
 import { heldTasks } from '../held-tasks.ts';
-import { shellWord } from '../../../../kernel/shell-quote.ts';
+import { shellWord } from '../../../../core/kernel/shell-quote.ts';
 import { heldLines, verdictRow } from '../report.ts';
 import { taskOf } from '../../../shared/summary.ts';
 import { emit, type ExitCode, fail, type Surface, wantsJson } from '../../../shared/surface.ts';

@@ -1,5 +1,5 @@
 /** `skein runs`: the runs of this repository; one of them again; its open tasks; removing what is no longer needed. */
-import type { Fleet } from '../../../../features/repo/index.ts';
+import type { Fleet } from '../../../../operations/repo/index.ts';
 import type { RunRow } from '../../../../features/run/index.ts';
 import { type Parsed, usage } from '../../../shared/flags.ts';
 import { hint } from '../../../shared/nearest.ts';

@@ -9,7 +9,7 @@ import {
   SKILLS_DIRECTORY,
   skillSite,
 } from '../../../../features/run/skills/proposals.ts';
-import { shellWord } from '../../../../kernel/shell-quote.ts';
+import { shellWord } from '../../../../core/kernel/shell-quote.ts';
 import { type Parsed, usage } from '../../../shared/flags.ts';
 import { hint } from '../../../shared/nearest.ts';
 import { emit, type ExitCode, fail, type Surface, wantsJson } from '../../../shared/surface.ts';

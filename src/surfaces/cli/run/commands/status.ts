@@ -1,6 +1,6 @@
 /** `skein status`: a run with its tasks, processes, disk and cost, and the other hosts of the state directory. Changes nothing. */
-import type { work } from '../../../../contracts/index.ts';
-import type { Fleet } from '../../../../features/repo/index.ts';
+import type { work } from '../../../../core/contracts/index.ts';
+import type { Fleet } from '../../../../operations/repo/index.ts';
 import { listHosts } from '../../../../platform/home-hosts.ts';
 import { findHost, unknownHost } from '../../home/host-names.ts';
 import { type Activity, activityText, ActivityWatch } from '../agent-activity.ts';
@@ -24,7 +24,7 @@ import {
   symbol,
   table,
 } from '../../../shared/terminal.ts';
-import { formatDuration } from '../../../../kernel/duration.ts';
+import { formatDuration } from '../../../../core/kernel/duration.ts';
 import { titleBeside } from '../../../shared/titles.ts';
 
 const MARKS = {

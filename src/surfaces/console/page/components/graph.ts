@@ -1,7 +1,7 @@
 /** A directed graph in columns, from left to right. Edges that close a cycle are dashed. */
 import { html, useMemo } from 'htm/preact/standalone';
-import { buildDag } from '../../../../structures/dag.ts';
-import { layered } from '../../../../structures/layered.ts';
+import { buildDag } from '../../../../core/structures/dag.ts';
+import { layered } from '../../../../core/structures/layered.ts';
 import { type Content, type Tone, type View, whole } from '../figures.ts';
 
 /** With more nodes than this, labels cannot be read, and a node is a small cell. */

@@ -1,6 +1,6 @@
 /** Bars on a common time axis, one lane for each row. */
 import { html, useState } from 'htm/preact/standalone';
-import { formatDuration } from '../../../../kernel/duration.ts';
+import { formatDuration } from '../../../../core/kernel/duration.ts';
 import { type Tone, type View, whole } from '../figures.ts';
 
 const LANES_PER_STEP = 200;

@@ -1,6 +1,6 @@
 /** Test cases out of a JUnit XML report, as Surefire, Gradle, pytest, node:test, vitest and others write it. */
 import { SaxesParser } from 'saxes';
-import type { work } from '../../../../../contracts/index.ts';
+import type { work } from '../../../../../core/contracts/index.ts';
 import type { Named } from './tests.ts';
 
 /** Names are `suite > class > case`. Throws when the text is not well-formed XML, as a report that was cut short is not. */

@@ -3,7 +3,7 @@
  * megabytes of test names take half a second. The thread is started on first need, kept, and never keeps the process alive.
  */
 import { Worker } from 'node:worker_threads';
-import type { work } from '../../../../../contracts/index.ts';
+import type { work } from '../../../../../core/contracts/index.ts';
 import { compileCache } from '../../../../../runtime/embedded/compile-cache.ts';
 import { readLoadFailures } from './crashes.ts';
 import { readFindings } from './findings.ts';

@@ -3,7 +3,7 @@
  * applies, so text that a test itself prints is not taken for a verdict of another runner. Readers never throw and look at
  * each line a bounded number of times.
  */
-import type { work } from '../../../../../contracts/index.ts';
+import type { work } from '../../../../../core/contracts/index.ts';
 import { indentation, lines } from './text.ts';
 
 export interface TestReport {

@@ -1,0 +1,40 @@
+import { readFileSync } from 'node:fs';
+import { expect, it } from 'vitest';
+import { parse } from 'yaml';
+import { ALERT_RULES, AlertWatch, prometheusRules } from './alerts.ts';
+
+const slo = { metric: 'skein_host_durable_slo_ms', labels: '{contract="a"}', value: 10 };
+const p95 = (value: number) => [{ metric: 'skein_host_durable_p95_ms', labels: '{contract="a"}', value }, slo];
+
+it('a promise is missed when p95 is over it in three intervals, and is kept again with the first one under it', () => {
+  const watch = new AlertWatch();
+  const said = [12, 15, 8, 11, 12, 13, 14, 9].map((value) => watch.look(p95(value)).map(({ state }) => state));
+  expect(said).toEqual([[], [], [], [], [], ['firing'], [], ['resolved']]);
+});
+
+it('what only grows is judged by how much it grew', () => {
+  const watch = new AlertWatch();
+  const letters = (value: number) => watch.look([{ metric: 'skein_host_dead_letters_total', labels: '', value }]);
+  expect(letters(3)).toEqual([]);
+  expect(letters(9)).toMatchObject([
+    { rule: 'dead-letters', state: 'firing', detail: '6 messages became dead letters within 10 s' },
+  ]);
+  expect(letters(9)).toMatchObject([{ state: 'resolved' }]);
+});
+
+it('ends when nothing is measured any more', () => {
+  const watch = new AlertWatch();
+  for (let i = 0; i < 3; i++) watch.look(p95(2_000));
+  expect(watch.look([])).toMatchObject([{ rule: 'message-slo-missed', state: 'resolved' }]);
+  expect(watch.look([])).toEqual([]);
+});
+
+it('every rule has its part of the runbook and its twin for Prometheus', () => {
+  const runbook = readFileSync(new URL('../../../docs/guides/monitoring.md', import.meta.url), 'utf8');
+  for (const { name } of ALERT_RULES) expect(runbook).toContain(`## ${name}\n`);
+  const { groups } = parse(prometheusRules()) as { groups: { rules: { alert: string; expr: string }[] }[] };
+  expect(groups[0]!.rules.map(({ alert }) => alert)).toEqual(ALERT_RULES.map(({ name }) => name));
+  expect(groups[0]!.rules.find(({ alert }) => alert === 'message-slo-missed')!.expr).toBe(
+    'skein_host_durable_p95_ms > skein_host_durable_slo_ms',
+  );
+});

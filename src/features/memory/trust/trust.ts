@@ -1,0 +1,75 @@
+/** The models of trust as one table: by author, `*` for everybody else, in thousandths. */
+import type { memory } from '../../../core/contracts/index.ts';
+import type { Millis } from '../../../core/kernel/index.ts';
+import type { Reputation } from './reputation.ts';
+import { eigenTrust } from './eigen-trust.ts';
+import { transitiveTrust, type Vouch } from './transitive.ts';
+
+const DAY: Millis = 86_400_000;
+
+/** Everybody begins at two thirds; a claim that held is worth a tenth of what one that did not costs. Halved after a month. */
+export const DEFAULT_TRUST: memory.TrustRules = {
+  model: 'reputation',
+  initial: 666,
+  decay: 977,
+  boost: 20,
+  penalty: 200,
+  bucket: DAY,
+};
+
+export interface TrustBasis {
+  readonly viewer: string;
+  readonly evidence: Reputation;
+  /** Whether the viewer may read this scope. */
+  readonly readable: (scope: string) => boolean;
+  readonly vouches: readonly Vouch[];
+  readonly now: Millis;
+}
+
+const NAMED_MAX = 1024; // authors of one table: it goes with every question
+
+/** Whoever is not named counts as `*`; where too many differ from it those are named who are trusted least, then those who are most. */
+export function trustTable(rules: memory.TrustRules, basis: TrustBasis): Readonly<Record<string, number>> {
+  switch (rules.model) {
+    case 'uniform':
+      return tableOf([], rules.trust, basis);
+    case 'per-agent':
+      return tableOf(Object.entries(rules.agents), rules.otherwise, basis);
+    case 'reputation':
+      return tableOf([...basis.evidence.scores(rules, basis.now, basis.readable)], rules.initial, basis);
+    case 'transitive':
+      return tableOf([...transitiveTrust(basis.viewer, basis.vouches, rules)], 0, basis);
+    case 'eigen-trust':
+      return tableOf(sharesOf(basis.vouches, rules.pretrusted), 0, basis);
+  }
+}
+
+/** In thousandths of the greatest share. A few thousandths off: it is read at once, not computed for long. */
+function sharesOf(vouches: readonly Vouch[], pretrusted: readonly string[]): readonly (readonly [string, number])[] {
+  const names = [...new Set([...pretrusted, ...vouches.flatMap(({ from, to }) => [from, to])])];
+  const places = new Map(names.map((name, i) => [name, i]));
+  const first = new Set(pretrusted).size;
+  const graph = {
+    peers: names.length,
+    from: vouches.map(({ from }) => places.get(from)!),
+    to: vouches.map(({ to }) => places.get(to)!),
+    value: vouches.map(({ trust }) => trust),
+    pretrust: names.map((_, i) => (i < first ? 1 : 0)),
+  };
+  const shares = eigenTrust(graph, 0.2, 1e-5);
+  const most = shares.reduce((a, b) => Math.max(a, b));
+  return names.map((name, i) => [name, Math.round((shares[i]! / most) * 1000)]);
+}
+
+function tableOf(
+  scores: readonly (readonly [string, number])[],
+  others: number,
+  { viewer }: TrustBasis,
+): Readonly<Record<string, number>> {
+  const rank = (trust: number): number => (trust < others ? trust : 2000 - trust);
+  const named = scores.length <= NAMED_MAX ? scores : scores.toSorted(([, a], [, b]) => rank(a) - rank(b)).slice(0, NAMED_MAX);
+  const table: Record<string, number> = { '*': others };
+  for (const [author, trust] of named) table[author] = trust;
+  table[viewer] = 1000;
+  return table;
+}

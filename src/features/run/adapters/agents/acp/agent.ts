@@ -1,0 +1,89 @@
+/**
+ * `acp:COMMAND` as an agent: any program that speaks the Agent Client Protocol on its standard streams. This file is the host's side.
+ * The protocol client (main.ts) is a program of its own, so that it runs inside the sandbox together with COMMAND.
+ */
+import { accessSync, constants, statSync } from 'node:fs';
+import { delimiter, dirname, extname, isAbsolute, resolve } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import type { work } from '../../../../../core/contracts/index.ts';
+import { readableOf } from '../model/choice.ts';
+import { splitWords } from '../split-words.ts';
+import { knownAgent } from './known-agents.ts';
+
+/** What the client reads from stdin, as JSON. */
+export interface AcpJob {
+  readonly prompt: string;
+  /** As an earlier attempt reported it; null starts a new session. */
+  readonly session: string | null;
+  readonly sandbox: work.RunSpec['sandbox'];
+  /** For the whole attempt. */
+  readonly timeoutMs: number;
+}
+
+export type AcpCommand =
+  | { readonly ok: true; readonly argv: string[] }
+  | { readonly ok: false; readonly kind: 'unknown' | 'missing'; readonly what: string; readonly next: string };
+
+/** Splits COMMAND into words as a shell would, without expanding anything, and checks that its program exists. */
+export function parseAcpCommand(
+  wish: { readonly name: string; readonly spec: string; readonly args: readonly string[] },
+  from: { readonly cwd: string; readonly path: string },
+): AcpCommand {
+  const refuse = (kind: 'unknown' | 'missing', what: string, next: string): AcpCommand => ({
+    ok: false,
+    kind,
+    what: `agent ${wish.name}: ${what}`,
+    next,
+  });
+  const words = splitWords(wish.spec.slice('acp:'.length));
+  if (words === null) return refuse('unknown', 'its command has an unclosed quote', 'close the quote');
+  if (words.some((word) => /^(?:[|&]{1,2}|;|\d?[<>]{1,2}(?:&\d)?)$/.test(word)))
+    return refuse('unknown', 'an ACP command is not run by a shell', `put shell syntax in quotes: --agent "acp:sh -c '...'"`);
+  const [program = '', ...args] = [...words, ...wish.args];
+  if (program === '') return refuse('unknown', 'acp: needs a command', "write --agent 'acp:gemini --acp'");
+  // The agent runs in a clone, where a relative path to an untracked program would not exist.
+  const isPath = program.includes('/');
+  const folders = isPath ? [from.cwd] : from.path.split(delimiter).filter((folder) => folder !== '');
+  if (!folders.some((folder) => isExecutable(resolve(folder, program)))) {
+    const what = `${program} is not ${isPath ? 'an executable file' : 'on PATH'}`;
+    const install = knownAgent([program])?.install;
+    return refuse('missing', what, install === undefined ? 'install it, or give its path' : `install it: ${install}`);
+  }
+  return { ok: true, argv: [isPath ? resolve(from.cwd, program) : program, ...args] };
+}
+
+/** The preset whose environment variables and state folders this command needs; null for an unknown program. */
+export function acpPresetName(argv: readonly string[]): string | null {
+  return knownAgent(argv)?.preset ?? null;
+}
+
+// The entry has this file's own extension: `.ts` in source, `.js` published.
+const entry: string = fileURLToPath(new URL(`./main${extname(import.meta.url)}`, import.meta.url));
+
+/** The command line of the client, which starts `argv`. */
+export function acpProgram(argv: readonly string[]): string[] {
+  return [process.execPath, entry, ...argv];
+}
+
+/** What the client and the agent must be able to read, even below /tmp: Skein's installation and the files that the command names. */
+export function acpReadable(argv: readonly string[]): string[] {
+  const named = argv
+    .filter((word) => isAbsolute(word))
+    .map((path) => (['/', '/tmp'].includes(dirname(path)) ? path : dirname(path)));
+  return [...readableOf(), ...named];
+}
+
+/** The client's stdin. */
+export function acpJob({ session, sandbox, agent }: work.AgentPayload, prompt: string): string {
+  const job: AcpJob = { prompt, session, sandbox, timeoutMs: agent.timeout };
+  return JSON.stringify(job);
+}
+
+function isExecutable(path: string): boolean {
+  try {
+    accessSync(path, constants.X_OK);
+    return statSync(path).isFile();
+  } catch {
+    return false;
+  }
+}

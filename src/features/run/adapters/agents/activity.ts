@@ -1,0 +1,201 @@
+/**
+ * The activity `work.agent`: one agent's process on one task, in its own workspace. It sees the workspace, its task, the
+ * failures of its own task and the landed results that the task needs. What it left in the files is taken by others
+ * later: this activity commits nothing, merges nothing, and its result says nothing about success.
+ */
+import { mkdirSync, readdirSync } from 'node:fs';
+import { readdir, rm, stat } from 'node:fs/promises';
+import { basename, dirname, join } from 'node:path';
+import { stripVTControlCharacters } from 'node:util';
+import type { work } from '../../../../core/contracts/index.ts';
+import { ActivityError, type ActivityFunction, type ActivityIo } from '../../../../runtime/embedded/activity.ts';
+import type { ExecResult } from '../../../../runtime/embedded/exec.ts';
+import { removeTree } from '../repository/remove-tree.ts';
+import { cloudOf } from './agent-variables.ts';
+import { failureLine } from './failure-line.ts';
+import { prepareLaunch } from './launch.ts';
+import type { AgentNeeds } from './needs.ts';
+import { type Preset, presetBehind } from './presets/preset-table.ts';
+import { type AgentError, oneLine, refusalOf } from './provider-errors.ts';
+import { shortTemp } from './short-temp.ts';
+import type { Usage } from './usage.ts';
+import { KEEP_BYTES, OUTPUT_BYTES_MAX, type Ran, runWatched } from './watched-run.ts';
+
+export type { AgentNeeds, LoopDetector } from './needs.ts';
+
+const TAIL_MAX = 4096;
+const SAID_MAX = 2000;
+
+export function agentActivity(needs: AgentNeeds): ActivityFunction<work.AgentPayload, work.AgentResult> {
+  return async (payload, io) => {
+    const scratch = join(dirname(payload.workspace), `${basename(payload.workspace)}.agent`);
+    const temp = shortTemp(payload.workspace);
+    const clear = (): Promise<unknown> => Promise.all([removeTree(scratch), removeTree(temp)]);
+    await clear(); // what a crashed attempt left
+    mkdirSync(temp, { mode: 0o700 }); // fails when another user has put something there
+    mkdirSync(join(scratch, 'tmp'), { recursive: true, mode: 0o700 });
+    const changes = payload.sandbox === 'full' ? null : await needs.watch(payload.repository);
+    try {
+      const result =
+        payload.agent.kind === 'recorded'
+          ? await play(payload, io, needs, join(scratch, 'tmp'))
+          : await labour(payload, io, needs, scratch, temp);
+      return { ...result, touched: changes === null ? [] : await changes() };
+    } finally {
+      await clear();
+    }
+  };
+}
+
+type Worked = Omit<work.AgentResult, 'touched'>;
+
+async function labour(
+  payload: work.AgentPayload,
+  io: ActivityIo,
+  needs: AgentNeeds,
+  scratch: string,
+  temp: string,
+): Promise<Worked> {
+  const { agent } = payload;
+  const preset = agent.kind === 'preset' ? presetBehind(agent) : undefined;
+  const launch = await prepareLaunch(payload, needs, scratch, temp);
+  const session = agent.resume.length === 0 ? null : payload.session;
+  const before = readdirSync(payload.workspace);
+  const first = launch(session !== null);
+  let ran = await runWatched(first, payload, io, needs);
+  if (session !== null && preset !== undefined && sessionIsGone(ran, preset))
+    ran = await runWatched(launch(false), payload, io, needs);
+
+  await clearLitter(payload.workspace, before, preset);
+  const { result, usage, looped, over } = ran;
+  if (result.ended === 'not-started') {
+    const hint = preset === undefined ? '' : `; install it: ${preset.install}`;
+    throw new ActivityError(`agent ${agent.name} did not start: ${result.error}${hint}`, { retryable: false });
+  }
+  const output = await io.blobs.put(Buffer.concat([result.stdout, result.stderr]));
+  const error = result.ended === 'exit' ? errorOf(agent, ran) : null;
+  const provider = error === null ? null : withRemedy(refusalOf(error), payload, first.env);
+  const said = endOf(agent.usage === 'none' ? plainText(result.stdout) : usage.said, SAID_MAX);
+  const estimate = usage.cost !== null || (result.ended === 'exit' && result.exitCode === 0) ? null : usage.estimate;
+  return {
+    exitCode: result.exitCode,
+    ended: over !== null ? 'over-limit' : looped ? 'loop' : result.ended === 'cancelled' ? 'signal' : result.ended,
+    ...(over === null ? {} : { over }),
+    durationMs: result.durationMs,
+    cost: usage.cost ?? estimate,
+    ...((estimate ?? 0) > 0 ? { isEstimate: true } : {}),
+    tokens: usage.tokens,
+    ...(usage.tokens === null || usage.cachedTokens === undefined ? {} : { cachedTokens: usage.cachedTokens }),
+    session: usage.session,
+    tail: tailOf(result, usage, error),
+    output,
+    ...(said === '' ? {} : { said }),
+    ...(error === null ? {} : { cause: oneLine(error.message + stateHint(error.message, payload)) }),
+    ...(provider === null ? {} : { provider }),
+  };
+}
+
+const GEMINI_EXIT_LOGIN = 41;
+/** What pi and Copilot CLI print, in place of an error event, when they have no login. */
+const NOT_LOGGED_IN = /^(?:Error: )?No (?:API key found|authentication information found)/;
+
+/** The error that ended the program. aider, pi and older versions of OpenCode exit 0 after one. */
+function errorOf({ usage: format }: work.AgentSpec, { result: { exitCode, stderr }, usage: { error } }: Ran): AgentError | null {
+  if (exitCode === 0) return ['aider-text', 'opencode-jsonl', 'pi-jsonl'].includes(format) ? error : null;
+  const lines = plainText(stderr).split('\n');
+  if (format === 'gemini-json' && exitCode === GEMINI_EXIT_LOGIN)
+    return { message: error?.message ?? lines.filter((line) => !/^(?:warning|yolo)/i.test(line)).join(' '), kind: 'login' };
+  // Gemini exits with the HTTP status, of which the low byte remains.
+  if (format === 'gemini-json' && error !== null)
+    return { ...error, status: [400, 401, 403, 429, 503].find((status) => status % 256 === exitCode) ?? null };
+  const named = format === 'none' ? undefined : lines.findLast((each) => /^(?:error|fatal)\b/i.test(each));
+  const line = named ?? failureLine(lines.join('\n'));
+  const isLogin = format !== 'none' && lines.some((each) => NOT_LOGGED_IN.test(each));
+  if (error === null && isLogin) return { message: lines.find((each) => NOT_LOGGED_IN.test(each))!, kind: 'login' };
+  return error ?? (line === null ? null : { message: line, isOwn: true });
+}
+
+/** In the full sandbox the folders of known agents are hidden, and most places outside HOME are read-only. */
+function stateHint(message: string, { agent, sandbox }: work.AgentPayload): string {
+  const isRefused = /EROFS|read-only file system/i.test(message) && sandbox === 'full' && agent.kind !== 'model';
+  return isRefused ? ' (if the agent keeps its state there, list the folder under its state: key in skein.yaml)' : '';
+}
+
+/** A login that works outside Skein fails inside when the sandbox hides it or its variable is withheld. */
+function withRemedy(
+  refusal: work.ProviderRefusal | null,
+  { agent, sandbox }: work.AgentPayload,
+  env: Readonly<Record<string, string>>,
+): work.ProviderRefusal | null {
+  if (refusal?.kind !== 'login') return refusal;
+  const preset = presetBehind(agent);
+  const folder = preset === undefined || sandbox !== 'full' ? null : (cloudOf(preset, env)?.folder ?? null);
+  const variable = /Missing environment variable: `(\w+)`/.exec(refusal.message)?.[1];
+  const remedy =
+    variable !== undefined && !agent.passEnv.includes(variable)
+      ? `pass it with --pass-env ${variable}`
+      : folder === null
+        ? null
+        : `the sandbox hides ${folder} without --sandbox-read ${folder}`;
+  return remedy === null ? refusal : { ...refusal, message: oneLine(`${refusal.message.slice(0, 300)} (${remedy})`) };
+}
+
+/** Plays `<task>.<attempt>.patch`, else `<task>.patch`, onto the workspace: work that costs no tokens. */
+async function play(payload: work.AgentPayload, io: ActivityIo, needs: AgentNeeds, temp: string): Promise<Worked> {
+  const directory = payload.agent.argv[1] ?? '';
+  const name = payload.task.id.replaceAll(/[^\w.-]/g, '-');
+  const attempt = payload.failures.length + 1;
+  const free = { cost: 0, tokens: null, session: null } as const;
+  for (const file of [`${name}.${attempt}.patch`, `${name}.patch`]) {
+    const path = join(directory, file);
+    if ((await stat(path).catch(() => null))?.isFile() !== true) continue;
+    const result = await io.exec(['git', 'apply', '--whitespace=nowarn', path], {
+      cwd: payload.workspace,
+      env: { ...(await needs.environment([], temp)), GIT_CONFIG_NOSYSTEM: '1', GIT_CONFIG_GLOBAL: '/dev/null' },
+      timeoutMs: payload.agent.timeout,
+      keepBytes: KEEP_BYTES,
+      outputBytesMax: OUTPUT_BYTES_MAX,
+      signal: io.signal,
+    });
+    if (result.ended === 'not-started') throw new ActivityError(`git did not start: ${result.error}`, { retryable: false });
+    const said = result.stderr.toString('utf8').trim();
+    const tail = result.exitCode === 0 ? `played ${file}` : `${file} does not apply:\n${said}`.slice(0, TAIL_MAX);
+    const ended = result.ended === 'cancelled' ? 'signal' : result.ended;
+    return { ...free, exitCode: result.exitCode, ended, durationMs: result.durationMs, tail, output: null };
+  }
+  const tail = `no recording for task ${payload.task.id}: ${directory} has neither ${name}.${attempt}.patch nor ${name}.patch`;
+  return { ...free, exitCode: 1, ended: 'exit', durationMs: 0, tail, output: null };
+}
+
+/** A lost session is only started afresh when it did nothing yet: a second start after work would pay twice. */
+function sessionIsGone({ result, usage }: Ran, preset: Preset): boolean {
+  if (result.ended !== 'exit' || result.exitCode === 0 || preset.resumeLost === '') return false;
+  if ((usage.cost ?? 0) > 0 || (usage.tokens ?? 0) > 0) return false;
+  return `${result.stdout.toString('utf8')}\n${result.stderr.toString('utf8')}`.includes(preset.resumeLost);
+}
+
+/** What the program keeps for itself in the tree is no part of the work; only what was not there before goes. */
+async function clearLitter(workspace: string, before: readonly string[], preset: Preset | undefined): Promise<void> {
+  if (preset?.litter === undefined) return;
+  for (const name of await readdir(workspace).catch(() => [])) {
+    const litter = preset.litter.some((prefix) => name.startsWith(prefix));
+    if (litter && !before.includes(name)) await rm(join(workspace, name), { recursive: true, force: true });
+  }
+}
+
+function tailOf(result: ExecResult, usage: Usage, error: AgentError | null): string {
+  const stderr = result.stderr.toString('utf8').trim();
+  const words = [usage.said, error?.message ?? ''].join('\n').trim();
+  const said = words !== '' ? words : result.stdout.toString('utf8').trim();
+  if (result.exitCode === 0 || stderr === '') return endOf(said, TAIL_MAX);
+  return `${endOf(said, TAIL_MAX / 2)}\n${endOf(stderr, TAIL_MAX / 2)}`.trim();
+}
+
+/** A record cannot hold half a surrogate pair; the round trip through UTF-8 replaces it. */
+function endOf(text: string, length: number): string {
+  return Buffer.from(text.slice(-length)).toString();
+}
+
+function plainText(output: Buffer): string {
+  return stripVTControlCharacters(output.subarray(-4 * TAIL_MAX).toString('utf8')).trim();
+}

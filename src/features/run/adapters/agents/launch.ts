@@ -1,0 +1,212 @@
+/** Everything that an agent's process starts with: arguments, environment, stdin and what its sandbox lets it reach. */
+import { randomUUID } from 'node:crypto';
+import { existsSync, lstatSync, writeFileSync } from 'node:fs';
+import { homedir } from 'node:os';
+import { isAbsolute, join } from 'node:path';
+import type { work } from '../../../../core/contracts/index.ts';
+import type { Sandbox } from '../../../../runtime/embedded/exec.ts';
+import { claimsFromStart } from '../task-directory.ts';
+import { acpJob, acpProgram, acpReadable } from './acp/agent.ts';
+import { hasProxy, settingNames } from './agent-variables.ts';
+import {
+  commandOf,
+  type CommandValues,
+  failureText,
+  filesText,
+  fitsArgument,
+  promptText,
+  taskText,
+  variables,
+} from './command.ts';
+import { modelOf, programOf, readableOf } from './model/choice.ts';
+import type { ModelJob } from './model/main.ts';
+import type { AgentNeeds, Briefing } from './needs.ts';
+import { presetCommand } from './presets/preset-command.ts';
+import { presetBehind, presetStartedBy } from './presets/preset-table.ts';
+import { pathOf, prepareState } from './state-folders.ts';
+import { findUndeclaredLogins, type LoginFolder } from './undeclared-logins.ts';
+
+const CRITICAL_BID = '25'; // a quarter of a client's usual credits
+
+export interface Launch {
+  readonly argv: readonly string[];
+  readonly env: Readonly<Record<string, string>>;
+  readonly stdin?: string;
+  readonly sandbox: Sandbox;
+  readonly stopSignal?: 'SIGINT' | undefined;
+  /** The session's id, for a program that is told it and names it only at its end. */
+  readonly session?: string;
+  /** The files with its subscription logins. */
+  readonly logins: readonly string[];
+  /** Folders that are not writable, but whose logins it may refresh. */
+  readonly loginFolders: readonly LoginFolder[];
+  /** Where the program records its tokens while it runs. */
+  readonly journal: { readonly folder: string; readonly pattern: string } | null;
+}
+
+/** Writes the task file into `scratch` and creates the agent's state folders. The result gives one start of the program. */
+export async function prepareLaunch(
+  payload: work.AgentPayload,
+  needs: AgentNeeds,
+  scratch: string,
+  temp: string,
+): Promise<(isResuming: boolean) => Launch> {
+  const { agent, task, workspace } = payload;
+  const preset = presetBehind(agent) ?? presetStartedBy(agent);
+  const whole = valuesOf(payload, needs, scratch);
+  const values = withinArguments(whole);
+  const taskFile = join(scratch, 'task.json');
+  const { id, title, text, claims, checks, goal, input, directory, startedIn } = task;
+  const shared = needs.shared?.(payload.run) ?? null;
+  writeFileSync(
+    taskFile,
+    JSON.stringify(
+      {
+        id,
+        title,
+        text,
+        claims,
+        checks,
+        goal,
+        input,
+        directory,
+        startedIn,
+        shared,
+        failures: payload.failures,
+        ...payload.dependencies,
+      },
+      null,
+      2,
+    ),
+  );
+
+  const settings = agent.network ? settingNames(preset, process.env) : [];
+  const given = await needs.environment([...agent.passEnv, ...settings], join(scratch, 'tmp'));
+  const state = await prepareState(preset, given, payload);
+  const env = { ...given, ...state.env, TMPDIR: temp, TMP: temp, TEMP: temp, SKEIN_TASK_FILE: taskFile };
+  const readable = [
+    ...(agent.kind === 'model' ? readableOf() : agent.kind === 'acp' ? acpReadable(agent.argv) : []),
+    ...(preset?.readable ?? []).map((path) => pathOf({ paths: [path] }, given)),
+  ];
+  const sandbox: Sandbox = {
+    mode: payload.sandbox,
+    writable: [workspace, scratch, temp, ...state.writable],
+    network: agent.network,
+    ...(readable.length === 0 ? {} : { readable }),
+    preserved: state.preserved,
+    home: given.HOME ?? homedir(),
+  };
+  const briefing = (await needs.briefing?.(payload)) ?? { prefix: '', delta: '' };
+  const isUnknown = preset === undefined && agent.kind !== 'model' && payload.sandbox === 'full';
+  const loginFolders = isUnknown ? findUndeclaredLogins(agent.argv, given, state.writable) : [];
+  const logins = [...state.logins, ...loginFolders.flatMap(({ path, files }) => files.map((file) => join(path, file)))];
+  const common = { env, sandbox, logins, loginFolders, journal: null };
+
+  return (isResuming) => {
+    if (agent.kind === 'model')
+      return { ...common, argv: programOf(agent.argv), ...modelInput(payload, whole.prompt, briefing, env) };
+    if (agent.kind === 'acp') return { ...common, argv: acpProgram(agent.argv), stdin: acpJob(payload, whole.prompt) };
+    // A shell reads the values from variables; a preset gets them as arguments and needs no second copy.
+    if (agent.kind !== 'preset' || preset === undefined) {
+      const argv = commandOf(isResuming ? withResume(agent) : agent.argv, values);
+      return { ...common, argv, env: { ...env, ...variables(values) } };
+    }
+    const message = fitsArgument(whole.prompt) ? preset.message : (preset.longMessage ?? []);
+    const session = isResuming || preset.newSession === undefined ? values.session : randomUUID();
+    const command = presetCommand(preset, agent, {
+      message,
+      sandbox: payload.sandbox,
+      isResuming,
+      isRepository: existsSync(join(workspace, '.git')),
+      usd: values.usd,
+      files: preset.fileFlag === undefined ? [] : claimsFromStart(payload).filter((_, i) => isFileIn(workspace, claims[i]!)),
+      env,
+    });
+    return {
+      ...common,
+      argv: commandOf(command.argv, { ...values, session }),
+      env: { ...command.env, ...env },
+      ...(message.some((word) => word.includes('{')) ? {} : { stdin: whole.prompt }),
+      ...(preset.newSession === undefined ? {} : { session }),
+      stopSignal: preset.stopSignal,
+      journal: preset.journal === undefined ? null : { folder: pathOf(preset.state[0]!, env), pattern: preset.journal },
+    };
+  };
+}
+
+function valuesOf(payload: work.AgentPayload, needs: AgentNeeds, scratch: string): CommandValues {
+  const { task, budget } = payload;
+  const failure = failureText(payload.failures);
+  const review = payload.role === 'reviewer' ? task.text : null;
+  return {
+    task: review ?? taskText(task),
+    files: filesText({ ...task, claims: claimsFromStart(payload) }),
+    failure,
+    workspace: payload.workspace,
+    session: payload.session ?? '',
+    prompt:
+      review ?? needs.prompt?.(task, failure) ?? promptText(task, failure, payload.continues === true, payload.dependencies),
+    scratch,
+    usd: budget === null ? '' : (Math.floor(budget / 1e4) / 100).toFixed(2),
+  };
+}
+
+/** A value that is too long for an argument is written to a file, and replaced by a sentence that names the file. */
+function withinArguments(values: CommandValues): CommandValues {
+  const fitted = (['task', 'files', 'prompt'] as const).map((name) => {
+    if (fitsArgument(values[name])) return [name, values[name]];
+    const path = join(values.scratch, `${name}.md`);
+    writeFileSync(path, values[name]);
+    return [name, `This text is too long for a command line. Read all of it in the file ${path} and follow it.`];
+  });
+  return { ...values, ...(Object.fromEntries(fitted) as Partial<CommandValues>) };
+}
+
+/** For a spec that a program wrote itself. Options go before the message, which may be a positional argument. */
+function withResume({ argv, resume }: work.AgentSpec): string[] {
+  const at = argv.findIndex((argument) => argument.includes('{prompt}') || argument.includes('{task}'));
+  return argv.toSpliced(at < 0 ? argv.length : at, 0, ...resume);
+}
+
+function isFileIn(workspace: string, claim: string): boolean {
+  try {
+    return !isAbsolute(claim) && !claim.split('/').includes('..') && lstatSync(join(workspace, claim)).isFile();
+  } catch {
+    return false; // a glob, or a file that the task creates
+  }
+}
+
+/** A model agent's key goes to stdin and leaves the environment, where every program that it starts could read it. */
+function modelInput(
+  { agent, budget, repository, sandbox, task }: work.AgentPayload,
+  taskPrompt: string,
+  { prefix, delta }: Briefing,
+  given: Readonly<Record<string, string>>,
+): Pick<Launch, 'env' | 'stdin'> {
+  const model = modelOf(agent.argv);
+  const { [model?.keyFrom ?? '']: key = '', ...env } = given;
+  // Node ignores the proxy variables unless it is told otherwise. A proxy cannot reach a model server on this machine.
+  const isLocal = /^https?:\/\/(?:localhost|127\.|\[::1\])/.test(model?.baseUrl ?? '');
+  const proxy = hasProxy(env) && !isLocal ? { NODE_USE_ENV_PROXY: '1' } : {};
+  // What the model wrote runs in a check: only where it cannot write elsewhere.
+  const offersCheck = sandbox === 'full';
+  const checks = offersCheck ? task.checks : [];
+  const prompt = delta === '' ? taskPrompt : `${taskPrompt}\n\n${delta}`;
+  // `skein models serve` shares its KV cache by these.
+  const headers = {
+    'x-skein-client': encodeURIComponent(agent.name),
+    ...(task.critical === true ? { 'x-skein-bid': CRITICAL_BID } : {}),
+  };
+  const job: ModelJob = {
+    prompt,
+    prefix,
+    headers,
+    key,
+    budget,
+    timeoutMs: agent.timeout,
+    checks,
+    offersCheck,
+    project: repository,
+  };
+  return { env: { ...proxy, ...env }, stdin: JSON.stringify(job) };
+}

@@ -1,0 +1,264 @@
+/**
+ * `model:<provider>/<name>` as an agent: which endpoint, which key by the name of its variable, which limits, which price. The choice
+ * is data in the agent's `argv`, so that plan, ledger and resume hold all of it; the key itself is never in it. Looks at the file
+ * system only to see that the packages are there; starts nothing.
+ */
+import { existsSync, readFileSync } from 'node:fs';
+import { createRequire, findPackageJSON } from 'node:module';
+import { basename, dirname, extname, join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import type { work } from '../../../../../core/contracts/index.ts';
+
+/** Micro-USD for a million tokens. */
+export interface TokenPrice {
+  readonly input: number;
+  readonly output: number;
+  /** Of input that is read from the provider's cache. Default: `input`. */
+  readonly cacheRead?: number;
+  /** Of input that is written to it. Default: 1.25 times `input`. */
+  readonly cacheWrite?: number;
+}
+
+export type CacheStyle = 'auto' | 'anthropic' | 'openai' | 'llama.cpp' | 'none';
+
+export interface ContextSettings {
+  /** Size of the repository map in characters; 0 = no map. */
+  readonly map: number;
+  /** True: one map of the run's base precedes every task. False: each attempt gets a current map after its task. */
+  readonly share: boolean;
+  readonly prune: boolean;
+  readonly cache: CacheStyle;
+  /** The model's context window in tokens. */
+  readonly window: number;
+}
+
+/** What the user declared; null = the usual. */
+export interface ModelWish {
+  readonly baseUrl: string | null;
+  readonly apiKeyEnv: string | null;
+  readonly price: TokenPrice | null;
+  readonly steps: number | null;
+  readonly tokens: number | null;
+  readonly context?: Partial<ContextSettings>;
+}
+
+export interface Model {
+  readonly provider: string;
+  readonly name: string;
+  /** Null = where the provider's package goes by itself. */
+  readonly baseUrl: string | null;
+  /** Name of the variable that holds the key; '' = none is sent. */
+  readonly keyFrom: string;
+  /** Answers of the model in one attempt. */
+  readonly stepsMax: number;
+  /** Tokens in and out in one attempt. */
+  readonly tokensMax: number;
+  readonly price: TokenPrice | null;
+  /** What differs from the defaults. */
+  readonly context?: Partial<ContextSettings>;
+}
+
+export const NO_WISH: ModelWish = { baseUrl: null, apiKeyEnv: null, price: null, steps: null, tokens: null };
+/** Where a provider needs no package of its own. */
+export const COMPATIBLE = 'openai-compatible';
+const SDK = { name: 'ai', major: 7 } as const;
+const STEPS = 60; // answers; published agents end well-formed tasks of a file or two within 40
+const TOKENS = 2_000_000; // each answer sends the whole conversation again: 60 times some 30,000
+
+// The map is at most as large as one tool result.
+const CONTEXT: ContextSettings = { map: 24_000, share: true, prune: false, cache: 'auto', window: 100_000 };
+
+/** Where the usual name is not `<PROVIDER>_API_KEY`. */
+const USUAL_KEYS: Readonly<Record<string, string>> = {
+  google: 'GOOGLE_GENERATIVE_AI_API_KEY',
+  togetherai: 'TOGETHER_API_KEY',
+  gateway: 'AI_GATEWAY_API_KEY',
+};
+
+export type ModelAnswer =
+  | { readonly ok: true; readonly model: Model }
+  | { readonly ok: false; readonly kind: 'unknown' | 'missing'; readonly what: string; readonly next: string };
+
+/** `spec` is `model:<provider>/<name>`; a name may hold more slashes. */
+export function chooseModel(
+  agent: string,
+  spec: string,
+  wish: ModelWish,
+  from: { readonly cwd: string; readonly env: Readonly<Record<string, string | undefined>> },
+): ModelAnswer {
+  const unknown = (what: string, next: string): ModelAnswer => ({
+    ok: false,
+    kind: 'unknown',
+    what: `agent ${agent}: ${what}`,
+    next,
+  });
+  const missing = (what: string, next: string): ModelAnswer => ({
+    ok: false,
+    kind: 'missing',
+    what: `agent ${agent}: ${what}`,
+    next,
+  });
+  const [, provider, name] = /^model:([a-z0-9][a-z0-9-]{0,63})\/([^\s]{1,200})$/.exec(spec) ?? [];
+  if (provider === undefined || name === undefined)
+    return unknown(
+      `"${spec}" is not a valid model name`,
+      'write --agent model:<provider>/<name>, for example model:openai-compatible/qwen3',
+    );
+  let url: URL | null = null;
+  if (wish.baseUrl !== null) {
+    url = URL.parse(wish.baseUrl);
+    if (url === null || !['http:', 'https:'].includes(url.protocol))
+      return unknown(`"${wish.baseUrl}" is not a valid endpoint URL`, 'write it as https://host/v1');
+    // The address is printed and kept in the ledger.
+    if (url.username !== '' || url.password !== '' || url.search !== '')
+      return unknown(
+        'its endpoint URL must contain only a host and a path',
+        'put the key into a variable and name it: apiKeyEnv: MY_KEY',
+      );
+  }
+  if (provider === COMPATIBLE && url === null)
+    return missing('no endpoint is configured', 'set SKEIN_MODEL_BASE_URL=https://host/v1, or baseUrl: in skein.yaml');
+
+  const absent = [SDK.name, packageOf(provider)].filter((each) => findPackage(each, from.cwd) === null);
+  const install = `npm install ai@${SDK.major} ${packageOf(provider)}`;
+  if (absent.length > 0) return missing(`${absent.join(' and ')} ${absent.length > 1 ? 'are' : 'is'} not installed`, install);
+  const { version } = findPackage(SDK.name, from.cwd)!;
+  if (Number.parseInt(version, 10) !== SDK.major) return missing(`it needs ai ${SDK.major} and found ${version}`, install);
+
+  const keyFrom = wish.apiKeyEnv ?? USUAL_KEYS[provider] ?? `${provider.toUpperCase().replaceAll('-', '_')}_API_KEY`;
+  const hasKey = (from.env[keyFrom] ?? '') !== '';
+  // An endpoint of one's own often wants none; whoever names a variable wants it used.
+  if (!hasKey && (provider !== COMPATIBLE || wish.apiKeyEnv !== null))
+    return missing(
+      `its key is missing: ${keyFrom} is not set`,
+      `export ${keyFrom}=..., or name another variable: apiKeyEnv in skein.yaml`,
+    );
+  return {
+    ok: true,
+    model: {
+      provider,
+      name,
+      baseUrl: wish.baseUrl,
+      keyFrom: hasKey ? keyFrom : '',
+      stepsMax: wish.steps ?? STEPS,
+      tokensMax: wish.tokens ?? TOKENS,
+      price: wish.price,
+      ...(wish.context === undefined ? {} : { context: wish.context }),
+    },
+  };
+}
+
+export function contextOf({ context = {} }: Pick<Model, 'context'>): ContextSettings {
+  const { share = CONTEXT.share, prune = CONTEXT.prune, cache = CONTEXT.cache, window = CONTEXT.window } = context;
+  // At about four characters a token, the map takes at most a quarter of the window.
+  return { map: context.map ?? Math.min(CONTEXT.map, window), share, prune, cache, window };
+}
+
+export function argvOf(model: Model): string[] {
+  return [
+    'model',
+    `${model.provider}/${model.name}`,
+    ...(model.baseUrl === null ? [] : ['--base-url', model.baseUrl]),
+    ...(model.keyFrom === '' ? [] : ['--key-from', model.keyFrom]),
+    '--steps',
+    String(model.stepsMax),
+    '--tokens',
+    String(model.tokensMax),
+    ...(model.price === null ? [] : ['--price', `${model.price.input / 1e6}/${model.price.output / 1e6}`]),
+    ...(model.price?.cacheRead === undefined ? [] : ['--cache-read-price', String(model.price.cacheRead / 1e6)]),
+    ...(model.price?.cacheWrite === undefined ? [] : ['--cache-write-price', String(model.price.cacheWrite / 1e6)]),
+    ...(model.context === undefined ? [] : ['--context', JSON.stringify(model.context)]),
+  ];
+}
+
+/** The other way round; null when these are not the words of `argvOf`. */
+export function modelOf(argv: readonly string[]): Model | null {
+  const [, provider, name] = /^([a-z0-9-]+)\/(.+)$/.exec(argv[1] ?? '') ?? [];
+  if (argv[0] !== 'model' || provider === undefined || name === undefined) return null;
+  const option = (flag: string): string | null => {
+    const at = argv.indexOf(flag, 2);
+    return at < 0 ? null : (argv[at + 1] ?? null);
+  };
+  const micros = (usd: string): number => Math.round(Number(usd) * 1e6);
+  const [input, output] = (option('--price') ?? '').split('/').map(micros);
+  const [read, write, context] = [option('--cache-read-price'), option('--cache-write-price'), option('--context')];
+  const cachePrices = {
+    ...(read === null ? {} : { cacheRead: micros(read) }),
+    ...(write === null ? {} : { cacheWrite: micros(write) }),
+  };
+  return {
+    provider,
+    name,
+    baseUrl: option('--base-url'),
+    keyFrom: option('--key-from') ?? '',
+    stepsMax: Number(option('--steps')),
+    tokensMax: Number(option('--tokens')),
+    price: output === undefined ? null : { input: input!, output, ...cachePrices },
+    ...(context === null ? {} : { context: JSON.parse(context) as Partial<ContextSettings> }),
+  };
+}
+
+/** One line for the plan, said before anything is paid; null for what is no model. */
+export function modelNote(agent: work.AgentSpec): string | null {
+  const model = agent.kind === 'model' ? modelOf(agent.argv) : null;
+  if (model === null) return null;
+  const usd = (micros: number): string => `$${micros / 1e6}`;
+  const cached = model.price?.cacheRead === undefined ? '' : ` (${usd(model.price.cacheRead)} from the cache)`;
+  const price =
+    model.price !== null
+      ? `${usd(model.price.input)} in${cached} and ${usd(model.price.output)} out per million tokens, as declared`
+      : agent.attemptPrice !== null
+        ? `${usd(agent.attemptPrice)} per attempt, as declared`
+        : 'price unknown';
+  const where = model.baseUrl === null ? `the endpoint of ${packageOf(model.provider)}` : new URL(model.baseUrl).host;
+  const key = model.keyFrom === '' ? 'no key' : `key from ${model.keyFrom}`;
+  return `agent ${agent.name}: model ${model.name} at ${where}, ${key}; at most ${model.stepsMax} steps and ${model.tokensMax} tokens per attempt; ${price}`;
+}
+
+export function packageOf(provider: string): string {
+  return `@ai-sdk/${provider}`;
+}
+
+/** Beside Skein first, then in the user's project. */
+export function findPackage(name: string, project: string): { readonly path: string; readonly version: string } | null {
+  for (const place of placesOf(project)) {
+    try {
+      return { path: createRequire(place).resolve(name), version: versionAt(name, place) };
+    } catch {
+      // not here
+    }
+  }
+  return null;
+}
+
+/** Also of a package that only `import` can load. */
+export function isInstalled(name: string, project: string): boolean {
+  return placesOf(project).some((place) => {
+    try {
+      return versionAt(name, place) !== '';
+    } catch {
+      return false;
+    }
+  });
+}
+
+const placesOf = (project: string): readonly string[] => [import.meta.url, join(project, 'package.json')];
+
+function versionAt(name: string, place: string): string {
+  return (JSON.parse(readFileSync(findPackageJSON(name, place)!, 'utf8')) as { version: string }).version;
+}
+
+// The entry has this file's own extension: `.ts` in source, `.js` published.
+const entry: string = fileURLToPath(new URL(`./main${extname(import.meta.url)}`, import.meta.url));
+
+/** The program that is this agent. */
+export function programOf(argv: readonly string[]): string[] {
+  return [process.execPath, entry, ...argv.slice(1)];
+}
+
+/** What the program reads of Skein's own installation: a sandbox hides what lies in /tmp. */
+export function readableOf(): string[] {
+  const root = join(dirname(entry), '../../../../../..');
+  const above = dirname(root);
+  return [basename(above) === 'node_modules' && existsSync(above) ? above : root];
+}

@@ -1,0 +1,204 @@
+/**
+ * One attempt of a model at a task: question, answer, tools, again, until it calls no tool any more or a bound ends it. Owns the
+ * bounds and the retries; reaches model, clock and output only through what it is given. It never says that a task is done: it says
+ * that the model stopped, and the checks decide.
+ *
+ *   ask ──▶ answer with calls ──▶ run them ──▶ ask …            no calls ──▶ ended
+ *    └─ 429, 5xx, silence, broken stream: wait (Retry-After, else jitter) and ask again, a bounded number of times
+ */
+import { fullJitter } from '../../../../../core/structures/index.ts';
+import { type AgentError, refusalOf } from '../provider-errors.ts';
+import type { TokenPrice } from './choice.ts';
+import type { Answer, Ask, Call, ModelMessage, Question } from './provider.ts';
+import { type Exchange, fitHistory, historyChars, prune } from './pruning.ts';
+import { Spending, type Spent } from './spending.ts';
+import type { Tool } from './tools.ts';
+
+export interface Bounds {
+  readonly stepsMax: number;
+  readonly tokensMax: number;
+  /** Micro-USD that this attempt may cost; null = no cap. */
+  readonly budget: number | null;
+  readonly price: TokenPrice | null;
+  /** Silence after which a stream counts as hanging. */
+  readonly idleMs: number;
+  /** Of `now`. */
+  readonly deadline: number;
+  /** Whether superseded, failed and unused results are dropped. */
+  readonly prunes?: boolean;
+  /** The model's context window in tokens. */
+  readonly window?: number;
+}
+
+/** A line of its output; `usage.ts` reads them. */
+export type Said =
+  | { readonly type: 'text'; readonly text: string }
+  | { readonly type: 'tool'; readonly tool: string; readonly input: string; readonly ok: boolean }
+  | { readonly type: 'retry'; readonly why: string; readonly waitMs: number }
+  | { readonly type: 'note'; readonly text: string }
+  | ({ readonly type: 'usage' } & Spent)
+  | ({ readonly type: 'end' } & Ended & EndDetails);
+
+/** `status` where the endpoint refused; `isOwn` for every other failure, whose text may quote the model. */
+type EndDetails = Pick<AgentError, 'status' | 'retryAfterMs' | 'isOwn'>;
+
+export interface World {
+  readonly ask: Ask;
+  readonly tools: Readonly<Record<string, Tool>>;
+  readonly say: (said: Said) => void;
+  readonly now: () => number;
+  readonly wait: (ms: number) => Promise<void>;
+  readonly random: () => number;
+}
+
+export interface Ended {
+  readonly ok: boolean;
+  readonly why: string;
+}
+
+const TRIES_MAX = 5; // of one question: an endpoint that fails five times in a row is down
+const WAIT_BASE_MS = 1_000;
+const WAIT_CAP_MS = 30_000;
+const WRONG_MAX = 5; // steps in a row with nothing but calls that cannot be run
+const SAME_MAX = 4; // the same calls in a row: a file that did not change says the same again
+const INPUT_SHOWN_MAX = 2_000;
+const CHARS_PER_TOKEN = 4;
+/** How OpenAI, vLLM, Anthropic, Google, llama.cpp and gateways refuse a request for its size; OpenAI also does with a 429. */
+const TOO_LONG =
+  /context[_ ](?:length|window|size)|prompt is too long|input is too long|maximum number of tokens|maximum model length|request too large/i;
+
+const INSTRUCTIONS =
+  'You are a software engineer working alone in one repository, and you cannot ask questions. Read the code first, make the smallest change ' +
+  'that does the task, and change files only with the tools. When the change is in the files, say in one or two sentences what it is, and call no tool.';
+
+/** `prefix` follows the instructions. It is the same for every task of a run, so that a server reads it once. */
+export async function converse(prompt: string, bounds: Bounds, world: World, prefix = ''): Promise<Ended> {
+  let instructions = prefix === '' ? INSTRUCTIONS : `${INSTRUCTIONS}\n\n${prefix}`;
+  const exchanges: Exchange[] = [];
+  const messages: ModelMessage[] = [{ role: 'user', content: prompt }];
+  const signal = AbortSignal.timeout(Math.max(1, Math.min(Math.ceil(bounds.deadline - world.now()), 2 ** 31 - 1)));
+  const spent = new Spending(bounds.price);
+  const end = (ok: boolean, why: string, details: EndDetails = { isOwn: true }): Ended => {
+    world.say({ type: 'end', ok, why, ...(ok ? {} : details) });
+    return { ok, why };
+  };
+  let charsMax =
+    bounds.window === undefined ? undefined : Math.max(bounds.window, bounds.window * CHARS_PER_TOKEN - instructions.length);
+  /** Drops old results, and else the map. False when nothing is left to drop. */
+  const shorten = (): boolean => {
+    const rejected = historyChars(messages);
+    // The latest results have not been read yet, so the map goes before them.
+    const latest = messages.splice(
+      Math.max(
+        1,
+        messages.findLastIndex(({ role }) => role === 'assistant'),
+      ),
+    );
+    let dropped = fitHistory(messages, historyChars(messages) - 1)?.chars ?? 0;
+    messages.push(...latest);
+    if (dropped === 0) [dropped, instructions] = [instructions.length - INSTRUCTIONS.length, INSTRUCTIONS];
+    else charsMax = rejected - 1;
+    dropped ||= fitHistory(messages, rejected - 1)?.chars ?? 0;
+    if (dropped > 0) world.say({ type: 'note', text: `the request was too long for the model; dropped ${dropped} characters` });
+    return dropped > 0;
+  };
+  let wrong = 0;
+  let same = 0;
+  let before = '';
+  for (let step = 0; step < bounds.stepsMax; step++) {
+    for (const pruned of [bounds.prunes === true ? prune(messages, exchanges, step) : null, fitHistory(messages, charsMax)])
+      if (pruned !== null)
+        world.say({ type: 'note', text: `dropped ${pruned.chars} characters from ${pruned.messages} earlier messages` });
+    // oxlint-disable-next-line no-await-in-loop -- a conversation
+    let answer = await persist({ instructions, messages, signal }, bounds, world, spent);
+    // oxlint-disable-next-line no-await-in-loop -- each try is shorter than the one before
+    while (isTooLong(answer) && shorten()) answer = await persist({ instructions, messages, signal }, bounds, world, spent);
+    world.say({ type: 'usage', ...spent.sums() });
+    if (!answer.ok && isTooLong(answer)) return end(false, `the task does not fit the model's context window: ${answer.what}`);
+    if (!answer.ok && answer.status !== undefined)
+      return end(false, answer.what, { status: answer.status, retryAfterMs: answer.retryAfterMs });
+    if (!answer.ok) return end(false, answer.what);
+    messages.push(...answer.messages);
+    if (answer.text.trim() !== '') world.say({ type: 'text', text: answer.text });
+    if (answer.finish === 'length') return end(false, "the model's answer was cut off at its output limit");
+    if (answer.finish === 'content-filter') return end(false, 'the endpoint withheld the answer (content filter)');
+    if (answer.calls.length === 0) return end(true, 'the model finished without another tool call');
+    const asked = JSON.stringify(answer.calls.map(({ tool, input }) => [tool, input]));
+    same = asked === before ? same + 1 : 1;
+    before = asked;
+    if (same >= SAME_MAX) return end(false, `the model made the same calls ${SAME_MAX} times in a row: ${asked.slice(0, 200)}`);
+    // oxlint-disable-next-line no-await-in-loop -- as above
+    const problems = await perform(answer.calls, messages, world, (exchange) => exchanges.push({ ...exchange, step }));
+    wrong = problems.length === answer.calls.length ? wrong + 1 : 0;
+    if (wrong >= WRONG_MAX)
+      return end(false, `the model made calls that cannot be run ${WRONG_MAX} times in a row; the last: ${problems.at(-1)}`);
+    const { known, tokens } = spent;
+    if (bounds.budget !== null && known >= bounds.budget)
+      return end(false, `its budget is spent: $${known / 1e6} of $${bounds.budget / 1e6}`);
+    if (tokens >= bounds.tokensMax) return end(false, `its token limit is reached: ${tokens} of ${bounds.tokensMax}`);
+  }
+  return end(false, `it did not finish within ${bounds.stepsMax} steps`);
+}
+
+function isTooLong(answer: Answer): boolean {
+  return !answer.ok && (answer.status === 413 || ([400, 422, 429].includes(answer.status ?? 0) && TOO_LONG.test(answer.what)));
+}
+
+/** Asks until there is an answer, at most so often and for so long. */
+async function persist(
+  question: Pick<Question, 'instructions' | 'messages' | 'signal'>,
+  bounds: Bounds,
+  world: World,
+  spent: Spending,
+): Promise<Answer> {
+  for (let tries = 1; ; tries++) {
+    // oxlint-disable-next-line no-await-in-loop -- one try after another
+    const answer = await world.ask({ ...question, tools: world.tools, idleMs: bounds.idleMs });
+    spent.add(answer);
+    if (answer.ok || !answer.retryable || isTooLong(answer)) return answer;
+    if (answer.status !== undefined && refusalOf({ message: answer.what, status: answer.status })?.kind === 'quota')
+      return answer;
+    if (tries === TRIES_MAX) return { ...answer, what: `${answer.what} (${TRIES_MAX} tries)` };
+    const waitMs = answer.retryAfterMs ?? fullJitter(tries - 1, WAIT_BASE_MS, WAIT_CAP_MS, world.random());
+    if (world.now() + waitMs >= bounds.deadline)
+      return {
+        ...answer,
+        what: `${answer.what}; the next try would be in ${Math.ceil(waitMs / 1000)} s, after the attempt's time limit`,
+      };
+    world.say({ type: 'retry', why: answer.what, waitMs });
+    // oxlint-disable-next-line no-await-in-loop -- as above
+    await world.wait(waitMs);
+  }
+}
+
+/** Runs the calls in order; gives back what was wrong with those that could not be run. */
+async function perform(
+  calls: readonly Call[],
+  messages: ModelMessage[],
+  world: World,
+  record: (exchange: Omit<Exchange, 'step'>) => void,
+): Promise<string[]> {
+  const problems: string[] = [];
+  // The SDK has answered those that it could not read.
+  const answered = new Set(
+    messages
+      .slice(messages.findLastIndex(({ role }) => role === 'assistant'))
+      .flatMap(({ role, content }) =>
+        role === 'tool' ? content.flatMap((part) => (part.type === 'tool-result' ? [part.toolCallId] : [])) : [],
+      ),
+  );
+  for (const { id, tool, input, wrong } of calls) {
+    const known = Object.hasOwn(world.tools, tool) ? world.tools[tool] : undefined;
+    const shown = (JSON.stringify(input) ?? '').slice(0, INPUT_SHOWN_MAX);
+    const refusal = known === undefined ? `there is no tool ${tool}; there are ${Object.keys(world.tools).join(', ')}` : wrong;
+    // oxlint-disable-next-line no-await-in-loop -- a later call may build on an earlier one
+    const result = refusal === null ? await known!.run(input) : { ok: false, text: refusal };
+    if (refusal !== null || result.text.startsWith('these arguments')) problems.push(`${tool}: ${result.text}`.slice(0, 500));
+    world.say({ type: 'tool', tool, input: shown, ok: result.ok });
+    if (answered.has(id)) continue;
+    const output = { type: result.ok ? ('text' as const) : ('error-text' as const), value: result.text };
+    record({ at: messages.length, tool, input, ok: result.ok });
+    messages.push({ role: 'tool', content: [{ type: 'tool-result', toolCallId: id, toolName: tool, output }] });
+  }
+  return problems;
+}

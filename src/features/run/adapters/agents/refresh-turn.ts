@@ -1,0 +1,100 @@
+/**
+ * Lets one agent refresh an expired login before the others start. Agents that start together would all redeem the same single-use
+ * refresh token: Codex and OpenCode have no lock against that. The turn is a directory in the user's cache, so it holds across runs.
+ */
+import { createHash } from 'node:crypto';
+import { mkdirSync, readFileSync, rmSync, utimesSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { dueTokens, parseEntries } from '../../../../runtime/embedded/login-file.ts';
+import { entryAt } from '../../../../runtime/embedded/paths.ts';
+import { cacheHome } from '../../../../runtime/embedded/places.ts';
+
+export interface RefreshTurn {
+  /** The directory that exists while the turn lasts. */
+  readonly path: string;
+  /** Resolves when the login was refreshed or the turn was ended. */
+  readonly over: Promise<void>;
+  /** `isUnused`: the agent works without refreshing, on an API key or another account, so the others need no turn. */
+  end(isUnused: boolean): void;
+}
+
+const POLL_MS = 100;
+const TURN_MS_MAX = 60_000; // a program refreshes within seconds of its start
+const STALE_MS = 10_000; // the holder touches the directory at every poll
+const STOP_DELAY_MS_MAX = 5_000;
+
+const unused = new Set<string>();
+
+/** Waits while another agent has the turn. Null when no login in `files` is due, or no longer is, or `signal` was aborted. */
+export async function takeRefreshTurn(
+  files: readonly string[],
+  signal: AbortSignal,
+  cache: string = cacheHome(),
+): Promise<RefreshTurn | null> {
+  const lock = join(cache, 'logins', createHash('sha256').update(files.join('\0')).digest('hex').slice(0, 16));
+  const due = (): string[] => files.flatMap(dueIn).filter((token) => !unused.has(token));
+  while (!signal.aborted && due().length > 0) {
+    if (tryLock(lock)) return holdTurn(lock, due);
+    // oxlint-disable-next-line no-await-in-loop -- waits for another process
+    await sleep(POLL_MS);
+  }
+  return null;
+}
+
+/** Delays a request to stop until the turn is over: a program that ends between redeeming a token and saving the new one loses both. */
+export function afterRefresh(signal: AbortSignal, turn: RefreshTurn | null): AbortSignal {
+  if (turn === null || signal.aborted) return signal;
+  const delayed = new AbortController();
+  const stop = (): void =>
+    void Promise.race([turn.over, sleep(STOP_DELAY_MS_MAX, null, { ref: false })]).then(() => delayed.abort(signal.reason));
+  signal.addEventListener('abort', stop, { once: true });
+  return delayed.signal;
+}
+
+function holdTurn(lock: string, due: () => string[]): RefreshTurn {
+  const tokens = due();
+  const began = performance.now();
+  let resolve!: () => void;
+  const over = new Promise<void>((done) => (resolve = done));
+  let isOver = false;
+  const end = (isUnused: boolean): void => {
+    if (isOver) return;
+    isOver = true;
+    clearInterval(timer);
+    if (isUnused) for (const token of due()) unused.add(token);
+    rmSync(lock, { recursive: true, force: true });
+    resolve();
+  };
+  const timer = setInterval(() => {
+    const left = due();
+    if (left.length === 0 || tokens.some((token) => !left.includes(token))) return end(false);
+    if (performance.now() - began > TURN_MS_MAX) return end(true);
+    try {
+      utimesSync(lock, new Date(), new Date());
+    } catch {
+      // The cache was cleared.
+    }
+  }, POLL_MS);
+  return { path: lock, over, end };
+}
+
+function dueIn(file: string): string[] {
+  try {
+    return dueTokens(parseEntries(readFileSync(file, 'utf8')) ?? {}, Date.now());
+  } catch {
+    return []; // not logged in this way
+  }
+}
+
+function tryLock(path: string): boolean {
+  mkdirSync(dirname(path), { recursive: true, mode: 0o700 });
+  if (Date.now() - (entryAt(path)?.mtimeMs ?? Infinity) > STALE_MS) rmSync(path, { recursive: true, force: true });
+  try {
+    mkdirSync(path);
+    return true;
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code !== 'EEXIST') throw error;
+    return false;
+  }
+}

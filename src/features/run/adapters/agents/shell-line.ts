@@ -1,0 +1,205 @@
+/**
+ * Replaces the placeholders in a user's shell line by quoted expansions of environment variables. No value is ever part of the text
+ * that a shell parses. Where a word is itself a script (`bash -c '...'`, `eval ...`), the expansion is left to that inner shell.
+ */
+import type { work } from '../../../../core/contracts/index.ts';
+import { nearest } from '../../../../core/kernel/options.ts';
+import { singleQuoted } from '../../../../core/kernel/shell-quote.ts';
+
+const NAMES = ['task', 'files', 'failure', 'workspace', 'session', 'prompt', 'scratch', 'usd'];
+export const PLACEHOLDER: RegExp = new RegExp(`\\{(${NAMES.join('|')})\\}`, 'g');
+/** Values that someone other than Skein wrote. */
+const UNTRUSTED: ReadonlySet<string> = new Set(['task', 'files', 'failure', 'prompt']);
+
+/**
+ * `./fix.sh {task}` becomes `./fix.sh "${SKEIN_TASK}"`. `dashed` names the values that start with a dash. Where one of them starts an
+ * argument and no `--` precedes it, it gets a leading space (`./` for files), so that the program cannot take it for an option.
+ */
+export function shellLine(line: string, dashed: ReadonlySet<string> = new Set()): string {
+  let rewritten = line;
+  for (const { atom, text } of rewrite(atomsOf(line), dashed, false).toSorted((a, b) => b.atom.index - a.atom.index))
+    rewritten = rewritten.slice(0, atom.index) + text + rewritten.slice(atom.index + atom.text.length);
+  return rewritten;
+}
+
+/** A placeholder that would become part of a program's source code, where no quoting can keep it text; null if there is none. */
+export function placeholderInCode(line: string): { readonly placeholder: string; readonly program: string } | null {
+  const found = rewrite(atomsOf(line), new Set(), false).find(({ runBy }) => runBy !== null);
+  return found === undefined ? null : { placeholder: found.atom.text, program: found.runBy! };
+}
+
+/**
+ * A note for each `{word}` in an agent's shell line that is not a placeholder. It is no error, because the program may give it a
+ * meaning. Within a longer text in single quotes, such as an awk or jq program, only a near miss counts.
+ */
+export function placeholderNotes({ name, kind, argv }: Pick<work.AgentSpec, 'name' | 'kind' | 'argv'>): string[] {
+  if (kind !== 'shell') return [];
+  const unknown = parse(atomsOf(argv.at(-1)!)).flatMap(({ words }) =>
+    words.flatMap((word) => {
+      const text = textOf(word);
+      return [...text.matchAll(/(?<![$@%^])\{([A-Za-z][\w-]*)\}/g)].flatMap(({ 0: whole, 1: inner = '' }) => {
+        if (NAMES.includes(inner)) return [];
+        const near = nearest(inner.toLowerCase(), NAMES);
+        if (near === null && whole !== text && word.some(({ quote }) => quote === "'")) return [];
+        const advice = near === null ? `the placeholders are {${NAMES.join('}, {')}}` : `did you mean {${near}}?`;
+        return [`agent ${name}: ${whole} is not a placeholder and is passed as it is; ${advice}`];
+      });
+    }),
+  );
+  return [...new Set(unknown)];
+}
+
+type Quote = '' | "'" | '"';
+
+/** One character or one placeholder. */
+interface Atom {
+  readonly text: string;
+  /** Position in the user's line. */
+  readonly index: number;
+  /** The quote that it stands in, for the shell that is being parsed. */
+  readonly quote: Quote;
+  /** Encodes text so that the enclosing shells hand it to this one unchanged. */
+  readonly encode: (text: string) => string;
+}
+
+type Word = Atom[];
+
+interface Command {
+  readonly words: Word[];
+  /** True after a pipe. */
+  readonly isPiped: boolean;
+}
+
+interface Replacement {
+  readonly atom: Atom;
+  readonly text: string;
+  /** The program that would run the value as code. */
+  readonly runBy: string | null;
+}
+
+const SHELL = /(?:^|[/`])(?:(?:a|ba|da|k|mk|z)?sh|\$\{?SHELL\}?)$/;
+/** These take a script with `-c`, also after other operands. */
+const SHELL_STARTER = /(?:^|\/)(?:su|runuser|sg|flock|script|nix-shell|npx)$/;
+const SCRIPT_FLAG = /^(?:-[a-zA-Z]*c[a-zA-Z]*|--command|--run)$/;
+const INTERPRETER = /(?:^|\/)(?:python[\d.]*|node|bun|deno|perl|ruby|php|lua|fish|t?csh|pwsh)$/;
+const CODE_FLAG = /^(?:-[a-zA-Z]{0,3}[ceEp]|--eval|--print|eval|-Command)$/;
+const WRAPPER = /^(?:exec|command|env|sudo|nice|nohup|time|timeout|if|then|else|do|[!{]|-.*|\d+[smh]?|\w+=.*)$/s;
+
+function atomsOf(line: string): Atom[] {
+  const pieces = line.matchAll(new RegExp(`(?<!\\$)${PLACEHOLDER.source}|[^]`, 'g'));
+  return [...pieces].map(({ 0: text, index }) => ({ text, index, quote: '', encode: (same) => same }));
+}
+
+const nameOf = (atom: Atom): string | null => (atom.text.length > 1 ? atom.text.slice(1, -1) : null);
+const isUntrusted = (atom: Atom): boolean => UNTRUSTED.has(nameOf(atom) ?? '');
+const textOf = (word: Word): string => word.map(({ text }) => text).join('');
+
+function rewrite(atoms: readonly Atom[], dashed: ReadonlySet<string>, isNested: boolean): Replacement[] {
+  const commands = parse(atoms);
+  const stdinReader = commands.map(programReadingCode).find((program) => program !== null) ?? null;
+  return commands.flatMap(({ words }) => {
+    const texts = words.map(textOf);
+    return words.flatMap((word, at) => {
+      const before = texts.slice(0, at);
+      const expand = (atom: Atom, runBy: string | null): Replacement => {
+        const name = nameOf(atom)!;
+        const looksLikeOption = atom === word[0] && dashed.has(name) && !before.includes('--');
+        // An inner shell in a container or under sudo may not have the variable: that must fail, not give an empty task.
+        const variable = `${looksLikeOption ? (name === 'files' ? './' : ' ') : ''}\${SKEIN_${name.toUpperCase()}${isNested ? '?' : ''}}`;
+        const text = atom.quote === '' ? `"${variable}"` : atom.quote === '"' ? variable : `'"${variable}"'`;
+        return { atom, text: atom.encode(text), runBy: isUntrusted(atom) ? runBy : null };
+      };
+      const placeholders = word.filter((atom) => nameOf(atom) !== null);
+      // `sh -c {task}` and `eval {task}` ask for exactly that: tasks that are commands.
+      const isWholeScript = word.length === 1 && !(before.includes('eval') && words.length > 2);
+      if (!isWholeScript && isShellScript(before)) {
+        const trusted = placeholders.filter((atom) => !isUntrusted(atom));
+        const inner = word.map((atom) => ({
+          ...atom,
+          text: trusted.includes(atom) ? '_' : atom.text,
+          encode: (text: string) => atom.encode(literal(text, atom.quote)),
+        }));
+        return [...trusted.map((atom) => expand(atom, null)), ...rewrite(inner, dashed, true)];
+      }
+      const runBy = programOf(before) === 'ssh' ? 'ssh' : word.length === 1 ? null : (interpreterOf(before) ?? stdinReader);
+      return placeholders.map((atom) => expand(atom, runBy));
+    });
+  });
+}
+
+/** Splits into commands and words and removes quotes. A command substitution becomes commands of its own. */
+function parse(atoms: readonly Atom[]): Command[] {
+  const commands: Command[] = [];
+  const outer: { command: Command; word: Word | null; quote: Quote }[] = [];
+  const begin = (isPiped: boolean): Command => commands[commands.push({ words: [], isPiped }) - 1]!;
+  let command = begin(false);
+  let word: Word | null = null;
+  let quote: Quote = '';
+  for (let i = 0; i < atoms.length; i++) {
+    const atom = atoms[i]!;
+    const { text } = atom;
+    const next = atoms[i + 1];
+    if (quote === '' && /^[\s;&|()]$/.test(text)) {
+      word = null;
+      if (text === '(') outer.push({ command, word, quote });
+      if (text === ')' && outer.length > 0) ({ command, word, quote } = outer.pop()!);
+      else if (text !== ' ' && text !== '\t') command = begin(text === '|' && atoms[i - 1]?.text !== '|');
+      continue;
+    }
+    if (word === null) command.words.push((word = []));
+    if (text === '\\' && quote !== "'" && next !== undefined) {
+      i += 1;
+      if (quote === '"' && !'$`"\\\n'.includes(next.text)) word.push({ ...atom, quote });
+      if (next.text !== '\n') word.push({ ...next, text: next.text[0]!, quote });
+    } else if (text === '$' && next?.text === '(' && quote !== "'") {
+      i += 1;
+      word.push({ ...atom, text: '_', quote });
+      outer.push({ command, word, quote });
+      [command, word, quote] = [begin(false), null, ''];
+    } else if (quote === '' && (text === "'" || text === '"')) quote = text;
+    else if (text === quote) quote = '';
+    else word.push({ ...atom, quote });
+  }
+  return commands;
+}
+
+/** `text` as it has to be written at a place inside `quote`. */
+function literal(text: string, quote: Quote): string {
+  if (quote === '"') return text.replaceAll(/[\\$`"]/g, '\\$&');
+  return quote === '' ? singleQuoted(text) : singleQuoted(text).slice(1, -1);
+}
+
+const programOf = (words: readonly string[]): string | undefined => words.find((word) => !WRAPPER.test(word));
+
+/** Whether the word after `before` is parsed by a shell. */
+function isShellScript(before: readonly string[]): boolean {
+  if (['eval', 'trap', 'watch'].includes(programOf(before) ?? '')) return true;
+  if (SCRIPT_FLAG.test(before.at(-1) ?? '') && before.some((word) => SHELL_STARTER.test(word))) return true;
+  const options = optionsAfter(before, SHELL);
+  return options !== null && options.some((word) => SCRIPT_FLAG.test(word));
+}
+
+function interpreterOf(before: readonly string[]): string | null {
+  const last = before.at(-1) ?? '';
+  const isCode = CODE_FLAG.test(last) || (last === '-r' && before.includes('php'));
+  return isCode && optionsAfter(before.slice(0, -1), INTERPRETER) !== null
+    ? before.findLast((word) => INTERPRETER.test(word))!
+    : null;
+}
+
+/** A shell or an interpreter that gets its code from a pipe or a here-document. */
+function programReadingCode({ words, isPiped }: Command): string | null {
+  const texts = words.map(textOf);
+  const redirect = texts.findIndex((word) => word.startsWith('<<'));
+  if (redirect < 0 && !isPiped) return null;
+  const own = redirect < 0 ? texts : texts.slice(0, redirect);
+  const program = programOf(own) ?? '';
+  return optionsAfter(own, SHELL.test(program) ? SHELL : INTERPRETER) === null ? null : program;
+}
+
+/** The words after the last one that names `program`, if all of them are options; otherwise null. */
+function optionsAfter(words: readonly string[], program: RegExp): readonly string[] | null {
+  const at = words.findLastIndex((word) => program.test(word));
+  const rest = words.slice(at + 1);
+  return at >= 0 && rest.every((word, i) => /^[-+]/.test(word) || /^[-+][a-z]*[oO]$/.test(rest[i - 1] ?? '')) ? rest : null;
+}

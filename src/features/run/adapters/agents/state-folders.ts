@@ -1,0 +1,128 @@
+/**
+ * An agent program's own folders in the full sandbox. They stay writable, for logins and sessions, but what the program would run in
+ * the user's next session (hooks, MCP servers, plugins, commands) keeps its content.
+ */
+import { existsSync } from 'node:fs';
+import { mkdir, readdir, readFile, stat } from 'node:fs/promises';
+import { homedir } from 'node:os';
+import { basename, join, resolve, sep } from 'node:path';
+import type { work } from '../../../../core/contracts/index.ts';
+import { ActivityError } from '../../../../runtime/embedded/activity.ts';
+import { entryAt, realPath, within } from '../../../../runtime/embedded/paths.ts';
+import { cacheHome } from '../../../../runtime/embedded/places.ts';
+import { type Preset, PRESETS, type StateFolder } from './presets/preset-table.ts';
+
+type Env = Readonly<Record<string, string | undefined>>;
+
+export interface State {
+  readonly writable: readonly string[];
+  readonly preserved: readonly string[];
+  /** The files that hold a login once there is one. */
+  readonly logins: readonly string[];
+  /** The variables that chose the folders, as absolute paths, since the agent runs in another directory. */
+  readonly env: Readonly<Record<string, string>>;
+}
+
+const SCRIPT = /\.(?:(?:ba|z)?sh|fish|ps1|py|rb|pl|[cm]?[jt]s|toml|md)$|^(?:bin|scripts)$/;
+const SETTINGS_BYTES_MAX = 256 * 1024;
+
+export function pathOf({ paths }: Pick<StateFolder, 'paths'>, env: Env): string {
+  const variable = variableOf(paths, env);
+  const path = variable === undefined ? paths.at(-1)! : paths[0]!.replace(`$${variable}`, () => env[variable]!);
+  return resolve(path.replace(/^~(?=\/|$)/, () => env.HOME ?? homedir()));
+}
+
+/** Why a path under `state:` cannot be made writable, or null. */
+export function stateFault(path: string, env: Env): string | null {
+  if (!/^~?\/|^~$/.test(path) || /\p{Cc}/u.test(path)) return `${JSON.stringify(path)} is neither absolute nor starts with ~/`;
+  const real = (named: string): string => realPath(named) ?? named;
+  const holds = (inner: string): boolean => within(real(inner), real(pathOf({ paths: [path] }, env)));
+  if (holds(env.HOME ?? homedir())) return `${path} contains your home directory`;
+  return holds(cacheHome(env)) ? `${path} contains Skein's cache, which holds the results of checks` : null;
+}
+
+/** The presets' folders with a login file that `paths` name: the folder, that file, or a folder of the program around it. */
+export function loginFoldersAmong(paths: readonly string[], env: Env): string[] {
+  const named = paths.filter((path) => stateFault(path, env) === null).map((path) => pathOf({ paths: [path] }, env));
+  return PRESETS.flatMap(({ name, state }) =>
+    state.flatMap((folder) => {
+      const path = pathOf(folder, env);
+      const login = folder.login === undefined ? null : join(path, folder.login);
+      const isNamed = [path, login, pathOf({ paths: [`~/.${name}`] }, env)].some((each) => named.includes(each!));
+      return login !== null && isNamed && existsSync(login) ? [path] : [];
+    }),
+  );
+}
+
+/** Creates the folders where the program never ran before: in the sandbox it could not, and would forget its sessions. */
+export async function prepareState(
+  preset: Preset | undefined,
+  env: Env,
+  { agent, repository, sandbox }: Pick<work.AgentPayload, 'agent' | 'repository' | 'sandbox'>,
+): Promise<State> {
+  const folders = await Promise.all(
+    [...new Set([...(preset?.state ?? []), ...declaredFolders(agent.state ?? [], env)])].map(async (folder) => {
+      const path = pathOf(folder, env);
+      const variable = variableOf(folder.paths, env);
+      const holds = (inner: string): boolean => join(inner, sep).startsWith(join(path, sep));
+      if (sandbox === 'full' && holds(env.HOME ?? homedir())) {
+        const what = `${variable ?? path} names ${path}, which contains your home directory and would be writable for the agent`;
+        throw new ActivityError(`${what}; give the agent a folder of its own`, { retryable: false });
+      }
+      if (folder.isFile !== true) await mkdir(join(path, folder.sessions ?? ''), { recursive: true, mode: 0o700 });
+      const isAllOrNothing = folder.preserved.length === 0 || folder.preserved.includes('.');
+      const names = isAllOrNothing ? folder.preserved : [...folder.preserved, ...(await usersScripts(path, folder))];
+      return {
+        writable: existsSync(path) ? [path] : [],
+        // Some programs keep worktrees in their folder, and a run may start in one.
+        preserved: [...new Set([...names.map((name) => join(path, name)), ...(holds(repository) ? [repository] : [])])],
+        logins: folder.login === undefined ? [] : [join(path, folder.login)],
+        env: variable === undefined ? [] : [[variable, pathOf({ paths: [env[variable]!] }, env)] as const],
+      };
+    }),
+  );
+  const usesKeychain = process.platform === 'darwin' && preset?.usesKeychain === true;
+  const keychains = usesKeychain ? [pathOf({ paths: ['~/Library/Keychains'] }, env)].filter((path) => existsSync(path)) : [];
+  return {
+    writable: [...new Set([...folders.flatMap(({ writable }) => writable), ...keychains])],
+    logins: folders.flatMap(({ logins }) => logins),
+    preserved: folders.flatMap(({ preserved }) => preserved),
+    env: Object.fromEntries(folders.flatMap((folder) => folder.env)),
+  };
+}
+
+/** A preset's folder keeps its protections when a wrapper script declares it. */
+function declaredFolders(paths: readonly string[], env: Env): StateFolder[] {
+  return paths.flatMap((declared) => {
+    const path = pathOf({ paths: [declared] }, env);
+    const known = PRESETS.flatMap(({ state }) => state).filter((folder) => within(pathOf(folder, env), path));
+    return [{ paths: [path], isFile: entryAt(realPath(path) ?? path)?.isFile() === true, preserved: [] }, ...known];
+  });
+}
+
+function variableOf(paths: readonly string[], env: Env): string | undefined {
+  const name = /^\$(\w+)/.exec(paths[0]!)?.[1];
+  return name !== undefined && (env[name] ?? '') !== '' ? name : undefined;
+}
+
+/** What the user added to the folder and a setting may run: scripts, executables, and whatever the settings files name. */
+async function usersScripts(path: string, { preserved, sessions, login }: StateFolder): Promise<string[]> {
+  const entries = await Promise.all(
+    (await readdir(path)).map(async (name) => {
+      const found = await stat(join(path, name)).catch(() => null);
+      const isSettings = preserved.includes(name) && /\.(?:json|toml)$/.test(name) && !name.startsWith('.');
+      const isReadable = isSettings && found?.isFile() === true && found.size <= SETTINGS_BYTES_MAX;
+      const text = isReadable ? await readFile(join(path, name), 'utf8').catch(() => '') : '';
+      return {
+        name,
+        text,
+        isExecutable: found?.isFile() === true && (found.mode & 0o111) !== 0 && !/\.(?:json|sqlite|db)/.test(name),
+      };
+    }),
+  );
+  const settings = entries.map(({ text }) => text).join('\n');
+  return entries
+    .filter(({ name }) => name !== sessions && name !== login)
+    .filter(({ name, isExecutable }) => isExecutable || SCRIPT.test(name) || settings.includes(`${basename(path)}/${name}`))
+    .map(({ name }) => name);
+}

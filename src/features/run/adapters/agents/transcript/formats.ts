@@ -1,0 +1,262 @@
+/** Translates each agent's JSON lines into transcript entries. Unknown events are ignored, and no input throws. */
+import type { work } from '../../../../../core/contracts/index.ts';
+import type { TranscriptEntry } from './events.ts';
+
+type Fields = Readonly<Record<string, unknown>>;
+
+export interface Sink {
+  add(entry: TranscriptEntry): void;
+  /** A piece of a message that is streamed; the pieces are joined. */
+  delta(text: string): void;
+}
+
+/** Returns null for an agent that prints plain text. */
+export function jsonFormat(kind: work.AgentSpec['usage'], sink: Sink): ((event: Fields) => void) | null {
+  return FORMATS[kind]?.(sink) ?? null;
+}
+
+/** Recognises what a known agent reports in a line of plain text, on either stream. Returns null for an agent that has no such lines. */
+export function textFormat(kind: work.AgentSpec['usage']): ((line: string) => TranscriptEntry | null) | null {
+  if (kind === 'aider-text') return aiderLine;
+  if (kind !== 'gemini-json' && kind !== 'acp-jsonl') return null;
+  return (line) => (/^Attempt \d+ failed.{0,500}Retrying/.test(line) ? { type: 'retry', text: line } : null);
+}
+
+/** A call with its main argument as the text, such as the command or the path. */
+export function toolCall(tool: string, input: unknown): TranscriptEntry {
+  const json = typeof input === 'string' ? input : stringify(input);
+  const fields = typeof input === 'string' ? (parseObject(input) ?? {}) : object(input);
+  const main = MAIN_ARGUMENTS.map((name) => text(fields[name])).find((value) => value !== '');
+  if (main === undefined) return { type: 'tool-call', tool, text: json };
+  return { type: 'tool-call', tool, text: main, ...(Object.keys(fields).length > 1 ? { input: json } : {}) };
+}
+
+export function parseObject(line: string): Fields | null {
+  if (!line.startsWith('{')) return null;
+  try {
+    return JSON.parse(line) as Fields;
+  } catch {
+    return null;
+  }
+}
+
+const MAIN_ARGUMENTS = ['command', 'cmd', 'file_path', 'filePath', 'pattern', 'path', 'url', 'query', 'description'];
+
+const FORMATS: Partial<Record<work.AgentSpec['usage'], (sink: Sink) => (event: Fields) => void>> = {
+  'claude-stream-json': claude,
+  'codex-jsonl': codex,
+  'gemini-json': gemini,
+  'opencode-jsonl': opencode,
+  'copilot-jsonl': copilot,
+  'qwen-stream-json': claude,
+  'pi-jsonl': pi,
+  'skein-jsonl': ownLines,
+  'acp-jsonl': ownLines,
+};
+
+function claude(sink: Sink): (event: Fields) => void {
+  const tools = new Map<unknown, string>();
+  const denied = new Set<unknown>();
+  let last = ''; // the result repeats the last message
+  return (event) => {
+    for (const part of list(object(event.message).content).map(object)) {
+      if (part.type === 'text' && event.type === 'assistant') {
+        last = text(part.text);
+        sink.add({ type: event.error === undefined || event.error === null ? 'message' : 'error', text: last });
+      } else if (part.type === 'tool_use') {
+        tools.set(part.id, text(part.name));
+        sink.add(toolCall(text(part.name), part.input));
+      } else if (part.type === 'tool_result' && !denied.has(part.tool_use_id)) {
+        const tool = tools.get(part.tool_use_id) ?? '';
+        sink.add({ type: 'tool-result', tool, ok: part.is_error !== true, text: contentText(part.content) });
+      }
+    }
+    if (event.subtype === 'permission_denied') {
+      denied.add(event.tool_use_id);
+      sink.add({ type: 'denial', tool: text(event.tool_name), text: text(event.message) || 'permission denied' });
+    }
+    if (event.subtype === 'api_retry') {
+      const cause = [text(event.error_status), text(event.error)].join(' ').trim();
+      const count = event.attempt === undefined ? '' : ` (${text(event.attempt)} of ${text(event.max_retries)})`;
+      sink.add(retry(`${cause}${count}`, event.retry_delay_ms));
+    }
+    if (event.type !== 'result') return;
+    for (const denial of list(event.permission_denials).map(object))
+      if (!denied.has(denial.tool_use_id)) sink.add({ ...toolCall(text(denial.tool_name), denial.tool_input), type: 'denial' });
+    const failed = event.is_error === true || event.subtype !== 'success';
+    const said =
+      text(event.result) ||
+      text(object(event.error).message) ||
+      list(event.errors).map(text).join('; ') ||
+      (failed ? text(event.subtype) : '');
+    if (said.startsWith('[ede_diagnostic]')) return; // its internal state when it is interrupted
+    if (said.trim() !== last.trim()) sink.add({ type: failed ? 'error' : 'message', text: said });
+  };
+}
+
+function codex(sink: Sink): (event: Fields) => void {
+  const started = new Set<unknown>();
+  let last = ''; // a failed turn repeats the last error
+  const error = (message: string): void => {
+    if (message !== last) sink.add({ type: /^Reconnecting\b/.test(message) ? 'retry' : 'error', text: message });
+    last = message;
+  };
+  return (event) => {
+    if (event.type === 'error') return error(text(event.message));
+    if (event.type === 'turn.failed') return error(text(object(event.error).message));
+    const item = object(event.item);
+    const completed = event.type === 'item.completed';
+    if (completed && item.type === 'agent_message') return sink.add({ type: 'message', text: text(item.text) });
+    if (completed && item.type === 'error') return error(text(item.message));
+    const call = codexCall(item);
+    if (call === null) return;
+    if (!started.has(item.id)) sink.add(call);
+    if (!completed) return void started.add(item.id);
+    started.delete(item.id);
+    if (item.status === 'declined') return sink.add({ ...call, type: 'denial' });
+    const output = text(item.aggregated_output) || text(object(item.error).message) || contentText(object(item.result).content);
+    const code = item.exit_code ?? 0;
+    const ok = item.status !== 'failed' && code === 0;
+    sink.add({ type: 'tool-result', tool: call.tool!, ok, text: output || (code === 0 ? '' : `exit code ${text(code)}`) });
+  };
+}
+
+function codexCall(item: Fields): TranscriptEntry | null {
+  if (item.type === 'command_execution') return toolCall('shell', { command: item.command });
+  if (item.type === 'web_search') return toolCall('web_search', { query: item.query });
+  if (item.type === 'mcp_tool_call') return toolCall(`${text(item.server)}.${text(item.tool)}`, item.arguments);
+  if (item.type === 'collab_tool_call') return toolCall(text(item.tool), text(item.prompt));
+  if (item.type !== 'file_change') return null;
+  const changes = list(item.changes).map((change) => `${text(object(change).kind)} ${text(object(change).path)}`);
+  return { type: 'tool-call', tool: 'apply_patch', text: changes.join(', ') };
+}
+
+function gemini(sink: Sink): (event: Fields) => void {
+  const tools = new Map<unknown, string>();
+  return (event) => {
+    const error = object(event.error);
+    if (event.type === 'message' && event.role === 'assistant') {
+      if (event.delta === true) sink.delta(text(event.content));
+      else sink.add({ type: 'message', text: text(event.content) });
+    } else if (event.type === 'tool_use') {
+      tools.set(event.tool_id, text(event.tool_name));
+      sink.add(toolCall(text(event.tool_name), event.parameters));
+    } else if (event.type === 'tool_result') {
+      const result = { tool: tools.get(event.tool_id) ?? '', text: text(error.message) || text(event.output) };
+      // Without approval Gemini does not register a tool at all.
+      if (error.type === 'policy_violation' || error.type === 'tool_not_registered') sink.add({ type: 'denial', ...result });
+      else sink.add({ type: 'tool-result', ok: event.status === 'success', ...result });
+    } else if (event.type === 'error') sink.add({ type: 'error', text: text(event.message) });
+    else if (event.type === 'result' && event.status === 'error') sink.add({ type: 'error', text: text(error.message) });
+  };
+}
+
+function opencode(sink: Sink): (event: Fields) => void {
+  return (event) => {
+    const part = object(event.part);
+    if (event.type === 'text') sink.add({ type: 'message', text: text(part.text) });
+    if (event.type === 'error') {
+      const error = object(event.error);
+      sink.add({ type: 'error', text: text(object(error.data).message) || text(error.message) || text(error.name) });
+    }
+    if (event.type !== 'tool_use') return;
+    const state = object(part.state);
+    const tool = text(part.tool);
+    const error = text(state.error);
+    // A tool that its permissions deny is not offered at all.
+    const refusal = error || (tool === 'invalid' ? text(object(state.input).error) : '');
+    const unavailable = /unavailable tool '([^']+)'/.exec(refusal)?.[1];
+    if (unavailable !== undefined) return sink.add({ type: 'denial', tool: unavailable, text: refusal });
+    sink.add(toolCall(tool, state.input));
+    if (/rejected permission|rule which prevents/.test(error)) return sink.add({ type: 'denial', tool, text: error });
+    // A malformed call completes as the tool `invalid`.
+    const ok = state.status === 'completed' && tool !== 'invalid' && (object(state.metadata).exit ?? 0) === 0;
+    sink.add({ type: 'tool-result', tool, ok, text: error || text(state.output) });
+  };
+}
+
+function copilot(sink: Sink): (event: Fields) => void {
+  const tools = new Map<unknown, string>();
+  return (event) => {
+    const data = object(event.data);
+    if (event.type === 'assistant.message' && text(data.content) !== '') sink.add({ type: 'message', text: text(data.content) });
+    if (event.type === 'session.error') sink.add({ type: 'error', text: text(data.message) });
+    if (event.type === 'tool.execution_start') {
+      tools.set(data.toolCallId, text(data.toolName));
+      sink.add(toolCall(text(data.toolName), data.arguments));
+    }
+    if (event.type !== 'tool.execution_complete') return;
+    const error = object(data.error);
+    const result = { tool: tools.get(data.toolCallId) ?? '', text: text(error.message) || text(object(data.result).content) };
+    sink.add(
+      error.code === 'denied' ? { type: 'denial', ...result } : { type: 'tool-result', ok: data.success === true, ...result },
+    );
+  };
+}
+
+function pi(sink: Sink): (event: Fields) => void {
+  return (event) => {
+    const tool = text(event.toolName);
+    if (event.type === 'tool_execution_start') sink.add(toolCall(tool, event.args));
+    if (event.type === 'tool_execution_end')
+      sink.add({ type: 'tool-result', tool, ok: event.isError !== true, text: contentText(object(event.result).content) });
+    if (event.type === 'auto_retry_start') sink.add(retry(text(event.errorMessage), event.delayMs));
+    const message = object(event.message);
+    if (event.type !== 'message_end' || message.role !== 'assistant') return;
+    for (const part of list(message.content).map(object))
+      if (part.type === 'text') sink.add({ type: 'message', text: text(part.text) });
+    if (message.stopReason === 'error') sink.add({ type: 'error', text: text(message.errorMessage) });
+  };
+}
+
+/** The lines of Skein's own programs: the model agent and the ACP client. */
+function ownLines(sink: Sink): (event: Fields) => void {
+  return (event) => {
+    const tool = text(event.tool);
+    if (event.type === 'text') sink.add({ type: 'message', text: text(event.text) });
+    if (event.type === 'tool') sink.add(toolCall(tool, event.input));
+    // The model agent reports a call and its result in one line.
+    if (event.type === 'result' || (event.type === 'tool' && event.ok !== undefined))
+      sink.add({ type: 'tool-result', tool, ok: event.ok === true, text: text(event.text) });
+    if (event.type === 'denial') sink.add({ type: 'denial', tool, text: text(event.text) });
+    if (event.type === 'note') sink.add({ type: 'stdout', text: text(event.text) });
+    if (event.type === 'retry') sink.add(retry(text(event.why), event.waitMs));
+    if (event.type === 'end' && event.ok !== true) sink.add({ type: 'error', text: text(event.why) });
+  };
+}
+
+function aiderLine(line: string): TranscriptEntry | null {
+  if (line.startsWith('Applied edit to ')) return { type: 'tool-result', tool: 'edit', ok: true, text: line };
+  if (/^Retrying in [\d.]+ seconds/.test(line)) return { type: 'retry', text: line };
+  return /^litellm\.\w+Error\b/.test(line) ? { type: 'error', text: line } : null;
+}
+
+function retry(cause: string, waitMs: unknown): TranscriptEntry {
+  return { type: 'retry', text: typeof waitMs === 'number' ? `${cause}; next try in ${Math.ceil(waitMs / 1000)} s` : cause };
+}
+
+/** A string, or a list of content blocks. */
+function contentText(content: unknown): string {
+  if (!Array.isArray(content)) return text(content);
+  return content.map((block) => text(object(block).text) || `[${text(object(block).type)}]`).join('\n');
+}
+
+function stringify(value: unknown): string {
+  try {
+    return JSON.stringify(value) ?? '';
+  } catch {
+    return '[arguments nested too deeply to show]';
+  }
+}
+
+function object(value: unknown): Fields {
+  return typeof value === 'object' && value !== null && !Array.isArray(value) ? (value as Fields) : {};
+}
+
+function list(value: unknown): readonly unknown[] {
+  return Array.isArray(value) ? value : [];
+}
+
+function text(value: unknown): string {
+  return typeof value === 'string' ? value : typeof value === 'number' ? String(value) : '';
+}

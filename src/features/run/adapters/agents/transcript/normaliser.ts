@@ -1,0 +1,127 @@
+/** Turns the two output streams of one process into transcript entries, in the order in which they arrive. */
+import { StringDecoder } from 'node:string_decoder';
+import type { work } from '../../../../../core/contracts/index.ts';
+import type { TranscriptEntry } from './events.ts';
+import { jsonFormat, parseObject, textFormat } from './formats.ts';
+
+export type StreamName = 'stdout' | 'stderr';
+
+const JSON_LINE_MAX = 8 * 1024 * 1024; // a tool result can hold a whole file
+const BLOCK_MAX = 32 * 1024; // adjacent lines of plain text share an entry, so that a flood costs little
+
+export class Normaliser {
+  readonly #json: ReturnType<typeof jsonFormat>;
+  readonly #text: ReturnType<typeof textFormat>;
+  readonly #streams = { stdout: newStream(), stderr: newStream() };
+  readonly #entries: TranscriptEntry[] = [];
+  #message = '';
+  /** Lines that had to be examined one by one. */
+  lines = 0;
+
+  /** Paths inside `workspace` are made relative in the text of a call, or its long prefix would be all that a line shows. */
+  constructor(kind: work.AgentSpec['usage'], workspace?: string) {
+    this.#text = textFormat(kind);
+    this.#json = jsonFormat(kind, {
+      add: (entry) => {
+        const isCall = entry.type === 'tool-call' && workspace !== undefined;
+        this.#add(isCall ? { ...entry, text: entry.text.replaceAll(`${workspace}/`, '') } : entry);
+      },
+      delta: (text) => {
+        this.#message += text;
+        if (this.#message.length > BLOCK_MAX) this.#endMessage();
+      },
+    });
+  }
+
+  /** True when `flush` may return something. */
+  get hasPending(): boolean {
+    return this.#message !== '' || this.#isText('stdout') || this.#isText('stderr');
+  }
+
+  /** Returns the entries that this chunk completes. */
+  push(name: StreamName, chunk: Buffer): TranscriptEntry[] {
+    const stream = this.#streams[name];
+    let text = stream.decoder.write(chunk);
+    if (stream.skipping) {
+      const start = text.indexOf('\n') + 1;
+      if (start === 0) return [];
+      [text, stream.skipping] = [text.slice(start), false];
+    }
+    const end = text.lastIndexOf('\n');
+    if (end >= 0) {
+      this.#block(name, stream.partial + text.slice(0, end));
+      stream.partial = '';
+    }
+    if (stream.partial === '') stream.isJson = name === 'stdout' && this.#json !== null && text[end + 1] === '{';
+    stream.partial += text.slice(end + 1);
+    if (!stream.isJson && stream.partial.length > BLOCK_MAX) this.#endLine(name);
+    if (stream.partial.length > JSON_LINE_MAX) {
+      this.#add({ type: 'truncated', text: `a line longer than ${JSON_LINE_MAX / 2 ** 20} MiB was not recorded` });
+      [stream.partial, stream.skipping] = ['', true];
+    }
+    return this.#take();
+  }
+
+  /** Returns an unfinished message and unfinished lines of text. Half a JSON line or half a word waits for more, unless `isEnd`. */
+  flush(isEnd: boolean): TranscriptEntry[] {
+    for (const name of ['stdout', 'stderr'] as const) if (isEnd || this.#isText(name)) this.#endLine(name);
+    if (isEnd || /[\s.!?]$/.test(this.#message)) this.#endMessage(); // a secret is masked only in one piece
+    return this.#take();
+  }
+
+  #isText(name: StreamName): boolean {
+    return this.#streams[name].partial !== '' && !this.#streams[name].isJson;
+  }
+
+  #endLine(name: StreamName): void {
+    this.#block(name, this.#streams[name].partial);
+    this.#streams[name].partial = '';
+  }
+
+  #block(name: StreamName, block: string): void {
+    const json = name === 'stdout' ? this.#json : null;
+    if (json === null && this.#text === null) return this.#plain(name, block);
+    const plain: string[] = [];
+    for (const line of block.split('\n')) {
+      this.lines += 1;
+      const event = json === null ? null : parseObject(line);
+      const entry = event === null ? (this.#text?.(line) ?? null) : null;
+      if (event === null && entry === null) {
+        plain.push(line);
+        continue;
+      }
+      this.#plain(name, plain.splice(0).join('\n'));
+      if (event !== null) json!(event);
+      else this.#add(entry!);
+    }
+    this.#plain(name, plain.join('\n'));
+  }
+
+  #plain(name: StreamName, text: string): void {
+    for (let start = 0; start < text.length;) {
+      const limit = start + BLOCK_MAX;
+      const lineEnd = limit >= text.length ? text.length : start + text.slice(start, limit).lastIndexOf('\n');
+      this.#add({ type: name, text: text.slice(start, lineEnd > start ? lineEnd : limit) });
+      start = lineEnd > start ? lineEnd + 1 : limit;
+    }
+  }
+
+  #add(entry: TranscriptEntry): void {
+    if (entry.tool === undefined && entry.type !== 'retry' && entry.text.trim() === '') return;
+    if (entry.type !== 'stderr') this.#endMessage();
+    this.#entries.push(entry);
+  }
+
+  #endMessage(): void {
+    if (this.#message.trim() !== '') this.#entries.push({ type: 'message', text: this.#message });
+    this.#message = '';
+  }
+
+  #take(): TranscriptEntry[] {
+    return this.#entries.splice(0);
+  }
+}
+
+function newStream(): { decoder: StringDecoder; partial: string; isJson: boolean; skipping: boolean } {
+  return { decoder: new StringDecoder('utf8'), partial: '', isJson: false, skipping: false };
+}

@@ -1,0 +1,86 @@
+/**
+ * Keeps the login of a program that has no preset and no `state:`. A refresh token works once, so discarding the new one with the
+ * program's HOME would log the user out. The folder gets a layer on disk, from which only new tokens reach the user's file.
+ */
+import { mkdirSync, mkdtempSync, readdirSync } from 'node:fs';
+import { homedir } from 'node:os';
+import { basename, join, relative } from 'node:path';
+import { credentialPaths } from '../environment/credentials.ts';
+import type { CacheLayer } from '../../../../runtime/embedded/exec.ts';
+import { holdsLogin } from '../../../../runtime/embedded/login-file.ts';
+import { namesIn, realPath, removeAll, within } from '../../../../runtime/embedded/paths.ts';
+import { recordCopies, saveTokens } from '../../../../runtime/embedded/warden/login-copies.ts';
+import { layersOnDisk, viewStore } from '../../../../runtime/embedded/warden/sandbox.ts';
+import { attempt, entriesOf } from '../../../../runtime/embedded/warden/state-view.ts';
+
+type Env = Readonly<Record<string, string | undefined>>;
+
+export interface LoginFolder {
+  /** A real path. */
+  readonly path: string;
+  /** Its login files, relative to `path`. */
+  readonly files: readonly string[];
+}
+
+export interface LoginLayers {
+  readonly caches: readonly CacheLayer[];
+  /** Call it when the program has ended. */
+  close(): void;
+}
+
+const POLL_MS = 100;
+/** A subfolder with more entries holds sessions or a cache, and is not searched. */
+const ENTRIES_MAX = 64;
+
+/** The folders with a login that are named after a word of `argv`, except those that are hidden or `writable`. */
+export function findUndeclaredLogins(argv: readonly string[], env: Env, writable: readonly string[]): LoginFolder[] {
+  const home = env.HOME ?? homedir();
+  const words = argv.flatMap((argument) => argument.split(/[\s'";&|()]+/)).map((word) => basename(word));
+  const bases = [env.XDG_CONFIG_HOME || join(home, '.config'), env.XDG_DATA_HOME || join(home, '.local', 'share')];
+  const paths = [...new Set(words)]
+    .filter((word) => /^\w[\w.-]*$/.test(word) && !['cache', 'config', 'local'].includes(word))
+    .flatMap((name) => [join(home, `.${name}`), ...bases.map((base) => join(base, name))])
+    .flatMap((path) => realPath(path) ?? []);
+  if (paths.length === 0) return [];
+  const excluded = [...credentialPaths(env, null), ...writable.map((path) => realPath(path) ?? path)];
+  const isAllowed = (path: string): boolean => !excluded.some((other) => within(path, other));
+  return [...new Set(paths)]
+    .map((path) => ({ path, files: loginsIn(path, 1).flatMap((file) => (isAllowed(file) ? relative(path, file) : [])) }))
+    .filter(({ files }) => files.length > 0);
+}
+
+/** Null when there is nothing to follow, or this machine cannot keep a layer on disk. */
+export async function followLogins(folders: readonly LoginFolder[]): Promise<LoginLayers | null> {
+  if (folders.length === 0 || !(await layersOnDisk(viewStore()))) return null;
+  const store = mkdtempSync(join(viewStore(), `${process.pid}-`));
+  const caches = folders.map(({ path }, index) => ({ path, scratch: join(store, String(index)) }));
+  for (const { scratch } of caches) mkdirSync(scratch);
+  const copies = folders.flatMap(({ path, files }, index) =>
+    files.map((file) => ({ real: join(path, file), copy: join(caches[index]!.scratch, 'upper', file) })),
+  );
+  recordCopies(store, copies);
+  const known = copies.map(() => new Set<string>());
+  const save = (): string[] => copies.flatMap((copy, index) => attempt(() => saveTokens(copy, known[index]!)));
+  save();
+  const timer = setInterval(save, POLL_MS).unref();
+  return {
+    caches,
+    close() {
+      clearInterval(timer);
+      // After a failure the copies stay, and the next run tries again.
+      if (save().length === 0) attempt(() => removeAll(store));
+    },
+  };
+}
+
+function loginsIn(folder: string, depth: number): string[] {
+  const found: string[] = [];
+  attempt(() => {
+    for (const entry of readdirSync(folder, { withFileTypes: true })) {
+      const path = join(folder, entry.name);
+      if (entry.isDirectory() && depth > 0 && namesIn(path).length <= ENTRIES_MAX) found.push(...loginsIn(path, depth - 1));
+      else if (entry.isFile() && entry.name.endsWith('.json') && holdsLogin(entriesOf(path))) found.push(path);
+    }
+  });
+  return found;
+}

@@ -1,0 +1,50 @@
+/** Reports what a running agent has used so far, so that an attempt that never returns a result is charged too. */
+import type { work } from '../../../../core/contracts/index.ts';
+
+const INTERVAL_MS = 1_000; // each report is a durable commit
+
+export class UsageReports {
+  readonly #send: (usage: work.AgentUsage) => Promise<void>;
+  #latest: work.AgentUsage = { cost: null, tokens: null, session: null };
+  #sent = this.#latest;
+  #sending = Promise.resolve();
+  #pause: NodeJS.Timeout | undefined;
+
+  constructor(send: (usage: work.AgentUsage) => Promise<void>) {
+    this.#send = send;
+  }
+
+  /** Sends a change at once, or at the end of the interval since the last report. */
+  update({ cost, isEstimate, tokens, session }: work.AgentUsage): void {
+    const latest = this.#latest;
+    if (cost === latest.cost && isEstimate === latest.isEstimate && tokens === latest.tokens && session === latest.session)
+      return;
+    this.#latest = { cost, tokens, session, ...(isEstimate === true ? { isEstimate } : {}) };
+    if (this.#pause === undefined) this.#sendAndPause();
+  }
+
+  /** Resolves when no report is in flight. With `flush`, the latest usage is sent first. */
+  async close(flush: boolean): Promise<void> {
+    clearTimeout(this.#pause);
+    await this.#sending;
+    if (flush) await this.#sendLatest();
+  }
+
+  #sendAndPause(): void {
+    this.#pause = undefined;
+    if (this.#latest === this.#sent) return;
+    this.#sending = this.#sending.then(() => this.#sendLatest());
+    this.#pause = setTimeout(() => this.#sendAndPause(), INTERVAL_MS);
+  }
+
+  async #sendLatest(): Promise<void> {
+    const usage = this.#latest;
+    if (usage === this.#sent) return;
+    try {
+      await this.#send(usage);
+      this.#sent = usage;
+    } catch {
+      // Sent again with the next report. A host that cannot commit stops the run itself.
+    }
+  }
+}

@@ -1,0 +1,142 @@
+/** Runs an agent's process and reads its output as it comes: usage is metered and reported, and a limit or a loop ends it. */
+import type { work } from '../../../../core/contracts/index.ts';
+import type { ActivityIo } from '../../../../runtime/embedded/activity.ts';
+import type { ExecResult } from '../../../../runtime/embedded/exec.ts';
+import { enterDirectory } from '../task-directory.ts';
+import { followJournal } from './journal.ts';
+import type { Launch } from './launch.ts';
+import { lineSplitter } from './lines.ts';
+import type { AgentNeeds } from './needs.ts';
+import { afterRefresh, type RefreshTurn, takeRefreshTurn } from './refresh-turn.ts';
+import { followLogins, type LoginLayers } from './undeclared-logins.ts';
+import { UsageReports } from './usage-reports.ts';
+import { journalReader, usageReader, type Usage } from './usage.ts';
+
+export const OUTPUT_BYTES_MAX: number = 64 * 1024 * 1024; // a long session with whole files in tool results prints some 20 MiB
+export const KEEP_BYTES: number = 1024 * 1024;
+// Lines that are watched for a repeating trajectory: a whole round of one at once (3 ms of work), and a pace that no agent that
+// thinks between its steps reaches. Who prints faster is a flood, ended by the bound on output, and must not hold up the host.
+const WATCHED_AT_ONCE = 512;
+const WATCHED_PER_MS = 2;
+const LAST_WORDS_MS = 1_000; // another step of a model takes longer
+
+export interface Ran {
+  readonly result: ExecResult;
+  readonly usage: Usage;
+  readonly looped: boolean;
+  readonly over: work.Over | null;
+}
+
+export async function runWatched(launch: Launch, payload: work.AgentPayload, io: ActivityIo, needs: AgentNeeds): Promise<Ran> {
+  const turn = await takeRefreshTurn(launch.logins, io.signal);
+  let layers: LoginLayers | null = null;
+  try {
+    layers = await followLogins(launch.loginFolders);
+    const sandbox = layers === null ? launch.sandbox : { ...launch.sandbox, caches: layers.caches };
+    return await watch({ ...launch, sandbox }, payload, io, needs, turn);
+  } finally {
+    layers?.close();
+    turn?.end(false);
+  }
+}
+
+async function watch(
+  { argv, env, stdin, sandbox, stopSignal, session, journal, logins }: Launch,
+  payload: work.AgentPayload,
+  io: ActivityIo,
+  needs: AgentNeeds,
+  turn: RefreshTurn | null,
+): Promise<Ran> {
+  const reader = usageReader(payload.agent.usage, { session, prices: payload.agent.prices });
+  const journalOf = journalReader(payload.agent.usage, new Date().toISOString());
+  let noted: number | null = null;
+  const usage = (): Usage => {
+    const printed = reader.usage();
+    if (noted === null) return printed;
+    // Codex prints the total of its whole session. Gemini prints this attempt's, with routing calls that its journal leaves out.
+    return { ...printed, tokens: payload.agent.usage === 'gemini-json' ? Math.max(noted, printed.tokens ?? 0) : noted };
+  };
+  const detector = needs.loop();
+  const metered = needs.meter?.(payload.task.id, payload.agent.name, payload.budget);
+  const stop = new AbortController();
+  let looped = false;
+  let over: work.Over | null = null;
+  let stopping: NodeJS.Timeout | undefined;
+  let watched = WATCHED_AT_ONCE;
+  let since = performance.now();
+  let beyond = Infinity; // tokens with which it passed a limit
+  const reports = new UsageReports(async (used) => needs.onUsage?.(payload, used));
+  const meter = (): void => {
+    if (payload.agent.usage === 'none') return;
+    const used = usage();
+    if ((used.tokens ?? 0) > 0) turn?.end(true);
+    const isEstimate = used.cost === null && (used.estimate ?? 0) > 0;
+    reports.update({ ...used, cost: used.cost ?? used.estimate, ...(isEstimate ? { isEstimate } : {}) });
+    if (metered === undefined) return;
+    over ??= metered.at(used);
+    if (over === null) return;
+    // It has a moment for its last words; who goes on instead is ended at once.
+    stopping ??= setTimeout(() => stop.abort(), LAST_WORDS_MS);
+    if ((used.tokens ?? 0) > beyond && !used.saidDone) stop.abort();
+    beyond = Math.min(beyond, used.tokens ?? 0);
+  };
+  const lines = lineSplitter((line) => {
+    reader.feed(line);
+    meter();
+    const now = performance.now();
+    watched = Math.min(WATCHED_AT_ONCE, watched + (now - since) * WATCHED_PER_MS);
+    since = now;
+    if (looped || over !== null || watched < 1) return;
+    watched -= 1;
+    const step = reader.trajectory(line);
+    if (step !== null && detector.feed(step)) {
+      looped = true;
+      stop.abort();
+    }
+  });
+  const timeoutMs = Math.min(payload.agent.timeout, metered?.time?.leftMs ?? Infinity);
+  const ended = new AbortController();
+  const following =
+    journal === null || journalOf === null
+      ? null
+      : followJournal({
+          ...journal,
+          session: () => reader.usage().session,
+          reader: journalOf,
+          onTokens: (tokens) => {
+            noted = tokens;
+            meter();
+          },
+          ended: ended.signal,
+        }).catch(() => {}); // what stdout says of its tokens counts then
+  const running = io.exec(argv, {
+    cwd: enterDirectory(payload),
+    env,
+    timeoutMs,
+    keepBytes: KEEP_BYTES,
+    outputBytesMax: OUTPUT_BYTES_MAX,
+    ...(metered === undefined ? {} : { accounts: metered.accounts }),
+    sandbox,
+    ...(stopSignal === undefined ? {} : { stopSignal }),
+    ...(turn === null ? {} : { refresh: { turn: turn.path, files: logins } }),
+    ...(stdin === undefined ? {} : { stdin }),
+    signal: AbortSignal.any([afterRefresh(io.signal, turn), stop.signal]),
+    onStdout: (chunk) => lines.push(chunk),
+  });
+  let isInterrupted = true;
+  let result: ExecResult;
+  try {
+    result = await running;
+    isInterrupted = io.signal.aborted || result.ended === 'cancelled';
+  } finally {
+    ended.abort();
+    lines.end();
+    await following;
+    clearTimeout(stopping);
+    metered?.end();
+    await reports.close(isInterrupted);
+  }
+  if (result.ended === 'exit') over = null; // what it used counts, and what it finished is not thrown away
+  const late = result.ended === 'timed-out' && timeoutMs < payload.agent.timeout ? metered?.time?.over : undefined;
+  return { result, usage: usage(), looped, over: over ?? result.over ?? late ?? null };
+}

@@ -1,0 +1,110 @@
+/** The files in which common tools keep credentials. The full sandbox hides them unless the user grants them. */
+import { readFileSync } from 'node:fs';
+import { homedir, userInfo } from 'node:os';
+import { delimiter, isAbsolute, join } from 'node:path';
+import { entryAt, namesIn, realPath } from '../../../../runtime/embedded/paths.ts';
+
+type Env = Readonly<Record<string, string | undefined>>;
+
+const words = (...lines: readonly string[]): string[] => lines.flatMap((line) => line.split(' '));
+
+/** Below the home directory. */
+const IN_HOME = words(
+  '.ssh .gnupg .netrc .git-credentials .git-credential-cache .password-store .pki .mozilla .skein',
+  '.aws .azure .kube .docker .oci .boto .gsutil .s3cfg .vault-token .terraformrc .terraform.d/credentials.tfrc.json',
+  '.pulumi/credentials.json .fly/config.yml .databrickscfg .pgpass .my.cnf .mylogin.cnf .env',
+  '.bash_history .zsh_history .psql_history .mysql_history .cache/huggingface/token .huggingface/token',
+  '.claude .claude.json .claude.json.backup .codex .gemini .qwen .copilot .pi .factory .augment .cursor .continue .aider/oauth-keys.env .aider.conf.yml',
+);
+/** Below XDG_CONFIG_HOME. */
+const IN_CONFIG = words(
+  'gh hub glab-cli git/credentials gcloud doctl hcloud rclone op sops age helm/registry containers/auth.json',
+  'github-copilot claude anthropic cursor/auth.json goose/secrets.yaml google-chrome chromium BraveSoftware',
+);
+/** Below XDG_DATA_HOME. */
+const IN_DATA = words('keyrings kwalletd opencode amp');
+/** Variables that move one of the places above. */
+const MOVED_BY = words(
+  'GNUPGHOME NETRC GH_CONFIG_DIR CLOUDSDK_CONFIG GOOGLE_APPLICATION_CREDENTIALS AWS_SHARED_CREDENTIALS_FILE AZURE_CONFIG_DIR',
+  'KUBECONFIG DOCKER_CONFIG PGPASSFILE CLAUDE_CONFIG_DIR CODEX_HOME COPILOT_HOME QWEN_HOME PI_CODING_AGENT_DIR',
+);
+/** Settings of package managers. Offline builds need some of them (mirrors), so they are hidden only when they hold a secret. */
+const REGISTRIES_IN_HOME = words(
+  '.npmrc .yarnrc .yarnrc.yml .bunfig.toml .pypirc .pip/pip.conf .condarc .gem/credentials .bundle/config .m2/settings.xml',
+  '.m2/settings-security.xml .gradle/gradle.properties .composer/auth.json .nuget/NuGet/NuGet.Config',
+);
+const REGISTRIES_IN_CONFIG = words('pnpm/rc pnpm/auth.ini pip/pip.conf uv/uv.toml pypoetry/auth.toml composer/auth.json');
+/** `user:password@`, or a user name that is long enough to be a token. */
+const IN_URL = String.raw`://(?:[^/\s:@]*:[^/\s@]+|[^/\s:@]{20,})@`;
+const HOLDS_SECRET = new RegExp(
+  String.raw`token|passw|secret|_auth\b|authident|api_?key|<master>|^\s*key\s*=|^BUNDLE_\w+__\w+: .+:|${IN_URL}`,
+  'im',
+);
+const GIT_HOLDS_SECRET = new RegExp(String.raw`^\s*(?:extraheader|\w*token|\w*pass(?:word)?)\s*=|${IN_URL}`, 'im');
+const SETTINGS_BYTES_MAX = 1024 * 1024; // a larger file is hidden unread
+
+/** The existing credential files and directories of this user, and those in the git directory of their repository. */
+export function credentialPaths(env: Env, gitDirectory: string | null): string[] {
+  const paths = homes(env).flatMap((home) => [
+    ...IN_HOME.map((name) => join(home, name)),
+    // Personal keys for halts and policies.
+    ...namesIn(home).flatMap((name) =>
+      name.endsWith('.pem') && holds(join(home, name), /PRIVATE KEY/) ? [join(home, name)] : [],
+    ),
+    ...bases(env.XDG_CONFIG_HOME, join(home, '.config')).flatMap((base) => IN_CONFIG.map((name) => join(base, name))),
+    ...bases(env.XDG_DATA_HOME, join(home, '.local', 'share')).flatMap((base) => IN_DATA.map((name) => join(base, name))),
+  ]);
+  paths.push(...MOVED_BY.flatMap((name) => (env[name] ?? '').split(delimiter)).filter((path) => isAbsolute(path)));
+  paths.push(...registryConfiguration(env).filter((path) => path.endsWith('credentials') || holds(path, HOLDS_SECRET)));
+  const settings = homes(env).flatMap((home) => [join(home, '.gitconfig'), join(home, '.config', 'git', 'config')]);
+  if (gitDirectory !== null) {
+    paths.push(join(gitDirectory, 'git-crypt'));
+    settings.push(join(gitDirectory, 'config'));
+  }
+  paths.push(...settings.filter((path) => holds(path, GIT_HOLDS_SECRET)));
+  return [...new Set(paths.flatMap((path) => realPath(path) ?? []))];
+}
+
+/** The user's package manager settings and logins, for the `readable` list of a step that installs dependencies. */
+export function registryConfiguration(env: Env): string[] {
+  const paths = homes(env).flatMap((home) => [
+    ...[...REGISTRIES_IN_HOME, '.netrc'].map((name) => join(home, name)),
+    ...bases(env.XDG_CONFIG_HOME, join(home, '.config')).flatMap((base) => REGISTRIES_IN_CONFIG.map((name) => join(base, name))),
+    ...bases(env.CARGO_HOME, join(home, '.cargo')).flatMap((base) => [join(base, 'credentials.toml'), join(base, 'credentials')]),
+  ]);
+  return [...new Set([...paths, env.NPM_CONFIG_USERCONFIG ?? env.npm_config_userconfig ?? ''])].filter(
+    (path) => entryAt(path) !== null,
+  );
+}
+
+/** The lines of a settings file that hold no secret: registry and proxy addresses, for example. */
+export function withoutSecrets(text: string): string {
+  return text
+    .split('\n')
+    .filter((line) => !HOLDS_SECRET.test(line))
+    .join('\n');
+}
+
+function bases(moved: string | undefined, usual: string): string[] {
+  return moved !== undefined && isAbsolute(moved) && moved !== usual ? [moved, usual] : [usual];
+}
+
+/** HOME, and the account's own home directory where HOME points elsewhere: ssh reads that one. */
+function homes(env: Env): string[] {
+  const home = env.HOME ?? homedir();
+  try {
+    return [...new Set([home, userInfo().homedir])];
+  } catch {
+    return [home]; // a user id without an account, as in many containers
+  }
+}
+
+function holds(path: string, pattern: RegExp): boolean {
+  const entry = entryAt(realPath(path) ?? path);
+  if (entry?.isFile() !== true) return false;
+  try {
+    return entry.size > SETTINGS_BYTES_MAX || pattern.test(readFileSync(path, 'utf8'));
+  } catch {
+    return false; // the program cannot read it either
+  }
+}

@@ -1,0 +1,85 @@
+/** Reads the manifests of a checkout, which an agent wrote: only regular files, and never through a link that leaves it. */
+import { type Dirent, readdirSync, statSync } from 'node:fs';
+import { readFile } from 'node:fs/promises';
+import { join, posix } from 'node:path';
+import { setImmediate } from 'node:timers/promises';
+import { realPath, within } from '../../../../../runtime/embedded/paths.ts';
+import type { Installing } from './request.ts';
+
+export type Table = Readonly<Record<string, unknown>>;
+
+export const table = (value: unknown): Table =>
+  typeof value === 'object' && value !== null && !Array.isArray(value) ? (value as Table) : {};
+
+/** '' for a path at the top. */
+export const parentOf = (path: string): string => posix.dirname(path).replace(/^\.$/, '');
+
+/** null when there is no such file. `top` is a real path. */
+export async function bytesAt(top: string, path: string): Promise<Buffer | null> {
+  try {
+    const real = realPath(join(top, path));
+    return real !== null && within(real, top) && statSync(real).isFile() ? await readFile(real) : null;
+  } catch {
+    return null;
+  }
+}
+
+/** With LF line ends and no byte order mark, so that a checkout and a working tree compare equal. */
+export async function textAt(top: string, path: string): Promise<string | null> {
+  return (
+    (await bytesAt(top, path))
+      ?.toString('utf8')
+      .replace(/^\uFEFF/, '')
+      .replaceAll('\r\n', '\n') ?? null
+  );
+}
+
+/** null unless the text is a JSON object. */
+export function parseObject(text: string | null): Table | null {
+  try {
+    const value: unknown = JSON.parse(text ?? '');
+    return table(value) === value ? table(value) : null;
+  } catch {
+    return null;
+  }
+}
+
+/** The checkout's files whose path matches, without sample projects among test data and vendored code. */
+export function manifestsIn({ files }: Installing, name: RegExp): string[] {
+  return files.filter((path) => name.test(path) && !/(^|\/)(_{0,2}fixtures?_{0,2}|testdata|vendor|third_party)\//.test(path));
+}
+
+/** Those of `paths` whose text differs from that in the user's working tree. */
+export async function differing({ clone, repository }: Installing, paths: readonly string[]): Promise<string[]> {
+  const same = await Promise.all(paths.map(async (path) => (await textAt(clone, path)) === (await textAt(repository, path))));
+  return paths.filter((_, at) => !same[at]);
+}
+
+/** Projects that lie deeper, or beyond this many directories, are not looked for. */
+const DEPTH_MAX = 5;
+const DIRECTORIES_MAX = 20_000;
+
+/** The files of a checkout among which its manifests are looked for, sorted. */
+export async function projectFiles(top: string): Promise<string[]> {
+  const files: string[] = [];
+  const queue = [{ directory: '', depth: 0 }];
+  for (const [at, { directory, depth }] of queue.entries()) {
+    // Synchronous calls cost a quarter of the CPU time, and every checkout is walked.
+    if (at % 100 === 99) await setImmediate();
+    for (const entry of entriesIn(join(top, directory))) {
+      const path = directory === '' ? entry.name : `${directory}/${entry.name}`;
+      if (!entry.isDirectory()) files.push(path);
+      else if (entry.name !== 'node_modules' && entry.name !== '.git' && depth < DEPTH_MAX && queue.length <= DIRECTORIES_MAX)
+        queue.push({ directory: path, depth: depth + 1 });
+    }
+  }
+  return files.toSorted();
+}
+
+function entriesIn(directory: string): Dirent[] {
+  try {
+    return readdirSync(directory, { withFileTypes: true });
+  } catch {
+    return [];
+  }
+}

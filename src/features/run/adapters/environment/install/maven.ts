@@ -1,0 +1,85 @@
+/** Maven. It uses exactly the versions that the POMs name, so the only question is whether the local repository has them. */
+import { existsSync } from 'node:fs';
+import { cp, mkdir, mkdtemp, realpath, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { dirname, join } from 'node:path';
+import { removeAll } from '../../../../../runtime/embedded/paths.ts';
+import { differing, manifestsIn, parentOf, textAt } from './files.ts';
+import { type Installer, type Installing, problem } from './request.ts';
+import { downloadProblem, homeOf, runTool, type Tool, type ToolResult } from './run-tool.ts';
+import { findInstallation, installOnce, keyOf } from './store.ts';
+
+// Not anchored: Maven starts its output with an escape sequence, even in batch mode.
+const NOT_CACHED = /\[ERROR\].* in offline mode.*/;
+const NOT_RESOLVED = /\[ERROR\].*(?:could not be resolved|Could not (?:resolve|find|transfer)|Non-resolvable).*/;
+
+/** Keys of the POMs for which the user's own repository has everything. Finding that out costs a compilation. */
+const satisfied = new Set<string>();
+
+export const provideMaven: Installer = async (request) => {
+  const { clone } = request;
+  const poms = manifestsIn(request, /(^|\/)pom\.xml$/).filter((path) => !/(^|\/)src\//.test(path));
+  const [changed] = await differing(request, poms);
+  if (changed === undefined) return {};
+  const key = keyOf(['maven', ...(await Promise.all(poms.map(async (path) => `${path}\0${await textAt(clone, path)}`)))]);
+  const using = (directory: string): Awaited<ReturnType<Installer>> => ({
+    env: { MAVEN_OPTS: `-Dmaven.repo.local=${directory}` },
+    directories: [directory],
+  });
+  if (satisfied.has(key)) return {};
+  const known = await findInstallation(request, key);
+  if (known !== null) return using(known);
+
+  const directories = poms.map(parentOf);
+  const roots = directories.filter((one) => !directories.some((top) => top !== one && (top === '' || one.startsWith(`${top}/`))));
+  const home = join(homeOf(request), '.m2');
+  // The checks report any other error themselves.
+  const missing = await resolve(request, roots, ['--offline'], { caches: [home], network: false }, NOT_CACHED);
+  if (missing === null) {
+    satisfied.add(key);
+    return {};
+  }
+  if (!request.online) return { problem: problem('needs-network', changed, missing.output) };
+  const installation = await installOnce(request, key, async (directory) => {
+    const tool = { writable: [directory], caches: [home], network: true };
+    const failed = await resolve(request, roots, [`-Dmaven.repo.local=${directory}`], tool, NOT_RESOLVED);
+    return failed === null ? null : downloadProblem(changed, failed, true);
+  });
+  return installation.ok ? using(installation.directory) : { problem: installation.problem };
+};
+
+/**
+ * Builds a copy of the checkout as far as the start of its tests, and returns the first run whose output matches `failure`.
+ * Surefire chooses its provider only then, so `dependency:go-offline` misses it. The JVM that it is given exits at once.
+ * Plugins run, so the step gets no registry logins.
+ */
+async function resolve(
+  request: Installing,
+  roots: readonly string[],
+  options: readonly string[],
+  tool: Omit<Tool, 'argv'>,
+  failure: RegExp,
+): Promise<ToolResult | null> {
+  const scratch = await realpath(await mkdtemp(join(tmpdir(), 'skein-maven-')));
+  const [copy, java] = [join(scratch, 'tree'), join(scratch, 'bin', 'java')];
+  try {
+    await mkdir(dirname(java), { recursive: true });
+    await writeFile(java, '#!/bin/sh\nexit 1\n', { mode: 0o755 });
+    await cp(request.clone, copy, { recursive: true, verbatimSymlinks: true });
+    for (const root of roots) {
+      const isWrapped = existsSync(join(copy, root, 'mvnw')) && existsSync(join(homeOf(request), '.m2', 'wrapper', 'dists'));
+      const argv = [isWrapped ? './mvnw' : 'mvn', '--batch-mode', '--quiet', '--fail-never', `-Djvm=${java}`, ...options, 'test'];
+      const done = await runTool(request, {
+        ...tool,
+        argv,
+        cwd: join(copy, root),
+        writable: [scratch, ...(tool.writable ?? [])],
+      });
+      const line = failure.exec(done.output)?.[0];
+      if (line !== undefined) return { ...done, output: line };
+    }
+    return null;
+  } finally {
+    removeAll(scratch);
+  }
+}

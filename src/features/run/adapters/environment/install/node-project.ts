@@ -1,0 +1,180 @@
+/** Finds the JavaScript projects of a checkout, and the files that decide what their package manager installs. */
+import { existsSync } from 'node:fs';
+import { readdir } from 'node:fs/promises';
+import { join, posix } from 'node:path';
+import { compileGlob } from '../../../../../core/structures/glob.ts';
+import { bytesAt, parentOf, parseObject, type Table, table, textAt } from './files.ts';
+import type { Installing } from './request.ts';
+
+/** A package, or a workspace of packages, that is installed by one command. */
+export interface NodeProject {
+  readonly root: string;
+  /** Directories of its packages, the root first. */
+  readonly members: readonly string[];
+  readonly manager: 'npm' | 'pnpm' | 'yarn' | 'Yarn 2 or later' | 'bun';
+  /** Path of the lock file in the checkout, or null. */
+  readonly lock: string | null;
+}
+
+/** What one tree declares for a project. */
+export interface Declared {
+  /** By directory, reduced to the fields that an installation reads. null: missing or not valid JSON. */
+  readonly manifests: ReadonlyMap<string, Table | null>;
+  /** Lock file, workspace settings, patches and local packages, by path. */
+  readonly files: ReadonlyMap<string, Buffer>;
+  /** Local dependencies that lie outside the repository. */
+  readonly outside: readonly string[];
+}
+
+const LOCKS = [
+  ['pnpm-lock.yaml', 'pnpm'],
+  ['yarn.lock', 'yarn'],
+  ['bun.lock', 'bun'],
+  ['bun.lockb', 'bun'],
+  ['npm-shrinkwrap.json', 'npm'],
+  ['package-lock.json', 'npm'],
+] as const;
+const SECTIONS = ['dependencies', 'devDependencies', 'optionalDependencies', 'peerDependencies'];
+const SETTINGS = ['peerDependenciesMeta', 'dependenciesMeta', 'overrides', 'resolutions', 'pnpm', 'workspaces', 'allowScripts'];
+/** Needed to install, but no reason to. Scripts are left out: an installation must depend on nothing but its key. */
+const IDENTITY = ['name', 'version', 'private', 'bin', 'packageManager'];
+
+export async function nodeProjects({ clone, files }: Installing): Promise<NodeProject[]> {
+  const directories = files.filter((path) => posix.basename(path) === 'package.json').map(parentOf);
+  const projects: (NodeProject & { members: string[]; includes(directory: string): boolean })[] = [];
+  for (const directory of directories.toSorted((a, b) => a.length - b.length || (a < b ? -1 : 1))) {
+    const owner = projects.findLast((project) => project.includes(directory));
+    if (owner !== undefined) owner.members.push(directory);
+    else if (!/(^|\/)(_{0,2}fixtures?_{0,2}|testdata|vendor)(\/|$)/.test(directory)) {
+      const manifest = parseObject(await textAt(clone, join(directory, 'package.json'))) ?? {};
+      const workspace = await textAt(clone, join(directory, 'pnpm-workspace.yaml'));
+      const globs =
+        workspace === null ? (table(manifest.workspaces).packages ?? manifest.workspaces) : await pnpmPackages(workspace);
+      const locks = LOCKS.filter(([name]) => files.includes(join(directory, name)));
+      const named = /^(npm|pnpm|yarn|bun)@/.exec(typeof manifest.packageManager === 'string' ? manifest.packageManager : '')?.[1];
+      const manager = (named as NodeProject['manager'] | undefined) ?? locks[0]?.[1] ?? (workspace === null ? 'npm' : 'pnpm');
+      const lock = locks.find(([, other]) => other === manager)?.[0];
+      projects.push({
+        root: directory,
+        members: [directory],
+        manager: manager === 'yarn' && files.includes(join(directory, '.yarnrc.yml')) ? 'Yarn 2 or later' : manager,
+        lock: lock === undefined ? null : join(directory, lock),
+        includes: matcher(directory, Array.isArray(globs) ? globs.filter((glob) => typeof glob === 'string') : []),
+      });
+    }
+  }
+  return projects;
+}
+
+async function pnpmPackages(text: string): Promise<unknown> {
+  const { parse } = await import('yaml');
+  try {
+    return table(parse(text)).packages;
+  } catch {
+    return []; // pnpm reports it
+  }
+}
+
+function matcher(root: string, patterns: readonly string[]): (directory: string) => boolean {
+  const matches = (pattern: string, directory: string): boolean => {
+    const glob = compileGlob(posix.join(pattern, 'package.json'));
+    return glob.ok && glob.matches(posix.join(posix.relative(`/${root}`, `/${directory}`), 'package.json'));
+  };
+  return (directory) =>
+    (root === '' || directory.startsWith(`${root}/`)) &&
+    patterns.some((pattern) => matches(pattern, directory)) &&
+    !patterns.some((pattern) => pattern.startsWith('!') && matches(pattern.slice(1), directory));
+}
+
+/** `top`: the checkout or the user's working tree. */
+export async function readDeclared(top: string, project: NodeProject): Promise<Declared> {
+  const manifests = new Map<string, Table | null>();
+  const files = new Map<string, Buffer>();
+  const outside: string[] = [];
+  const add = async (path: string): Promise<boolean> => {
+    const bytes = await bytesAt(top, path);
+    if (bytes !== null) files.set(path, bytes);
+    return bytes !== null;
+  };
+  const addDirectory = async (directory: string): Promise<void> => {
+    for (const entry of await readdir(join(top, directory), { withFileTypes: true }).catch(() => []))
+      if (entry.isFile()) await add(join(directory, entry.name));
+      else if (entry.isDirectory() && !/^(node_modules|\.git)$/.test(entry.name)) await addDirectory(join(directory, entry.name));
+  };
+  const directories = new Set(project.members);
+  for (const directory of directories) {
+    const manifest = parseObject(await textAt(top, join(directory, 'package.json')));
+    const fields = Object.entries(manifest ?? {}).filter(([name]) =>
+      [SECTIONS, SETTINGS, IDENTITY].some((names) => names.includes(name)),
+    );
+    manifests.set(directory, manifest === null ? null : Object.fromEntries(fields));
+    for (const spec of [...SECTIONS, 'overrides', 'resolutions'].flatMap((name) => Object.values(table(manifest?.[name])))) {
+      const local = typeof spec === 'string' ? /^(?:(file|link):|(?=\.{0,2}\/))(.*)$/.exec(spec) : null;
+      if (local === null) continue;
+      const path = posix.join(directory, local[2]!).replace(/\/$/, '').replace(/^\.$/, '');
+      if (/^[/~]/.test(local[2]!)) continue;
+      if (/^\.\.(\/|$)/.test(path)) outside.push(local[0]);
+      else if (!(await add(path)) && existsSync(join(top, path, 'package.json'))) {
+        directories.add(path);
+        // npm links a directory; the others copy it.
+        if (project.manager !== 'npm' && local[1] !== 'link' && path !== project.root) await addDirectory(path);
+      }
+    }
+  }
+  if (project.lock !== null) await add(project.lock);
+  if (project.manager === 'pnpm') {
+    await add(join(project.root, 'pnpm-workspace.yaml'));
+    await addDirectory(join(project.root, 'patches'));
+  }
+  return { manifests, files, outside };
+}
+
+/** Everything that calls for a new installation when it changes, one entry each. */
+export function entriesOf({ manifests, files }: Declared, project: NodeProject): Set<string> {
+  const entries = new Set<string>();
+  for (const [directory, manifest] of manifests) {
+    if (manifest === null) continue;
+    for (const section of SECTIONS)
+      for (const [name, spec] of Object.entries(table(manifest[section]))) entries.add(JSON.stringify([directory, name, spec]));
+    for (const name of directory === project.root ? SETTINGS : ['name', 'bin'])
+      if (manifest[name] !== undefined) entries.add(JSON.stringify([directory, [name], manifest[name]]));
+  }
+  for (const [path, bytes] of files) {
+    if (path !== project.lock) {
+      if (posix.basename(path) !== 'package.json') entries.add(`${path}\0${bytes.toString('latin1').replaceAll('\r\n', '\n')}`);
+      continue;
+    }
+    const packages = project.manager === 'npm' ? parseObject(bytes.toString('utf8'))?.packages : undefined;
+    // Other lock files by their blocks of lines, so that a removal leaves a subset.
+    if (packages === undefined)
+      for (const block of bytes
+        .toString('latin1')
+        .replaceAll('\r\n', '\n')
+        .split(/\n\n|\n(?= {6}[^ ]+:\n)/))
+        entries.add(block.trim());
+    for (const [at, entry] of Object.entries(table(packages))) {
+      const { version, integrity, resolved } = table(entry);
+      if (at.includes('node_modules/')) entries.add(JSON.stringify([at, version, integrity ?? resolved]));
+    }
+  }
+  return entries;
+}
+
+/** The names that a manifest needs installed. */
+export function requiredBy(manifest: Table | null | undefined): string[] {
+  return Object.keys({ ...table(manifest?.dependencies), ...table(manifest?.devDependencies) });
+}
+
+/** Every name that a manifest mentions. */
+export function mentionedBy(manifest: Table | null | undefined): string[] {
+  return SECTIONS.flatMap((section) => Object.keys(table(manifest?.[section])));
+}
+
+/** The directory in which Node finds the package `name` from `directory`, looking no higher than `top`. */
+export function resolvePackage(top: string, directory: string, name: string): string | null {
+  for (let at = directory; ; at = parentOf(at)) {
+    const path = join(top, at, 'node_modules', name);
+    if (existsSync(path)) return path;
+    if (at === '') return null;
+  }
+}

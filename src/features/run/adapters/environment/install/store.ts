@@ -1,0 +1,92 @@
+/**
+ * Installations by the hash of their inputs, in `<prepared>/installed`. Each is built in a directory of its own and published by
+ * creating a link to it, so concurrent and crashed installations need no lock. It is not moved, since tools record absolute paths.
+ * Only the program that builds one can write to it; agents and checks see it through a throwaway layer.
+ */
+import { createHash } from 'node:crypto';
+import { lstat, lutimes, mkdir, mkdtemp, readdir, readlink, realpath, rm, symlink } from 'node:fs/promises';
+import { basename, join } from 'node:path';
+import { removeAll } from '../../../../../runtime/embedded/paths.ts';
+import type { DependencyProblem, Installing } from './request.ts';
+
+export type Installation =
+  | { readonly ok: true; readonly directory: string }
+  | { readonly ok: false; readonly problem: DependencyProblem };
+
+/** Fills `directory`; null when it went well. */
+type Build = (directory: string) => Promise<DependencyProblem | null>;
+
+const DAY_MS = 24 * 3_600_000;
+const UNUSED_MS_MAX = 14 * DAY_MS;
+/** Installations kept per repository besides those used within a day. Each may be as large as the user's own. */
+const KEPT_MAX = 4;
+
+export function keyOf(inputs: Iterable<string | Uint8Array>): string {
+  const hash = createHash('sha256').update(`${process.platform} ${process.arch}`);
+  for (const input of inputs) hash.update(`\0${input.length}\0`).update(input);
+  return hash.digest('hex').slice(0, 32);
+}
+
+/** The directory of a finished installation, or null. */
+export async function findInstallation({ prepared }: Installing, key: string): Promise<string | null> {
+  const link = join(prepared, 'installed', key);
+  const directory = await realpath(link).catch(() => null);
+  if (directory !== null) await lutimes(link, new Date(), new Date()).catch(() => undefined);
+  return directory;
+}
+
+const building = new Map<string, Promise<unknown>>();
+
+/** Builds the installation unless it exists. A failure is not kept. */
+export async function installOnce(request: Installing, key: string, build: Build): Promise<Installation> {
+  const link = join(request.prepared, 'installed', key);
+  // Callers take turns, and do not share a result: they differ in whether they may use the network, and one may be cancelled.
+  const turn = (building.get(link) ?? Promise.resolve()).then(async (): Promise<Installation> => {
+    const directory = await findInstallation(request, key);
+    return directory === null ? publish(join(request.prepared, 'installed'), key, build) : { ok: true, directory };
+  });
+  const settled = turn.catch(() => undefined);
+  building.set(link, settled);
+  try {
+    return await turn;
+  } finally {
+    if (building.get(link) === settled) building.delete(link);
+  }
+}
+
+async function publish(home: string, key: string, build: Build): Promise<Installation> {
+  await mkdir(home, { recursive: true });
+  await prune(home);
+  const directory = await realpath(await mkdtemp(join(home, `${key}-`)));
+  let published: string | null = null;
+  try {
+    const problem = await build(directory);
+    if (problem !== null) return { ok: false, problem };
+    await symlink(basename(directory), join(home, key)).catch((error: NodeJS.ErrnoException) => {
+      if (error.code !== 'EEXIST') throw error; // otherwise another process was first
+    });
+    published = await realpath(join(home, key));
+    return { ok: true, directory: published };
+  } finally {
+    if (published !== directory) removeAll(directory);
+  }
+}
+
+/** Removes installations that are no longer used, links that lead nowhere, and what crashed installations left. */
+async function prune(home: string): Promise<void> {
+  const entries = await Promise.all(
+    (await readdir(home)).map(async (name) => ({
+      name,
+      ageMs: Date.now() - ((await lstat(join(home, name)).catch(() => null))?.mtimeMs ?? Date.now()),
+      target: await readlink(join(home, name)).catch(() => null),
+    })),
+  );
+  const used = new Set<string | null>();
+  for (const { name, ageMs, target } of entries.filter((entry) => entry.target !== null).toSorted((a, b) => a.ageMs - b.ageMs)) {
+    const isWanted = ageMs < DAY_MS || (ageMs < UNUSED_MS_MAX && used.size < KEPT_MAX);
+    if (isWanted && (await realpath(join(home, name)).catch(() => null)) !== null) used.add(target);
+    else await rm(join(home, name), { force: true });
+  }
+  for (const { name, ageMs, target } of entries)
+    if (target === null && !used.has(name) && ageMs > DAY_MS) removeAll(join(home, name));
+}

@@ -1,0 +1,100 @@
+/**
+ * What a base holds, as whoever compares files with it needs it: its entries and the ignore rules and attributes in them. These are
+ * read from git's objects, where no agent can change them.
+ */
+import { existsSync, readFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { ActivityError } from '../../../../runtime/embedded/activity.ts';
+import { namesFilter } from './filters.ts';
+import { git, type GitIo, type GitOptions, type Repository } from './git.ts';
+import { type Entry, isNamed } from './index-file.ts';
+
+export interface Base {
+  readonly entries: readonly Entry[];
+  /** Of the base itself, in the order of precedence, without what git and we add. */
+  readonly rules: readonly string[];
+  readonly hasAttributes: boolean;
+  /** Whether one of its `.gitattributes` files assigns a filter. */
+  readonly assignsFilters: boolean;
+}
+
+const TEXTS_MAX = 4096; // rule files of a large monorepo; they rarely change within a run
+const texts = new Map<string, string>();
+
+export const nul = (text: string): readonly string[] => text.split('\0').filter((part) => part !== '');
+
+export async function baseOf(io: GitIo, options: GitOptions, entries: readonly Entry[]): Promise<Base> {
+  const named = (name: string): readonly Entry[] =>
+    entries.filter((entry) => isNamed(entry.path, name) && entry.mode.startsWith('100'));
+  const ignores = named('.gitignore').toSorted((a, b) => a.path.split('/').length - b.path.split('/').length);
+  const attributes = named('.gitattributes');
+  const found = await textsOf(io, options, [...ignores, ...attributes]);
+  return {
+    entries,
+    rules: ignores.map(({ sha, path }) => rooted(found.get(sha)!, path === '.gitignore' ? '' : dirname(path))),
+    hasAttributes: attributes.length > 0,
+    assignsFilters: attributes.some(({ sha }) => namesFilter(found.get(sha)!)),
+  };
+}
+
+/** By blob id. */
+async function textsOf(
+  io: GitIo,
+  options: GitOptions,
+  files: readonly Pick<Entry, 'sha' | 'path'>[],
+): Promise<ReadonlyMap<string, string>> {
+  const found = new Map(files.flatMap(({ sha }) => (texts.has(sha) ? [[sha, texts.get(sha)!] as const] : [])));
+  const missing = files.filter(({ sha }) => !found.has(sha));
+  if (missing.length === 0) return found;
+  const done = await git(io, ['cat-file', '--batch'], { ...options, stdin: missing.map((file) => `${file.sha}\n`).join('') });
+  let at = 0;
+  for (const file of missing) {
+    const end = done.bytes.indexOf(10, at);
+    const size = Number(done.bytes.toString('utf8', at, end).split(' ')[2]);
+    if (!Number.isInteger(size)) throw new ActivityError(`cannot read ${file.path} of the base`, { retryable: false });
+    const text = done.bytes.toString('utf8', end + 1, end + 1 + size);
+    found.set(file.sha, text);
+    if (texts.size >= TEXTS_MAX) texts.clear();
+    texts.set(file.sha, text);
+    at = end + 1 + size + 1;
+  }
+  return found;
+}
+
+/** Litter that tools leave behind and that a repository without ignore rules would otherwise be given. Tracked files are not affected. */
+const LITTER: readonly string[] = [
+  'node_modules',
+  '__pycache__/',
+  '*.pyc',
+  '.pytest_cache/',
+  '.mypy_cache/',
+  '.ruff_cache/',
+  '.DS_Store',
+  '.skein/',
+  '.aider*',
+  '.claude/settings.local.json',
+];
+
+/** The ignore rules that hold whatever the tree says: ours and those of the user's own `.git/info/exclude`. */
+export function excludes(repository: Repository): string {
+  const own = join(repository.commonDir, 'info', 'exclude');
+  return `${LITTER.join('\n')}\n${existsSync(own) ? readFileSync(own, 'utf8') : ''}\n`;
+}
+
+/** Rules of a `.gitignore` in a directory, rewritten so that they mean the same at the top. */
+export function rooted(text: string, directory: string): string {
+  if (directory === '') return text;
+  const at = directory.replaceAll(/[\\*?[\]!#]/g, '\\$&');
+  return text
+    .replace(/^\uFEFF/, '')
+    .split('\n')
+    .map((line) => {
+      const rule = line.replace(/\r$/, '');
+      if (rule.trim() === '' || rule.startsWith('#')) return '';
+      const not = rule.startsWith('!') ? '!' : '';
+      const pattern = rule.slice(not.length);
+      const anchored = pattern.replace(/\/\s*$/, '').includes('/');
+      return `${not}/${at}/${anchored ? '' : '**/'}${pattern.replace(/^\//, '')}`;
+    })
+    .join('\n');
+}

@@ -1,0 +1,170 @@
+/**
+ * One tree in a directory of its own: a private git directory, so that tools which ask git for files or HEAD work, and nothing in it
+ * can reach the user's refs, config or stash. Files have the content that the user's own checkout would give them.
+ */
+import { appendFileSync, existsSync, readFileSync, unlinkSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { setTimeout } from 'node:timers/promises';
+import { ActivityError } from '../../../../runtime/embedded/activity.ts';
+import { registerCheckout, takeSpare } from './checkout-pool.ts';
+import { commitId, commitOf, readCommit, writeCommit } from './commits.ts';
+import {
+  type Conversions,
+  conversionsOf,
+  filterSections,
+  filtersOf,
+  lacksLfsContent,
+  namesFilter,
+  quoted,
+  withFilters,
+} from './filters.ts';
+import { findRepository, git, type GitIo, type GitOptions, makeGitDirectory, type Repository, repositoryAt } from './git.ts';
+import { GITLINK, isNamed, parseIndex } from './index-file.ts';
+import { removeTree } from './remove-tree.ts';
+
+/** File times advance in steps of up to this. After it, no write leaves a file with the time that the checkout gave it. */
+const CLOCK_TICK_MS = 10;
+
+export type CheckOut = (repository: string, tree: string, into: string, io: GitIo) => Promise<void>;
+
+/** For checks: HEAD is a commit on top of the user's, with their tags for `git describe` and the submodules that they have. */
+export const checkOutTree: CheckOut = async (top, tree, into, io) => {
+  const repository = await repositoryAt(io, top);
+  const { head, time, tags } = await historyOf(io, repository);
+  const commit = commitOf({ tree, parent: head, message: 'the tree under check\n', author: 'checks', time });
+  const { index } = await checkOutPooled(io, repository, { into, tree, head: commitId(commit) });
+  await writeCommit(join(into, '.git', 'objects'), commit, false);
+  if (tags !== '') writeFileSync(join(into, '.git', 'packed-refs'), tags);
+  await checkOutSubmodules(io, repository, into, index);
+};
+
+interface History {
+  readonly head: string | null;
+  readonly time: number;
+  /** In the format of `packed-refs`. */
+  readonly tags: string;
+}
+
+/** Read once, so that all checkouts of a run stand on the same history. */
+const histories = new WeakMap<Repository, History>();
+
+async function historyOf(io: GitIo, repository: Repository): Promise<History> {
+  const known = histories.get(repository);
+  if (known !== undefined) return known;
+  const inside = { cwd: repository.top, gitDir: repository.gitDir };
+  const { out } = await git(io, ['show-ref', '--head', '--tags'], inside);
+  const head = /^(\w+) HEAD$/m.exec(out)?.[1] ?? null;
+  const time = head === null ? 0 : (await readCommit(io, head, inside)).time;
+  const history = { head, time, tags: out.replace(/^\w+ HEAD\n/m, '') };
+  histories.set(repository, history);
+  return history;
+}
+
+/** A submodule stays empty when the user has not initialised it, or their copy lacks the commit. Nothing is fetched. */
+async function checkOutSubmodules(io: GitIo, parent: Repository, into: string, index: Buffer): Promise<void> {
+  if (!index.includes('.gitmodules')) return;
+  for (const { mode, path, sha } of parseIndex(index, parent.objectFormat) ?? []) {
+    const top = join(parent.top, path);
+    if (mode !== GITLINK || !existsSync(join(top, '.git'))) continue;
+    const module = await findRepository(io, top);
+    if ('error' in module || module.top !== top) continue;
+    if ((await git(io, ['cat-file', '-e', `${sha}^{tree}`], { cwd: top, gitDir: module.gitDir })).code !== 0) continue;
+    const inner = await checkOut(io, module, { into: join(into, path), tree: sha, head: sha });
+    await checkOutSubmodules(io, module, join(into, path), inner.index);
+  }
+}
+
+export interface CheckedOut {
+  /** For further git commands in the checkout, as long as nobody else has had it. */
+  readonly inTree: GitOptions;
+  readonly index: Buffer;
+  /** Whether a file may differ from its object, by a filter or by line endings. */
+  readonly converts: boolean;
+}
+
+export interface CheckoutRequest {
+  readonly into: string;
+  readonly tree: string;
+  readonly head: string;
+  readonly config?: readonly string[];
+}
+
+/** Nothing here is flushed to disk: after a power cut a checkout is made again. */
+export async function checkOut(io: GitIo, repository: Repository, request: CheckoutRequest): Promise<CheckedOut> {
+  return writeCheckout(io, repository, await conversionsOf(io, repository), request, null);
+}
+
+/** As `checkOut`, with the same files, but starting from a spare checkout where the run has one. `releaseCheckout` returns it. */
+export async function checkOutPooled(io: GitIo, repository: Repository, request: CheckoutRequest): Promise<CheckedOut> {
+  const conversions = await conversionsOf(io, repository);
+  const spare = await takeSpare(request.into, repository);
+  let made = await writeCheckout(io, repository, conversions, request, spare?.index ?? null);
+  const conversion = conversionKey(repository, conversions, made.index);
+  if (spare !== null && spare.conversion !== conversion) {
+    // Git does not rewrite a file because its attributes changed.
+    await removeTree(request.into);
+    made = await writeCheckout(io, repository, conversions, request, null);
+  }
+  if (registerCheckout(request.into, made.index, conversion) || made.converts) await setTimeout(CLOCK_TICK_MS);
+  return made;
+}
+
+function conversionKey({ objectFormat }: Repository, { settings, attributes }: Conversions, index: Buffer): string {
+  const entries = index.includes('.gitattributes') ? parseIndex(index, objectFormat)! : [];
+  const files = entries.filter(({ path }) => isNamed(path, '.gitattributes')).map(({ mode, path, sha }) => [mode, path, sha]);
+  return JSON.stringify([settings, attributes, files]);
+}
+
+/** `present` is the index of the files that are already in the directory. */
+async function writeCheckout(
+  io: GitIo,
+  repository: Repository,
+  conversions: Conversions,
+  { into, tree, head, config = [] }: CheckoutRequest,
+  present: Buffer | null,
+): Promise<CheckedOut> {
+  const gitDir = join(into, '.git');
+  const settings = conversions.settings.map((one) =>
+    one.replace(/^core\.(\w+)=(.*)$/s, (_, key: string, value: string) => `\t${key} = ${quoted(value)}`),
+  );
+  makeGitDirectory(gitDir, repository, { head, bare: false, config: ['[core]', ...settings, ...config] });
+  if (conversions.attributes !== '') writeFileSync(join(gitDir, 'info', 'attributes'), conversions.attributes);
+  const inTree = { cwd: into, gitDir, workTree: into, config: ['core.fsync=none', ...conversions.settings] };
+  if (present !== null) writeFileSync(join(gitDir, 'index'), present);
+  const done = await git(io, ['read-tree', present === null ? '-m' : '--reset', '-u', tree], inTree);
+  if (done.code !== 0) {
+    const missing = /unable to read|missing|not a valid object|bad object|not a tree|not unpack/i.test(done.err);
+    const todo = missing ? '; if this is a partial clone, fetch what is missing with `git fetch --refetch`' : '';
+    throw new ActivityError(`cannot check out ${tree}: ${done.err.trim()}${todo}`, { retryable: false });
+  }
+  const index = readFileSync(join(gitDir, 'index'));
+  const converts = index.includes('.gitattributes') || conversions.attributes !== '' || conversions.settings.length > 0;
+  if (!converts) return { inTree, index, converts };
+
+  // Filters run in a second pass over their own files, so that a repository without any pays nothing for them.
+  const entries = parseIndex(index, repository.objectFormat)!;
+  const files = entries.flatMap(({ mode, path }) => (mode.startsWith('100') && !path.includes('\uFFFD') ? [path] : []));
+  const assigns = (path: string): boolean =>
+    isNamed(path, '.gitattributes') && namesFilter(readFileSync(join(into, path), 'utf8'));
+  if (!conversions.assignsFilters && !files.some(assigns)) return { inTree, index, converts };
+  const filters = [...(await filtersOf(io, inTree, files))].filter(([, name]) => conversions.drivers.has(name));
+  const names = filters.map(([, name]) => name);
+  const paths = filters.flatMap(([path, name]) => (lacksLfsContent(conversions, name, join(into, path)) ? [] : [path]));
+  if (paths.length > 0) {
+    for (const path of paths) unlinkSync(join(into, path));
+    const options = { ...withFilters(inTree, repository, conversions, names, 'smudge'), stdin: `${paths.join('\0')}\0` };
+    const smudged = await git(io, ['checkout-index', '-u', '-f', '-z', '--stdin'], options);
+    if (smudged.code !== 0) {
+      const todo = `make \`git checkout\` of that file work in ${repository.top}`;
+      throw new ActivityError(`a git filter failed: ${filterFailure(smudged.err)}; ${todo}`, { retryable: false });
+    }
+  }
+  appendFileSync(join(gitDir, 'config'), filterSections(repository, conversions, names));
+  return { inTree, index: readFileSync(join(gitDir, 'index')), converts };
+}
+
+/** What git and the filter said, without git's repetition of the wrapped command. */
+export function filterFailure(stderr: string): string {
+  const lines = stderr.split('\n').filter((line) => line.trim() !== '' && !line.includes('|| exit; unset GIT_DIR'));
+  return lines.slice(-5).join('; ').slice(0, 1000);
+}

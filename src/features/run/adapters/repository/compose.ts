@@ -1,0 +1,88 @@
+/**
+ * A change as one commit on another commit, by plumbing alone: no working tree, no hooks, no signature, no user configuration,
+ * fixed dates. The same payload gives the same commit id, so a re-run after a crash is harmless.
+ */
+import type { work } from '../../../../core/contracts/index.ts';
+import type { ActivityFunction } from '../../../../runtime/embedded/activity.ts';
+import type { Places } from '../../../../runtime/embedded/places.ts';
+import { commitOf, readCommit, trailers, writeCommit } from './commits.ts';
+import { DURABLE, failure, git, type GitIo, type GitOptions, repositoryAt, runtimeDirectory } from './git.ts';
+import { composedRef, runtimeGitOf } from './names.ts';
+import { keepRef } from './refs.ts';
+import { mergeDisjoint } from './trees.ts';
+
+export type Merged =
+  | { readonly ok: true; readonly tree: string } /** Its `tree` has conflict markers. */
+  | { readonly ok: false; readonly conflicts: readonly string[]; readonly tree: string };
+
+/** Three-way merge of trees: what leads from `base` to `change`, put on `onto`. Conflicts are named by path. */
+export async function mergeTrees(
+  io: GitIo,
+  options: GitOptions & { readonly objects: string },
+  { base, onto, change }: { readonly base: string; readonly onto: string; readonly change: string },
+): Promise<Merged> {
+  const durable = { ...options, config: DURABLE };
+  const [from, ours, theirs] = await Promise.all([
+    readCommit(io, base, options),
+    readCommit(io, onto, options),
+    readCommit(io, change, options),
+  ]);
+  if (ours.tree === from.tree) return { ok: true, tree: theirs.tree };
+  const disjoint = await mergeDisjoint(io, options, from.tree, ours.tree, theirs.tree);
+  if (disjoint !== null) return { ok: true, tree: disjoint };
+  // History may give another merge base, and git before 2.40 cannot be told one: three stand-ins have the right shape.
+  const standIn = (tree: string, parent: string | null): Promise<string> =>
+    writeCommit(options.objects, commitOf({ tree, parent, message: 'stand-in\n', author: 'agent', time: 0 }));
+  const root = await standIn(from.tree, null);
+  const [left, right] = await Promise.all([standIn(ours.tree, root), standIn(theirs.tree, root)]);
+  const args = ['merge-tree', '--write-tree', '-z', '--name-only', '--no-messages', left, right];
+  const merged = await git(io, args, durable);
+  const [tree = '', ...paths] = merged.out.split('\0').filter((part) => part !== '');
+  if (merged.code === 0) return { ok: true, tree };
+  if (merged.code !== 1) throw failure(args, options, merged);
+  return { ok: false, conflicts: [...new Set(paths)], tree };
+}
+
+export function composeActivity(options: { readonly places: Places }): ActivityFunction<work.ComposePayload, work.ComposeResult> {
+  return async (payload, io) => {
+    const merged = await mergeTrees(io, await runtimeGit(io, options.places, payload), payload);
+    return merged.ok ? commitTree(io, options.places, payload, merged.tree) : { ok: false, conflicts: merged.conflicts };
+  };
+}
+
+/** Options for git commands that read and write the user's objects without their configuration. */
+export async function runtimeGit(
+  io: GitIo,
+  places: Places,
+  of: { readonly run: string; readonly repository: string },
+): Promise<GitOptions & { readonly objects: string }> {
+  const repository = await repositoryAt(io, of.repository);
+  const runtime = runtimeDirectory(runtimeGitOf(places, of.run), repository);
+  return { cwd: runtime, gitDir: runtime, objects: repository.objects };
+}
+
+/** Commits `tree` on `payload.onto`. */
+export async function commitTree(
+  io: GitIo,
+  places: Places,
+  payload: work.ComposePayload,
+  tree: string,
+): Promise<work.ComposeResult> {
+  const repository = await repositoryAt(io, payload.repository);
+  const onto = await readCommit(io, payload.onto, await runtimeGit(io, places, payload));
+  // Somebody else made the same change first: a commit without a change would only be noise.
+  if (tree === onto.tree) return { ok: false, conflicts: [] };
+  const commit = await writeCommit(
+    repository.objects,
+    commitOf({
+      tree,
+      parent: payload.onto,
+      message: payload.message,
+      author: trailers(payload.message, 'Skein-Agent').at(-1) ?? 'agent',
+      time: payload.time,
+    }),
+  );
+  // Until it lands only this keeps it from a `git gc --prune=now` of the user's.
+  await keepRef(io, repository, composedRef(payload.run, payload.task, payload.fence), commit);
+  return { ok: true, commit, tree };
+}

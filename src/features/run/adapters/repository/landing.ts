@@ -1,0 +1,175 @@
+/**
+ * Moving the run's branch. The ref is the commit point: before it nothing has landed, after it everything has, and whoever
+ * comes back after a crash reads from it which of the two it is. It never touches a working tree or a ref of the user's.
+ *
+ *   verified ──▶ (update-ref, durable) ──▶ ref moved ──▶ done
+ *     └ crash: nothing landed, run again      └ crash: landed; running again says `already`
+ */
+import type { work } from '../../../../core/contracts/index.ts';
+import { ActivityError, type ActivityFunction } from '../../../../runtime/embedded/activity.ts';
+import { commitId, type CommitText, readCommit, trailers, writeCommit } from './commits.ts';
+import { type GitIo, gitOk, type Repository, repositoryAt } from './git.ts';
+import { baseRef, branchOf } from './names.ts';
+import { checkedOutIn, moveRef, readRef } from './refs.ts';
+
+export type LandStep = 'verified' | 'ref moved' | 'done';
+export const LAND_STEPS: readonly LandStep[] = ['verified', 'ref moved', 'done'];
+
+const REASON_MAX = 1000; // in the reflog, for people
+
+export interface LandOptions {
+  /** Called between the steps, for tests that stop there. */
+  readonly checkpoint?: (step: LandStep) => void | Promise<void>;
+}
+
+export interface Landing {
+  readonly task: string;
+  readonly fence: number;
+  readonly commit: string;
+  /** The commit's `Skein-Run`: task ids repeat from run to run. */
+  readonly run: string;
+}
+
+export function landActivity(options: LandOptions = {}): ActivityFunction<work.LandPayload, work.LandResult> {
+  return async (payload, io) => {
+    const repository = await repositoryAt(io, payload.repository);
+    const { branch, expected, chain } = payload;
+    const copies = await copiesOf(io, repository, payload);
+    // Only looked at: the branch is moved by compare-and-swap, whatever changes between here and there.
+    const found = await readRef(io, repository, branch);
+    if (found !== expected) return foundMoved(io, repository, payload, copies, found);
+    const [elsewhere] = await checkedOutIn(io, repository, branch);
+    if (elsewhere !== undefined) {
+      const name = branch.replace('refs/heads/', '');
+      throw new ActivityError(
+        `target checked out elsewhere: ${name} is checked out in ${elsewhere}; switch that to another branch`,
+        { retryable: true },
+      );
+    }
+    const commits = copies.map(({ id }) => id);
+    const commit = commits.at(-1)!;
+    await Promise.all(
+      copies.flatMap(({ id, text }, i) => (id === chain[i]!.commit ? [] : [writeCommit(repository.objects, text)])),
+    );
+    await options.checkpoint?.('verified');
+    const why = `land ${chain.map((one) => `${one.task} ${one.fence}`).join(', ')}`.slice(0, REASON_MAX);
+    if (!(await moveRef(io, repository, branch, commit, expected, why)))
+      return foundMoved(io, repository, payload, copies, await readRef(io, repository, branch));
+    await options.checkpoint?.('ref moved');
+    await options.checkpoint?.('done');
+    return { ok: true, commit, already: false, commits };
+  };
+}
+
+interface Copy {
+  readonly id: string;
+  readonly text: CommitText;
+}
+
+/** The commits that land: the checked trees with their final messages. Throws unless the chain is all that `commit` adds. */
+async function copiesOf(io: GitIo, repository: Repository, payload: work.LandPayload): Promise<readonly Copy[]> {
+  const { branch, commit, expected, chain } = payload;
+  const inside = { cwd: repository.commonDir, gitDir: repository.commonDir };
+  const drafts = await Promise.all(chain.map((one) => readCommit(io, one.commit, inside)));
+  const below = drafts[0]?.parents[0];
+  const treeOf = async (sha: string): Promise<string> => (await readCommit(io, sha, inside)).tree;
+  const stands =
+    below !== undefined &&
+    chain.at(-1)!.commit === commit &&
+    drafts.every((draft, i) => draft.parents.join() === (i === 0 ? below : chain[i - 1]!.commit)) &&
+    (below === expected || (await treeOf(below)) === (await treeOf(expected)));
+  if (!stands) {
+    const detail = `${commit} has commits outside its batch since ${expected}: it was not checked as the next commit of ${branch}`;
+    throw new ActivityError(detail, { retryable: false });
+  }
+  let parent = expected;
+  return drafts.map((draft, i) => {
+    const text = { ...draft, parents: [parent], message: chain[i]!.message ?? draft.message };
+    const isSame = draft.parents[0] === parent && text.message === draft.message;
+    parent = isSame ? chain[i]!.commit : commitId(text);
+    return { id: parent, text };
+  });
+}
+
+/**
+ * The branch is not at `expected`. An earlier try whose outcome got lost may have landed the chain or its first commits, with other
+ * messages, so they are recognised by their trailers as well as by id.
+ */
+async function foundMoved(
+  io: GitIo,
+  repository: Repository,
+  payload: work.LandPayload,
+  copies: readonly Copy[],
+  found: string | null,
+): Promise<work.LandResult> {
+  const gained = found === null ? [] : await logOf(io, repository, [found, `^${payload.expected}`]);
+  const holders = new Map(gained.flatMap(({ commit, message }) => keysIn(message).map((key) => [key, commit] as const)));
+  const ids = new Set(gained.map(({ commit }) => commit));
+  const commits: string[] = [];
+  for (const { id, text } of copies) {
+    const there = ids.has(id) ? id : holders.get(keysIn(text.message).at(-1) ?? '');
+    if (there === undefined) break;
+    commits.push(there);
+  }
+  if (commits.length === copies.length) return { ok: true, commit: commits.at(-1)!, already: true, commits };
+  const base = await readRef(io, repository, baseRef(payload.run));
+  const lost = await logOf(io, repository, [
+    payload.expected,
+    ...[found, base].flatMap((sha) => (sha === null ? [] : [`^${sha}`])),
+  ]);
+  const removed = lost.flatMap(landingOf).flatMap((one) => (holders.has(keyOf(one)) ? [] : [one.task]));
+  const result = { ok: false, found, landed: commits.length, commits, removed } as const;
+  if (found === null) return result;
+  return { ...result, tree: (await readCommit(io, found, { cwd: repository.commonDir, gitDir: repository.commonDir })).tree };
+}
+
+/** What a run's branch says has landed, oldest first: commits with `Skein-Task: <id> <fence>` since the run's base. */
+export async function recoverLandings(io: GitIo, top: string, run: string): Promise<readonly Landing[]> {
+  const repository = await repositoryAt(io, top);
+  const [tip, base] = await Promise.all([readRef(io, repository, branchOf(run)), readRef(io, repository, baseRef(run))]);
+  if (tip === null) return [];
+  return (await logOf(io, repository, ['--first-parent', tip, ...(base === null ? [] : [`^${base}`])])).flatMap(landingOf);
+}
+
+/** Without a base only the newest are read: more tasks than this a run does not have. */
+const LANDINGS_MAX = 10_000;
+
+/** Names a landing in every commit that was made from it, whatever its id. */
+const keyOf = (one: Landing): string => `${one.run} ${one.task} ${one.fence}`;
+
+/** The keys of all landings that a message names: several after a squash, which indents the messages that it joins by four. */
+export function keysIn(message: string): readonly string[] {
+  let run = '';
+  const keys: string[] = [];
+  for (const [, name, value] of message.matchAll(/^(?: {4})?Skein-(Run|Task): (.*)$/gm)) {
+    if (name === 'Run') run = value!.trim();
+    else keys.push(`${run} ${value!.trim()}`);
+  }
+  return keys;
+}
+
+export interface Logged {
+  readonly commit: string;
+  /** The author date, which rebasing and signing keep. */
+  readonly authored: string;
+  readonly message: string;
+}
+
+/** The commits of a range, oldest first. */
+export async function logOf(io: GitIo, repository: Repository, range: readonly string[]): Promise<readonly Logged[]> {
+  const format = ['-z', '--format=%H %at%n%B', '--encoding=UTF-8', `--max-count=${LANDINGS_MAX}`, '--no-show-signature'];
+  const log = await gitOk(io, ['log', ...format, ...range, '--'], { cwd: repository.commonDir, gitDir: repository.commonDir });
+  return log
+    .split('\0')
+    .filter((entry) => entry !== '')
+    .map((entry) => {
+      const [commit = '', authored = ''] = entry.slice(0, entry.indexOf('\n')).split(' ');
+      return { commit, authored, message: entry.slice(entry.indexOf('\n') + 1) };
+    })
+    .toReversed();
+}
+
+export function landingOf({ commit, message }: Logged): readonly Landing[] {
+  const [, task, fence] = /^(.+) (\d+)$/.exec(trailers(message, 'Skein-Task').at(-1) ?? '') ?? [];
+  return task === undefined ? [] : [{ task, fence: Number(fence), commit, run: trailers(message, 'Skein-Run').at(-1) ?? '' }];
+}

@@ -1,0 +1,64 @@
+/** Commits on their way to and from another machine, as packs of what the other side lacks. */
+import { randomUUID } from 'node:crypto';
+import { rename, rm, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { ActivityError } from '../../../../runtime/embedded/activity.ts';
+import { DURABLE, failure, git, type GitIo, gitOk, type Repository, repositoryAt } from './git.ts';
+
+const PACK_BYTES_MAX = 512 * 1024 * 1024;
+const TIPS_MAX = 1000;
+
+const inside = ({ commonDir }: Repository) => ({ cwd: commonDir, gitDir: commonDir });
+
+/** Commits that a repository has with all that they stand on: its newest refs, and where it is. */
+export async function tipsOf(io: GitIo, top: string): Promise<readonly string[]> {
+  const repository = await repositoryAt(io, top);
+  const options = { ...inside(repository), gitDir: repository.gitDir };
+  const refs = await gitOk(io, ['for-each-ref', '--sort=-creatordate', `--count=${TIPS_MAX}`, '--format=%(objectname)'], options);
+  const head = await git(io, ['rev-parse', '--verify', '--quiet', 'HEAD'], options);
+  return [...new Set([...refs.split('\n'), head.out.trim()])].filter((tip) => tip !== '');
+}
+
+/** The commit with all that it stands on, without what somebody has who has `tips`. */
+export async function packOf(io: GitIo, top: string, commit: string, tips: readonly string[]): Promise<Buffer> {
+  const options = inside(await repositoryAt(io, top));
+  const asked = await gitOk(io, ['cat-file', '--batch-check=%(objectname) %(objecttype)'], {
+    ...options,
+    stdin: tips.join('\n'),
+  });
+  const known = asked.split('\n').flatMap((line) => (line.endsWith(' commit') ? [`^${line.slice(0, -7)}`] : []));
+  const command = ['pack-objects', '--revs', '--stdout', '-q'];
+  const done = await git(io, command, {
+    ...options,
+    stdin: [commit, ...known, ''].join('\n'),
+    outputBytesMax: PACK_BYTES_MAX,
+  });
+  if (done.outputLimit) {
+    const todo = 'let that machine fetch the repository first';
+    throw new ActivityError(`the objects of ${commit} that the remote machine lacks exceed ${PACK_BYTES_MAX} bytes: ${todo}`, {
+      retryable: false,
+    });
+  }
+  if (done.code !== 0) throw failure(command, options, done);
+  return done.bytes;
+}
+
+/** Puts the objects of a pack into the repository, checked one by one. */
+export async function takePack(io: GitIo, top: string, pack: Uint8Array): Promise<void> {
+  const repository = await repositoryAt(io, top);
+  const beside = join(repository.objects, 'pack', `tmp_pack_${randomUUID()}`);
+  await writeFile(`${beside}.pack`, pack, { flush: true });
+  try {
+    const options = { ...inside(repository), config: DURABLE };
+    const name = await gitOk(io, ['index-pack', '--strict', '--fsck-objects', `${beside}.pack`], options);
+    const found = join(repository.objects, 'pack', `pack-${name.split(/\s/).at(-1)}`);
+    for (const end of ['rev', 'pack', 'idx']) {
+      // oxlint-disable-next-line no-await-in-loop -- whoever sees the index needs the pack
+      await rename(`${beside}.${end}`, `${found}.${end}`).catch((error: NodeJS.ErrnoException) => {
+        if (end !== 'rev' || error.code !== 'ENOENT') throw error; // an older git writes none
+      });
+    }
+  } finally {
+    await Promise.all(['pack', 'idx', 'rev'].map((end) => rm(`${beside}.${end}`, { force: true })));
+  }
+}

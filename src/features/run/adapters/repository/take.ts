@@ -1,0 +1,268 @@
+/**
+ * Takes the change out of a workspace, whatever the agent did there: edited, staged, committed, reset, stashed, deleted `.git`.
+ * It reads the files through an index and a configuration of the runtime's own: nothing the agent configured (filters, hooks,
+ * fsmonitor, textconv, excludes) runs or counts. It never says whether a change is good: it names what cannot be taken as it is
+ * (size, paths that other systems cannot hold, links that lead out, filters that cannot be applied).
+ */
+import { existsSync, readFileSync, rmSync, statSync, utimesSync, writeFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import type { work } from '../../../../core/contracts/index.ts';
+import { compileGlob } from '../../../../core/structures/glob.ts';
+import type { ActivityFunction } from '../../../../runtime/embedded/activity.ts';
+import type { Places } from '../../../../runtime/embedded/places.ts';
+import { baseOf, excludes, nul } from './base.ts';
+import { commitOf, readCommit, writeCommit } from './commits.ts';
+import { runtimeGit } from './compose.ts';
+import { conversionsOf, filtersOf } from './filters.ts';
+import {
+  DURABLE,
+  failure,
+  git,
+  type GitIo,
+  gitOk,
+  type GitOptions,
+  makeGitDirectory,
+  type Repository,
+  repositoryAt,
+} from './git.ts';
+import { type Entry, isNamed, parseIndex } from './index-file.ts';
+import { changeRef } from './names.ts';
+import { keepRef } from './refs.ts';
+import { sift, statOf } from './sift.ts';
+import { stage } from './stage.ts';
+import { baseIndexOf, earlierIndexOf, ownerOf } from './workspace.ts';
+
+/** A larger patch is kept without its binary data; the commit has all of it. */
+const BINARY_PATCH_BYTES_MAX = 4 * 1024 * 1024;
+/** Beyond this only a summary is kept, and screening holds the change for review. */
+const PATCH_BYTES_MAX = 32 * 1024 * 1024;
+const READ_BYTES_MAX = 256 * 1024 * 1024; // the index of two million files
+/** Violations are for people and for the agent's next try: the first few say it. */
+const VIOLATIONS_MAX = 50;
+
+/** `diff-tree -z --raw --numstat -M` as file changes. A rename is two entries, so that claims see both of its ends. */
+export function fileChanges(output: string): readonly work.FileChange[] {
+  const parts = output.split('\0');
+  const status = new Map<string, work.FileChange['status']>();
+  const files: work.FileChange[] = [];
+  let at = 0;
+  while (parts[at]?.startsWith(':') === true) {
+    const [, , before, after, letter = ''] = parts[at]!.split(' ');
+    const path = parts[at + 1]!;
+    if (letter.startsWith('R')) {
+      status.set(parts[at + 2]!, 'renamed');
+      at += 3;
+    } else {
+      status.set(path, letter === 'A' ? 'added' : letter === 'D' ? 'deleted' : before === after ? 'mode' : 'modified');
+      at += 2;
+    }
+  }
+  while (parts[at] !== undefined && parts[at] !== '') {
+    const [added = '-', removed = '-', ...rest] = parts[at]!.split('\t');
+    const renamed = rest.join('\t') === '';
+    const path = renamed ? parts[at + 2]! : rest.join('\t');
+    const binary = added === '-';
+    const lines = { added: binary ? 0 : Number(added), removed: binary ? 0 : Number(removed), binary };
+    files.push({ path, status: status.get(path) ?? 'modified', ...lines });
+    if (renamed) files.push({ path: parts[at + 1]!, status: 'deleted', added: 0, removed: 0, binary });
+    at += renamed ? 3 : 1;
+  }
+  return files;
+}
+
+export function takeActivity(options: { readonly places: Places }): ActivityFunction<work.TakePayload, work.TakeResult | null> {
+  return async (payload, io) => {
+    // An agent has `tree` in it; the directory itself is the runtime's.
+    const attempt = dirname(payload.workspace);
+    if (!existsSync(attempt) || ownerOf(attempt) > payload.fence) return null;
+    const repository = await repositoryAt(io, payload.repository);
+    const through = await runtimeGit(io, options.places, payload);
+    const base = await readCommit(io, payload.base, through);
+    const staged = await collect(io, options.places, { ...payload, baseTree: base.tree, takes: takenPaths(payload) });
+    const taken = staged.tree;
+    const violations = [...staged.violations];
+    if (taken === base.tree) violations.push({ rule: 'empty-change', detail: 'no file differs from the base' });
+    const message = `Change of ${payload.task}, attempt ${payload.fence} of run ${payload.run}\n`;
+    const [{ files, diff }, commit] = await Promise.all([
+      diffOf(io, through, base.tree, taken),
+      writeCommit(repository.objects, commitOf({ tree: taken, parent: payload.base, message, author: 'agent', time: base.time })),
+    ]);
+    const [patch] = await Promise.all([
+      io.blobs.put(diff ?? summary(files)),
+      keepRef(io, repository, changeRef(payload.run, payload.task, payload.fence), commit),
+    ]);
+    const folders = foldersOf(files);
+    return {
+      commit,
+      tree: taken,
+      files,
+      filesTotal: files.length,
+      folders,
+      patch,
+      violations: violations.slice(0, VIOLATIONS_MAX),
+    };
+  };
+}
+
+export interface Collection {
+  readonly run: string;
+  readonly repository: string;
+  /** A checkout of `base`. Its parent directory is the runtime's own. */
+  readonly workspace: string;
+  readonly base: string;
+  readonly baseTree: string;
+  /** False for a changed path that keeps its version of the base. */
+  readonly takes: (path: string) => boolean;
+}
+
+export interface Collected {
+  readonly tree: string;
+  readonly violations: readonly work.Violation[];
+  /** Changed paths that were not to be taken. */
+  readonly left: readonly string[];
+}
+
+/** The files of a checkout as a tree in the user's object store. */
+export async function collect(io: GitIo, places: Places, of: Collection): Promise<Collected> {
+  if (statOf(of.workspace)?.isDirectory() !== true) {
+    const detail = `${of.workspace} is no longer a directory, so its changes could not be collected`;
+    return { tree: of.baseTree, violations: [{ rule: 'unsafe-path', detail }], left: [] };
+  }
+  const attempt = dirname(of.workspace);
+  const reading = {
+    ...(await runtimeGit(io, places, of)),
+    index: join(attempt, 'take.index'),
+    config: [...DURABLE, 'core.protectHFS=true', 'core.protectNTFS=true'],
+  };
+  await startIndex(io, reading, baseIndexOf(attempt, of.base), of.base);
+  return stageWorkspace(io, await repositoryAt(io, of.repository), reading, of);
+}
+
+/** An agent may run the generator to test its work. What that writes outside the task's claims is regenerated before it lands. */
+function takenPaths({ derived = [], spec }: work.TakePayload): (path: string) => boolean {
+  if (derived.length === 0 || spec.claims.length === 0) return () => true;
+  const [isDerived, isClaimed] = [matchesAny(derived), matchesAny(spec.claims)];
+  return (path) => isClaimed(path) || !isDerived(path);
+}
+
+/** An invalid glob matches nothing. */
+export function matchesAny(patterns: readonly string[]): (path: string) => boolean {
+  const globs = patterns.map((pattern) => compileGlob(pattern)).filter((glob) => glob.ok);
+  return (path) => globs.some((glob) => glob.matches(path));
+}
+
+/** Fills `options.index` with the base. */
+async function startIndex(io: GitIo, options: GitOptions, kept: string, base: string): Promise<void> {
+  const index = options.index!;
+  // The lock too: a git that was killed leaves it, and nobody else uses this index.
+  for (const path of [index, `${index}.lock`]) rmSync(path, { force: true });
+  if (!existsSync(kept)) return void (await gitOk(io, ['read-tree', base], options));
+  writeFileSync(index, readFileSync(kept));
+  // Git compares the content of files that are as young as the index, because their times prove nothing.
+  const written = Math.floor(statSync(kept).mtimeMs / 1000);
+  utimesSync(index, written, written);
+}
+
+async function stageWorkspace(
+  io: GitIo,
+  repository: Repository,
+  reading: GitOptions,
+  { workspace: tree, base: commit, baseTree, takes }: Collection,
+): Promise<Collected> {
+  const attempt = dirname(tree);
+  const baseIndex = readFileSync(reading.index!);
+  const entries = parseIndex(baseIndex, repository.objectFormat) ?? [];
+  const [base, conversions] = await Promise.all([baseOf(io, reading, entries), conversionsOf(io, repository)]);
+  const onDisk = { ...reading, cwd: tree, workTree: tree, config: [...reading.config!, ...conversions.settings] };
+  const list = async (flags: readonly string[], rules: readonly string[]): Promise<readonly string[]> => {
+    const file = join(attempt, 'take.rules');
+    writeFileSync(file, [excludes(repository), ...rules].join('\n'));
+    return nul(await gitOk(io, ['ls-files', '-z', '-t', '-o', ...flags, '-X', file], onDisk));
+  };
+  let listing = await list(['-m', '-d'], base.rules);
+  if (listing.some((line) => isNamed(line.slice(2), '.gitignore'))) {
+    // The change's own rules decide which new files belong to it, unless they ignore everything and the work would be lost.
+    const kept = ignoresEverything(tree) ? listing : listing.filter((line) => !line.startsWith('?'));
+    listing = [...kept, ...(await list(['--exclude-per-directory=.gitignore'], []))];
+  }
+  const converting = (): GitOptions => {
+    const gitDir = join(attempt, 'take.git');
+    makeGitDirectory(gitDir, repository, { head: commit, bare: false });
+    writeFileSync(join(gitDir, 'info', 'attributes'), conversions.attributes);
+    return { ...onDisk, gitDir };
+  };
+  const prepared = join(attempt, 'prepared');
+  const found = await sift(
+    {
+      tree,
+      listing,
+      base: entries,
+      staged: [earlierIndexOf(attempt), join(tree, '.git', 'index')].flatMap((index) => stagedIn(index, baseIndex, repository)),
+      prepared: existsSync(prepared) ? nul(readFileSync(prepared, 'utf8')) : [],
+      converts: base.hasAttributes || conversions.attributes !== '' || conversions.settings.length > 0,
+    },
+    async (path) => conversions.drivers.has('lfs') && (await filtersOf(io, converting(), [path])).get(path) === 'lfs',
+  );
+  const staged = await stage(
+    io,
+    { repository, conversions, base, baseTree, onDisk, converting },
+    {
+      ...found,
+      removed: found.removed.filter(takes),
+      written: found.written.filter(takes),
+      gitlinks: found.gitlinks.filter(({ path }) => takes(path)),
+    },
+  );
+  const left = [...found.written, ...found.removed].filter((path) => !takes(path));
+  return { tree: staged.tree, violations: [...found.violations, ...staged.violations], left };
+}
+
+function ignoresEverything(tree: string): boolean {
+  const file = join(tree, '.gitignore');
+  return isPlainFile(file) && /^\/?\*+\s*$/m.test(readFileSync(file, 'utf8'));
+}
+
+function isPlainFile(path: string): boolean {
+  const file = statOf(path);
+  return file?.isFile() === true && file.size <= READ_BYTES_MAX && (file.mode & 0o400n) !== 0n;
+}
+
+/** None when the file is missing, is the index of the base, or is not an index: the agent's own may be anything. */
+function stagedIn(index: string, baseIndex: Buffer, repository: Repository): readonly Entry[] {
+  const bytes = isPlainFile(index) ? readFileSync(index) : baseIndex;
+  return bytes.equals(baseIndex) ? [] : (parseIndex(bytes, repository.objectFormat) ?? []);
+}
+
+/** The changed files and the patch; null for a patch that is too large even without its binary data. */
+export async function diffOf(
+  io: GitIo,
+  options: GitOptions,
+  from: string,
+  to: string,
+): Promise<{ readonly files: readonly work.FileChange[]; readonly diff: Buffer | null }> {
+  const listing = ['diff-tree', '-z', '--raw', '--numstat', '-r', '-M', '--no-ext-diff', '--no-textconv', '--full-index'];
+  for (const [flag, outputBytesMax] of [
+    ['--binary', BINARY_PATCH_BYTES_MAX],
+    ['-p', PATCH_BYTES_MAX],
+  ] as const) {
+    const done = await git(io, [...listing, flag, from, to], { ...options, outputBytesMax });
+    if (done.outputLimit) continue;
+    if (done.code !== 0) throw failure(listing, options, done);
+    // An empty field separates the listing from the patch.
+    const end = done.bytes.indexOf('\0\0');
+    return { files: fileChanges(done.bytes.toString('utf8', 0, end + 1)), diff: done.bytes.subarray(end + 2) };
+  }
+  return { files: fileChanges(await gitOk(io, [...listing, from, to], options)), diff: null };
+}
+
+function foldersOf(files: readonly work.FileChange[]): readonly string[] {
+  const folders = new Set<string>();
+  for (const { path } of files)
+    for (let end = path.lastIndexOf('/'); end > 0; end = path.lastIndexOf('/', end - 1)) folders.add(path.slice(0, end));
+  return [...folders].toSorted();
+}
+
+function summary(files: readonly work.FileChange[]): string {
+  const rows = files.map((file) => `${file.binary ? '-\t-' : `${file.added}\t${file.removed}`}\t${file.path}`);
+  return `# The patch is over ${PATCH_BYTES_MAX} bytes and was not kept; lines added and removed by file:\n${rows.join('\n')}\n`;
+}

@@ -1,0 +1,158 @@
+/**
+ * A private repository per attempt: shared objects, its own everything else, detached at an explicit commit. It inherits no
+ * branch, remote, hook, stash or configuration, and what is done to any of these in it reaches nobody. The user's objects are
+ * read through alternates and never written. It never decides what a task may change; `take.ts` looks at what was done.
+ */
+import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import type { work } from '../../../../core/contracts/index.ts';
+import type { ActivityFunction, ActivityIo } from '../../../../runtime/embedded/activity.ts';
+import type { Places } from '../../../../runtime/embedded/places.ts';
+import { excludes } from './base.ts';
+import { checkOutPooled } from './checkout.ts';
+import { releaseCheckout } from './checkout-pool.ts';
+import { readCommit } from './commits.ts';
+import { mergeTrees } from './compose.ts';
+import { gitOk, repositoryAt, runtimeDirectory } from './git.ts';
+import { type Entry, parseIndex } from './index-file.ts';
+import { attemptDirectory, runtimeGitOf, taskDirectory } from './names.ts';
+import { removeInBackground, removeTree } from './remove-tree.ts';
+import { foldersOf } from './scrub.ts';
+
+export interface WorkspaceOptions {
+  readonly places: Places;
+  /** Puts dependencies into a fresh tree. What it leaves there is not taken as the agent's change. */
+  readonly prepare?: (payload: work.WorkspacePayload, tree: string, io: ActivityIo) => Promise<void>;
+}
+
+const OWNER = 'fence';
+
+/** The index as the checkout left it, kept where the agent cannot write: `take` reads only the files that were touched since. */
+export const baseIndexOf = (attempt: string, base: string): string => join(attempt, `${base}.index`);
+/** The entries of the earlier attempt's change, if the workspace began with one. */
+export const earlierIndexOf = (attempt: string): string => join(attempt, 'earlier.index');
+
+/** What the clone's own git says and does: agents' commits work without `user.name`, sign nothing and start nothing. */
+const CLONE_CONFIG: readonly string[] = [
+  '[core]',
+  '\tlogAllRefUpdates = true',
+  '\thooksPath = /dev/null',
+  '\tfsmonitor = false',
+  '[index]',
+  '\tversion = 2',
+  '[user]',
+  '\tname = Agent',
+  '\temail = agent@localhost',
+  '[commit]',
+  '\tgpgSign = false',
+  '[gc]',
+  '\tauto = 0',
+  '[maintenance]',
+  '\tauto = false',
+];
+
+export function workspaceActivity(options: WorkspaceOptions): ActivityFunction<work.WorkspacePayload, work.WorkspaceResult> {
+  return (payload, io) => {
+    const attempt = taskDirectory(options.places, payload.run, payload.task);
+    return inTurn(attempt, () => make(attempt, payload, io));
+  };
+
+  async function make(attempt: string, payload: work.WorkspacePayload, io: ActivityIo): Promise<work.WorkspaceResult> {
+    const started = performance.now();
+    const repository = await repositoryAt(io, payload.repository);
+    const tree = join(attempt, 'tree');
+    // A crash left half of it: the same payload gives the same clean workspace, so nothing of the first try is kept.
+    await removeAttempt(attempt, options.places);
+    mkdirSync(attempt, { recursive: true });
+    writeFileSync(join(attempt, OWNER), String(payload.fence));
+    const earlier = payload.from === null ? null : await earlierChange(payload, payload.from, io, options.places);
+    const wanted = { into: tree, tree: earlier ?? payload.base, head: payload.base, config: CLONE_CONFIG };
+    const { inTree, index } = await checkOutPooled(io, repository, wanted);
+    writeFileSync(join(tree, '.git', 'info', 'exclude'), excludes(repository));
+    if (earlier !== null) {
+      // The earlier change stays in the files, as edits on top of the base: HEAD and index are the base's.
+      await gitOk(io, ['read-tree', '--reset', payload.base], inTree);
+      writeFileSync(earlierIndexOf(attempt), index);
+    }
+    writeFileSync(baseIndexOf(attempt, payload.base), earlier === null ? index : readFileSync(join(tree, '.git', 'index')));
+    if (options.prepare !== undefined) {
+      await options.prepare(payload, tree, io);
+      const prepared = untracked(tree, parseIndex(index, repository.objectFormat)!);
+      if (prepared.length > 0) writeFileSync(join(attempt, 'prepared'), prepared.join('\0'));
+    }
+    return { path: tree, applied: earlier !== null, ms: Math.round(performance.now() - started) };
+  }
+
+  /** The tree of `base` with the change of `from` put on top, or null when the two do not fit. */
+  async function earlierChange(
+    payload: work.WorkspacePayload,
+    from: string,
+    io: ActivityIo,
+    places: Places,
+  ): Promise<string | null> {
+    const repository = await repositoryAt(io, payload.repository);
+    const runtime = runtimeDirectory(runtimeGitOf(places, payload.run), repository);
+    const through = { cwd: runtime, gitDir: runtime, objects: repository.objects };
+    const change = await readCommit(io, from, through);
+    const stoodOn = change.parents[0];
+    if (stoodOn === undefined) return null;
+    const merged = await mergeTrees(io, through, { base: stoodOn, onto: payload.base, change: from });
+    return merged.ok ? merged.tree : null;
+  }
+}
+
+export function discardActivity(options: { readonly places: Places }): ActivityFunction<work.DiscardPayload, null> {
+  return async (payload) => {
+    const attempt = taskDirectory(options.places, payload.run, payload.task);
+    await inTurn(attempt, async () => {
+      if (ownerOf(attempt) <= payload.fence) await removeAttempt(attempt, options.places);
+    });
+    await removeTree(attemptDirectory(options.places, payload.run, payload.task, payload.fence));
+    return null;
+  };
+}
+
+function removeAttempt(attempt: string, places: Places): Promise<void> {
+  releaseCheckout(join(attempt, 'tree'));
+  return removeInBackground(attempt, places.trash);
+}
+
+/** The fence of the attempt that the directory was made for; 0 when it does not say. */
+export function ownerOf(attempt: string): number {
+  try {
+    return Number(readFileSync(join(attempt, OWNER), 'utf8')) || 0;
+  } catch {
+    return 0;
+  }
+}
+
+const turns = new Map<string, Promise<unknown>>();
+
+/** Orders making and removing one directory: the discard of an attempt runs beside the start of the next. */
+async function inTurn<T>(directory: string, step: () => Promise<T>): Promise<T> {
+  const turn = (turns.get(directory) ?? Promise.resolve()).then(step, step);
+  turns.set(directory, turn);
+  try {
+    return await turn;
+  } finally {
+    if (turns.get(directory) === turn) turns.delete(directory);
+  }
+}
+
+/** What is in the tree and not among the entries, ignored or not. A whole folder ends in `/`. */
+function untracked(tree: string, entries: readonly Entry[]): readonly string[] {
+  const known = new Set(['.git', ...entries.map(({ path }) => path)]);
+  const folders = foldersOf(entries);
+  const found: string[] = [];
+  const visit = (folder: string): void => {
+    for (const entry of readdirSync(join(tree, folder), { withFileTypes: true })) {
+      const path = `${folder}${entry.name}`;
+      if (known.has(path) || path.includes('\uFFFD')) continue;
+      if (!entry.isDirectory()) found.push(path);
+      else if (folders.has(`${path}/`)) visit(`${path}/`);
+      else found.push(`${path}/`);
+    }
+  };
+  visit('');
+  return found;
+}

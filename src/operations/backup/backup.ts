@@ -1,0 +1,327 @@
+/**
+ * Everything that is somebody's work or proof in a repository as one file, while hosts are at work: each ledger as of one moment, at a
+ * size that the file states, then the branches with all that they reach. Private keys are in it only when somebody gave a passphrase to
+ * seal them. Reads what is there, writes the file, and nothing else.
+ */
+import { randomBytes } from 'node:crypto';
+import { copyFileSync, existsSync, lstatSync, mkdirSync, readFileSync, readdirSync, rmSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { utf8 } from '../../core/kernel/index.ts';
+import { StoreError } from '../../core/ports/index.ts';
+import {
+  ActivityError,
+  direct,
+  identityOf,
+  lookAtStore,
+  masterOf,
+  type Places,
+  placesOf,
+  readStore,
+  readWitness,
+  sealAtRest,
+} from '../../runtime/embedded/index.ts';
+import { bundleRefs, workingTrees } from '../../features/run/adapters/index.ts';
+import { ArchiveError, ArchiveWriter, copyDatabase, type Found, partsIn } from './io/index.ts';
+import { refuse } from '../../platform/problem.ts';
+import { viewOf } from '../../features/run/projection.ts';
+import type { FleetLedgers } from '../ledger/types.ts';
+import type { Outcome } from '../../platform/types.ts';
+import { type BackupSite, siteOf } from './site.ts';
+import { judged, storesOf } from '../ledger/verify-all.ts';
+
+export const BUNDLE = 'skein.bundle';
+export const KEYS = 'keys.sealed';
+const SEALING = /^(?:memory\/[^/]+|hosts\/\w+\/store)\.keys$/;
+const TRIES_MAX = 3; // runs are dropped now and then, when another one starts
+
+/** What the manifest says of all files together. */
+export interface BackupSays {
+  readonly schema: 'skein.backup.v1';
+  readonly skein: string;
+  readonly at: string;
+  /** Where it was. */
+  readonly repository: string;
+  readonly ledgers: readonly Pick<FleetLedgers['ledgers'][number], 'name' | 'sound' | 'entries' | 'finding'>[];
+  /** Of the runtime, as they belong to these ledgers. */
+  readonly refs: Readonly<Record<string, string>>;
+  /** What the passphrase of its keys is salted with; null: there are none in it. */
+  readonly keys: string | null;
+  /** What is not in it, and why. */
+  readonly left: readonly { readonly path: string; readonly why: string }[];
+}
+
+export interface BackupReport extends BackupSays {
+  readonly file: string;
+  readonly bytes: number;
+  readonly sha256: string;
+}
+
+export interface BackupOptions {
+  readonly file: string;
+  /** The state directory. Default: `.skein` in the repository. */
+  readonly home?: string;
+  /** Seals the private keys, which are left out without it. */
+  readonly passphrase: string | null;
+  readonly version: string;
+  readonly onStep: (what: string, done: number, of: number) => void;
+}
+
+export async function backUp(repository: string, options: BackupOptions): Promise<Outcome<BackupReport>> {
+  const { file } = options;
+  const site = await siteOf(repository, options.home);
+  const places = placesOf(site.top, process.env, site.home);
+  if (!existsSync(places.home))
+    return refuse('missing', 'there is nothing to back up: this repository has no .skein directory', [], 'skein run');
+  if (existsSync(file))
+    return refuse('usage', `${file} already exists, and a backup never overwrites a file`, [], 'choose another file name');
+  if (!existsSync(dirname(file)))
+    return refuse('missing', `directory ${dirname(file)} does not exist`, [], 'create it, or choose another path');
+  const staging = join(places.home, `backup-${process.pid}`);
+  clearStagings(places.home);
+  try {
+    for (let tries = 1; ; tries++) {
+      rmSync(staging, { recursive: true, force: true });
+      // oxlint-disable-next-line no-await-in-loop -- again only when its parts did not fit
+      const report = await new Backup(places, site, staging, options).write();
+      if (report !== null) return { ok: true, value: report };
+      if (tries === TRIES_MAX)
+        return refuse('refused', 'no consistent backup could be taken: runs or keys kept changing', [], 'run skein backup again');
+    }
+  } catch (error) {
+    const { code, message } = error as NodeJS.ErrnoException;
+    if (error instanceof ArchiveError || error instanceof ActivityError || error instanceof StoreError || code !== undefined)
+      return refuse(
+        'missing',
+        `the backup was not written: ${message}`,
+        [],
+        'nothing was changed; free disk space or fix the error above, then run skein backup again',
+      );
+    throw error;
+  } finally {
+    rmSync(staging, { recursive: true, force: true });
+  }
+}
+
+/** Of processes that were killed while they wrote one. */
+function clearStagings(home: string): void {
+  for (const name of readdirSync(home)) {
+    const pid = Number(/^backup-(\d+)$/.exec(name)?.[1] ?? 0);
+    if (pid > 0 && (pid === process.pid || identityOf(pid) === null)) rmSync(join(home, name), { recursive: true, force: true });
+  }
+}
+
+type Step = Found | { readonly path: string; readonly kind: 'blobs' | 'bundle' | 'keys' };
+
+class Backup {
+  readonly #places: Places;
+  /** One part after the other lies here as it will lie after a restore, beside the witness. */
+  readonly #staged: Places;
+  readonly #repository: string;
+  readonly #hasGit: boolean;
+  readonly #options: BackupOptions;
+  readonly #ledgers: BackupSays['ledgers'][number][] = [];
+  readonly #left: BackupSays['left'][number][] = [];
+  /** Of runs that are at work: their branch may be ahead of the ledger by the time it is read. */
+  readonly #tips = new Map<string, string>();
+  /** Stores that were copied before their turn, as `#from` answered. */
+  readonly #ahead = new Map<string, string | Uint8Array | null>();
+  /** Files of data keys before any store was copied. Each comes after its store, and opens that copy if it is still the same. */
+  readonly #sealing = new Map<string, Buffer>();
+  #witnessed: readonly string[] = [];
+  /** Two parts that belong together are of different times. */
+  #isTorn = false;
+  #refs: Map<string, string> = new Map();
+
+  constructor(places: Places, { top: repository, hasGit }: BackupSite, staging: string, options: BackupOptions) {
+    this.#places = places;
+    this.#repository = repository;
+    this.#hasGit = hasGit;
+    this.#staged = placesOf(repository, process.env, staging);
+    this.#options = options;
+  }
+
+  /** Null: its parts do not fit, for what happened meanwhile. */
+  async write(): Promise<BackupReport | null> {
+    const { file, passphrase, version, onStep } = this.#options;
+    const { home, witness } = this.#places;
+    const found = partsIn(home);
+    // First: a witness that has seen more than a ledger holds would say that its end was cut.
+    if (existsSync(witness)) this.#witnessed = readWitness(this.#stage('witness/seen.db'))?.logs.map(({ name }) => name) ?? [];
+    const { stores } = storesOf(
+      this.#places,
+      readdirSync(home).includes('runs') ? readdirSync(join(home, 'runs')).filter(isRun) : [],
+    );
+    const names = new Map([...stores].map(([name, path]) => [path, name]));
+    for (const { path, kind } of found)
+      if (kind === 'file' && SEALING.test(path)) this.#sealing.set(path, readFileSync(join(home, path)));
+    const secrets = found.filter(({ kind }) => kind === 'secret');
+    const blobs = new Set(found.flatMap(({ path, kind }) => (kind === 'store' || kind === 'blob' ? blobsBeside(path) : [])));
+    const parts: readonly Step[] = [
+      ...found.filter(({ kind }) => kind !== 'soft' && kind !== 'secret' && kind !== 'blob'),
+      ...Array.from(blobs, (path) => ({ path, kind: 'blobs' as const })),
+      { path: BUNDLE, kind: 'bundle' as const },
+      ...(passphrase === null ? [] : [{ path: KEYS, kind: 'keys' as const }]),
+    ].toSorted((a, b) => (a.path < b.path ? -1 : 1));
+    const salt = passphrase === null ? null : randomBytes(16).toString('hex');
+    const archive = await ArchiveWriter.open(file);
+    try {
+      for (const [index, { path, kind }] of parts.entries()) {
+        onStep(path, index, parts.length);
+        if (kind === 'blobs') {
+          // oxlint-disable-next-line no-await-in-loop -- as below
+          await this.#addBlobs(archive, path, parts, names);
+          continue;
+        }
+        // oxlint-disable-next-line no-await-in-loop -- one after the other into one file
+        const from = kind === 'keys' ? sealed(home, secrets, passphrase!, salt!) : await this.#from(path, kind, names);
+        if (from === null) continue;
+        // oxlint-disable-next-line no-await-in-loop -- as above
+        if ((await archive.add(path, from)) === null) this.#leave(path, 'its name is too long');
+        if (typeof from === 'string' && from.startsWith(this.#staged.home)) rmSync(from);
+      }
+      if (this.#isIncomplete()) {
+        await archive.abandon();
+        return null;
+      }
+      const says: BackupSays = {
+        schema: 'skein.backup.v1',
+        skein: version,
+        at: new Date().toISOString(),
+        repository: this.#repository,
+        ledgers: this.#ledgers,
+        refs: Object.fromEntries([...this.#refs].map(([ref, to]) => [ref, this.#tips.get(ref) ?? to])),
+        keys: salt,
+        left: this.#left,
+      };
+      return { ...says, file, ...(await archive.finish(says)) };
+    } catch (error) {
+      await archive.abandon();
+      throw error;
+    }
+  }
+
+  /** Listed when their store is copied, which comes later in the file: its records name what was there by then. */
+  async #addBlobs(
+    archive: ArchiveWriter,
+    directory: string,
+    parts: readonly Step[],
+    names: ReadonlyMap<string, string>,
+  ): Promise<void> {
+    const { home } = this.#places;
+    const store = join(dirname(directory), 'store.db');
+    if (parts.some(({ path, kind }) => kind === 'store' && path === store))
+      this.#ahead.set(store, await this.#from(store, 'store', names));
+    if (lstatSync(join(home, directory), { throwIfNoEntry: false })?.isDirectory() !== true) return;
+    for (const { path, kind } of partsIn(home, directory))
+      // oxlint-disable-next-line no-await-in-loop -- one after the other into one file
+      if (kind === 'blob' && existsSync(join(home, path))) await archive.add(path, join(home, path));
+  }
+
+  /** Where to read a part; null: it is not in the backup. */
+  async #from(
+    path: string,
+    kind: Found['kind'] | 'bundle',
+    names: ReadonlyMap<string, string>,
+  ): Promise<string | Uint8Array | null> {
+    if (this.#ahead.has(path)) return this.#ahead.get(path) ?? null;
+    if (kind === 'bundle') return this.#bundle();
+    if (kind === null) return this.#leave(path, 'not a file that Skein manages');
+    const there = join(this.#places.home, path);
+    if (!existsSync(there)) return null; // of a run that was dropped
+    if (kind === 'store') return this.#store(path, names.get(there));
+    if (/^shard-payloads\/|\.pending\//.test(path)) return readUnlessGone(there);
+    const keys = this.#sealing.get(path);
+    this.#isTorn ||= keys?.equals(readFileSync(there)) === false;
+    return kind === 'database' ? this.#copied(path) : (keys ?? there);
+  }
+
+  /** Whether it is torn, or a run was dropped since its witness was copied, which would miss it. */
+  #isIncomplete(): boolean {
+    const kept = new Set(this.#ledgers.map(({ name }) => name));
+    const known = new Set(readWitness(this.#places.witness)?.logs.map(({ name }) => name));
+    return this.#isTorn || this.#witnessed.some((name) => !kept.has(name) && !known.has(name));
+  }
+
+  #leave(path: string, why: string): null {
+    this.#left.push({ path, why });
+    return null;
+  }
+
+  #stage(path: string): string {
+    const to = join(this.#staged.home, path);
+    mkdirSync(dirname(to), { recursive: true, mode: 0o700 });
+    copyDatabase(join(this.#places.home, path), to);
+    const keys = join(dirname(join(this.#places.home, path)), 'host.pub');
+    if (existsSync(keys)) copyFileSync(keys, join(dirname(to), 'host.pub'));
+    return to;
+  }
+
+  #copied(path: string): string | null {
+    const staged = join(this.#staged.home, path);
+    try {
+      return existsSync(staged) ? staged : this.#stage(path);
+    } catch (error) {
+      if (!(error instanceof StoreError)) throw error;
+      return this.#leave(path, error.message);
+    }
+  }
+
+  #store(path: string, name: string | undefined): string | null {
+    const staged = this.#copied(path);
+    if (staged === null) return null;
+    // A restore finds each ledger by its name. There is none where a host never finished opening its store.
+    if (name === undefined) return lookAtStore(staged) === null ? null : this.#leave(path, 'the store has no known ledger');
+    const { sound, entries, finding } = judged(this.#staged, name, staged);
+    this.#ledgers.push({ name, sound, entries, finding });
+    if (!sound && !this.#witnessed.includes(name)) {
+      const beside = judged(this.#places, name, join(this.#places.home, path));
+      this.#isTorn ||= beside.sound && beside.witnessed > 0;
+    }
+    const run = /^run\/(\d+)$/.exec(name)?.[1];
+    const isAtWork = run !== undefined && lookAtStore(staged)?.opened?.alive === true;
+    const view = isAtWork ? viewOf(readStore(staged).records) : null;
+    if (view !== null) this.#tips.set(view.run.spec.branch, view.run.tip);
+    return staged;
+  }
+
+  async #bundle(): Promise<string | null> {
+    if (!this.#hasGit) {
+      const hasRuns = this.#ledgers.some(({ name }) => name.startsWith('run/'));
+      return hasRuns ? this.#leave(BUNDLE, 'the branches of the runs are in a git repository that was not found') : null;
+    }
+    const to = join(this.#staged.home, BUNDLE);
+    mkdirSync(this.#staged.home, { recursive: true, mode: 0o700 });
+    const io = { exec: direct };
+    this.#refs = await bundleRefs(io, this.#repository, to);
+    // Working trees share their refs, and each has runs of its own.
+    const others = (await workingTrees(io, this.#repository))
+      .filter((top) => top !== this.#repository)
+      .map((top) => placesOf(top));
+    for (const ref of this.#refs.keys()) {
+      const run = /^refs\/(?:heads\/skein|skein\/base|skein)\/(\d+)/.exec(ref)?.[1];
+      if (run !== undefined && others.some((places) => existsSync(places.runDirectory(run)))) this.#refs.delete(ref);
+    }
+    return this.#refs.size === 0 ? null : to;
+  }
+}
+
+/** Of a store or of a blob; all meshes share theirs. */
+const blobsBeside = (path: string): string => `${path.split('/', path.startsWith('mesh/') ? 1 : 2).join('/')}/blobs`;
+const isRun = (name: string): boolean => /^[1-9]\d{0,8}$/.test(name);
+
+/** A shard deletes a payload when its request has ended. */
+function readUnlessGone(file: string): Uint8Array | null {
+  try {
+    return readFileSync(file);
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code !== 'ENOENT') throw error;
+    return null;
+  }
+}
+
+function sealed(home: string, secrets: readonly Found[], passphrase: string, salt: string): Uint8Array {
+  const keys = Object.fromEntries(secrets.map(({ path }) => [path, readFileSync(join(home, path), 'base64')]));
+  const nonce = randomBytes(12);
+  const master = masterOf(passphrase, `backup ${salt}`);
+  return Buffer.concat([nonce, sealAtRest(master, nonce, utf8(KEYS), utf8(JSON.stringify(keys)))]);
+}

@@ -1,0 +1,485 @@
+/**
+ * A backup back in its place, all of it or nothing. Everything is unpacked beside `.skein` and verified there; one ref that is written
+ * (outside git, one file) then decides that it counts, and whoever opens the repository next finishes what was cut short after it. What is restored goes on
+ * under incarnations that the original never reaches, and with keys of its own unless it takes the place of the original
+ * (docs/decisions/130-restored-homes.md).
+ */
+import { existsSync, lstatSync, mkdirSync, readFileSync, renameSync, rmSync, statfsSync, statSync, writeFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { fromUtf8, utf8 } from '../../core/kernel/index.ts';
+import { KeysError, StoreError } from '../../core/ports/index.ts';
+import { NewerStoreError } from '../../core/ports/store.ts';
+import { HALTS_ONLY } from '../../core/protocol/index.ts';
+import {
+  ActivityError,
+  direct,
+  HaltRecordError,
+  HaltRegister,
+  lookAtStore,
+  makeHome,
+  masterOf,
+  openAtRest,
+  placesOf,
+} from '../../runtime/embedded/index.ts';
+import {
+  checkedOutAmong,
+  type GitIo,
+  isOwnRef,
+  noteUnder,
+  notedUnder,
+  ownRefs,
+  RESTORING,
+  setOwnRefs,
+  unbundle,
+} from '../../features/run/adapters/index.ts';
+import {
+  Archive,
+  ArchiveError,
+  beginNewLife,
+  flushed,
+  type Found,
+  type Lock,
+  lockFile,
+  partKind,
+  partsIn,
+  synced,
+} from './io/index.ts';
+import { BUNDLE, type BackupSays, KEYS } from './backup.ts';
+import { Halts, openHome } from '../../platform/halt/halts.ts';
+import { AUTHOR } from '../../features/memory/keys.ts';
+import { refuse } from '../../platform/problem.ts';
+import { besideOf, isRestoring, MARK } from './restoring.ts';
+import { type BackupSite, siteOf } from './site.ts';
+import type { HaltRow } from '../../platform/halt/types.ts';
+import type { Outcome } from '../../platform/types.ts';
+import { GONE, verifyFleet } from '../ledger/verify-all.ts';
+
+const LOCK = 'restoring.db';
+const PLAN = 'restoring.plan';
+const NEWER = 'use a newer Skein';
+const FINISHED_MS = 10_000; // a few calls of git, on a slow disk
+
+export interface RestoreOptions {
+  readonly file: string;
+  /** The state directory. Default: `.skein` in the repository. */
+  readonly home?: string;
+  /** Takes the place of what is here, which is kept beside it. */
+  readonly replace: boolean;
+  /** Opens the keys in the backup: this place is the original from now on. */
+  readonly passphrase: string | null;
+  readonly onStep: (what: string, done: number, of: number) => void;
+}
+
+export interface RestoreReport extends Pick<BackupSays, 'at' | 'repository' | 'ledgers' | 'left'> {
+  readonly keys: 'taken over' | 'new';
+  /** Where what was here is now; null: there was nothing. */
+  readonly before: string | null;
+}
+
+/** What is left to do once a restore counts. */
+interface Plan {
+  /** Working trees of one repository share its refs. */
+  readonly top: string;
+  /** Of what lies beside `.skein`, so that nothing else is taken for it. */
+  readonly id: string;
+  readonly refs: Readonly<Record<string, string>>;
+  /** Where what is here is kept; null: there is nothing that anybody would miss. */
+  readonly before: string | null;
+}
+
+const io: GitIo = { exec: direct };
+
+/** Says no from wherever it is found. */
+class Refused extends Error {
+  readonly outcome: ReturnType<typeof refuse>;
+
+  constructor(...said: Parameters<typeof refuse>) {
+    super(said[1]);
+    this.outcome = refuse(...said);
+  }
+}
+
+export async function restore(directory: string, options: RestoreOptions): Promise<Outcome<RestoreReport>> {
+  const site = await siteOf(directory, options.home);
+  const { top, home } = site;
+  const beside = besideOf(home);
+  let archive: Archive | null = null;
+  let lock: Lock | null = null;
+  let counts = false;
+  try {
+    await finishRestore(top, home);
+    if (statSync(options.file, { throwIfNoEntry: false })?.isFile() !== true)
+      throw new Refused('missing', `file ${options.file} does not exist`, [], 'pass a file that skein backup wrote');
+    archive = await Archive.open(options.file);
+    const says = readSays(archive);
+    const refs = await refsFor(site, says, options.replace);
+    checkPlace(site, options.replace);
+    lock = begin(beside, archive);
+    const id = await new Restore(site, beside, archive, says, options).prepare().catch(doubted);
+    checkPlace(site, options.replace); // that may have taken minutes
+    const before = keptAt(site);
+    await notePlan(site, { top, id, refs, before });
+    counts = true;
+    await finishLocked(site);
+    const { at, repository, ledgers, left } = says;
+    const keys = options.passphrase === null ? 'new' : 'taken over';
+    return { ok: true, value: { at, repository, ledgers, left, keys, before } };
+  } catch (error) {
+    if (error instanceof Refused) return error.outcome;
+    if (error instanceof ArchiveError)
+      return refuse('missing', `${options.file} cannot be restored: ${error.message}`, [], 'use another copy of the backup');
+    if (!isExpected(error)) throw error;
+    if (error instanceof NewerStoreError && !counts)
+      return refuse('refused', `nothing was restored: ${error.message}`, [], NEWER);
+    return counts
+      ? unfinished(error)
+      : refuse('missing', `nothing was restored: ${error.message}`, [], 'fix the error, then run skein restore again');
+  } finally {
+    await archive?.close();
+    if (lock !== null && !counts) rmSync(beside, { recursive: true, force: true });
+    lock?.close();
+  }
+}
+
+/** A file that somebody made up may hold anything, and whoever reads it may stumble. */
+function doubted(error: Error): never {
+  const isKnown: boolean = error instanceof Refused || error instanceof ArchiveError || isExpected(error);
+  throw isKnown ? error : new ArchiveError(`its contents cannot be read: ${error.message}`, { cause: error });
+}
+
+function isExpected(error: unknown): error is Error {
+  const known = [ActivityError, StoreError, HaltRecordError, KeysError].some((kind) => error instanceof kind);
+  return known || (error as NodeJS.ErrnoException).code !== undefined;
+}
+
+function unfinished({ message }: Error): ReturnType<typeof refuse> {
+  return refuse(
+    'missing',
+    `a restore is incomplete: ${message}`,
+    [],
+    'fix the error; the next skein command completes the restore',
+  );
+}
+
+/** What counts is put in its place, by whoever comes after a process that was killed there. */
+export async function finishRestore(top: string, home: string = join(top, '.skein')): Promise<Outcome<null>> {
+  if (!isRestoring(top, home)) return { ok: true, value: null };
+  const lock = lockFile(join(besideOf(home), LOCK), FINISHED_MS);
+  try {
+    if (lock === null && existsSync(besideOf(home)))
+      throw new ActivityError('another process is completing it', { retryable: true });
+    await finishLocked(await siteOf(top, home));
+    return { ok: true, value: null };
+  } catch (error) {
+    if (!isExpected(error)) throw error;
+    return unfinished(error);
+  } finally {
+    lock?.close();
+  }
+}
+
+/** The commit point. */
+async function notePlan({ top, home, hasGit }: BackupSite, plan: Plan): Promise<void> {
+  if (hasGit) return noteUnder(io, top, RESTORING, JSON.stringify(plan));
+  const file = join(besideOf(home), PLAN);
+  writeFileSync(`${file}.new`, JSON.stringify(plan), { flush: true });
+  renameSync(`${file}.new`, file);
+  await synced(besideOf(home));
+}
+
+/** Every step can be done twice. */
+async function finishLocked(site: BackupSite): Promise<void> {
+  const { top, home } = site;
+  const beside = besideOf(home);
+  const at = [beside, home].find((directory) => existsSync(join(directory, MARK)));
+  if (at === undefined) return; // somebody else was first
+  const hasGit = site.hasGit && !existsSync(join(at, PLAN));
+  const inFile = existsSync(join(at, PLAN)) ? readFileSync(join(at, PLAN), 'utf8') : null;
+  const noted = hasGit ? await notedUnder(io, top, RESTORING) : inFile;
+  const plan = noted === null ? null : (JSON.parse(noted) as Plan);
+  const counts = plan?.top === top && plan.id === readFileSync(join(at, MARK), 'utf8');
+  if (at === beside) {
+    if (!counts) return; // it was cut short before
+    if (hasGit) await setOwnRefs(io, top, new Map(Object.entries(plan.refs)));
+    const before = plan.before ?? keptAt(site); // a program that opens a host finishes no restore first
+    if (before === null) rmSync(home, { recursive: true, force: true });
+    // Somebody may have begun another one between two tries.
+    else if (existsSync(home)) renameSync(home, existsSync(before) ? `${before}-${process.pid}` : before);
+    renameSync(beside, home);
+    await synced(top);
+  }
+  if (counts && hasGit) await setOwnRefs(io, top, new Map([[RESTORING, null]]));
+  for (const name of [LOCK, MARK, PLAN]) rmSync(join(home, name), { force: true });
+}
+
+function readSays({ says, parts }: Archive): BackupSays {
+  const read = says as unknown as BackupSays;
+  const format = Number(/^skein\.backup\.v(\d+)$/.exec(String(says['schema']))?.[1]);
+  if (format > 1) throw new Refused('refused', `the backup has format ${format}, this version reads 1`, [], NEWER);
+  if (read.schema !== 'skein.backup.v1') throw new ArchiveError(`unsupported backup format: ${String(says['schema'])}`);
+  if (!isWhole(read)) throw new ArchiveError('its manifest is invalid');
+  const stranger = parts.find(
+    ({ path }) => path !== BUNDLE && path !== KEYS && [null, 'soft', 'secret'].includes(partKind(path)),
+  );
+  if (stranger !== undefined) throw new ArchiveError(`it contains ${stranger.path}, which is not allowed in a backup`);
+  const wrong = Object.entries(read.refs).find(([ref, to]) => !isOwnRef(ref) || !/^(?:[0-9a-f]{40}|[0-9a-f]{64})$/.test(to));
+  if (wrong !== undefined) throw new ArchiveError(`it would set ${wrong[0]}, which is not a valid Skein ref`);
+  return read;
+}
+
+function isWhole({ at, repository, ledgers, refs, keys, left }: BackupSays): boolean {
+  const isText = (value: unknown): boolean => typeof value === 'string';
+  return (
+    [at, repository].every(isText) &&
+    (keys === null || isText(keys)) &&
+    typeof refs === 'object' &&
+    refs !== null &&
+    Object.values(refs).every(isText) &&
+    Array.isArray(ledgers) &&
+    ledgers.every((one) => isText(one?.name) && Number.isSafeInteger(one.entries)) &&
+    Array.isArray(left) &&
+    left.every((one) => isText(one?.path) && isText(one.why))
+  );
+}
+
+/** Those of the backup, and where those that are others now are kept. */
+async function refsFor({ top, home, hasGit }: BackupSite, { refs }: BackupSays, replace: boolean): Promise<Plan['refs']> {
+  if (!hasGit) {
+    if (Object.keys(refs).length === 0) return {};
+    const what = `the backup has the branches of runs, and ${home} is not the .skein of a git repository`;
+    throw new Refused('missing', what, [], 'run skein restore in a clone of the repository, or after git init');
+  }
+  const now = await ownRefs(io, top);
+  const others = Object.entries(refs).filter(([ref, to]) => now.has(ref) && now.get(ref) !== to);
+  if (others.length > 0 && !replace) {
+    const names = others.slice(0, 5).map(([ref]) => ref);
+    throw new Refused(
+      'refused',
+      `${others.length} refs in this repository differ from the backup`,
+      names,
+      'skein restore FILE --replace saves the current ones under refs/skein/before',
+    );
+  }
+  const branches = others.flatMap(([ref]) => (ref.startsWith('refs/heads/') ? [ref] : []));
+  const inUse = await checkedOutAmong(io, top, branches);
+  if (inUse !== null)
+    throw new Refused('refused', `${inUse} is checked out and differs from the backup`, [], 'switch to another branch first');
+  const kept = others.map(([ref]) => [
+    ref.replace(/^refs\/(?:heads\/)?skein\//, `refs/skein/before/${Date.now()}/`),
+    now.get(ref)!,
+  ]);
+  return { ...refs, ...Object.fromEntries(kept) };
+}
+
+/** Where to keep what is here; null: there is no work, no halt and no key that would be lost with it. */
+function keptAt({ top, home }: BackupSite): string | null {
+  const places = placesOf(top, process.env, home);
+  if (!existsSync(places.home)) return null;
+  const isLost = ({ path, kind }: Found): boolean => {
+    const next = join(besideOf(home), path);
+    return kind === 'secret' && !(existsSync(next) && readFileSync(next).equals(readFileSync(join(places.home, path))));
+  };
+  if (!partsIn(places.home).some((part) => isWork(part) || isLost(part)) && holdsNothing(new Halts(places))) return null;
+  return `${home}.before-${new Date().toISOString().slice(0, 19).replaceAll(/\D/g, '')}`;
+}
+
+const isWork = ({ path, kind }: Found): boolean => kind !== 'soft' && kind !== 'secret' && path !== 'halt.db';
+
+function holdsNothing(halts: Halts): boolean {
+  const held = halts.look();
+  return held.ok && held.value.length === 0;
+}
+
+/** Refuses where somebody is at work, or was and is not to be replaced. */
+function checkPlace({ top, home, hasGit }: BackupSite, replace: boolean): void {
+  const places = placesOf(top, process.env, home);
+  if (!existsSync(top))
+    throw new Refused('missing', `directory ${top} does not exist`, [], 'create it, or choose another --home');
+  if (!existsSync(home)) return;
+  if (lstatSync(home).dev !== statSync(top).dev)
+    throw new Refused(
+      'refused',
+      `${home} is a mount point, and a restore has to rename it`,
+      [],
+      `skein restore FILE --home ${join(home, '.skein')}`,
+    );
+  const halts = new Halts(places);
+  const work = partsIn(places.home).filter(isWork);
+  const stores = work.filter(({ kind }) => kind === 'store');
+  const busy = stores.find(({ path }) => isOpen(join(places.home, path)));
+  if (busy !== undefined || halts.isBusy())
+    throw new Refused(
+      'refused',
+      `cannot restore while a run or host is running${busy === undefined ? '' : `: ${busy.path}`}`,
+      [],
+      'skein status shows it; restore after it has ended',
+    );
+  const isEmpty = work.length === 0 && holdsNothing(halts);
+  if (!isEmpty && !replace)
+    throw new Refused(
+      'refused',
+      `${hasGit ? 'this repository' : home} already has Skein state (ledgers: ${stores.length}, files: ${work.length})`,
+      [],
+      'skein restore FILE --replace moves the current state aside',
+    );
+}
+
+function isOpen(store: string): boolean {
+  try {
+    return lookAtStore(store)?.opened?.alive === true;
+  } catch {
+    return false; // nobody works with what cannot be read
+  }
+}
+
+/** One restore at a time; what a killed one left goes. */
+function begin(beside: string, { parts }: Archive): Lock {
+  if (existsSync(beside)) {
+    const left = lockFile(join(beside, LOCK), 0);
+    if (left === null) throw new Refused('refused', 'another restore is in progress', [], 'wait until it has ended');
+    left.close();
+    rmSync(beside, { recursive: true });
+  }
+  const needed = parts.reduce((sum, { bytes }) => sum + bytes, 0);
+  const { bavail, bsize } = statfsSync(dirname(beside));
+  const what = `the restore needs ${Math.ceil(needed / 1e6)} MB, which is more than the free space at ${dirname(beside)}`;
+  if (needed > bavail * bsize) throw new Refused('missing', what, [], 'free some space');
+  makeHome(beside);
+  const lock = lockFile(join(beside, LOCK), 0);
+  if (lock === null) throw new Refused('refused', 'another restore is in progress', [], 'wait until it has ended');
+  return lock;
+}
+
+class Restore {
+  readonly #home: string;
+  readonly #top: string;
+  /** What it takes the place of. */
+  readonly #target: string;
+  readonly #archive: Archive;
+  readonly #says: BackupSays;
+  readonly #options: RestoreOptions;
+
+  constructor({ top, home: target }: BackupSite, home: string, archive: Archive, says: BackupSays, options: RestoreOptions) {
+    this.#top = top;
+    this.#target = target;
+    this.#home = home;
+    this.#archive = archive;
+    this.#says = says;
+    this.#options = options;
+  }
+
+  /** Everything as it will be, on the disk; answers by which id it is known. */
+  async prepare(): Promise<string> {
+    const { parts, sha256 } = this.#archive;
+    for (const [index, { path }] of parts.entries()) {
+      this.#options.onStep(path, index, parts.length);
+      // oxlint-disable-next-line no-await-in-loop -- one after the other
+      if (path !== KEYS) await this.#archive.extract(path, this.#home);
+    }
+    this.#options.onStep('ledgers', parts.length, parts.length);
+    this.#verify();
+    await this.#objects();
+    await this.#keys();
+    const life = Math.floor(Date.now() / 1000);
+    for (const { path, kind } of partsIn(this.#home))
+      if (kind === 'store' || kind === 'database') beginNewLife(join(this.#home, path), life);
+    this.#keepHalts();
+    const id = `${sha256}/${life}/${process.pid}`;
+    await flushed(this.#home);
+    writeFileSync(join(this.#home, MARK), id, { flush: true });
+    return id;
+  }
+
+  /** Ledgers, checkpoints and their witness: as sound as they were, and as long. */
+  #verify(): void {
+    const places = placesOf(this.#top, process.env, this.#home);
+    const { ledgers: before } = this.#says;
+    const runs = before.flatMap(({ name }) => /^run\/(\d+)$/.exec(name)?.[1] ?? []);
+    const verified = verifyFleet(places, runs, null);
+    if (!verified.ok) throw new ArchiveError(verified.problem.what);
+    const { ledgers, findings } = verified.value;
+    const newer = ledgers.find(({ finding }) => finding?.endsWith(NEWER) === true);
+    if (newer !== undefined)
+      throw new Refused('refused', `a later version of Skein wrote ${newer.name} in this backup`, [], NEWER);
+    const now = new Map(ledgers.map((one) => [one.name, one]));
+    for (const { name, sound, entries } of before) {
+      const one = now.get(name);
+      if (one?.entries !== entries || (sound && !one.sound))
+        throw new ArchiveError(`the ledger of ${name} does not match the manifest: ${one?.finding ?? 'entries are missing'}`);
+    }
+    const known = new Set(before.map(({ name }) => name));
+    const stranger = ledgers.find(({ name }) => !known.has(name));
+    if (stranger !== undefined) throw new ArchiveError(`it contains a ledger that its manifest does not list: ${stranger.name}`);
+    // What was gone already when the backup was made is gone still.
+    const wrong = findings.find((finding) => !finding.endsWith(GONE));
+    if (wrong !== undefined) throw new ArchiveError(wrong);
+  }
+
+  async #objects(): Promise<void> {
+    const file = join(this.#home, BUNDLE);
+    if (existsSync(file)) await unbundle(io, this.#top, file, Object.values(this.#says.refs));
+    else if (Object.keys(this.#says.refs).length > 0) throw new ArchiveError('its branches are missing');
+    rmSync(file, { force: true });
+  }
+
+  /** The keys of the original, or none: then each owner draws a new one when it is first opened. */
+  async #keys(): Promise<void> {
+    const { passphrase } = this.#options;
+    const own = placesOf(this.#top, process.env, this.#target).operatorSeed;
+    if (passphrase === null) {
+      for (const { path } of partsIn(this.#home)) if (/^memory\/.*\.keys$/.test(path)) dropAuthor(join(this.#home, path));
+      // Who could halt and resume here goes on to.
+      if (existsSync(own)) writeFileSync(join(this.#home, 'operator.seed'), readFileSync(own), { mode: 0o600 });
+      return;
+    }
+    const { keys } = this.#says;
+    if (keys === null) throw new Refused('missing', 'there are no keys in this backup', [], 'skein restore FILE, without --keys');
+    const sealed = await this.#archive.read(KEYS);
+    const opened = openAtRest(masterOf(passphrase, `backup ${keys}`), sealed.subarray(0, 12), utf8(KEYS), sealed.subarray(12));
+    if (opened === null)
+      throw new Refused(
+        'missing',
+        'SKEIN_BACKUP_KEY does not decrypt the keys in this backup',
+        [],
+        'set it to the passphrase that was used for the backup',
+      );
+    for (const [path, text] of Object.entries(JSON.parse(fromUtf8(opened)) as Record<string, string>)) {
+      if (partKind(path) !== 'secret') throw new ArchiveError(`${path} is not a key file`);
+      mkdirSync(dirname(join(this.#home, path)), { recursive: true, mode: 0o700 });
+      writeFileSync(join(this.#home, path), Buffer.from(text, 'base64'), { mode: 0o600 });
+    }
+  }
+
+  /**
+   * Halts outlive a restore. Their record believes the key of the original alone: where that did not come, a new record begins, with
+   * all that was halted. Where people were named, their keys go on to count.
+   */
+  #keepHalts(): void {
+    const { haltRecord, operatorSeed } = placesOf(this.#top, process.env, this.#home);
+    if (!existsSync(haltRecord)) return;
+    const own = openHome({ home: this.#home, operatorSeed });
+    const before = new HaltRegister({ path: haltRecord, readOnly: true });
+    const log = before.read();
+    const { signers } = log.authority;
+    const held = log.inForce(null).map(({ order, level }) => ({ ...order, level }));
+    const isFollowing = log.followed !== null;
+    before.close();
+    if (signers.some(({ publicKey, role }) => publicKey === own.publicKey || (signers.length > 1 && role !== HALTS_ONLY))) return;
+    rmSync(haltRecord);
+    const register = new HaltRegister({ path: haltRecord, authority: own.alone });
+    const halt = (scope: string, level: HaltRow['level'], reason: string): void => {
+      const draft = { scope, kind: 'halt', level, names: null, share: 0, by: own.name, reason, at: Date.now() } as const;
+      const appended = register.append(draft, own.sign);
+      if (!appended.ok) throw new HaltRecordError(`${scope} cannot be halted again: ${appended.refusal.detail}`);
+    };
+    for (const { scope, level, reason, by } of held) halt(scope, level, `${reason.slice(0, 200)} (${by}, before the restore)`);
+    if (isFollowing) halt('global', 'HALTED', 'the original followed the halts of another machine: skein lease follow PLACE');
+    register.close();
+  }
+}
+
+/** What signs for a sealed memory lies with its keys. */
+function dropAuthor(path: string): void {
+  const { [AUTHOR]: _, ...keys } = JSON.parse(readFileSync(path, 'utf8')) as Record<string, unknown>;
+  writeFileSync(path, JSON.stringify(keys));
+}

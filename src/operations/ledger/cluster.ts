@@ -1,0 +1,110 @@
+/** Explains messages and prunes history across the partitions of a fleet in PostgreSQL. */
+import { SkeinError } from '../../core/kernel/index.ts';
+import { refuse } from '../../platform/problem.ts';
+import type { Explanation, Outcome } from '../../platform/types.ts';
+import type { History, PruneRecord } from '../../core/ports/history.ts';
+import type { ControlAnswer, ControlRequest } from '../../runtime/embedded/index.ts';
+import { type FleetStores, type LocatedHead, locatedHeads, unreachedLedgers } from '../../runtime/postgres/fleet-stores.ts';
+import { PostgresHistory } from '../../runtime/postgres/history.ts';
+import { type CipherSource, inSnapshot, ledgerName } from '../../runtime/postgres/history-rows.ts';
+import { migrateHistory } from '../../runtime/postgres/history-tables.ts';
+import type { Database } from '../../runtime/postgres/index.ts';
+import { applyPrunings, planPrune } from '../../runtime/postgres/prune.ts';
+import { sweepBlobs } from '../../runtime/postgres/prune-blobs.ts';
+import { pruneThroughOwner, pruneWithoutOwner } from '../../runtime/postgres/prune-request.ts';
+import { explainAcross } from './explain-message.ts';
+import { NOTHING_PRUNED, type PrunedHost, type PruneOptions } from './prune.ts';
+
+/** What this feature needs of a link to a cluster. */
+export interface Cluster extends CipherSource {
+  readonly database: Database;
+  readonly fleet: { readonly name: string };
+  stores(): Promise<FleetStores>;
+  nodes(): Promise<readonly { readonly name: string; readonly state: string }[]>;
+  owners(): Promise<readonly { readonly host: string; readonly node: string | null }[]>;
+  ask(
+    target: { readonly node: string } | { readonly host: string },
+    request: ControlRequest,
+    options?: { readonly timeoutMs?: number },
+  ): Promise<ControlAnswer>;
+}
+
+/**
+ * All partitions that this process reaches, or the one with this name: `host/flow/shop/3` or `shop/3`. The name of the fleet alone
+ * means all.
+ */
+export async function partitionsOf(
+  cluster: Cluster,
+  name: string | null,
+  keys: CipherSource | null = null,
+): Promise<Outcome<readonly LocatedHead[]>> {
+  const { fleet } = cluster;
+  const { databases, unreached } = await cluster.stores();
+  for (const database of databases) await migrateHistory(database);
+  const all = await locatedHeads(databases, fleet.name, keys);
+  if (name === null || name === fleet.name) return { ok: true, value: all };
+  const named = all.filter((head) => head.name === name || ledgerName(head) === name);
+  if (named.length > 0) return { ok: true, value: named };
+  const away = unreached.find((one) => one.partitions.includes(name) || unreachedLedgers([one]).has(name));
+  if (away !== undefined) return refuse('missing', away.problem, [], 'skein doctor');
+  return refuse('missing', `the fleet ${fleet.name} has no partition ${name}`, [], 'skein verify --all');
+}
+
+export async function explainInCluster(cluster: Cluster, subject: string): Promise<Outcome<Explanation>> {
+  const heads = await partitionsOf(cluster, null, cluster);
+  if (!heads.ok) return heads;
+  const hosts = new Map<string, History>(heads.value.map((head) => [ledgerName(head), new PostgresHistory(head.database, head)]));
+  const unread = (await cluster.stores()).unreached.map(({ problem }) => problem);
+  const each = `partition of the fleet ${cluster.fleet.name}${unread.length === 0 ? '' : ' that was read'}`;
+  const explained = await explainAcross(hosts, subject, each);
+  if (!explained.ok) return { ok: false, problem: { ...explained.problem, details: [...explained.problem.details, ...unread] } };
+  const { lines } = explained.value;
+  const notes = unread.map((what) => ({ ...lines.at(-1)!, entry: null, kind: 'incomplete', who: 'explain', what }));
+  return { ok: true, value: { ...explained.value, lines: [...lines, ...notes] } };
+}
+
+/** One partition that fails does not keep the others from being pruned. The blobs of a database are counted with its first. */
+export async function pruneCluster(
+  cluster: Cluster,
+  { host, before, dryRun }: Omit<PruneOptions, 'home'>,
+): Promise<Outcome<readonly PrunedHost[]>> {
+  const heads = await partitionsOf(cluster, host, cluster);
+  if (!heads.ok) return heads;
+  const pruned: PrunedHost[] = [];
+  for (const [database, own] of Map.groupBy(heads.value, (head) => head.database))
+    pruned.push(...(await pruneDatabase(cluster, database, own, { before, dryRun })));
+  for (const region of host === null || host === cluster.fleet.name ? (await cluster.stores()).unreached : [])
+    for (const name of unreachedLedgers([region])) pruned.push({ name, live: false, ...NOTHING_PRUNED, error: region.problem });
+  return { ok: true, value: pruned };
+}
+
+async function pruneDatabase(
+  cluster: Cluster,
+  database: Database,
+  heads: readonly LocatedHead[],
+  { before, dryRun }: Pick<PruneOptions, 'before' | 'dryRun'>,
+): Promise<PrunedHost[]> {
+  const pruned: PrunedHost[] = [];
+  const records = new Map<number, PruneRecord>();
+  for (const head of heads) {
+    const isFree = async (): Promise<boolean> =>
+      (await cluster.owners()).every((one) => one.host !== head.name || one.node === null);
+    const report = { name: ledgerName(head), live: !(await isFree()), ...NOTHING_PRUNED };
+    try {
+      if (!dryRun) await applyPrunings(database, head);
+      const { record, bytes, ...counts } = await inSnapshot(database, (snapshot) => planPrune(snapshot, head, before));
+      records.set(head.id, record);
+      if (!dryRun && counts.entries + counts.commits > 0)
+        await (report.live
+          ? pruneThroughOwner(database, head, record, (request) => cluster.ask({ host: head.name }, request))
+          : pruneWithoutOwner(database, head, record, isFree));
+      pruned.push({ ...report, ...counts, freedBytes: bytes });
+    } catch (error) {
+      if (!(error instanceof SkeinError)) throw error;
+      pruned.push({ ...report, error: error.message });
+    }
+  }
+  const sweep = { fleet: cluster.fleet.name, before, keys: cluster, assume: dryRun ? records : undefined };
+  const { blobs, bytes } = await sweepBlobs(database, sweep);
+  return pruned.with(0, { ...pruned[0]!, blobs, freedBytes: pruned[0]!.freedBytes + bytes });
+}

@@ -1,0 +1,128 @@
+/** Explains one message across all hosts of a state directory: what led to it, where it arrived, and what it led to. */
+import { refuse } from '../../platform/problem.ts';
+import type { Explanation, ExplanationLine, Outcome } from '../../platform/types.ts';
+import type { History } from '../../core/ports/history.ts';
+import { fromHistory, SqliteHistory } from '../../runtime/embedded/store/history.ts';
+import { Trace, type TracedEntry } from './message-trace.ts';
+
+export const LINES_MAX = 500; // a task with a hundred attempts; beyond it the last ones are left out and counted
+
+/** A line, and the message that it belongs to. */
+interface Placed {
+  readonly line: ExplanationLine;
+  readonly of: string;
+  readonly host: string | null;
+}
+
+/**
+ * `stores` are files by name. `subject` is a message id, a correlation id or an idempotency key. A cause comes before its effect,
+ * whatever the clocks of two hosts say. Every ledger entry that is shown is checked. Rejects with `StoreError`.
+ */
+export function explainMessage(stores: ReadonlyMap<string, string>, subject: string): Promise<Outcome<Explanation>> {
+  const hosts = new Map(Array.from(stores, ([name, path]): [string, History] => [name, new SqliteHistory(path)]));
+  return explainAcross(hosts, subject, 'host in this state directory');
+}
+
+/** `each` names one of the hosts, for the answer that none of them knows the message. */
+export async function explainAcross(
+  hosts: ReadonlyMap<string, History>,
+  subject: string,
+  each: string,
+): Promise<Outcome<Explanation>> {
+  const trace = new Trace(hosts);
+  await trace.follow(subject);
+  const all = ordered(trace);
+  const shown = all.length <= LINES_MAX ? all : excerpt(all, subject);
+  const problems: string[] = [];
+  const prunings: { readonly name: string; readonly before: number }[] = [];
+  for (const [name, history] of hosts) {
+    const indexes = shown.flatMap(({ host, line }) => (host === name ? [line.entry!] : []));
+    // oxlint-disable-next-line no-await-in-loop -- one store at a time
+    const [found, before] = await Promise.all([
+      indexes.length === 0 ? [] : fromHistory<readonly string[]>((done) => history.check(indexes, done)),
+      fromHistory<number>((done) => history.prunedBefore(done)),
+    ]);
+    problems.push(...found.slice(0, 1).map((problem) => `${name}, ${problem}`));
+    if (before > 0) prunings.push({ name, before });
+  }
+  if (problems.length > 0)
+    return refuse(
+      'refused',
+      `message ${subject} cannot be explained: a ledger that refers to it was changed`,
+      problems,
+      'skein verify --all',
+    );
+  const describe = ({ before }: { readonly before: number }): string =>
+    `history before ${new Date(before).toISOString()} was pruned`;
+  if (shown.length === 0) {
+    const what = `no ${each} has a record of message ${subject}`;
+    const details = prunings.map((one) => `${one.name}: ${describe(one)}`);
+    return refuse('missing', details.length === 0 ? what : `${what}; it may have been pruned`, details, 'skein verify --all');
+  }
+  const lines = shown.map(({ line }) => line);
+  const note = (beside: ExplanationLine, kind: string, who: string, what: string): ExplanationLine => ({
+    ...beside,
+    entry: null,
+    kind,
+    who,
+    what,
+  });
+  // Something is known to be missing when the message that started it all is not in a journal.
+  const arrived = new Set(trace.messages.map(({ id }) => id));
+  const hasStart = trace.messages.some(({ id, correlation }) => trace.effects.has(id) && arrived.has(correlation));
+  const first = lines[0]!;
+  for (const one of prunings)
+    if (first.at < one.before || (!hasStart && shown.some(({ host }) => host === one.name)))
+      lines.unshift(note(first, 'pruned', one.name, `${describe(one)}, so steps may be missing`));
+  if (!trace.isComplete)
+    lines.push(note(lines.at(-1)!, 'incomplete', 'explain', 'the trace goes on; explain a later message to follow it'));
+  return { ok: true, value: { subject, lines, left: all.length - shown.length } };
+}
+
+/** The lines that name the subject, filled up with the earliest of the others. */
+function excerpt(all: readonly Placed[], subject: string): readonly Placed[] {
+  const chosen = new Set(all.filter(({ line }) => line.what.includes(subject)).slice(0, LINES_MAX));
+  for (const one of all) if (chosen.size < LINES_MAX) chosen.add(one);
+  return all.filter((one) => chosen.has(one));
+}
+
+function ordered(trace: Trace): readonly Placed[] {
+  const { effects, causes } = trace;
+  const placed: Placed[] = [];
+  const heard = new Map<string, { at: number; readonly cause: string | null }>();
+  for (const { id, cause, line } of trace.messages) {
+    if (!effects.has(id) && !causes.has(id)) continue;
+    placed.push({ line, of: id, host: null });
+    if (line.at < (heard.get(id)?.at ?? Infinity)) heard.set(id, { at: line.at, cause });
+  }
+  for (const entry of trace.entries) {
+    const of = [entry.cause, entry.message].find((id) => id !== null && effects.has(id));
+    if (of == null) continue;
+    placed.push({ line: withOutcome(entry, trace), of, host: entry.host });
+    // The journal has a message from when its actor took it; attempts that failed were earlier.
+    const known = heard.get(of);
+    if (known !== undefined) known.at = Math.min(known.at, entry.line.at);
+  }
+  for (const { message, line } of trace.steps) if (effects.has(message)) placed.push({ line, of: message, host: null });
+  const keyed = placed.map((one) => {
+    const chain = new Set<string>();
+    for (let id: string | null | undefined = one.of; id != null && !chain.has(id); id = heard.get(id)?.cause) chain.add(id);
+    return { one, depth: chain.size, at: [...chain].reduce((at, id) => Math.max(at, heard.get(id)?.at ?? 0), one.line.at) };
+  });
+  return keyed.toSorted((a, b) => a.at - b.at || a.depth - b.depth || inHostOrder(a.one.line, b.one.line)).map(({ one }) => one);
+}
+
+function inHostOrder(a: ExplanationLine, b: ExplanationLine): number {
+  return a.incarnation - b.incarnation || a.commit - b.commit || (a.entry ?? -1) - (b.entry ?? -1);
+}
+
+/** The journal is not signed, so its account of an outcome is shown only if the ledger holds its hash. */
+function withOutcome({ line, outcome }: TracedEntry, trace: Trace): ExplanationLine {
+  if (outcome === null) return line;
+  const journaled = trace.outcomes.get(outcome.step);
+  const isChanged = journaled !== undefined && outcome.hash !== undefined && journaled.hash !== outcome.hash;
+  const text = isChanged
+    ? `the journaled outcome of ${outcome.key} does not match its hash in ledger entry ${line.entry}`
+    : (journaled?.text ?? line.what);
+  return { ...line, what: `${outcome.key} ended: ${text}` };
+}

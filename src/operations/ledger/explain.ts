@@ -1,0 +1,159 @@
+/**
+ * How something came about: from what was observed to what came of it, with times and who decided. A task or a message of one run.
+ * Read from ledgers and journals, never from a host.
+ */
+import type { JournaledLife, JournalInput, LedgerEntry } from '../../core/ports/index.ts';
+import { decodeLedgerHeader, type LedgerHeader } from '../../core/protocol/index.ts';
+import { work } from '../../core/contracts/index.ts';
+import { type Places, readStore, verifyLedger } from '../../runtime/embedded/index.ts';
+import { refuse } from '../../platform/problem.ts';
+import { viewOf } from '../../features/run/projection.ts';
+import { bodyOf, gapsOf, logsIn, stepOf, uncovered, unsound } from '../../features/run/evidence/records.ts';
+import { formatEntry } from './entry-text.ts';
+import { LINES_MAX } from './explain-message.ts';
+import { lineOfInput } from './input-text.ts';
+import type { Explanation, ExplanationLine, Outcome } from '../../platform/types.ts';
+
+const TASKS_MAX = 20; // named to somebody who mistyped one
+
+/** The causal path of a task or of a message, oldest first. */
+export function explainRun(places: Places, run: string, subject: string): Outcome<Explanation> {
+  const [finding] = verifyLedger(places.store(run)).findings;
+  if (finding !== undefined) return unsound(run, 'explained', [finding.detail]);
+  const read = logsIn(places.store(run));
+  const gaps = gapsOf(read);
+  if (gaps.length > 0) return uncovered(run, 'explained', gaps);
+  const named = new Set<string>([subject]); // the message itself, and the ids that were drawn while its inputs were handled
+  const observed: ExplanationLine[] = [];
+  const brought = new Map<string, ExplanationLine>(); // by commit and key: its ledger entry is the same step
+  for (const input of inputsOf(read.lives)) {
+    if (!concerns(input, subject)) continue;
+    for (const id of input.ids) named.add(id);
+    const { at, incarnation, commit } = input;
+    const line = { entry: null, at, incarnation, commit, ...lineOfInput(input) };
+    if (input.input.kind === 'activity') brought.set(stepOf(incarnation, commit, input.input.key), line);
+    else observed.push(line);
+  }
+  const written = read.entries
+    .flatMap((entry) => lineOfEntry(entry, subject, named))
+    .map((line) => {
+      if (line.kind !== 'activity.outcome') return line;
+      const step = stepOf(line.incarnation, line.commit, line.key);
+      const what = brought.get(step)?.what ?? line.what;
+      brought.delete(step);
+      return { ...line, what: `${line.key} ended: ${what}` };
+    });
+  const lines = [...observed, ...brought.values(), ...written]
+    .map(({ entry, at, incarnation, commit, kind, who, what }) => ({ entry, at, incarnation, commit, kind, who, what }))
+    .toSorted(byTime);
+  const fork = origin(read.entries, subject);
+  if (fork !== null) lines.unshift(fork);
+  const tasks = tasksOf(places.store(run));
+  const task = tasks.find(({ spec }) => spec.id === subject);
+  const last = lines.at(-1);
+  if (last === undefined || (last === fork && task === undefined)) {
+    const names = tasks.slice(0, TASKS_MAX).map(({ spec }) => spec.id);
+    return refuse(
+      'missing',
+      `run ${run} has no task or message named ${subject}`,
+      [
+        ...(names.length === 0 ? [] : [`tasks: ${names.join(', ')}${tasks.length > TASKS_MAX ? ', ...' : ''}`]),
+        ...(fork === null ? [] : [`the run was ${fork.what}`]),
+      ],
+      `skein runs show ${run}`,
+    );
+  }
+  const left = Math.max(0, lines.length - LINES_MAX);
+  const shown = lines.slice(0, LINES_MAX);
+  if (task !== undefined && shown.every(({ kind }) => kind !== 'effect')) shown.push({ ...last, ...outcomeOf(task) });
+  return { ok: true, value: { subject, lines: shown, left } };
+}
+
+/** How a task stands of which no entry says that it landed: in a fork it may have, before. */
+function outcomeOf({ spec, state, commit, detail }: work.TaskRecord): Pick<ExplanationLine, 'entry' | 'kind' | 'who' | 'what'> {
+  const became = state === 'landed' ? `already landed as ${commit}` : `${state}${detail === '' ? '' : `: ${detail}`}`;
+  return { entry: null, kind: 'outcome', who: `task ${spec.id}`, what: became };
+}
+
+function* inputsOf(lives: readonly JournaledLife[]): Generator<JournalInput & Pick<ExplanationLine, 'incarnation' | 'commit'>> {
+  for (const { commits, incarnation } of lives)
+    for (const { inputs, sequence } of commits) for (const input of inputs) yield { ...input, incarnation, commit: sequence };
+}
+
+function byTime(a: ExplanationLine, b: ExplanationLine): number {
+  const inputFirst = (line: ExplanationLine): number => (line.entry === null ? 0 : 1);
+  return (
+    a.incarnation - b.incarnation ||
+    a.commit - b.commit ||
+    a.at - b.at ||
+    inputFirst(a) - inputFirst(b) ||
+    (a.entry ?? 0) - (b.entry ?? 0)
+  );
+}
+
+function concerns({ input }: JournalInput, subject: string): boolean {
+  switch (input.kind) {
+    case 'message':
+      return input.envelope.id === subject || namesTask(input.envelope.data, subject);
+    case 'activity':
+      return isPart(input.key, subject);
+    case 'timer':
+      return isPart(input.key, subject);
+    case 'records':
+    case 'load':
+      return false;
+  }
+}
+
+/** The activities and timers of a task are called `agent/<task>/<fence>`, `discard/<task>/<fence>` and so on. */
+function isPart(key: string, subject: string): boolean {
+  return key.split('/')[1] === subject;
+}
+
+/** A start intent names its tasks, others name one. */
+function namesTask(data: unknown, subject: string): boolean {
+  if (typeof data !== 'object' || data === null) return false;
+  const { task, tasks, spec } = data as { task?: unknown; tasks?: unknown; spec?: unknown };
+  if (task === subject) return true;
+  if (Array.isArray(tasks) && tasks.some((one: unknown) => (one as { id?: unknown } | null)?.id === subject)) return true;
+  return namesTask(spec, subject);
+}
+
+type EntryLine = ExplanationLine & { readonly key: string };
+
+function lineOfEntry(entry: LedgerEntry, subject: string, named: ReadonlySet<string>): readonly EntryLine[] {
+  const header = decodeLedgerHeader(entry.header);
+  if (header === null) return [];
+  const body = bodyOf(entry);
+  const { task, key, tasks } = body;
+  const own =
+    task === subject ||
+    (Array.isArray(tasks) && tasks.includes(subject)) ||
+    (typeof key === 'string' && isPart(key, subject)) ||
+    (named.has(header.id) && (typeof task !== 'string' || header.causation === subject)) || // not what else landed with it
+    header.causation === subject;
+  if (!own) return [];
+  const { index, time: at, incarnation, commit } = header;
+  const [who, what] = [whoOf(header, body), formatEntry(header.kind, entry.body === null ? null : body)];
+  return [{ entry: index, at, incarnation, commit, kind: header.kind, key: String(key), who, what }];
+}
+
+function whoOf({ kind, host }: LedgerHeader, body: Readonly<Record<string, unknown>>): string {
+  const { agent, room, name } = body;
+  if (kind === 'activity.intent' || kind === 'activity.outcome') return `${String(room)} (${String(name)})`;
+  return typeof agent === 'string' ? `${work.WORK_ROOM} (agent ${agent})` : `${work.WORK_ROOM} on ${host}`;
+}
+
+/** What came before the first entry of a fork is in the run that it comes from; null: it is no fork. */
+function origin([first]: readonly LedgerEntry[], subject: string): ExplanationLine | null {
+  const header = first === undefined ? null : decodeLedgerHeader(first.header);
+  const { run, forked, entry } = first === undefined ? {} : bodyOf(first);
+  if (header === null || typeof forked !== 'string') return null;
+  const { kind, time: at, incarnation, commit } = header;
+  const what = `forked from run ${forked} at entry ${String(entry)}: skein explain ${subject} --run ${forked} shows the earlier steps`;
+  return { entry: 0, at, incarnation, commit, kind, who: `run ${String(run)}`, what };
+}
+
+function tasksOf(store: string): readonly work.TaskRecord[] {
+  return viewOf(readStore(store).records)?.tasks ?? [];
+}

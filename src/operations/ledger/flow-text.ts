@@ -1,0 +1,122 @@
+/** Formats what a flow records about a message for `skein explain`: its waits, steps, approvals, usage and outputs. */
+import type { ErrorInfo } from '../../core/kernel/index.ts';
+import type { Outcome } from '../../core/ports/index.ts';
+
+type Body = Readonly<Record<string, unknown>>;
+
+const VALUE_CHARS_MAX = 200;
+const EMITTED_MAX = 5;
+
+/** Null for a decision of another shape. */
+export function formatFlowDecision(body: Body): string | null {
+  const { agent, took, message, approval_id: approval, decision, by, comment } = body;
+  if (typeof approval === 'string' && typeof decision === 'string') {
+    const remark = typeof comment === 'string' && comment !== '' ? `: ${comment}` : '';
+    return `${String(by)} ${decision === 'approve' ? 'approved' : 'rejected'} ${String(took)} (approval ${approval})${remark}`;
+  }
+  if (typeof approval === 'string' && typeof body['requested'] === 'string')
+    return `${String(took)} for agent ${String(agent)} waits for approval ${approval}: ${body['requested']}`;
+  if (typeof body['budget_exhausted'] === 'string') return `the budget of ${body['budget_exhausted']} is exhausted`;
+  if (typeof message !== 'string') return null;
+  if (typeof body['sent_by'] === 'string') return `message ${message} was sent by ${body['sent_by']}`;
+  if (typeof body['signal'] === 'string')
+    return `message ${message} received the signal ${body['signal']}${typeof by === 'string' ? ` from ${by}` : ''}`;
+  if (typeof body['cancelled'] === 'number')
+    return `message ${message} was cancelled${typeof by === 'string' ? ` by ${by}` : ''}`;
+  if (typeof agent !== 'string') return null;
+  if (typeof body['discarded'] === 'string')
+    return `agent ${agent} discarded a signal (message ${message}): ${body['discarded']}`;
+  if (Array.isArray(body['on'])) return `agent ${agent} waits for ${body['on'].join(', ')} (message ${message})`;
+  if (typeof body['resumed'] === 'string') return `agent ${agent} resumed message ${message} from ${String(body['at'])}`;
+  if (Array.isArray(body['compensated']))
+    return `agent ${agent} compensated message ${message}: ${body['compensated'].join(', ')}`;
+  const subject = `${String(took)} (message ${message})`;
+  const thrown = body['error'] === undefined ? [] : [formatError(body['error'] as ErrorInfo)];
+  if (typeof body['failed'] === 'string' && thrown.length > 0)
+    return `agent ${agent} failed attempt ${String(body['attempt'])} of ${subject}: ${thrown[0]}`;
+  if (typeof body['gave_up'] === 'string')
+    return [
+      `agent ${agent} gave up on ${subject}: ${String(body['detail'])} (${body['gave_up']})`,
+      ...thrown,
+      ...formatUsage(body['usage']),
+    ].join('; ');
+  return Array.isArray(body['said'])
+    ? [`agent ${agent} completed ${subject}`, ...formatCompletion(body, body['said'])].join('; ')
+    : null;
+}
+
+/** Null for an outcome that needs no wording of its own. */
+export function formatFlowOutcome(outcome: Outcome): string | null {
+  if (outcome.status === 'refused' && 'ask' in outcome) return 'held for approval';
+  if (outcome.status !== 'done' || typeof outcome.value !== 'object' || outcome.value === null) return null;
+  const { said, waiting, interrupted, result } = outcome.value as Body;
+  if (waiting !== undefined) return 'suspended';
+  if (interrupted !== undefined) return 'interrupted';
+  if (!Array.isArray(said)) return null;
+  const parts = said.slice(0, EMITTED_MAX).map(({ type, data }: Body) => `emitted ${String(type)} ${preview(data)}`);
+  if (said.length > EMITTED_MAX) parts.push(`and ${said.length - EMITTED_MAX} more`);
+  if (result !== undefined && result !== null) parts.push(`returned ${preview(result)}`);
+  return parts.length === 0 ? 'done' : `done: ${parts.join(', ')}`;
+}
+
+/** Null for a request that says nothing of its own: the ledger has an entry for each wait. */
+export function formatHandlerRequest({ do: action, kind, name, value, error, spend }: Body): string | null {
+  if (action === 'spend') return formatUsage(spend)[0] ?? null;
+  if (action === 'call') return `called ${String(name)}`;
+  if (action === 'pause' && error !== undefined)
+    return `step ${String(name)} failed, and is retried: ${preview((error as Body)['message'])}`;
+  if (action !== 'store') return null;
+  const operation = `${String(kind)} ${String(name)}`;
+  if (error !== undefined) return `${operation} failed: ${preview((error as Body | null)?.['message'] ?? error)}`;
+  // A step's result is stored as JSON text, or as a reference to a blob.
+  return value === undefined
+    ? `${operation} ended`
+    : `${operation} returned ${typeof value === 'string' ? clip(value) : preview(value)}`;
+}
+
+/** With the first frame of each stack that is not Node's. */
+function formatError({ name, message, stack = '', cause }: ErrorInfo): string {
+  const frame = stack.split('\n').find((line) => /^\s+at /.test(line) && !/[( ]node:/.test(line));
+  const text = `${name}: ${clip(message)}${frame === undefined ? '' : ` ${frame.trim()}`}`;
+  return cause === undefined ? text : `${text}, caused by ${formatError(cause)}`;
+}
+
+function formatCompletion(
+  { tries, edition, steps, results, usage, said_count: count }: Body,
+  said: readonly unknown[],
+): readonly string[] {
+  const more = typeof count === 'number' ? ` and ${count - said.length} more` : '';
+  return [
+    ...(typeof tries === 'number' && tries > 1 ? [`attempt ${tries}`] : []),
+    ...(typeof edition === 'string' ? [`version ${edition}`] : []),
+    ...(Array.isArray(steps) && steps.length > 0 ? [`steps ${steps.join(', ')}`] : []),
+    ...formatResults(results),
+    ...formatUsage(usage),
+    ...(said.length > 0 ? [`emitted ${said.join(', ')}${more}`] : []),
+  ];
+}
+
+/** The results of steps that asked to be in the ledger, such as the ids of recalled memories. */
+function formatResults(results: unknown): readonly string[] {
+  return Array.isArray(results) ? results.map(({ step, value }: Body) => `${String(step)} returned ${preview(value)}`) : [];
+}
+
+function formatUsage(usage: unknown): readonly string[] {
+  const { tokens, usd } = (usage ?? {}) as Body;
+  const parts = [
+    ...(typeof tokens === 'number' && tokens > 0 ? [`${tokens} tokens`] : []),
+    ...(typeof usd === 'number' && usd > 0 ? [`$${Number(usd.toFixed(6))}`] : []),
+  ];
+  return parts.length === 0 ? [] : [`used ${parts.join(' and ')}`];
+}
+
+function preview(value: unknown): string {
+  return clip(JSON.stringify(value) ?? 'null');
+}
+
+function clip(text: string): string {
+  // Slicing alone would keep the whole payload in memory.
+  return text.length <= VALUE_CHARS_MAX
+    ? text
+    : `${Buffer.from(text.slice(0, VALUE_CHARS_MAX)).toString()}… (${text.length} characters)`;
+}

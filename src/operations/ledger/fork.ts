@@ -1,0 +1,178 @@
+/**
+ * A new run from the state that another one had at an entry of its ledger. Its host signs that state anew, so nothing is taken that
+ * the ledger of the old run does not bear out.
+ */
+import { cp, stat } from 'node:fs/promises';
+import { canonicalJson, type Json } from '../../core/kernel/index.ts';
+import type { JournaledLife, LedgerEntry, StoredWrite } from '../../core/ports/index.ts';
+import { decodeLedgerHeader } from '../../core/protocol/index.ts';
+import { work } from '../../core/contracts/index.ts';
+import { type Places, verifyLedger } from '../../runtime/embedded/index.ts';
+import { asUser } from '../../features/run/delivery/as-user.ts';
+import { commitOnce } from '../../platform/new-store.ts';
+import { refuse } from '../../platform/problem.ts';
+import { viewOf } from '../../features/run/projection.ts';
+import { haveRecords, inheritedOf, unfounded } from '../../features/run/evidence/receipts.ts';
+import { rebuiltRun } from '../../features/run/evidence/rebuilt-run.ts';
+import { gapsOf, isOfEarlierVersion, logsIn, uncovered, unsound } from '../../features/run/evidence/records.ts';
+import { replayed } from '../../features/run/evidence/replay.ts';
+import type { Outcome } from '../../platform/types.ts';
+import { hostOf } from '../../features/run/work-host.ts';
+
+const EARLIER_VERSION = Symbol('replay cannot confirm what an earlier version recorded');
+
+/** The records as they were when an entry was written: those of its opening, and every commit since, up to its own. */
+export function stateAt(places: Places, repository: string, run: string, entry: number): Outcome<readonly StoredWrite[]> {
+  const { witness } = places;
+  const [finding] = verifyLedger(places.store(run), { witness, name: `run/${run}` }).findings;
+  if (finding !== undefined) return unsound(run, 'forked', [finding.detail]);
+  const logs = logsIn(places.store(run));
+  const { entries, lives } = logs;
+  const headers = entries.map(({ header }) => decodeLedgerHeader(header)!);
+  const header = headers[entry];
+  if (header === undefined)
+    return refuse(
+      'missing',
+      `run ${run} has no ledger entry ${entry}: its ledger has ${entries.length} entries`,
+      [],
+      `skein explain TASK --run ${run}`,
+    );
+  const { incarnation, commit } = header;
+  const life = lives.find((one) => one.incarnation === incarnation);
+  const gaps = gapsOf(logs, incarnation);
+  if (life === undefined || life.records === null || gaps.length > 0) return uncovered(run, 'forked', gaps);
+  const state = recordsAfter(life, commit);
+  // What the sitting opened with is held to the end of the one before it, where the ledger has the hash of everything.
+  const opening = headers.findIndex((one) => one.incarnation === incarnation);
+  const end = headers.findLastIndex((one) => one.incarnation === incarnation && one.commit === commit) + 1;
+  const details = [
+    ...unfounded(viewOf(life.records), entries.slice(0, opening)),
+    ...unfounded(viewOf(state), entries.slice(0, end)),
+  ];
+  if (details.length > 0) return unsound(run, 'forked', [...new Set(details)]);
+  if (haveRecords(entries.slice(0, end))) return { ok: true, value: state };
+  const before = [
+    ...lives.slice(0, lives.indexOf(life)),
+    { ...life, commits: life.commits.filter(({ sequence }) => sequence <= commit) },
+  ];
+  const wrong = unfollowed(repository, run, before, entries);
+  if (wrong === EARLIER_VERSION) {
+    const view = viewOf(state);
+    const rebuilt = view === null ? [] : rebuiltRun(view, { entries: entries.slice(0, end), lives });
+    if (rebuilt !== null) return { ok: true, value: rebuilt };
+    const what = `run ${run} is a fork that an earlier version of Skein recorded: it can be forked only where it had stopped or finished`;
+    return refuse('refused', what, [], `skein explain TASK --run ${run}`);
+  }
+  return wrong === null ? { ok: true, value: state } : unsound(run, 'forked', [wrong], 'replay');
+}
+
+function recordsAfter({ records, commits }: JournaledLife, last = Number.MAX_SAFE_INTEGER): readonly StoredWrite[] {
+  const state = new Map((records ?? []).map((record) => [`${record.room}\u0000${record.table}\u0000${record.key}`, record]));
+  for (const { sequence, writes } of commits) {
+    if (sequence > last) break;
+    for (const { room, table, key, version, value } of writes) {
+      const at = `${room}\u0000${table}\u0000${key}`;
+      if (value === null) state.delete(at);
+      else state.set(at, { room, table, key, version, value });
+    }
+  }
+  return [...state.values()];
+}
+
+/**
+ * Before a sitting ends the ledger has no hash of its records, nor ever of one that was killed. But they follow from its inputs, and
+ * what activities came to is in the ledger. `lives`: up to the records in question. Answers what does not follow, or null.
+ */
+function unfollowed(
+  repository: string,
+  run: string,
+  lives: readonly JournaledLife[],
+  entries: readonly LedgerEntry[],
+): string | typeof EARLIER_VERSION | null {
+  const life = lives.at(-1)!;
+  const out = life.commits.find(
+    ({ inputs, writes }) => inputs.length === 0 && writes.some(({ room }) => room === work.WORK_ROOM),
+  );
+  if (out !== undefined) return `commit ${out.sequence} changes the run but has no recorded input`;
+  const again = replayed(repository, run, life, entries);
+  if (again.kind === 'refused') return `the journal no longer covers this entry: ${again.gaps.join('; ')}`;
+  if (again.kind === 'diverged') {
+    if (isOfEarlierVersion(entries, life.incarnation)) return EARLIER_VERSION;
+    const { entry, what } = again.divergence;
+    return `at entry ${entry}, ${what} does not follow from the recorded inputs: it was changed, or written by another version of Skein`;
+  }
+  const opening = entries.findIndex(({ header }) => decodeLedgerHeader(header)!.incarnation === life.incarnation);
+  const earlier = lives.slice(0, -1);
+  if (earlier.length === 0 || haveRecords(entries.slice(0, opening))) return null;
+  const [left, found] = [recordsAfter(earlier.at(-1)!), life.records!].map((records) => textOf(records));
+  if (left !== found) return `session ${life.incarnation} did not start with the records that the previous session left`;
+  return unfollowed(repository, run, earlier, entries);
+}
+
+/** Of what the room of the run wrote. */
+function textOf(records: readonly StoredWrite[]): string {
+  const own = records.filter(({ room }) => room === work.WORK_ROOM).map(({ table, key, value }) => `${table}/${key} ${value}`);
+  return own.toSorted().join('\n');
+}
+
+/** Writes the records of another run under a run of their own: its number, its branch and its places instead of the old ones. */
+export async function writeFork(
+  places: Places,
+  repository: string,
+  { from, run, entry }: { readonly from: string; readonly run: string; readonly entry: number },
+  records: readonly StoredWrite[],
+): Promise<void> {
+  const before = await stat(places.blobs(from)).catch(() => null);
+  if (before !== null) await cp(places.blobs(from), places.blobs(run), { recursive: true });
+  await copyChangeRefs(repository, from, run);
+  const renamed = renaming(places, repository, from, run);
+  const writes = records.map((record) => {
+    const value = renamed(JSON.parse(record.value) as Json);
+    // What was in flight then is not in flight now: its outcome is `cancelled`, and the room decides.
+    const cancelled = record.room === 'host' && record.table === 'activity' ? { ...(value as object), cancelled: true } : value;
+    const key = record.room === work.WORK_ROOM && record.table === 'run' && record.key === from ? run : record.key;
+    return { ...record, key, value: canonicalJson(cancelled) };
+  });
+  const { realm, host } = hostOf(repository, run);
+  const options = { path: places.store(run), realm, host, journal: 'contracts' } as const;
+  await commitOnce(options, writes, {
+    run,
+    forked: from,
+    entry,
+    ...(inheritedOf(viewOf(writes)!) as unknown as { [name: string]: Json }),
+  });
+}
+
+/** The fork gets its own refs to the changes of its origin, so that they survive when the origin is dropped. */
+async function copyChangeRefs(repository: string, from: string, run: string): Promise<void> {
+  const format = `--format=update refs/skein/${run}/%(refname:lstrip=3) %(objectname)`;
+  const listed = await asUser(repository, ['git', 'for-each-ref', format, `refs/skein/${from}/`]);
+  const copied =
+    listed.exitCode === 0 ? await asUser(repository, ['git', 'update-ref', '--stdin'], listed.stdout.toString()) : listed;
+  if (copied.exitCode !== 0) throw new Error(`the refs of run ${from} could not be copied: ${copied.stderr.toString().trim()}`);
+}
+
+/** Every place where a record names its run: the field `run`, the branch and refs, and paths. */
+function renaming(places: Places, repository: string, from: string, run: string): (value: Json) => Json {
+  const [old, now] = [hostOf(repository, from), hostOf(repository, run)];
+  const starts: readonly (readonly [string, string])[] = [
+    [`refs/heads/skein/${from}`, `refs/heads/skein/${run}`],
+    [`refs/skein/${from}/`, `refs/skein/${run}/`],
+    [places.workspaces(from), places.workspaces(run)],
+    [places.runDirectory(from), places.runDirectory(run)],
+    [`${old.realm}/${old.host}/`, `${now.realm}/${now.host}/`],
+    [`host:${old.realm}/${old.host}`, `host:${now.realm}/${now.host}`],
+  ];
+  const rename = (value: Json): Json => {
+    if (typeof value === 'string') {
+      const start = starts.find(([before]) => value === before || value.startsWith(before.endsWith('/') ? before : `${before}/`));
+      return start === undefined ? value : start[1] + value.slice(start[0].length);
+    }
+    if (Array.isArray(value)) return (value as readonly Json[]).map(rename);
+    if (typeof value !== 'object' || value === null) return value;
+    return Object.fromEntries(
+      Object.entries(value).map(([name, inner]) => [name, name === 'run' && inner === from ? run : rename(inner)]),
+    );
+  };
+  return rename;
+}

@@ -1,0 +1,65 @@
+/** Formats a journaled input as one line of text for `skein explain`. */
+import type { work } from '../../core/contracts/index.ts';
+import type { ExplanationLine } from '../../platform/types.ts';
+import type { JournalInput } from '../../core/ports/index.ts';
+import { formatFlowOutcome } from './flow-text.ts';
+
+const FILES_MAX = 5; // of one change; all of them are in the report
+const CHECK_RESULTS: Readonly<Record<string, string>> = { green: 'passed', red: 'failed' };
+
+export function lineOfInput({ input, room }: JournalInput): Pick<ExplanationLine, 'kind' | 'who' | 'what'> {
+  if (input.kind === 'message') {
+    const { type, id, source } = input.envelope;
+    return { kind: 'observed', who: source, what: `${type} (message ${id}) reached ${room}` };
+  }
+  if (input.kind === 'activity') {
+    const { outcome } = input;
+    const ofFlow = room === 'flow' ? formatFlowOutcome(outcome) : null;
+    if (ofFlow !== null) return { kind: 'observed', who: input.key, what: ofFlow };
+    const detail =
+      outcome.status === 'done'
+        ? outcome.value === null && input.key.startsWith('take/')
+          ? 'its workspace no longer existed'
+          : resultWords(outcome.value)
+        : outcome.status === 'refused'
+          ? outcome.refusal.detail
+          : outcome.detail;
+    return { kind: 'observed', who: input.key, what: `${outcome.status}${detail === '' ? '' : `: ${detail}`}` };
+  }
+  return { kind: 'observed', who: 'clock', what: input.kind === 'timer' ? `timer ${input.key} fired` : 'loaded' };
+}
+
+/** What an activity of a run brought, as far as it says something to its owner. */
+export function resultWords(value: unknown): string {
+  if (typeof value !== 'object' || value === null) return '';
+  const { exitCode, machine, files, verdicts, violations, failure, commit, conflicts, found } = value as {
+    readonly exitCode?: number | null;
+    readonly machine?: string;
+    readonly files?: readonly { readonly path: string; readonly added: number; readonly removed: number }[];
+    readonly verdicts?: readonly { readonly check: string; readonly status: string; readonly cause: string }[];
+    readonly violations?: readonly work.Violation[];
+    readonly failure?: string;
+    readonly commit?: string | null;
+    readonly conflicts?: readonly string[];
+    readonly found?: string | null;
+  };
+  const said = [
+    typeof exitCode === 'number' ? `exit ${exitCode}` : '',
+    machine === undefined ? '' : `on ${machine}`,
+    ...(files ?? []).slice(0, FILES_MAX).map(({ path, added, removed }) => `${path} +${added} -${removed}`),
+    (files?.length ?? 0) > FILES_MAX ? `and ${files!.length - FILES_MAX} more files` : '',
+    ...(verdicts ?? []).map(
+      ({ check, status, cause }) => `${check} ${CHECK_RESULTS[status] ?? `is ${status}`}${cause === '' ? '' : ` (${cause})`}`,
+    ),
+    ...(violations ?? []).map(({ rule, detail }) => `${rule}: ${detail}`),
+    violations === undefined || violations.length === 0 ? (failure ?? '') : '', // the same for an agent, with advice
+    typeof commit === 'string' ? `commit ${commit.slice(0, 12)}` : '',
+    conflicts === undefined
+      ? ''
+      : conflicts.length === 0
+        ? 'the branch already contains this change'
+        : `conflict in ${conflicts.join(', ')}`,
+    found === undefined ? '' : 'the branch had moved',
+  ];
+  return said.filter((words) => words !== '').join(', ');
+}

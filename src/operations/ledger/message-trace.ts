@@ -1,0 +1,164 @@
+/**
+ * Collects what all hosts recorded about one message, its causes and its effects, by index lookups. Payloads are reduced to one line
+ * of text as they are read, so memory depends on the length of the answer.
+ */
+import type { ExplanationLine } from '../../platform/types.ts';
+import { handlerRequests, type History, type MentionsPage, type PlacedInput } from '../../core/ports/history.ts';
+import type { LedgerEntry } from '../../core/ports/index.ts';
+import { decodeLedgerHeader } from '../../core/protocol/ledger.ts';
+import { fromHistory } from '../../runtime/embedded/store/history.ts';
+import { bodyOf, hashOfOutcome, stepOf } from '../../features/run/evidence/records.ts';
+import { formatEntry } from './entry-text.ts';
+import { formatHandlerRequest } from './flow-text.ts';
+import { lineOfInput } from './input-text.ts';
+
+/** Bounds the work for a conversation between hosts that never ends. */
+const ROUNDS_MAX = 256;
+const FACTS_MAX = 100_000;
+
+export interface TracedMessage {
+  readonly id: string;
+  readonly cause: string | null;
+  readonly correlation: string;
+  readonly idempotencyKey: string | null;
+  readonly line: ExplanationLine;
+}
+
+export interface TracedEntry {
+  readonly host: string;
+  readonly cause: string | null;
+  /** The flow message that it is about. */
+  readonly message: string | null;
+  /** For the end of an activity: its name for `Trace.outcomes`, and the hash that the ledger holds. */
+  readonly outcome: { readonly step: string; readonly key: string; readonly hash: unknown } | null;
+  readonly line: ExplanationLine;
+}
+
+export class Trace {
+  readonly #hosts: ReadonlyMap<string, History>;
+  readonly #asked = new Set<string>();
+  readonly #seen = new Set<string>();
+  readonly messages: TracedMessage[] = [];
+  readonly entries: TracedEntry[] = [];
+  /** What handlers reported about a flow message while they ran. */
+  readonly steps: { readonly message: string; readonly line: ExplanationLine }[] = [];
+  readonly outcomes: Map<string, { readonly text: string; readonly hash: string }> = new Map();
+  /** The subject and everything that it led to. */
+  readonly effects: Set<string> = new Set();
+  readonly causes: Set<string> = new Set();
+  /** False if a limit ended the search. */
+  isComplete = true;
+
+  constructor(hosts: ReadonlyMap<string, History>) {
+    this.#hosts = hosts;
+  }
+
+  /** `subject` is a message id, a correlation id or an idempotency key. Rejects with `StoreError`. */
+  async follow(subject: string): Promise<void> {
+    await this.#lookUp([subject]);
+    const roots = new Set([subject]);
+    for (const { id, idempotencyKey } of this.messages) if (idempotencyKey === subject) roots.add(id);
+    await this.#lookUp([...roots]);
+    // The entries about a message inside a flow are filed under its correlation id.
+    for (const { cause, message } of this.entries)
+      if (cause !== null && message !== null && roots.has(message)) this.effects.add(cause);
+    for (const root of roots) this.effects.add(root);
+    for (let round = 0; round < ROUNDS_MAX && this.isComplete; round++) {
+      this.#connect();
+      const keys = [...this.effects, ...this.causes].filter((key) => !this.#asked.has(key));
+      if (keys.length === 0) return;
+      // oxlint-disable-next-line no-await-in-loop -- each round follows what the last one found
+      await this.#lookUp(keys);
+    }
+    this.#connect();
+    this.isComplete = false;
+  }
+
+  #connect(): void {
+    const links = new Map<string, string[]>();
+    const link = (from: string | null, to: string): void => {
+      if (from === null || from === to) return;
+      if (!links.has(from)) links.set(from, []);
+      links.get(from)!.push(to);
+    };
+    for (const { id, cause, correlation } of this.messages) for (const from of [cause, correlation]) link(from, id);
+    for (const { cause, message } of this.entries) if (message !== null) link(cause, message);
+    // Iterating a set also visits what is added meanwhile.
+    for (const id of this.effects) for (const next of links.get(id) ?? []) this.effects.add(next);
+    const causeOf = new Map(this.messages.map(({ id, cause }) => [id, cause]));
+    const chain = new Set(this.effects);
+    for (const id of chain) {
+      const cause = causeOf.get(id);
+      if (cause != null && !chain.has(cause)) for (const set of [chain, this.causes]) set.add(cause);
+    }
+  }
+
+  async #lookUp(wanted: readonly string[]): Promise<void> {
+    const keys = wanted.filter((key) => !this.#asked.has(key));
+    for (const key of keys) this.#asked.add(key);
+    if (keys.length === 0) return;
+    for (const [host, history] of this.#hosts) {
+      let cursor: string | null = null;
+      do {
+        const after: string | null = cursor;
+        // oxlint-disable-next-line no-await-in-loop -- one page in memory at a time
+        const page: MentionsPage = await fromHistory((done) => history.mentions(keys, after, done));
+        for (const input of page.inputs) this.#addInput(host, input);
+        for (const entry of page.entries) this.#addEntry(host, entry);
+        cursor = page.cursor;
+        if (this.#seen.size > FACTS_MAX) return void (this.isComplete = false);
+      } while (cursor !== null);
+    }
+  }
+
+  #isNew(name: string): boolean {
+    return this.#seen.size < this.#seen.add(name).size;
+  }
+
+  #addInput(host: string, placed: PlacedInput): void {
+    const { input, at, incarnation, commit, room } = placed;
+    if (input.kind === 'activity') {
+      const step = `${host} ${stepOf(incarnation, commit, input.key)}`;
+      if (this.#isNew(step)) this.outcomes.set(step, { text: lineOfInput(placed).what, hash: hashOfOutcome(input.outcome) });
+    }
+    if (input.kind !== 'message') return;
+    const name = `${host} ${incarnation}/${commit} ${room} ${input.envelope.id}`;
+    const requests = handlerRequests(input.envelope);
+    for (const [i, request] of requests.entries()) {
+      const [agent = '', message = ''] = String(request['key']).split('/');
+      const what = this.#asked.has(message) ? formatHandlerRequest(request) : null;
+      if (what !== null && this.#isNew(`${name} ${i}`))
+        this.steps.push({ message, line: { entry: null, at, incarnation, commit, kind: 'step', who: `agent ${agent}`, what } });
+    }
+    if (requests.length > 0 || !this.#isNew(name)) return;
+    const { id, causation: cause, correlation, idempotencyKey } = input.envelope;
+    const { kind, who, what } = lineOfInput(placed);
+    const line = { entry: null, at, incarnation, commit, kind, who, what: `${what} on ${host}` };
+    this.messages.push({ id, cause, correlation, idempotencyKey, line });
+  }
+
+  #addEntry(host: string, entry: LedgerEntry): void {
+    const header = decodeLedgerHeader(entry.header);
+    if (header === null || !this.#isNew(`${host} ${entry.index}`)) return;
+    const { time: at, incarnation, commit, kind, causation: cause } = header;
+    const body = bodyOf(entry);
+    const key = String(body['key']);
+    const named = kind === 'decision' ? body['message'] : body['room'] === 'flow' ? key.slice(key.indexOf('/') + 1) : null;
+    this.entries.push({
+      host,
+      cause,
+      message: typeof named === 'string' && /^[0-9a-f]{32}$/.test(named) ? named : null,
+      outcome:
+        kind === 'activity.outcome' ? { step: `${host} ${stepOf(incarnation, commit, key)}`, key, hash: body['outcome'] } : null,
+      line: {
+        entry: entry.index,
+        at,
+        incarnation,
+        commit,
+        kind,
+        who: host,
+        what: formatEntry(kind, entry.body === null ? null : body),
+      },
+    });
+  }
+}

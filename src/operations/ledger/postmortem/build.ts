@@ -1,0 +1,154 @@
+/** Reads ledgers once, merged by time, and builds their post-mortem. Memory does not grow with the number of completed messages. */
+import { StoreError } from '../../../core/ports/store.ts';
+import { bodyOf, type ReadEntry, readEntry } from '../search.ts';
+import type { LedgerSource } from '../sources.ts';
+import type { FleetLedgers } from '../types.ts';
+import { eventOf, isTime, type LedgerEvent } from './events.ts';
+import { HaltTracker } from './halt-tracker.ts';
+import { plusOne } from './tally.ts';
+import type { Citation, Counted, EventKind, Period, Postmortem, TimelineRow } from './types.ts';
+
+/** For events that can repeat without end. Halts, restarts and flag changes are always listed. */
+export const GROUPED_ROWS_MAX = 500;
+/** A longer pause between two like events starts a new row. */
+const GROUP_GAP_MS = 60_000;
+const BATCH = 2_000;
+
+type Verification = Pick<FleetLedgers, 'ledgers' | 'findings'>;
+
+interface Reader {
+  readonly source: LedgerSource;
+  /** Entries that were appended after verification are not read. */
+  readonly end: number | null;
+  head: ReadEntry | null;
+  previousAt: number | null;
+  unreadable: number;
+  problem: string | null;
+}
+
+export async function buildPostmortem(
+  sources: readonly LedgerSource[],
+  verification: Verification,
+  period: Period,
+): Promise<Postmortem> {
+  const verdicts = new Map(verification.ledgers.map((ledger) => [ledger.name, ledger]));
+  const readers = sources.map((source): Reader => {
+    const verdict = verdicts.get(source.name);
+    const end = verdict?.sound === true ? verdict.entries : null;
+    return { source, end, head: null, previousAt: null, unreadable: 0, problem: null };
+  });
+  const events = new Events();
+  let covered: Counted | null = null;
+  for await (const { entry, reader } of merged(readers)) {
+    if (entry.at > period.until) continue;
+    const [cited, isInPeriod] = [{ ledger: entry.ledger, entry: entry.index, at: entry.at }, entry.at >= period.since];
+    const body = entry.kind === 'activity.intent' ? {} : bodyOf(entry);
+    const event = body && eventOf(entry, body, reader.previousAt);
+    if (isInPeriod) covered = plusOne(covered, cited);
+    if (isInPeriod && body === null) reader.unreadable += 1;
+    if (event !== null) events.add(event, cited, isInPeriod);
+  }
+  const ledgers = readers.map(({ source: { name }, unreadable, problem }) => {
+    const { sound = false, entries = 0, witnessed = 0, finding = null } = verdicts.get(name) ?? {};
+    const why = finding ?? problem ?? (sound ? null : 'it could not be verified');
+    return { name, verified: why === null, finding: why, entries, witnessed, unreadable };
+  });
+  return {
+    verified: verification.findings.length === 0 && ledgers.every(({ verified }) => verified),
+    ledgers,
+    findings: verification.findings,
+    period: covered && { first: covered.first, last: covered.last },
+    ...events.summary(period.since),
+  };
+}
+
+class Events {
+  readonly #impact: Partial<Record<EventKind, Counted>> = {};
+  readonly #timeline: TimelineRow[] = [];
+  /** By kind and group: the index of the row that a like event joins. */
+  readonly #growing = new Map<string, number>();
+  readonly #haltEpochs = new Set<number>();
+  readonly #halts = new HaltTracker();
+  readonly #letters = new Map<string, Citation>();
+  readonly #requests = new Map<string, Citation>();
+  #groupedRows = 0;
+  #omitted = 0;
+
+  add(event: LedgerEvent, cited: Citation, isInPeriod: boolean): void {
+    const { kind, subject, halt } = event;
+    this.#halts.add(event, cited, isInPeriod);
+    if (halt !== undefined && this.#haltEpochs.has(halt.epoch)) return; // another host has recorded the same order
+    if (halt !== undefined) this.#haltEpochs.add(halt.epoch);
+    if (!isInPeriod) return;
+    this.#impact[kind] = plusOne(this.#impact[kind], cited);
+    if (subject !== undefined) {
+      const [open, key] = [kind.startsWith('dead-letter') ? this.#letters : this.#requests, `${cited.ledger} ${subject}`];
+      open.delete(key);
+      if (kind === 'dead-letter' || kind === 'approval-request') open.set(key, cited);
+    }
+    if (kind !== 'completed') this.#list(event, cited);
+  }
+
+  summary(since: number): Pick<Postmortem, 'impact' | 'open' | 'halts' | 'timeline' | 'omitted'> {
+    const counted = (open: ReadonlyMap<string, Citation>): Counted | null =>
+      [...open.values()].reduce<Counted | null>(plusOne, null);
+    return {
+      impact: this.#impact,
+      open: { deadLetters: counted(this.#letters), approvals: counted(this.#requests) },
+      halts: this.#halts.accounts(since),
+      timeline: this.#timeline,
+      omitted: this.#omitted,
+    };
+  }
+
+  #list({ kind, text, group }: LedgerEvent, cited: Citation): void {
+    const [key, single] = [`${kind} ${group}`, { kind, text, ...plusOne(null, cited) }];
+    if (group === undefined) {
+      this.#growing.clear(); // so that no row reaches across a halt, a restart or a flag change
+      this.#timeline.push(single);
+      return;
+    }
+    const at = this.#growing.get(key) ?? -1;
+    const row = this.#timeline[at];
+    if (row !== undefined && cited.at - row.last.at <= GROUP_GAP_MS) this.#timeline[at] = { ...row, ...plusOne(row, cited) };
+    else if (this.#groupedRows === GROUPED_ROWS_MAX) this.#omitted += 1;
+    else {
+      this.#groupedRows += 1;
+      this.#growing.set(key, this.#timeline.push(single) - 1);
+    }
+  }
+}
+
+async function* merged(readers: readonly Reader[]): AsyncGenerator<{ readonly entry: ReadEntry; readonly reader: Reader }> {
+  const streams = new Map(readers.map((reader) => [reader, read(reader)]));
+  const advance = async (reader: Reader): Promise<void> => {
+    reader.previousAt = reader.head?.at ?? null;
+    const next = await streams.get(reader)!.next();
+    reader.head = next.done === true ? null : next.value;
+  };
+  for (const reader of readers) await advance(reader);
+  for (;;) {
+    let oldest: Reader | null = null;
+    for (const reader of readers) if (reader.head !== null && reader.head.at < (oldest?.head?.at ?? Infinity)) oldest = reader;
+    if (oldest === null) return;
+    yield { entry: oldest.head!, reader: oldest };
+    await advance(oldest);
+  }
+}
+
+async function* read(reader: Reader): AsyncGenerator<ReadEntry> {
+  const { source } = reader;
+  try {
+    const end = reader.end ?? source.length();
+    for (let from = 0; from < end; from += BATCH) {
+      const count = Math.min(BATCH, end - from);
+      const stored = await source.read(from, count);
+      const entries = stored.flatMap((entry) => readEntry(source.name, entry) ?? []).filter(({ at }) => isTime(at));
+      reader.unreadable += count - entries.length;
+      yield* entries;
+    }
+  } catch (error) {
+    if (!(error instanceof StoreError)) throw error;
+    reader.problem = error.message;
+  }
+}

@@ -1,0 +1,179 @@
+/** Recognizes the ledger entries that belong in a post-mortem, and states each in one sentence that adds nothing to the entry. */
+import { formatDuration } from '../../../core/kernel/index.ts';
+import type { HaltRecord } from '../../../core/ports/index.ts';
+import { formatEntry } from '../entry-text.ts';
+import { decisionIn } from '../policy-decisions.ts';
+import type { ReadEntry } from '../search.ts';
+import type { EventKind } from './types.ts';
+
+type Body = Readonly<Record<string, unknown>>;
+
+export interface LedgerEvent {
+  readonly kind: EventKind;
+  readonly text: string;
+  /** Events of one kind and group may share a row of the timeline. */
+  readonly group?: string;
+  /** The dead letter or approval request that it opens or settles. */
+  readonly subject?: string;
+  readonly halt?: HaltRecord;
+}
+
+const DETAIL_CHARS_MAX = 300;
+const COMPLETED: LedgerEvent = { kind: 'completed', text: '' };
+
+/** `previousAt` is the time of the entry before it in its ledger. */
+export function eventOf(entry: ReadEntry, body: Body, previousAt: number | null): LedgerEvent | null {
+  switch (entry.kind) {
+    case 'host.started': {
+      if (body['incarnation'] === 1) return { kind: 'start', text: 'The host started.' };
+      const gap = previousAt === null ? '' : `, ${formatDuration(Math.max(0, entry.at - previousAt))} after its previous entry`;
+      return { kind: 'restart', text: `The host started again (incarnation ${show(body['incarnation'])})${gap}.` };
+    }
+    case 'halt':
+      return isHaltRecord(body) ? haltEvent(body) : null;
+    case 'input.refused':
+      return refusalEvent(body);
+    case 'activity.outcome':
+      return denialEvent(entry) ?? outcomeEvent(body);
+    case 'effect':
+      return typeof body['landed'] === 'string' ? COMPLETED : null;
+    case 'checkpoint':
+      if (typeof body['phase'] !== 'string') return null;
+      return { kind: 'stop', text: `The run's session ended as ${body['phase']} (${show(body['reason'])}).` };
+    case 'decision':
+      return flowEvent(body) ?? denialEvent(entry) ?? failureEvent(body) ?? taskEvent(body) ?? controlEvent(body);
+    case 'split-view':
+      return { kind: 'alert', text: `The witness saw two histories of a ledger: ${show(formatEntry(entry.kind, body))}` };
+    case 'clock.stepped':
+      return { kind: 'alert', text: `The host's clock stepped by ${show(body['by'])} ms.`, group: 'clock' };
+    default:
+      return null;
+  }
+}
+
+export function isTime(value: unknown): boolean {
+  return typeof value === 'number' && !Number.isNaN(new Date(value).getTime());
+}
+
+/** A user's own actor can write entries of any kind, and a ledger that fails verification can hold anything. */
+function isHaltRecord(body: Body): body is Body & HaltRecord {
+  const hasTexts = ['state', 'scope', 'by', 'reason'].every((field) => typeof body[field] === 'string');
+  return hasTexts && typeof body['epoch'] === 'number' && isTime(body['at']);
+}
+
+/** A record that neither halts nor ends a halt is a confirmation, a stage or a change of operators. */
+function haltEvent(halt: HaltRecord): LedgerEvent | null {
+  const { state, epoch, scope, by, reason, ends } = halt;
+  if (state !== 'RUNNING') {
+    const what = scope === 'global' ? 'everything' : show(scope);
+    return { kind: 'halt', halt, text: `${show(by)} ordered halt/${epoch}, ${state} for ${what}${because(reason)}` };
+  }
+  if (ends === undefined) return null;
+  return { kind: 'resume', halt, text: `${show(by)} lifted halt/${ends}${because(show(reason).replace(/^halt\/\d+: /, ''))}` };
+}
+
+function refusalEvent({ letter, type, reason, detail, error }: Body): LedgerEvent {
+  if (typeof letter !== 'string')
+    return { kind: 'failure', text: `The host refused an input${because(detail ?? error)}`, group: 'input' };
+  const group = `${show(type)} ${show(reason)}`;
+  if (typeof detail === 'string' && detail.startsWith('evicted '))
+    return { kind: 'dead-letter-dropped', text: `A dead letter of ${show(type)} was ${detail}.`, group, subject: letter };
+  const text = `${show(type ?? 'A message')} became a dead letter (${show(reason)})${because(detail)}`;
+  return { kind: 'dead-letter', text, group, subject: letter };
+}
+
+function denialEvent(entry: ReadEntry): LedgerEvent | null {
+  const decision = decisionIn(entry);
+  if (decision?.verdict !== 'denied') return null;
+  const { action, agent, reason, rules } = decision;
+  const by = rules.length === 0 ? '' : ` by the rule ${rules.join(', ')}`;
+  const text = `The policy denied ${show(action)}${agent === null ? '' : ` for ${show(agent)}`} (${show(reason + by)}).`;
+  return { kind: 'denial', text, group: text };
+}
+
+/** A flow has entries of its own for failed attempts, but not for those that a crash interrupted. */
+function outcomeEvent({ status, name, room, key }: Body): LedgerEvent | null {
+  const group = `${show(name)} ${show(status)}`;
+  if (status === 'unknown')
+    return { kind: 'failure', text: `The host stopped during ${show(name)} (${show(key)}), so its outcome is unknown.`, group };
+  return status === 'failed' && room !== 'flow' ? { kind: 'failure', text: `${show(name)} (${show(key)}) failed.`, group } : null;
+}
+
+function flowEvent(body: Body): LedgerEvent | null {
+  const { approval_id: subject, requested, decision, took, by, comment } = body;
+  if (Array.isArray(body['said'])) return COMPLETED;
+  if (typeof subject !== 'string') return null;
+  if (typeof requested === 'string')
+    return {
+      kind: 'approval-request',
+      text: `${show(took)} was held for approval${because(requested)}`,
+      group: requested,
+      subject,
+    };
+  const [kind, verb] = decision === 'approve' ? (['approval', 'approved'] as const) : (['rejection', 'rejected'] as const);
+  const text = `${show(by)} ${verb} ${show(took)}${because(comment)}`;
+  return { kind, text, group: text, subject };
+}
+
+/** A message that a person rejected or a halt refused did not fail; its dead letter is an event of its own. */
+function failureEvent({ agent, took, failed, gave_up: final, attempt, detail }: Body): LedgerEvent | null {
+  if (typeof failed !== 'string' && (typeof final !== 'string' || final === 'denied' || final === 'halted')) return null;
+  const what = typeof failed === 'string' ? `failed attempt ${show(attempt)} at` : 'gave up on';
+  return {
+    kind: 'failure',
+    text: `The agent ${show(agent)} ${what} ${show(took)}${because(detail)}`,
+    group: `${show(agent)} ${show(took)} ${show(failed ?? final)} ${typeof failed}`,
+  };
+}
+
+function taskEvent(body: Body): LedgerEvent | null {
+  const { task, fence, held, approved, refused, by, agent } = body;
+  if (typeof task !== 'string' || typeof fence !== 'number') return null;
+  const [subject, text] = [`task ${task}`, `Task ${show(task)}, ${show(formatEntry('decision', body))}.`];
+  if (Array.isArray(held)) return { kind: 'approval-request', text, subject };
+  if (Array.isArray(approved)) return { kind: 'approval', text, subject };
+  if (!Array.isArray(refused)) return null;
+  if (typeof by === 'string') return { kind: 'rejection', text, subject };
+  const rules = refused.length === 0 ? '' : ` (${show(refused.join(', '))})`;
+  return {
+    kind: 'failure',
+    text: `Attempt ${fence} of ${show(agent)} at task ${show(task)} did not land${rules}.`,
+    group: subject,
+  };
+}
+
+function controlEvent(body: Body): LedgerEvent | null {
+  const { flag, letter, done, by, alert, release, stop, detail, budget_exhausted: account } = body;
+  if (typeof flag === 'string') {
+    const { value, percent, reason } = body;
+    const share = typeof percent === 'number' && percent < 100 ? ` for ${percent} % of the messages` : '';
+    const change =
+      value === null ? `reset the flag ${show(flag)}` : `set the flag ${show(flag)} to ${show(JSON.stringify(value))}${share}`;
+    return { kind: 'flag', text: `${show(by)} ${change}${because(reason)}` };
+  }
+  if (typeof letter === 'string' && (done === 'retried' || done === 'dropped'))
+    return { kind: `dead-letter-${done}`, text: `${show(by)} ${done} a dead letter.`, group: show(by), subject: letter };
+  if (typeof alert === 'string') {
+    const group = `${show(alert)} ${body['state'] === 'resolved' ? 'was resolved' : 'fired'}`;
+    return { kind: 'alert', text: `The alert ${group}${because(detail)}`, group };
+  }
+  if (typeof account === 'string')
+    return { kind: 'alert', text: `The budget of ${show(account)} was exhausted.`, group: account };
+  if (typeof stop === 'string') return { kind: 'stop', text: `The run began to stop (${show(stop)})${because(detail)}` };
+  if (typeof release !== 'object' || release === null) return null;
+  const { edition, state, share, why } = release as Body;
+  const now = state === 'trying' ? `gets ${show(share)} % of the messages` : `was ${show(state).replace('-', ' ')}`;
+  return { kind: 'canary', text: `Version ${show(edition)} of the agent ${show(body['agent'])} ${now}${because(why)}` };
+}
+
+/** Ends a sentence, with the recorded words in quotes if there are any. */
+function because(words: unknown): string {
+  return typeof words === 'string' && words !== '' ? `: "${show(words)}"` : '.';
+}
+
+function show(value: unknown): string {
+  const text = typeof value === 'string' ? value : (JSON.stringify(value) ?? 'unknown');
+  return text.length <= DETAIL_CHARS_MAX
+    ? text
+    : `${Buffer.from(text.slice(0, DETAIL_CHARS_MAX)).toString()}… (${text.length} characters)`;
+}

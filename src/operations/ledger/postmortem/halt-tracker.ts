@@ -1,0 +1,66 @@
+/** Follows each halt through the entries of several hosts, which all record the same order. */
+import type { HaltRecord } from '../../../core/ports/index.ts';
+import type { LedgerEvent } from './events.ts';
+import { plusOne } from './tally.ts';
+import type { Citation, Counted, EventKind, HaltAccount } from './types.ts';
+
+const PROBLEMS: ReadonlySet<EventKind> = new Set(['failure', 'denial', 'dead-letter']);
+
+interface Tracked {
+  account: HaltAccount;
+  /** The hosts that applied it, and whether each still does. */
+  readonly hosts: Map<string, 'halted' | 'lifted' | 'restarted'>;
+}
+
+export class HaltTracker {
+  readonly #halts = new Map<number, Tracked>();
+  #problems: Counted | null = null;
+
+  /** The halts that were ordered at or after `since`, or were not over by then. */
+  accounts(since: number): readonly HaltAccount[] {
+    const all = Array.from(this.#halts.values(), ({ account }) => account);
+    return all.filter(({ lifted, recovered }) => ((lifted ?? recovered)?.at ?? Infinity) >= since);
+  }
+
+  /** Events must be added in order of time. */
+  add({ kind, halt }: LedgerEvent, cited: Citation, isInPeriod: boolean): void {
+    if (halt !== undefined) return kind === 'halt' ? this.#applied(halt, cited) : this.#lifted(halt, cited);
+    if (PROBLEMS.has(kind) && isInPeriod) this.#problems = plusOne(this.#problems, cited);
+    if (kind !== 'completed' && kind !== 'restart') return;
+    for (const tracked of this.#halts.values()) {
+      const { account, hosts } = tracked;
+      const state = hosts.get(cited.ledger);
+      if (state === undefined || account.recovered !== null) continue;
+      // A host that is down when a halt is lifted never records that. Only a halt of all of its work must have ended if it works again.
+      if (kind === 'restart')
+        hosts.set(cited.ledger, state === 'halted' && stopsAllOf(account, cited.ledger) ? 'restarted' : state);
+      else if (state === 'halted') tracked.account = { ...account, during: plusOne(account.during, cited) };
+      else tracked.account = { ...account, recovered: cited, timeToRecoverMs: Math.max(0, cited.at - account.orderedAt) };
+    }
+  }
+
+  #applied({ epoch, scope, state: level, by, reason, at: orderedAt }: HaltRecord, applied: Citation): void {
+    const known = this.#halts.get(epoch);
+    if (known?.hosts.has(applied.ledger) === true) return;
+    const unknown = { before: this.#problems, during: null, lifted: null, recovered: null, timeToRecoverMs: null };
+    const account = {
+      ...(known?.account ?? { id: `halt/${epoch}`, scope, level, by, reason, orderedAt, ...unknown }),
+      applied,
+      timeToHaltMs: Math.max(0, applied.at - orderedAt),
+    };
+    this.#halts.set(epoch, { account, hosts: new Map(known?.hosts).set(applied.ledger, 'halted') });
+    if (known === undefined) this.#problems = null;
+  }
+
+  #lifted({ ends, by, at }: HaltRecord, cited: Citation): void {
+    const tracked = ends === undefined ? undefined : this.#halts.get(ends);
+    if (tracked === undefined) return;
+    const { account, hosts } = tracked;
+    hosts.set(cited.ledger, 'lifted');
+    tracked.account = { ...account, lifted: account.lifted ?? { ...cited, by, afterMs: Math.max(0, at - account.orderedAt) } };
+  }
+}
+
+function stopsAllOf({ scope, level }: HaltAccount, ledger: string): boolean {
+  return level === 'HALTED' && (scope === 'global' || scope === ledger);
+}

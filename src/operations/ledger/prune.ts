@@ -1,0 +1,130 @@
+/** Deletes the old history of the hosts in a state directory, whether they are running or not. */
+import { statSync } from 'node:fs';
+import { askHost } from '../../platform/host-commands.ts';
+import { refuse } from '../../platform/problem.ts';
+import type { Outcome } from '../../platform/types.ts';
+import { POLICY_LEDGER } from '../../platform/policy/ledger.ts';
+import type { PrunePlan } from '../../core/ports/history.ts';
+import { StoreError } from '../../core/ports/store.ts';
+import { placesOf } from '../../runtime/embedded/places.ts';
+import { storeError } from '../../runtime/embedded/store/database.ts';
+import { fromHistory, onPruneThread, SqliteHistory } from '../../runtime/embedded/store/history.ts';
+import type { SweptBlobs } from '../../runtime/embedded/store/prune-blobs.ts';
+import { canShrink, pruneClosed, rebuildStore } from '../../runtime/embedded/store/prune-closed.ts';
+import { lookAtStore } from '../../runtime/embedded/store/reading.ts';
+import { awaitPruning, ledgerLengthOf, LIVE_BLOB_AGE_MS_MIN } from '../../runtime/embedded/store/retention.ts';
+import { hostStore, storesOf } from './verify-all.ts';
+
+export interface PruneOptions {
+  readonly home: string;
+  /** A ledger's name as `skein verify --all` prints it, or the name of a flow. Null: every host. */
+  readonly host: string | null;
+  /** History from before this time is deleted. */
+  readonly before: number;
+  readonly dryRun: boolean;
+}
+
+export interface PrunedHost extends Omit<PrunePlan, 'record' | 'bytes'> {
+  readonly name: string;
+  readonly live: boolean;
+  readonly blobs: number;
+  /** By how much its files shrank. In a dry run, an estimate. */
+  readonly freedBytes: number;
+  /** Why its file did not shrink; null if it could. */
+  readonly note: string | null;
+  /** Why it was not pruned, or not completely. */
+  readonly error: string | null;
+}
+
+export const NOTHING_PRUNED: Omit<PrunedHost, 'name' | 'live'> = {
+  entries: 0,
+  commits: 0,
+  keptOpen: 0,
+  keptDamaged: 0,
+  blobs: 0,
+  freedBytes: 0,
+  note: null,
+  error: null,
+};
+
+/** One host that fails does not keep the others from being pruned. */
+export async function pruneHosts(options: PruneOptions): Promise<Outcome<readonly PrunedHost[]>> {
+  const { home, host } = options;
+  const places = placesOf(home, process.env, home);
+  let stores: (readonly [name: string, path: string])[];
+  try {
+    // The policy ledger is the source of the active policy, and runs and meshes are checked against all of their entries.
+    stores = [...storesOf(places, []).stores].filter(([name]) => name !== POLICY_LEDGER && !/^(?:run|mesh)\//.test(name));
+    if (host !== null) {
+      const paths = [host, `host/flow/${host}`].map((name) => hostStore(places, name));
+      const named = stores.filter(([name, path]) => name === host || paths.includes(path));
+      if (named.length === 0) return unknownHost(host, stores);
+      stores = named;
+    }
+  } catch (error) {
+    if (!(error instanceof StoreError)) throw error;
+    return refuse('missing', `nothing was pruned: ${error.message}`, [], 'skein verify --all');
+  }
+  const pruned: PrunedHost[] = [];
+  // oxlint-disable-next-line no-await-in-loop -- one at a time, to spare the disk of running hosts
+  for (const [name, path] of stores) pruned.push(await pruneHost(name, path, places.witness, options));
+  return { ok: true, value: pruned };
+}
+
+function unknownHost(host: string, stores: readonly (readonly [string, string])[]): Outcome<never> {
+  if (/^(?:run\/)?\d+$/.test(host)) return refuse('usage', 'a run is removed as a whole, not pruned', [], 'skein runs prune');
+  if (host === POLICY_LEDGER || host.startsWith('mesh/'))
+    return refuse('usage', `the ledger ${host} cannot be pruned: all of its entries stay in use`, [], 'skein prune --help');
+  const names = stores.map(([name]) => name).join(', ');
+  return refuse(
+    'missing',
+    `this state directory has no host ${host}`,
+    names === '' ? [] : [`hosts: ${names}`],
+    'skein verify --all',
+  );
+}
+
+async function pruneHost(name: string, path: string, witness: string, { before, dryRun }: PruneOptions): Promise<PrunedHost> {
+  let report: PrunedHost = { name, live: false, ...NOTHING_PRUNED };
+  try {
+    const live = lookAtStore(path)?.opened?.alive === true;
+    report = { ...report, live };
+    const [size, entry] = [sizeOf(path), ledgerLengthOf(path)];
+    const { record, bytes, ...counts } = await fromHistory<PrunePlan>((done) => new SqliteHistory(path).planPrune(before, done));
+    const isNeeded = counts.entries + counts.commits > 0;
+    if (isNeeded && !dryRun && live) {
+      const answer = await askHost(path, { verb: 'prune', record });
+      if (typeof answer === 'string' || !answer.ok)
+        throw new StoreError(
+          'busy',
+          `its process did not take the request (${typeof answer === 'string' ? answer : answer.detail})`,
+        );
+      await awaitPruning(path, entry);
+    } else if (isNeeded && !dryRun) await pruneClosed(path, { path: witness, name }, record);
+    report = { ...report, ...counts };
+    const note = dryRun || canShrink(path) ? null : shrinkOldFile(path, live);
+    const isLive = live || lookAtStore(path)?.opened?.alive === true;
+    const blobsBefore = isLive ? Math.min(before, Date.now() - LIVE_BLOB_AGE_MS_MIN) : before;
+    const swept = await onPruneThread<SweptBlobs>({ kind: 'blobs', path, before: blobsBefore, assume: dryRun ? record : null });
+    return { ...report, note, blobs: swept.blobs, freedBytes: Math.max(0, dryRun ? bytes : size - sizeOf(path)) + swept.bytes };
+  } catch (error) {
+    if (!(error instanceof StoreError)) throw error;
+    return { ...report, error: error.message };
+  }
+}
+
+/** Returns why it did not. */
+function shrinkOldFile(path: string, live: boolean): string | null {
+  if (live)
+    return 'an earlier version created its file, which reuses the freed space; prune it once while it is stopped to shrink it';
+  try {
+    rebuildStore(path);
+    return null;
+  } catch (error) {
+    return `its file could not be rebuilt, and reuses the freed space: ${storeError(path, error).message}`;
+  }
+}
+
+function sizeOf(store: string): number {
+  return [store, `${store}-wal`].reduce((sum, file) => sum + (statSync(file, { throwIfNoEntry: false })?.size ?? 0), 0);
+}

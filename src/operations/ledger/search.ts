@@ -1,0 +1,86 @@
+/** Searches ledgers from their newest entry backwards. Each call reads a bounded part, and says where the next one continues. */
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import type { LedgerEntry } from '../../core/ports/index.ts';
+import { decodeLedgerHeader, type LedgerKind } from '../../core/protocol/ledger.ts';
+import type { LedgerSource } from './sources.ts';
+
+export const SCANNED_MAX = 5_000;
+const CHARS_MAX = 16 << 20;
+const BATCH = 250;
+
+export interface ReadEntry {
+  readonly ledger: string;
+  readonly index: number;
+  readonly kind: LedgerKind;
+  readonly at: number;
+  /** The id of what caused it. In a flow, that is the correlation id. */
+  readonly cause: string | null;
+  /** The body as it is stored; null if it was erased. */
+  readonly text: string | null;
+}
+
+/** By ledger: the number of its entries that have not been searched yet. */
+export type SearchPosition = Readonly<Record<string, number>>;
+
+export interface SearchPage<T> {
+  readonly items: T[];
+  readonly scanned: number;
+  /** Null once every entry was searched. */
+  readonly next: SearchPosition | null;
+}
+
+/** Merges the ledgers by time, and returns up to `limit` results of `select` that are not null. */
+export async function searchLedgers<T>(
+  sources: readonly LedgerSource[],
+  position: SearchPosition | undefined,
+  limit: number,
+  select: (entry: ReadEntry) => T | null,
+): Promise<SearchPage<T>> {
+  const batch = Math.max(10, Math.ceil(BATCH / sources.length));
+  const readers = sources.map((source) => {
+    const left = Math.min(source.length(), position === undefined ? Infinity : (position[source.name] ?? 0));
+    return { source, left, buffer: [] as ReadEntry[] };
+  });
+  const items: T[] = [];
+  let [scanned, chars] = [0, 0];
+  while (items.length < limit && scanned < SCANNED_MAX && chars < CHARS_MAX) {
+    const drained = readers.find(({ left, buffer }) => left > 0 && buffer.length === 0);
+    if (drained !== undefined) {
+      const { source, left } = drained;
+      const from = Math.max(0, left - batch);
+      // oxlint-disable-next-line no-await-in-loop -- a fleet in this process gets its turn between two batches
+      const entries = await nextTurn().then(() => source.read(from, left - from));
+      drained.buffer = entries.flatMap((entry) => readEntry(source.name, entry) ?? []);
+      if (drained.buffer.length === 0) [drained.left, scanned] = [from, scanned + left - from]; // all were pruned
+      continue;
+    }
+    const open = readers.filter(({ buffer }) => buffer.length > 0);
+    if (open.length === 0) break;
+    const newest = open.reduce((a, b) => (b.buffer.at(-1)!.at > a.buffer.at(-1)!.at ? b : a));
+    const entry = newest.buffer.pop()!;
+    scanned += newest.left - entry.index;
+    chars += entry.text?.length ?? 0;
+    newest.left = entry.index;
+    const item = select(entry);
+    if (item !== null) items.push(item);
+  }
+  const rest = readers.flatMap(({ source, left }) => (left > 0 ? [[source.name, left] as const] : []));
+  return { items, scanned, next: rest.length === 0 ? null : Object.fromEntries(rest) };
+}
+
+/** Null if it was pruned, or if its header is damaged, which verification reports. */
+export function readEntry(ledger: string, { index, header, body }: LedgerEntry): ReadEntry | null {
+  const decoded = decodeLedgerHeader(header);
+  const text = body && Buffer.from(body).toString();
+  return decoded && { ledger, index, kind: decoded.kind, at: decoded.time, cause: decoded.causation, text };
+}
+
+/** Null unless the body is a JSON object. The bodies of an encrypted store are not. */
+export function bodyOf({ text }: ReadEntry): Readonly<Record<string, unknown>> | null {
+  try {
+    const value: unknown = JSON.parse(text ?? 'null');
+    return typeof value === 'object' && !Array.isArray(value) ? (value as Record<string, unknown> | null) : null;
+  } catch {
+    return null;
+  }
+}

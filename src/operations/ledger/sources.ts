@@ -1,0 +1,81 @@
+/** The ledgers of a state directory and of a cluster, behind one interface for reading entries. Reading verifies nothing. */
+import { existsSync, readdirSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { StoreError } from '../../core/ports/store.ts';
+import type { LedgerEntry } from '../../core/ports/index.ts';
+import { type Places, placesOf } from '../../runtime/embedded/places.ts';
+import { readEntryRange } from '../../runtime/embedded/store/entries.ts';
+import { proveEntry } from '../../runtime/embedded/store/proof.ts';
+import { locatedHeads, unreachedLedgers } from '../../runtime/postgres/fleet-stores.ts';
+import { decrypted, ledgerName } from '../../runtime/postgres/history-rows.ts';
+import { proveEntry as proveStoredEntry } from '../../runtime/postgres/ledger-proofs.ts';
+import { readLedger } from '../../runtime/postgres/records.ts';
+import type { Cluster } from './cluster.ts';
+import type { EntryProofReport } from './types.ts';
+import { GONE, storesOf } from './verify-all.ts';
+
+/** The methods throw `StoreError` if the ledger is missing or unreadable. */
+export interface LedgerSource {
+  /** As `skein verify --all` prints it. */
+  readonly name: string;
+  readonly isInCluster: boolean;
+  length(): number;
+  /** Oldest first. Pruned entries are left out, or have an empty header. */
+  read(from: number, count: number): Promise<readonly LedgerEntry[]>;
+  prove(index: number): Promise<EntryProofReport | null>;
+}
+
+export function localLedgers(home: string): LedgerSource[] {
+  const { places, runs } = storedRuns(home);
+  const { stores, gone } = storesOf(places, runs);
+  return [
+    ...Array.from(stores, ([name, path]): LedgerSource => ({
+      name,
+      isInCluster: false,
+      length: () => readEntryRange(path, 0, 0).length,
+      read: async (from, count) => readEntryRange(path, from, count).entries,
+      prove: async (index) => proveEntry(path, index),
+    })),
+    ...gone.map((name) => unreadable(name, false, `the ledger of ${name} ${GONE}`)),
+  ];
+}
+
+/** The runs of a state directory that have a store. */
+export function storedRuns(home: string): { readonly places: Places; readonly runs: readonly string[] } {
+  const places = placesOf(dirname(home), process.env, home);
+  const directory = join(home, 'runs');
+  return { places, runs: (existsSync(directory) ? readdirSync(directory) : []).filter((run) => existsSync(places.store(run))) };
+}
+
+/** One for each partition. Only `read` needs the key of an encrypted fleet. */
+export async function clusterLedgers(cluster: Cluster): Promise<LedgerSource[]> {
+  const { databases, unreached } = await cluster.stores();
+  const heads = await locatedHeads(databases, cluster.fleet.name, null);
+  let opened: ReturnType<Cluster['cipher']> | undefined;
+  const openCipher: Cluster['cipher'] = async () => {
+    const cipher = await cluster.cipher();
+    await cipher?.refresh();
+    return cipher;
+  };
+  return [
+    ...heads.map((head): LedgerSource => ({
+      name: ledgerName(head),
+      isInCluster: true,
+      length: () => head.length,
+      async read(index, count) {
+        const host = { ...head, cipher: await (opened ??= openCipher()) };
+        const entries = await readLedger(head.database, head.id, { index, count });
+        return entries.map((entry) => Object.assign(entry, { body: entry.body && decrypted(host, entry.body) }));
+      },
+      prove: (index) => proveStoredEntry(head.database, head, index),
+    })),
+    ...unreached.flatMap((region) => Array.from(unreachedLedgers([region]), (name) => unreadable(name, true, region.problem))),
+  ];
+}
+
+function unreadable(name: string, isInCluster: boolean, problem: string): LedgerSource {
+  const fail = (): never => {
+    throw new StoreError('failed', problem);
+  };
+  return { name, isInCluster, length: fail, read: fail, prove: fail };
+}

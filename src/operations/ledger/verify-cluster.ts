@@ -1,0 +1,164 @@
+/** Verifies the ledgers and blobs of a fleet in PostgreSQL, against what its nodes have witnessed and against saved checkpoints. */
+import { messageOf, SkeinError } from '../../core/kernel/index.ts';
+import { refuse } from '../../platform/problem.ts';
+import type { Outcome } from '../../platform/types.ts';
+import { parseNote, splitNotes } from '../../core/protocol/checkpoint.ts';
+import { readKeys } from '../../runtime/embedded/store/host-key.ts';
+import { readWitness, WITNESS_NAME, type WitnessReading } from '../../runtime/embedded/store/witness.ts';
+import { unreachedLedgers, type UnreachedRegion } from '../../runtime/postgres/fleet-stores.ts';
+import { headOf, inSnapshot, type LedgerHead, ledgerName } from '../../runtime/postgres/history-rows.ts';
+import { originOf, proveEntry } from '../../runtime/postgres/ledger-proofs.ts';
+import { type KeptNote, verifyBlobs, verifyLedger } from '../../runtime/postgres/ledger-verify.ts';
+import { nodeWitnessPath } from '../../runtime/postgres/witness.ts';
+import { type Cluster, partitionsOf } from './cluster.ts';
+import type { EntryProofReport, FleetLedgers } from './types.ts';
+import { GONE } from './verify-all.ts';
+
+const ASK_MS = 10_000;
+
+export interface VerifyClusterOptions {
+  /** Null: all. */
+  readonly partition: string | null;
+  /** Checkpoints that were saved elsewhere. */
+  readonly against: string | null;
+  /** Trusted public keys, one a line. Null: those in the database. */
+  readonly keys: string | null;
+  /** The witness of a node that has used this home is read even while that node is down. */
+  readonly home: string | undefined;
+}
+
+export interface ClusterLedgers extends FleetLedgers {
+  readonly ledgers: readonly (FleetLedgers['ledgers'][number] & { readonly signed: number; readonly pruned: number })[];
+  /** Their ledgers and blobs were not verified, so `sound` is false. */
+  readonly unreached: readonly UnreachedRegion[];
+  readonly blobs: number;
+  /** Encrypted blobs that this process has no key for. */
+  readonly uncheckedBlobs: number;
+  /** `problem` says why the ledgers could not be compared with this witness. */
+  readonly witnesses: readonly { readonly name: string; readonly problem: string | null }[];
+}
+
+interface Witness {
+  readonly name: string;
+  readonly problem: string | null;
+  readonly reading: WitnessReading | null;
+}
+
+export async function verifyCluster(cluster: Cluster, options: VerifyClusterOptions): Promise<Outcome<ClusterLedgers>> {
+  const { fleet } = cluster;
+  // The combined root of an embedded fleet's checkpoint is signed by a witness that the cluster does not have.
+  const saved = splitNotes(options.against ?? '').filter((note) => !note.startsWith(`${WITNESS_NAME}\n`));
+  if (options.against !== null && (saved.length === 0 || saved.some((note) => parseNote(note) === null)))
+    return refuse('usage', 'the --against file is not a checkpoint', [], 'skein verify --checkpoint > checkpoint.txt');
+  const witnesses = await witnessesOf(cluster, options.home);
+  const heads = await partitionsOf(cluster, options.partition);
+  if (!heads.ok) return heads;
+  const keys = options.keys === null ? undefined : readKeys(options.keys);
+  const ledgers: ClusterLedgers['ledgers'][number][] = [];
+  const notes: string[] = [];
+  for (const host of heads.value) {
+    const [name, origin] = [ledgerName(host), originOf(host)];
+    const seen = witnesses.flatMap(({ name: who, reading }): KeptNote[] =>
+      (reading?.logs ?? [])
+        .filter((log) => log.origin === origin)
+        .map(({ note }) => ({ note, what: `the checkpoint that ${who} countersigned` })),
+    );
+    const own = saved.filter((note) => note.startsWith(`${origin}\n`)).map((note) => ({ note, what: 'the saved checkpoint' }));
+    const { sound, entries, signed, pruned, checkpoint, findings } = await inSnapshot(host.database, async (snapshot) =>
+      verifyLedger(snapshot, (await headOf(snapshot, host)) ?? host, { kept: [...seen, ...own], keys }),
+    );
+    const witnessed = Math.max(0, ...seen.map(({ note }) => parseNote(note)?.checkpoint.size ?? 0));
+    ledgers.push({ name, sound, entries, signed, pruned, witnessed, finding: findings[0]?.detail ?? null });
+    if (checkpoint !== null) notes.push(checkpoint);
+  }
+  const isWhole = options.partition === null || options.partition === fleet.name;
+  const cipher = await cluster.cipher().catch((error: unknown) => {
+    if (error instanceof SkeinError && error.code === 'key-missing') return 'no-key' as const;
+    throw error;
+  });
+  const { databases, unreached } = isWhole ? await cluster.stores() : { databases: [], unreached: [] };
+  const stored = await Promise.all(
+    databases.map((one) => inSnapshot(one, (snapshot) => verifyBlobs(snapshot, fleet.name, cipher))),
+  );
+  const findings = [
+    ...contradictions(heads.value, witnesses, saved, isWhole, unreached),
+    ...stored.flatMap((one) => one.findings),
+  ];
+  return {
+    ok: true,
+    value: {
+      sound: findings.length + unreached.length === 0 && ledgers.every(({ sound }) => sound),
+      root: null,
+      ledgers,
+      findings,
+      checkpoint: notes.length === 0 ? null : notes.join('\n'),
+      unreached,
+      blobs: stored.reduce((sum, { blobs }) => sum + blobs, 0),
+      uncheckedBlobs: stored.reduce((sum, { unchecked }) => sum + unchecked, 0),
+      witnesses: witnesses.map(({ name, problem }) => ({ name, problem })),
+    },
+  };
+}
+
+export async function proveInCluster(
+  cluster: Cluster,
+  partition: string | null,
+  index: number,
+): Promise<Outcome<EntryProofReport>> {
+  const heads = await partitionsOf(cluster, partition);
+  if (!heads.ok) return heads;
+  const [head, ...more] = heads.value;
+  if (head === undefined || more.length > 0)
+    return refuse(
+      'usage',
+      '--proof requires the name of one partition',
+      [],
+      `skein verify host/flow/${cluster.fleet.name} --proof ${index}`,
+    );
+  const proof = await proveEntry(head.database, head, index);
+  return proof === null
+    ? refuse('missing', `${ledgerName(head)} has no entry ${index}`, [], 'skein verify')
+    : { ok: true, value: proof };
+}
+
+/** What is known outside the database and contradicts it, beyond the checkpoints of the ledgers that are there. */
+function contradictions(
+  heads: readonly LedgerHead[],
+  witnesses: readonly Witness[],
+  saved: readonly string[],
+  isWhole: boolean,
+  unreached: readonly UnreachedRegion[],
+): ReadonlySet<string> {
+  const [origins, away] = [new Set(heads.map(originOf)), unreachedLedgers(unreached)];
+  const found = new Set<string>();
+  for (const { name: who, reading } of witnesses) {
+    for (const { origin, detail } of reading?.splits ?? [])
+      if (origins.has(origin)) found.add(`${who} saw a different history of ${origin}: ${detail}`);
+    for (const { origin, name } of reading?.logs ?? [])
+      if (isWhole && !origins.has(origin) && !away.has(name)) found.add(`the ledger ${name} ${GONE}`);
+  }
+  const absent = saved.map((note) => parseNote(note)!.checkpoint.origin).filter((origin) => !origins.has(origin));
+  if (unreached.length > 0) return found; // the absent ones may be there
+  if (isWhole) for (const origin of absent) found.add(`the ledger ${origin} is in the saved checkpoint but is missing here`);
+  else if (absent.length > 0 && absent.length === saved.length) found.add('the saved checkpoint does not cover this ledger');
+  return found;
+}
+
+async function witnessesOf(cluster: Cluster, home: string | undefined): Promise<readonly Witness[]> {
+  const local = home === undefined ? null : readWitness(nodeWitnessPath(home, cluster.fleet.name));
+  const asked = (await cluster.nodes()).map(async ({ name: node, state }): Promise<Witness> => {
+    const name = `node ${node}`;
+    if (state === 'dead') return { name, problem: 'it is down', reading: null };
+    try {
+      const answer = await cluster.ask({ node }, { verb: 'witness' }, { timeoutMs: ASK_MS });
+      if (!answer.ok) return { name, problem: answer.detail, reading: null };
+      return { name, problem: null, reading: answer['reading'] as WitnessReading | null };
+    } catch (error) {
+      return { name, problem: messageOf(error), reading: null };
+    }
+  });
+  return [
+    ...(await Promise.all(asked)),
+    ...(local === null ? [] : [{ name: 'this state directory', problem: null, reading: local }]),
+  ];
+}

@@ -1,0 +1,103 @@
+/** Checks the types of the arguments of a `Fleet`'s methods, so that a wrong one rejects with `InvalidOptionError`. */
+import { checkArgument, is, type OptionRule } from '../../core/kernel/options.ts';
+import type { Fleet } from './types.ts';
+
+type Method = { [K in keyof Fleet]: Fleet[K] extends (...args: never[]) => unknown ? K : never }[keyof Fleet];
+
+const text = is.string;
+const maybeText = is.optional(is.nullable(is.string));
+const options = is.optional(is.object);
+const run = is.rule('a run number or a ledger name, as a string', (value) => typeof value === 'string' && !value.includes('\0'));
+const count = is.number(-Infinity);
+const amount = is.optional(is.rule('a number', (value) => typeof value === 'number'));
+const pruning: OptionRule = (value, name) => {
+  const { keep, days } = (value ?? {}) as { readonly keep?: unknown; readonly days?: unknown };
+  return is.object(value, name) ?? amount(keep, `${name}.keep`) ?? amount(days, `${name}.days`);
+};
+const request = is.shape({
+  scope: is.required(text),
+  level: is.required(is.oneOf('FROZEN', 'REDUCING', 'HALTED', 'KILLED')),
+  reason: is.required(text),
+  key: maybeText,
+});
+
+const person = is.optional(is.shape({ by: text }));
+const newTask = is.shape({
+  title: is.required(text),
+  text,
+  needs: is.listOf(text),
+  files: is.listOf(text),
+  capabilities: is.listOf(text),
+  id: text,
+});
+const adding = is.optional(is.shape({ by: text, wait: is.boolean, readAs: is.listOf(text) }));
+const choice: OptionRule = (value, name) => {
+  const { name: agent, spec, args, capabilities = [], description = '' } = (value ?? {}) as Record<string, unknown>;
+  const texts = is.listOf(text);
+  const wrong = text(agent, `${name}.name`) ?? text(spec, `${name}.spec`) ?? text(description, `${name}.description`);
+  return is.object(value, name) ?? wrong ?? texts(args, `${name}.args`) ?? texts(capabilities, `${name}.capabilities`);
+};
+
+const drafting = is.shape({
+  from: is.required(is.path),
+  out: is.path,
+  force: is.boolean,
+  signal: is.rule('an AbortSignal', (value) => value instanceof AbortSignal),
+  onAttempt: is.function,
+});
+
+/** In the order of the parameters. */
+const RULES: Readonly<Record<Method, Readonly<Record<string, OptionRule>>>> = {
+  halt: { request },
+  resumeHalt: { id: text, reason: text, key: maybeText },
+  raised: { run, changed: is.object },
+  thaw: { scope: text, key: maybeText },
+  halts: {},
+  operators: { key: maybeText },
+  setOperators: {
+    authority: is.shape({ signers: is.required(is.listOf(is.object)), resumeNeeds: is.required(count) }),
+    key: maybeText,
+  },
+  drill: {},
+  prepare: { request: is.object },
+  draft: { request: is.object, options: drafting },
+  start: { prepared: is.object, options },
+  resume: { run, limits: is.object, options },
+  metrics: { run },
+  read: { run },
+  verify: { run, options },
+  verifyAll: { against: maybeText },
+  prove: { run, entry: count },
+  replay: { run },
+  fork: { run, entry: count },
+  explain: { run, subject: text },
+  deadLetters: { run },
+  settleDeadLetter: { run, key: text, action: is.oneOf('retry', 'drop') },
+  evidence: { run, commits: is.listOf(text) },
+  keepReport: { run, page: text },
+  reportOf: { run },
+  list: {},
+  review: { run, decision: is.object },
+  addTask: { run, task: newTask, options: adding },
+  addTasks: { run, file: text, options: adding },
+  cancelTask: { run, task: text, options: person },
+  land: { run, tasks: is.listOf(text), options },
+  publish: { run, text: is.object, options },
+  drop: { run, options: is.object },
+  prune: { options: pruning },
+  agents: { configured: is.optional(is.listOf(choice)) },
+  resetAgent: { name: text },
+};
+
+export function withCheckedArguments(fleet: Fleet): Fleet {
+  const methods = Object.entries(RULES).map(([name, rules]) => {
+    const method = fleet[name as Method] as (...args: readonly unknown[]) => Promise<unknown>;
+    const checked = async (...args: readonly unknown[]): Promise<unknown> => {
+      for (const [i, [parameter, rule]] of Object.entries(rules).entries()) checkArgument(name, parameter, args[i], rule);
+      // Where null stands for none, so does a missing argument.
+      return method(...Object.values(rules).map((rule, i) => (rule === maybeText ? (args[i] ?? null) : args[i])));
+    };
+    return [name, checked];
+  });
+  return { ...fleet, ...(Object.fromEntries(methods) as Partial<Fleet>) };
+}

@@ -1,0 +1,247 @@
+/**
+ * Whether this machine and this repository are fit for what Skein does, and what to do about what is not. It asks the owner of each
+ * thing, detects nothing by itself, starts no agent, uses no network and changes nothing in the repository.
+ */
+import { join } from 'node:path';
+import { StoreError } from '../../core/ports/store.ts';
+import { isInstalled } from '../../features/run/adapters/agents/model/choice.ts';
+import { PRESETS } from '../../features/run/adapters/agents/presets/preset-table.ts';
+import { agentsOnPath, loginOf } from '../../features/run/adapters/agents/presets/presets.ts';
+import { NO_CHECKS } from '../../features/run/index.ts';
+import { userPath } from '../../features/run/adapters/environment/env.ts';
+import { direct } from '../../runtime/embedded/exec.ts';
+import { cacheHome, cloneHome, placesOf } from '../../runtime/embedded/places.ts';
+import { gitVersion } from '../../features/run/adapters/repository/open.ts';
+import { lookAtStore } from '../../runtime/embedded/store/reading.ts';
+import { detectSandbox } from '../../runtime/embedded/warden/sandbox.ts';
+import { namespaceRemedy } from '../../runtime/embedded/warden/remedy.ts';
+import { agentSandboxProblem } from '../../features/run/workspace/agent-sandbox.ts';
+import { Halts } from '../../platform/halt/halts.ts';
+import { unavailableNote } from '../../features/run/prepare.ts';
+import { freeAt, roomOnDisk, sizeOf } from '../../features/run/disk-space.ts';
+import type { HaltRow } from '../../platform/halt/types.ts';
+import type { Outcome, Problem } from '../../platform/types.ts';
+import type { Prepared, RunRow } from '../../features/run/types.ts';
+import { GONE, storesOf } from '../ledger/verify-all.ts';
+
+export interface Finding {
+  readonly about: string;
+  /** less: Skein works with less than it could, or something waits for a person. missing: runs do not start. */
+  readonly state: 'fit' | 'less' | 'missing';
+  readonly what: string;
+  /** What to do; '' = nothing. */
+  readonly next: string;
+}
+
+const FILES_MIN = 1024; // what Linux gives every program, and what test runners are made for
+const CLOCK_BEHIND_MS = 60_000; // records of this machine cannot be newer than now
+const SHOWN_MAX = 5; // of one kind: the next ones say the same
+
+/** What Skein gets from packages that it does not bring. */
+export const EXTRAS: readonly { readonly gives: string; readonly packages: readonly string[] }[] = [
+  { gives: 'model: agents', packages: ['ai', '@ai-sdk/openai-compatible'] },
+  { gives: 'hosts on multiple machines', packages: ['@nats-io/jetstream', '@nats-io/transport-node'] },
+  { gives: 'fleets on PostgreSQL', packages: ['pg'] },
+  { gives: 'memory sync through Redis', packages: ['@redis/client'] },
+  { gives: 'skein mcp', packages: ['@modelcontextprotocol/server'] },
+  { gives: 'skein a2a', packages: ['@a2a-js/sdk', 'express'] },
+  { gives: 'OIDC sign-in', packages: ['openid-client'] },
+  { gives: 'passkeys', packages: ['@simplewebauthn/server'] },
+  {
+    gives: 'OpenTelemetry traces',
+    packages: ['api', 'context-async-hooks', 'core', 'exporter-trace-otlp-proto', 'resources', 'sdk-trace'].map(
+      (name) => `@opentelemetry/${name}`,
+    ),
+  },
+  { gives: '--goal codemod', packages: ['@ast-grep/napi'] },
+  { gives: 'the sandbox on macOS', packages: ['@anthropic-ai/sandbox-runtime'] },
+  { gives: 'faster semantic recall', packages: ['sqlite-vec'] },
+  { gives: 'faster signatures', packages: ['sodium-native'] },
+];
+
+const fit = (about: string, what: string): Finding => ({ about, state: 'fit', what, next: '' });
+const less = (about: string, what: string, next: string): Finding => ({ about, state: 'less', what, next });
+
+export function missing(about: string, { what, details, next }: Problem): Finding {
+  return { about, state: 'missing', what: [what, ...details].join('; '), next };
+}
+
+export async function examineMachine(cwd: string): Promise<readonly Finding[]> {
+  const [git, sandbox, files] = await Promise.all([gitVersion({ exec: direct }, '/'), sandboxHere(), openFiles()]);
+  return [
+    fit('node', process.versions.node),
+    git.ok
+      ? fit('git', git.version.replace('git version ', ''))
+      : { about: 'git', state: 'missing', what: git.message, next: git.todo },
+    sandbox,
+    await cacheHere(),
+    ...(await agentsHere()),
+    files,
+    extras(cwd),
+  ];
+}
+
+async function sandboxHere(): Promise<Finding> {
+  const { mode, why } = await detectSandbox();
+  if (mode === 'full') return fit('sandbox', `full${why === '' ? '' : `; ${why}`}`);
+  const means =
+    mode === 'none'
+      ? 'agents and checks run with your permissions; changes outside their clones are detected, not prevented'
+      : 'checks have no network access; changes outside the clones are detected, not prevented';
+  const next =
+    process.platform === 'linux'
+      ? namespaceRemedy()
+      : process.platform === 'darwin'
+        ? why.includes('not installed')
+          ? 'npm install @anthropic-ai/sandbox-runtime'
+          : 'run Skein outside any other sandbox: macOS does not nest them'
+        : 'use Linux or macOS if you need the full sandbox';
+  return less('sandbox', `${mode}: ${means} (${why})`, next);
+}
+
+async function cacheHere(): Promise<Finding> {
+  const [cache, clones] = [cacheHome(), cloneHome()];
+  const free = `${((await freeAt(clones)) / 1e9).toFixed(0)} GB free`;
+  if (clones === cache && /[/\\]\./.test(cache) && process.env.SKEIN_CACHE !== cache)
+    return less(
+      'cache',
+      `${cache}, ${free}: tools that skip hidden directories will find no files in the clones there`,
+      'set SKEIN_CACHE to a directory that is not hidden',
+    );
+  return fit('cache', clones === cache ? `${cache}, ${free}` : `${cache}, clones in ${clones}, ${free}`);
+}
+
+async function agentsHere(): Promise<readonly Finding[]> {
+  const found = agentsOnPath(userPath(process.env)).map(({ name }) => ({ name, ...loginOf(name, process.env) }));
+  if (found.length === 0)
+    return [
+      less(
+        'agents',
+        'none on PATH: Skein can find work and apply automatic fixes, but your own tasks need an agent',
+        `install one of ${PRESETS.map(({ name }) => name).join(', ')}, or use any command: --agent './fix.sh {task}'`,
+      ),
+    ];
+  const ready = found.filter(({ seen }) => seen !== null);
+  const codex = found.flatMap(({ name }) => (name === 'codex' ? { name, argv: [name, 'exec'] } : []));
+  const blocked = await agentSandboxProblem(codex, (await detectSandbox()).mode);
+  return found.map(({ name, seen, next, hidden }) => {
+    if (name === 'codex' && blocked !== null) return less(name, blocked.what, blocked.next);
+    if (hidden !== null)
+      return fit(name, `on PATH, login: ${seen}; if its credentials are in ${hidden}, runs need --sandbox-read ${hidden}`);
+    if (seen !== null) return fit(name, `on PATH, login: ${seen}`);
+    // A keychain shows its names to nobody, and who has one agent that works may keep another for later.
+    const what = 'on PATH, but no login was found';
+    return process.platform === 'darwin' || ready.length > 0 ? fit(name, what) : less(name, what, next);
+  });
+}
+
+/** As programs of agents get it: Node has raised its own limit before. */
+async function openFiles(): Promise<Finding> {
+  const { stdout } = await direct(['sh', '-c', 'ulimit -n'], {
+    cwd: '/',
+    env: {},
+    timeoutMs: 1000,
+    keepBytes: 100,
+    outputBytesMax: 100,
+  });
+  const text = stdout.toString().trim();
+  if (Number(text) < FILES_MIN)
+    return less('open files', `the limit is ${text} per process, but test runners need ${FILES_MIN}`, `ulimit -n ${FILES_MIN}`);
+  return fit('open files', `${text} per process`);
+}
+
+function extras(cwd: string): Finding {
+  const isHere = (one: (typeof EXTRAS)[number]): boolean => one.packages.every((name) => isInstalled(name, cwd));
+  const here = EXTRAS.filter(isHere);
+  const absent = EXTRAS.filter((one) => !here.includes(one));
+  const install = absent.map(({ gives, packages }) => `${gives} (npm install ${packages.join(' ')})`).join(', ');
+  return fit(
+    'packages',
+    absent.length === 0 ? 'all optional packages are installed' : `optional packages are not installed for: ${install}`,
+  );
+}
+
+/** What a run without tasks would say before it starts. */
+export function examinePlan(prepared: Outcome<Prepared>): readonly Finding[] {
+  if (!prepared.ok) return [missing('run', prepared.problem)];
+  const { spec, unavailable, notes } = prepared.value;
+  const { agentsMax, checksMax } = spec.limits;
+  // Said as findings of their own.
+  const said = new Set([...unavailable.map(unavailableNote), NO_CHECKS]);
+  return [
+    ...unavailable.map(({ check, cause, todo }) => less(check, cause, todo)),
+    ...(notes.includes(NO_CHECKS) ? [less('checks', ...(NO_CHECKS.split('; ') as [string, string]))] : []),
+    ...(spec.checks.length === 0 ? [] : [fit('checks', spec.checks.map(({ name }) => name).join(', '))]),
+    fit('at once', `agents: ${agentsMax}, checks: ${checksMax}`),
+    ...notes.filter((note) => !said.has(note) && !note.startsWith('sandbox: ')).map((note) => fit('note', note)),
+  ];
+}
+
+/** What Skein keeps in this repository, and what is halted there. `runs`: newest first. */
+export async function examineHome(
+  repository: string,
+  runs: readonly RunRow[],
+  now: number,
+  home: string = join(repository, '.skein'),
+): Promise<{ readonly findings: readonly Finding[]; readonly halts: readonly HaltRow[] }> {
+  const places = placesOf(repository, process.env, home);
+  const [room, size] = await Promise.all([roomOnDisk(repository), sizeOf(places.home)]);
+  const halts = new Halts(places).look();
+  const { stores, newest } = hostsIn(places, runs);
+  const last = Math.max(newest, ...runs.map(({ startedAt }) => startedAt));
+  const findings = [
+    ...(room === null ? [] : [missing('disk', room)]),
+    ...(halts.ok ? [] : [missing('halts', halts.problem)]),
+    ...few(runs.flatMap(runFinding), 'skein runs'),
+    ...few(stores, 'skein verify --all'),
+    ...(last > now + CLOCK_BEHIND_MS
+      ? [
+          less(
+            'clock',
+            `the clock is ${Math.round((last - now) / 60_000)} min behind the newest record`,
+            'if the clock is wrong, correct it or enable NTP; if it was ahead before, only the times in the history stay ahead',
+          ),
+        ]
+      : []),
+    fit('.skein', `runs: ${runs.length}, ${size === null ? 'too many files to measure' : `${Math.ceil(size / 1e6)} MB`}`),
+  ];
+  return { findings, halts: halts.ok ? halts.value : [] };
+}
+
+function runFinding({ run, phase, reason, landed, tasks }: RunRow): readonly Finding[] {
+  if (phase === 'unreadable') return [less(`run ${run}`, reason, `skein status ${run}`)];
+  if (phase !== 'interrupted') return [];
+  return [less(`run ${run}`, `interrupted; ${landed} of ${tasks} tasks landed`, `skein resume ${run}`)];
+}
+
+/** Of hosts that are no runs only what is wrong: one that was killed goes on by itself when it is opened. */
+function hostsIn(
+  places: ReturnType<typeof placesOf>,
+  runs: readonly RunRow[],
+): { readonly stores: readonly Finding[]; readonly newest: number } {
+  const found: Finding[] = [];
+  let newest = 0;
+  const look = (about: string, see: () => void): void => {
+    try {
+      see();
+    } catch (error) {
+      if (!(error instanceof StoreError)) throw error;
+      found.push(less(about, error.message, 'skein verify --all'));
+    }
+  };
+  look('witness', () => {
+    const { stores, gone } = storesOf(
+      places,
+      runs.map(({ run }) => run),
+    );
+    for (const name of gone) found.push(less(name, `its ledger ${GONE}`, 'skein verify --all'));
+    for (const [name, path] of stores)
+      if (!name.startsWith('run/')) look(name, () => (newest = Math.max(newest, lookAtStore(path)?.asOf ?? 0)));
+  });
+  return { stores: found, newest };
+}
+
+function few(findings: readonly Finding[], all: string): readonly Finding[] {
+  const more = findings.length - SHOWN_MAX;
+  return more <= 0 ? findings : [...findings.slice(0, SHOWN_MAX), less('more', `${more} more of the same kind`, all)];
+}

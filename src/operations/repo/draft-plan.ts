@@ -1,0 +1,51 @@
+/** Drafts a task file from a specification, after the checks that precede a run: halts, disk space and the daily budget. */
+import { randomBytes } from 'node:crypto';
+import { refuse } from '../../platform/problem.ts';
+import type { Outcome } from '../../platform/types.ts';
+import { roomOnDisk } from '../../features/run/disk-space.ts';
+import { DRAFT_PREFIX, draftWithAgent } from '../../features/run/drafting/draft-with-agent.ts';
+import { checkOutput, readSpec } from '../../features/run/drafting/files.ts';
+import type { DraftOptions, PlanDraft } from '../../features/run/drafting/types.ts';
+import { haltScopes } from '../../features/run/halt-scopes.ts';
+import type { RunRequest } from '../../features/run/types.ts';
+import type { Site } from './run-records.ts';
+import { prepareRun, withinDailyBudget } from './run-start.ts';
+
+const DRAFT_TIME_MS = 10 * 60_000;
+const TASK = 'Split a specification into tasks for coding agents (id: plan)';
+
+export async function draftPlan(site: Site, request: RunRequest, options: DraftOptions): Promise<Outcome<PlanDraft>> {
+  const { from, out = 'tasks.md', force = false, ...hooks } = options;
+  if (request.agents?.length !== 1)
+    return refuse(
+      'usage',
+      `drafting needs exactly one agent, but got ${request.agents?.length ?? 0}`,
+      [],
+      'name one with --agent, such as --agent claude',
+    );
+  const output = await checkOutput(request.cwd, from, out, force);
+  if (!output.ok) return output;
+  const spec = await readSpec(request.cwd, from);
+  if (!spec.ok) return spec;
+  const { reviewer: _reviewer, senior: _senior, directory: _directory, ...rest } = request;
+  const wallTimeMs = request.wallTimeMs ?? DRAFT_TIME_MS;
+  const prepared = await prepareRun(site, { ...rest, wallTimeMs, tasksFile: null, messages: [TASK], goals: [], machines: [] });
+  if (!prepared.ok) return prepared;
+  const { spec: planned, costDayMax, notes } = prepared.value;
+  const problem = (await site.halts.refusal(haltScopes(planned, planned.agents))) ?? (await roomOnDisk(site.repository));
+  if (problem !== null) return { ok: false, problem };
+  const run = `${DRAFT_PREFIX}${randomBytes(4).toString('hex')}`;
+  const limits = await withinDailyBudget(site, run, planned, 0, costDayMax);
+  if (!limits.ok) return limits;
+  const draft = await draftWithAgent({
+    ...hooks,
+    run,
+    prepared: { ...planned, limits: limits.value },
+    spec: spec.value,
+    output: output.value,
+  });
+  const remarks = notes.map((note) =>
+    note.endsWith('not visible to agents') ? `${note}; the specification is given to the agent anyway` : note,
+  );
+  return { ok: true, value: { ...draft, notes: [...spec.value.notes, ...remarks, ...draft.notes] } };
+}

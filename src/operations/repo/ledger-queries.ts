@@ -1,0 +1,139 @@
+/** Operations on the ledgers of a repository: verify, prove, replay, explain, fork and dead letters. */
+import { stat } from 'node:fs/promises';
+import type { host } from '../../core/contracts/index.ts';
+import { StoreError } from '../../core/ports/store.ts';
+import type { VerifyOptions } from '../../runtime/embedded/index.ts';
+import { allocateRun, ensureBranch } from '../../features/run/adapters/repository/open.ts';
+import { verifyLedger } from '../../runtime/embedded/store/ledger-check.ts';
+import { proveEntry } from '../../runtime/embedded/store/proof.ts';
+import { deadLettersOf, settleLetter } from '../../platform/dead-letters.ts';
+import { storePath as meshStore } from '../../platform/mesh-store-path.ts';
+import { POLICY_LEDGER, policyStore } from '../../platform/policy/ledger.ts';
+import { refuse } from '../../platform/problem.ts';
+import { viewOf } from '../../features/run/projection.ts';
+import { verifyRun } from '../../features/run/evidence/receipts.ts';
+import type { DeadLetterDone, Explanation, Outcome } from '../../platform/types.ts';
+import type { LedgerReport, ReplayReport } from '../../features/run/types.ts';
+import type { EntryProofReport, FleetLedgers, ForkReport } from '../ledger/types.ts';
+import { hostStore, storesOf, verifyFleet } from '../ledger/verify-all.ts';
+import { type Site, missingRun, runsWithStore } from './run-records.ts';
+
+export function verifyOne(site: Site, run: string, options: VerifyOptions = {}): Promise<Outcome<LedgerReport>> {
+  return withLedger(site, run, () => {
+    const path = ledgerPath(site, run);
+    const { witness } = site.places;
+    const isRun = path === site.places.store(run);
+    const value = isRun
+      ? verifyRun(path, { ...options, witness, name: `run/${run}` })
+      : verifyLedger(path, { ...options, witness });
+    const [first, ...others] = value.findings;
+    if (first?.problem !== 'unnamed' || others.length > 0) return { ok: true, value };
+    const what = `the saved checkpoint does not cover ${isRun ? `run ${run}` : run}: it is older, or from another repository`;
+    return refuse('missing', what, [], `skein verify ${run}`);
+  });
+}
+
+export async function verifyAll(site: Site, against: string | null): Promise<Outcome<FleetLedgers>> {
+  const runs = await runsWithStore(site);
+  try {
+    return verifyFleet(site.places, runs, against);
+  } catch (error) {
+    if (!(error instanceof StoreError)) throw error;
+    return refuse('missing', `the witness cannot be read: ${error.message}`, [], `the file is ${site.places.witness}`);
+  }
+}
+
+export function prove(site: Site, run: string, entry: number): Promise<Outcome<EntryProofReport>> {
+  return withLedger(site, run, () => {
+    const value = proveEntry(ledgerPath(site, run), entry);
+    if (value !== null) return { ok: true, value };
+    const what = `run ${run} has no ledger entry ${entry} that can be proven`;
+    return refuse(
+      'missing',
+      what,
+      ['a run from an earlier version of Skein has proofs only after it is resumed'],
+      `skein verify ${run}`,
+    );
+  });
+}
+
+export function replay(site: Site, run: string): Promise<Outcome<ReplayReport>> {
+  return withLedger(site, run, async () =>
+    (await import('../../features/run/evidence/replay.ts')).replayRun(site.places, site.repository, run),
+  );
+}
+
+export async function explain(site: Site, run: string, subject: string): Promise<Outcome<Explanation>> {
+  if (subject.startsWith('halt/')) return site.halts.explain(subject);
+  if (run === '') return explainAcrossLedgers(site, subject);
+  const { explainRun } = await import('../ledger/explain.ts');
+  return withLedger(site, run, () => explainRun(site.places, run, subject));
+}
+
+async function explainAcrossLedgers(site: Site, message: string): Promise<Outcome<Explanation>> {
+  const { explainMessage } = await import('../ledger/explain-message.ts');
+  try {
+    return await explainMessage(storesOf(site.places, await runsWithStore(site)).stores, message);
+  } catch (error) {
+    if (!(error instanceof StoreError)) throw error;
+    return refuse('missing', `a ledger in this state directory cannot be read: ${error.message}`, [], 'skein verify --all');
+  }
+}
+
+export async function fork(site: Site, from: string, entry: number): Promise<Outcome<ForkReport>> {
+  const { stateAt, writeFork } = await import('../ledger/fork.ts');
+  const state = await withLedger(site, from, () => stateAt(site.places, site.repository, from, entry));
+  if (!state.ok) return state;
+  const records = state.value;
+  const view = viewOf(records);
+  if (view === null) {
+    const what = `run ${from} cannot be forked at entry ${entry}: it had not started yet`;
+    return refuse('refused', what, [], `skein explain TASK --run ${from}`);
+  }
+  const run = await allocateRun(site.io, site.repository, view.run.spec.base);
+  await ensureBranch(site.io, site.repository, run, view.run.tip);
+  await writeFork(site.places, site.repository, { from, run, entry }, records);
+  return { ok: true, value: { run, from, entry, records: records.length, branch: `skein/${run}` } };
+}
+
+export async function readLetters(site: Site, run: string): Promise<Outcome<readonly host.DeadLetter[]>> {
+  const path = ledgerPath(site, run);
+  if ((await stat(path).catch(() => null)) === null) return missingRun(site, run);
+  try {
+    return { ok: true, value: deadLettersOf(path) };
+  } catch (error) {
+    if (!(error instanceof StoreError)) throw error;
+    return refuse('missing', `the dead letters of ${run} cannot be read: ${error.message}`, [], `the file is ${path}`);
+  }
+}
+
+export function decideLetter(site: Site, run: string, key: string, action: 'retry' | 'drop'): Promise<Outcome<DeadLetterDone>> {
+  return settleLetter({ run, store: ledgerPath(site, run) }, key, action);
+}
+
+/** `name` is a run, a mesh, another host of this state directory, or the policy ledger. */
+function ledgerPath(site: Site, name: string): string {
+  if (name === POLICY_LEDGER) return policyStore(site.places.home);
+  if (/^mesh\/\d+$/.test(name)) return meshStore(site.places.home, name.slice('mesh/'.length));
+  return (name.startsWith('host/') ? hostStore(site.places, name) : null) ?? site.places.store(name);
+}
+
+/** Calls `look` if the ledger exists, and turns a store error into an outcome. */
+async function withLedger<T>(site: Site, run: string, look: () => Outcome<T> | Promise<Outcome<T>>): Promise<Outcome<T>> {
+  const path = ledgerPath(site, run);
+  if ((await stat(path).catch(() => null)) === null) {
+    if (run !== POLICY_LEDGER) return missingRun(site, run);
+    return refuse('missing', 'no policy has been activated in this repository', [], 'skein policy activate --key FILE');
+  }
+  try {
+    return await look();
+  } catch (error) {
+    if (!(error instanceof StoreError)) throw error;
+    return refuse(
+      'missing',
+      `the ledger of ${/^\d+$/.test(run) ? `run ${run}` : run} cannot be read: ${error.message}`,
+      [],
+      `the file is ${path}`,
+    );
+  }
+}

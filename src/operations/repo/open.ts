@@ -1,0 +1,125 @@
+/** `openFleet`: every operation on the runs, halts and ledgers of one repository. The operations are in the files beside this one. */
+import { existsSync } from 'node:fs';
+import { basename, dirname, join, resolve } from 'node:path';
+import { checkArgument, checkOptions, is } from '../../core/kernel/options.ts';
+import { withCheckedArguments } from './arguments.ts';
+import type { GitIo } from '../../features/run/adapters/index.ts';
+import { direct } from '../../runtime/embedded/exec.ts';
+import { placesOf } from '../../runtime/embedded/places.ts';
+import { locateRepository } from '../../features/run/adapters/repository/open.ts';
+import { Halts } from '../../platform/halt/halts.ts';
+import { refuse } from '../../platform/problem.ts';
+import type { Outcome } from '../../platform/types.ts';
+import { isRestoring } from '../backup/restoring.ts';
+import type { Fleet, OpenFleet } from './types.ts';
+import { type Site, listRuns, readRun, runMetrics, runEvidence, saveReport, savedReport, siteOfRun } from './run-records.ts';
+import { land, publish } from './land.ts';
+import { orderHalt } from './run-halts.ts';
+import { verifyOne, verifyAll, prove, replay, explain, fork, readLetters, decideLetter } from './ledger-queries.ts';
+
+export { schemaLibrary } from '../../runtime/embedded/checking.ts'; // loading this module registers the schema library
+
+/**
+ * Opens the git repository that contains the directory `cwd`, and finishes an interrupted `skein restore` there.
+ *
+ * With `home`, opens that state directory instead. If it is not the `.skein` of a repository, it has halts, ledgers and dead letters, but
+ * no runs.
+ *
+ * Expected failures, such as a directory outside any repository, resolve to `{ ok: false, problem }`. A rejected promise is a bug.
+ *
+ * @example
+ * const opened = await openFleet(process.cwd());
+ * if (!opened.ok) throw new Error(opened.problem.what);
+ * for (const { run, landed, tasks } of await opened.value.list()) console.log(`run ${run}: ${landed} of ${tasks} landed`);
+ */
+export const openFleet: OpenFleet = async (cwd, options = {}) => {
+  checkArgument('openFleet', 'cwd', cwd, is.path);
+  checkOptions('openFleet', options, { home: is.path });
+  const { home } = options;
+  if (home === undefined) return openRepository(cwd);
+  const path = resolve(cwd, home);
+  const parent = dirname(path);
+  if (basename(path) === '.skein' && existsSync(join(parent, '.git'))) {
+    const opened = await openRepository(parent);
+    // A halt must work even where git is missing or refuses the repository.
+    if (opened.ok || !existsSync(path) || isRestoring(parent)) return opened;
+  }
+  if (isRestoring(parent, path)) {
+    const restored = await (await import('../backup/restore.ts')).finishRestore(parent, path);
+    if (!restored.ok) return restored;
+  }
+  const places = placesOf(parent, process.env, path);
+  return {
+    ok: true,
+    value: fleetAt({ io: { exec: direct }, repository: parent, hasGit: false, places, halts: new Halts(places) }),
+  };
+};
+
+async function openRepository(cwd: string): Promise<Outcome<Fleet>> {
+  const io: GitIo = { exec: direct };
+  const found = await locateRepository(io, cwd);
+  if (!found.ok) return refuse('missing', found.message, [], found.todo);
+  const { top } = found;
+  if (isRestoring(top)) {
+    const restored = await (await import('../backup/restore.ts')).finishRestore(top);
+    if (!restored.ok) return restored;
+  }
+  const places = placesOf(top);
+  return { ok: true, value: fleetAt({ io, repository: top, hasGit: true, places, halts: new Halts(places) }) };
+}
+
+function fleetAt(site: Site): Fleet {
+  const { repository, places, halts } = site;
+  // Loaded on demand, because `status`, `verify` and `halt` must start quickly.
+  const starting = () => import('./run-start.ts');
+  const editing = () => import('../../features/run/delivery/edit-tasks.ts');
+  const retention = () => import('./retention.ts');
+  const reputation = () => import('../../features/run/reputation/reputation.ts');
+  return withCheckedArguments({
+    repository,
+    home: places.home,
+
+    prepare: async (request) => (await starting()).prepareRun(site, request),
+    draft: async (request, options) => (await import('./draft-plan.ts')).draftPlan(site, request, options),
+    start: async (prepared, options) => (await starting()).startRun(site, prepared, options),
+    resume: async (run, limits, options) => (await starting()).resumeRun(site, run, limits, options),
+    raised: async (run, limits) => (await starting()).limitsRaisedBy(site, run, limits),
+    review: async (run, decision) => (await starting()).decideReview(site, run, decision),
+    addTasks: async (run, file, options = {}) => (await editing()).addTasks(siteOfRun(site, run), run, file, options),
+    addTask: async (run, task, options = {}) => (await editing()).addTask(siteOfRun(site, run), run, task, options),
+    cancelTask: async (run, task, options = {}) => (await editing()).cancelTask(siteOfRun(site, run), run, task, options),
+
+    list: () => listRuns(site),
+    read: (run) => readRun(site, run),
+    metrics: (run) => runMetrics(site, run),
+    evidence: (run, commits) => runEvidence(site, run, commits),
+    keepReport: (run, page) => saveReport(site, run, page),
+    reportOf: (run) => savedReport(site, run),
+
+    land: (run, tasks, options) => land(site, run, tasks, options),
+    publish: (run, text, options) => publish(site, run, text, options),
+
+    drop: async (run, options) => (await retention()).dropRun(site, run, options),
+    prune: async (options) => (await retention()).pruneRuns(site, options),
+
+    agents: async (configured = []) => (await reputation()).listAgents(site, configured),
+    resetAgent: async (name) => (await reputation()).resetAgent(site, name),
+
+    halt: (request) => orderHalt(site, request),
+    resumeHalt: (id, reason, key) => halts.resume(id, reason, key),
+    thaw: (scope, key) => halts.thaw(scope, key),
+    halts: () => halts.list(),
+    operators: (key) => halts.operators(key),
+    setOperators: (authority, key) => halts.setOperators(authority, key),
+    drill: async () => (await import('../../platform/halt/drill.ts')).drill(places),
+
+    verify: (run, options) => verifyOne(site, run, options),
+    verifyAll: (against) => verifyAll(site, against),
+    prove: (run, entry) => prove(site, run, entry),
+    replay: (run) => replay(site, run),
+    explain: (run, subject) => explain(site, run, subject),
+    fork: (run, entry) => fork(site, run, entry),
+    deadLetters: (run) => readLetters(site, run),
+    settleDeadLetter: (run, key, action) => decideLetter(site, run, key, action),
+  });
+}

@@ -1,0 +1,104 @@
+/** Removes runs: one on request, or all that are old enough. */
+import { rm } from 'node:fs/promises';
+import { ActivityError } from '../../runtime/embedded/activity.ts';
+import { callHost } from '../../runtime/embedded/control/host-file.ts';
+import { emptyClaim } from '../../features/run/adapters/repository/claims.ts';
+import { unlandedCommits } from '../../features/run/adapters/repository/landed.ts';
+import { removeRun } from '../../features/run/adapters/repository/remove.ts';
+import { rememberSpent } from '../../features/run/daily-budget.ts';
+import { keepHistory } from '../../features/run/reputation/reputation.ts';
+import { keepLessons } from '../../features/run/skills/lessons.ts';
+import { refuse } from '../../platform/problem.ts';
+import type { Outcome } from '../../platform/types.ts';
+import type { RunRow } from '../../features/run/types.ts';
+import { forgetLedger } from '../../platform/witness.ts';
+import {
+  type Site,
+  storedRun,
+  isKnownRun,
+  diskUsage,
+  listRuns,
+  unknownRun,
+  liveProblem,
+  HOST_ANSWERS_MS,
+} from './run-records.ts';
+
+const START_MS_MAX = 10 * 60_000; // a run writes its first record about a second after it gets its number
+
+export async function dropRun(
+  site: Site,
+  run: string,
+  options: { readonly force: boolean },
+): Promise<Outcome<{ readonly freedBytes: number | null }>> {
+  const droppable = await checkDroppable(site, run, options.force);
+  if (!droppable.ok) return droppable;
+  const stored = await storedRun(site, run);
+  const used = await diskUsage(site, run);
+  try {
+    if (stored.ok) await Promise.all([keepHistory(site.places, stored.value.view), keepLessons(site, stored.value.view)]);
+  } catch (error) {
+    const what = `what run ${run} showed about its agents could not be saved: ${(error as Error).message}`;
+    if (!options.force) return refuse('refused', what, [], `fix the cause, or give it up: skein runs drop ${run} --force`);
+  }
+  try {
+    await removeRun(site.io, site.repository, run);
+  } catch (error) {
+    if (!(error instanceof ActivityError)) throw error;
+    return refuse('refused', error.message, [], `fix the cause, then repeat skein runs drop ${run}`);
+  }
+  if (stored.ok) await rememberSpent(site.places.money, run, stored.value.view);
+  await rm(site.places.workspaces(run), { recursive: true, force: true });
+  await rm(site.places.runDirectory(run), { recursive: true, force: true });
+  forgetLedger(site.places.witness, `run/${run}`);
+  return { ok: true, value: { freedBytes: used.usedBytes } };
+}
+
+/** Fails for a live run and, without `force`, for one whose work would be lost. */
+async function checkDroppable(site: Site, run: string, force: boolean): Promise<Outcome<null>> {
+  const reply = await callHost(site.places.hostFile(run), { verb: 'ping' }, HOST_ANSWERS_MS);
+  if (reply.kind === 'answer' || reply.kind === 'no-answer')
+    return liveProblem(run, reply.kind === 'no-answer' ? reply.pid : null);
+  if (!(await isKnownRun(site, run))) return unknownRun(run);
+  const stored = await storedRun(site, run);
+  if (stored.ok && stored.value.reading.owner !== null) return liveProblem(run, stored.value.reading.owner);
+  const held = stored.ok ? stored.value.view.tasks.filter(({ state }) => state === 'held').length : 0;
+  if (held > 0 && !force) {
+    const what = `run ${run} has ${held} ${held === 1 ? 'change that needs' : 'changes that need'} review`;
+    return refuse('refused', what, [], `skein review ${run}, or skein runs drop ${run} --force`);
+  }
+  const unmerged = await unlandedCommits(site.io, site.repository, run);
+  if (unmerged > 0 && !force) {
+    return refuse(
+      'refused',
+      `run ${run} has ${unmerged} landed ${unmerged === 1 ? 'commit' : 'commits'} not merged into any other branch`,
+      [],
+      `skein land ${run}, or skein runs drop ${run} --force`,
+    );
+  }
+  return { ok: true, value: null };
+}
+
+export async function pruneRuns(
+  site: Site,
+  options: { readonly keep: number; readonly days: number; readonly dryRun: boolean },
+): Promise<readonly string[]> {
+  const oldest = Date.now() - options.days * 24 * 60 * 60 * 1000;
+  const pruned: string[] = [];
+  for (const [index, row] of (await listRuns(site)).entries()) {
+    const over = row.phase === 'finished' || row.phase === 'stopped';
+    const old = over ? index >= options.keep && row.startedAt <= oldest : await neverStarted(site, row);
+    if (!old) continue;
+    const result = await (options.dryRun ? checkDroppable(site, row.run, false) : dropRun(site, row.run, { force: false }));
+    if (result.ok) pruned.push(row.run);
+  }
+  return pruned;
+}
+
+/** Killed between getting its number and writing its first record, so there is nothing to keep. */
+async function neverStarted(site: Site, { run, phase }: RunRow): Promise<boolean> {
+  if (phase !== 'unreadable') return false;
+  const stored = await storedRun(site, run);
+  if (stored.ok || stored.problem.kind === 'missing') return false; // unreadable records are kept
+  const claimedAt = await emptyClaim(site.io, site.repository, run);
+  return claimedAt !== null && claimedAt < Date.now() - START_MS_MAX;
+}

@@ -1,0 +1,55 @@
+/** Orders a halt, and reports when its scope matches nothing in this state directory. */
+import { withAncestors } from '../../core/protocol/halt-order.ts';
+import { placesOf } from '../../runtime/embedded/places.ts';
+import { Halts } from '../../platform/halt/halts.ts';
+import { refuse } from '../../platform/problem.ts';
+import type { Outcome } from '../../platform/types.ts';
+import type { HaltReport, HaltRequest } from '../../platform/halt/types.ts';
+import { haltScopes } from '../../features/run/halt-scopes.ts';
+import { type Site, storedRun, isKnownRun, otherWorkingTrees, agentsOf } from './run-records.ts';
+
+export async function orderHalt(site: Site, request: HaltRequest): Promise<Outcome<HaltReport>> {
+  const run = /^run\/(.*)/.exec(request.scope)?.[1];
+  // A halt of a mistyped run would look successful and stop nothing. If the run cannot be looked up, halt anyway.
+  if (run !== undefined && !(await isKnownRun(site, run).catch(() => true)))
+    return refuse('usage', `there is no run ${run} in this repository; nothing was halted`, [], 'skein halt');
+  const ordered = await site.halts.order(request);
+  if (!ordered.ok) return ordered;
+  const unknown = await scopesIfUnmatched(site, ordered.value);
+  const report = unknown === null ? ordered.value : { ...ordered.value, unknown };
+  if (report.answers.length > 0) return { ok: true, value: report };
+  const others = await otherWorkingTrees(site).catch(() => []);
+  return { ok: true, value: { ...report, elsewhere: others.filter((top) => new Halts(placesOf(top)).isBusy()) } };
+}
+
+/**
+ * The scopes of everything that runs if none matches the halted one, which suggests a typo. Null if one matches, if the scope names a
+ * stopped host, or if that cannot be known.
+ */
+async function scopesIfUnmatched(site: Site, { scope, answers }: HaltReport): Promise<readonly string[] | null> {
+  if (/^(?:global|run\/.*)$/.test(scope) || answers.some(({ stopped }) => stopped.length > 0)) return null;
+  const known = new Set<string>();
+  for (const { who, scopes, activityScopes = [] } of site.halts.running()) {
+    for (const one of [...scopes, ...activityScopes]) known.add(one);
+    // A mesh has too many members to list.
+    if (scopes.includes('mesh') && /^(?:(?:agent|cluster|sector)\/\d+|room\/.*)$/.test(scope)) return null;
+    const run = /^(?:host|warden) run\/(\d+)$/.exec(who)?.[1];
+    if (run === undefined) continue;
+    // oxlint-disable-next-line no-await-in-loop -- a few
+    const stored = await storedRun(site, run);
+    if (!stored.ok || scope.startsWith('room/')) return null;
+    const { spec } = stored.value.view.run;
+    const ofRun = haltScopes(spec, agentsOf(spec));
+    if (withAncestors([scope]).some((one) => ofRun.includes(one))) return null; // sub-agents are named as they start
+    for (const one of ofRun) known.add(one);
+  }
+  if (known.has(scope)) return null;
+  const { listHosts } = await import('../../platform/home-hosts.ts');
+  const stored = listHosts(site.places.home).hosts.flatMap(({ label, realm, id }) => [
+    label,
+    `host/${id}`,
+    `host/${realm}/${id}`,
+  ]);
+  if (withAncestors(stored).includes(scope)) return null;
+  return [...known].filter((one) => !/^(?:room|run)\/|^host\/(?:[^/]+\/)?[\da-f]{12}$/.test(one));
+}

@@ -1,0 +1,86 @@
+/** Reads the runs of a repository repeatedly, as a server does: a run's records are parsed again only after a commit. */
+import { readdir } from 'node:fs/promises';
+import { join } from 'node:path';
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import { Halts } from '../../platform/halt/halts.ts';
+import type { Outcome } from '../../platform/types.ts';
+import { StoreError } from '../../core/ports/store.ts';
+import { direct } from '../../runtime/embedded/exec.ts';
+import { placesOf } from '../../runtime/embedded/places.ts';
+import { readStore } from '../../runtime/embedded/store/reading.ts';
+import type { RunView } from '../../features/run/types.ts';
+import { type Site, storedRun } from './run-records.ts';
+
+const VIEWS_KEPT = 4;
+
+export interface RunSnapshot {
+  readonly view: RunView;
+  /** Whether a process works on it. */
+  readonly live: boolean;
+  /** The time of its last commit. */
+  readonly asOf: number;
+}
+
+interface Kept<T> {
+  readonly stamp: string | null;
+  readonly value: T;
+}
+
+/** `T` is what is kept of every run, so it should be small. Whole runs are kept only for the few that were read last. */
+export class RunReader<T> {
+  readonly #site: Site;
+  readonly #digest: (run: string, found: Outcome<RunSnapshot>) => T;
+  readonly #digests = new Map<string, Kept<T>>();
+  readonly #views = new Map<string, Kept<Outcome<RunSnapshot>>>();
+
+  constructor(repository: string, digest: (run: string, found: Outcome<RunSnapshot>) => T) {
+    const places = placesOf(repository);
+    this.#site = { io: { exec: direct }, repository, hasGit: true, places, halts: new Halts(places) };
+    this.#digest = digest;
+  }
+
+  /** Newest first. */
+  async numbers(): Promise<string[]> {
+    const names = await readdir(join(this.#site.places.home, 'runs')).catch(() => [] as string[]);
+    for (const run of this.#digests.keys()) if (!names.includes(run)) this.#digests.delete(run);
+    return names.filter((name) => /^[1-9]\d{0,8}$/.test(name)).toSorted((a, b) => Number(b) - Number(a));
+  }
+
+  async read(run: string): Promise<Outcome<RunSnapshot>> {
+    const stamp = this.#stamp(run);
+    const kept = this.#views.get(run);
+    if (stamp !== null && kept?.stamp === stamp) return kept.value;
+    const stored = await storedRun(this.#site, run);
+    if (!stored.ok) return stored;
+    const { view, reading } = stored.value;
+    const value = { ok: true, value: { view, live: reading.owner !== null, asOf: reading.asOf } } as const;
+    this.#views.delete(run);
+    this.#views.set(run, { stamp, value });
+    if (this.#views.size > VIEWS_KEPT) this.#views.delete(this.#views.keys().next().value!);
+    return value;
+  }
+
+  /** Yields to the event loop between runs. */
+  async digests(runs: readonly string[]): Promise<T[]> {
+    const found: T[] = [];
+    for (const run of runs) {
+      await nextTurn();
+      const stamp = this.#stamp(run);
+      let kept = this.#digests.get(run);
+      if (stamp === null || kept?.stamp !== stamp) kept = { stamp, value: this.#digest(run, await this.read(run)) };
+      this.#digests.set(run, kept);
+      found.push(kept.value);
+    }
+    return found;
+  }
+
+  /** Null if the store cannot be read; `storedRun` then says why. */
+  #stamp(run: string): string | null {
+    try {
+      return JSON.stringify(readStore(this.#site.places.store(run), []));
+    } catch (error) {
+      if (error instanceof StoreError) return null;
+      throw error;
+    }
+  }
+}

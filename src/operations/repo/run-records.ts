@@ -1,0 +1,211 @@
+/** Finds and reads the runs of a repository: from the host while a run is live, otherwise from its store. */
+import { existsSync } from 'node:fs';
+import { readdir, stat, statfs } from 'node:fs/promises';
+import { join } from 'node:path';
+import type { work } from '../../core/contracts/index.ts';
+import { NewerStoreError, StoreError } from '../../core/ports/store.ts';
+import type { Places, StoreReading } from '../../runtime/embedded/index.ts';
+import type { GitIo } from '../../features/run/adapters/index.ts';
+import { callHost } from '../../runtime/embedded/control/host-file.ts';
+import { placesOf } from '../../runtime/embedded/places.ts';
+import { claimedRuns, emptyClaim, workingTrees } from '../../features/run/adapters/repository/claims.ts';
+import { readStore } from '../../runtime/embedded/store/reading.ts';
+import { readEvidence, writeWhole } from '../../features/run/evidence/evidence.ts';
+import { Halts } from '../../platform/halt/halts.ts';
+import { refuse } from '../../platform/problem.ts';
+import { viewOf } from '../../features/run/projection.ts';
+import { sizeOf } from '../../features/run/disk-space.ts';
+import type { Outcome, Problem } from '../../platform/types.ts';
+import type { LiveProcess, RunEvidence, RunReading, RunRow, RunView } from '../../features/run/types.ts';
+import type { ReviewSite } from '../../features/run/delivery/review-run.ts';
+import { gaugesOf } from '../../features/run/gauges.ts';
+
+/** The repository that a fleet operates on. */
+export interface Site {
+  readonly io: GitIo;
+  /** Absolute path of the top of the working tree. */
+  readonly repository: string;
+  /** False for a state directory outside git, where `repository` is only its parent. */
+  readonly hasGit: boolean;
+  readonly places: Places;
+  readonly halts: Halts;
+}
+
+export interface StoredRun {
+  readonly view: RunView;
+  readonly reading: StoreReading;
+}
+
+export const HOST_ANSWERS_MS = 3000;
+const STARTING_MS = 30_000; // a younger run without a record is reported as starting, not as dead
+
+/** Newest first. */
+export async function listRuns(site: Site): Promise<readonly RunRow[]> {
+  const names = await readdir(join(site.places.home, 'runs')).catch(() => [] as string[]);
+  const numbers = names.filter((name) => /^[1-9]\d{0,8}$/.test(name));
+  const claimed = await claimedHere(site);
+  const runs = [...new Set([...numbers, ...claimed])].toSorted((a, b) => Number(b) - Number(a));
+  const rows: RunRow[] = [];
+  for (const run of runs) {
+    const branch = `skein/${run}`;
+    const stored = await storedRun(site, run);
+    if (!stored.ok) {
+      rows.push({ run, phase: 'unreadable', reason: stored.problem.what, startedAt: 0, tasks: 0, landed: 0, branch });
+      continue;
+    }
+    const { view, reading } = stored.value;
+    const { phase, reason, startedAt, landed } = view.run;
+    const over = phase === 'finished' || phase === 'stopped';
+    rows.push({
+      run,
+      phase: over || reading.owner !== null ? phase : 'interrupted',
+      reason,
+      startedAt,
+      tasks: view.tasks.length,
+      landed,
+      branch,
+    });
+  }
+  return rows;
+}
+
+export async function readRun(site: Site, run: string): Promise<Outcome<RunReading>> {
+  const disk = await diskUsage(site, run);
+  const reply = await callHost(site.places.hostFile(run), { verb: 'status' }, HOST_ANSWERS_MS);
+  if (reply.kind === 'answer' && reply.answer.ok && reply.answer.view !== null) {
+    const { view, asOf, processes } = reply.answer as unknown as { view: RunView; asOf: number; processes: LiveProcess[] };
+    return { ok: true, value: { view, state: 'live', asOf, processes, disk } };
+  }
+  const stored = await storedRun(site, run);
+  if (!stored.ok) return stored;
+  const { view, reading } = stored.value;
+  // A host that is starting or hung does not answer, but still owns the run.
+  const state = reading.owner === null ? 'stored' : 'live';
+  return { ok: true, value: { view, state, asOf: reading.asOf, processes: [], disk } };
+}
+
+export async function runMetrics(site: Site, run: string): Promise<Outcome<string>> {
+  const reply = await callHost(site.places.hostFile(run), { verb: 'metrics' }, HOST_ANSWERS_MS);
+  if (reply.kind === 'answer' && reply.answer.ok) return { ok: true, value: (reply.answer as unknown as { text: string }).text };
+  const stored = await storedRun(site, run);
+  if (!stored.ok) return stored;
+  const { exposition, Metrics } = await import('../../runtime/embedded/metrics.ts');
+  const metrics = new Metrics();
+  metrics.gauges(() => gaugesOf(stored.value.view));
+  return { ok: true, value: exposition(metrics.read()) };
+}
+
+export function runEvidence(site: Site, run: string, commits: readonly string[]): Promise<RunEvidence> {
+  return readEvidence(site.io, site.repository, site.places.store(run), site.places.witness, commits);
+}
+
+export async function saveReport(site: Site, run: string, page: string): Promise<Outcome<string>> {
+  const path = reportPath(site, run);
+  try {
+    await writeWhole(path, page);
+    return { ok: true, value: path };
+  } catch (error) {
+    return refuse('missing', `the report of run ${run} could not be written: ${(error as Error).message}`, [], '');
+  }
+}
+
+export async function savedReport(site: Site, run: string): Promise<string | null> {
+  const path = reportPath(site, run);
+  return (await stat(path).catch(() => null)) === null ? null : path;
+}
+
+function reportPath(site: Site, run: string): string {
+  return join(site.places.runDirectory(run), 'report.html');
+}
+
+export async function storedRun(site: Site, run: string): Promise<Outcome<StoredRun>> {
+  const path = site.places.store(run);
+  if ((await stat(path).catch(() => null)) === null) return missingRun(site, run);
+  try {
+    const reading = readStore(path);
+    const view = viewOf(reading.records);
+    if (view === null) return await notStarted(site, run);
+    return { ok: true, value: { view, reading } };
+  } catch (error) {
+    if (!(error instanceof StoreError)) throw error;
+    const next =
+      error instanceof NewerStoreError
+        ? 'upgrade Skein; the run is intact'
+        : `skein runs drop ${run} --force removes it; its commits stay on skein/${run} until then`;
+    return refuse('missing', `the records of run ${run} cannot be read: ${error.message}`, [], next);
+  }
+}
+
+/** What a command needs in order to reach one run. */
+export function siteOfRun(site: Site, run: string): Omit<ReviewSite, 'open'> {
+  const read: ReviewSite['read'] = async () => {
+    const stored = await storedRun(site, run);
+    return stored.ok ? { ok: true, value: { view: stored.value.view, live: stored.value.reading.owner !== null } } : stored;
+  };
+  return { repository: site.repository, places: site.places, read };
+}
+
+/** Oldest first. */
+export async function runsWithStore(site: Site): Promise<readonly string[]> {
+  const runs = (await listRuns(site)).map(({ run }) => run).filter((run) => existsSync(site.places.store(run)));
+  return runs.toReversed();
+}
+
+export async function isKnownRun(site: Site, run: string): Promise<boolean> {
+  if ((await stat(site.places.runDirectory(run)).catch(() => null)) !== null) return true;
+  return (await claimedHere(site)).includes(run);
+}
+
+/** The error for a run without a store: it is unknown, or was killed right after it got its number. */
+export async function missingRun(site: Site, run: string): Promise<{ readonly ok: false; readonly problem: Problem }> {
+  return (await isKnownRun(site, run)) ? notStarted(site, run) : unknownRun(run);
+}
+
+/** The run has a number but no record: it is starting now, or was killed while starting. */
+async function notStarted(site: Site, run: string): Promise<{ readonly ok: false; readonly problem: Problem }> {
+  const claimedAt = await emptyClaim(site.io, site.repository, run);
+  if (claimedAt !== null && claimedAt > Date.now() - STARTING_MS)
+    return refuse('refused', `run ${run} is still starting and has no record yet`, [], `skein status ${run}`);
+  return refuse(
+    'refused',
+    `run ${run} has no record: it never started, or its directory was removed`,
+    [],
+    `skein runs drop ${run}`,
+  );
+}
+
+export async function otherWorkingTrees(site: Site): Promise<readonly string[]> {
+  if (!site.hasGit) return [];
+  return (await workingTrees(site.io, site.repository)).filter((top) => top !== site.repository);
+}
+
+/** Run numbers that have a branch, except those that belong to another working tree. */
+async function claimedHere(site: Site): Promise<readonly string[]> {
+  if (!site.hasGit) return [];
+  const others = await otherWorkingTrees(site);
+  const claimed = await claimedRuns(site.io, site.repository);
+  return claimed.filter((run) => others.every((top) => !existsSync(placesOf(top).runDirectory(run))));
+}
+
+export async function diskUsage(site: Site, run: string): Promise<RunReading['disk']> {
+  const free = await statfs(site.repository).then(
+    (fs) => fs.bavail * fs.bsize,
+    () => null,
+  );
+  return { usedBytes: await sizeOf(site.places.workspaces(run)), freeBytes: free };
+}
+
+export function agentsOf({ agents, reviewer }: Pick<work.RunSpec, 'agents' | 'reviewer'>): readonly work.AgentSpec[] {
+  return reviewer === undefined ? agents : [...agents, reviewer];
+}
+
+export function unknownRun(run: string): { readonly ok: false; readonly problem: Problem } {
+  if (run.startsWith('host/'))
+    return refuse('usage', `there is no ledger ${run} in this state directory`, [], 'skein verify --all');
+  return refuse('usage', `there is no run ${run} in this repository`, [], 'skein runs');
+}
+
+export function liveProblem(run: string, pid: number | null): { readonly ok: false; readonly problem: Problem } {
+  const who = pid === null ? 'another process' : `process ${pid}`;
+  return refuse('refused', `run ${run} is already running in ${who}`, [], `skein status ${run}`);
+}

@@ -1,0 +1,237 @@
+/** Opens the host of a run: to start it, to resume it, or to apply a review decision. */
+import type { work } from '../../core/contracts/index.ts';
+import { StoreError } from '../../core/ports/store.ts';
+import { allocateRun, ensureBranch, openRepository } from '../../features/run/adapters/repository/open.ts';
+import { changedAllowances, NOTHING_SAID, raisedLimits } from '../../platform/default-limits.ts';
+import { asUser } from '../../features/run/delivery/as-user.ts';
+import type { LiveOptions } from '../../features/run/live.ts';
+import type { Machines } from '../../features/run/remote/remote-workers.ts';
+import { isFree, type MoneyOfDay, shareOfDay, spentBy } from '../../features/run/daily-budget.ts';
+import { refuse } from '../../platform/problem.ts';
+import type { ReviewSite } from '../../features/run/delivery/review-run.ts';
+import { standingsOf, withReputations } from '../../features/run/reputation/reputation.ts';
+import { roomOnDisk } from '../../features/run/disk-space.ts';
+import type { Outcome, RaisedLimit } from '../../platform/types.ts';
+import type {
+  LiveRun,
+  Prepared,
+  ResumeLimits,
+  ResumeOptions,
+  ReviewDecision,
+  RunRequest,
+  RunView,
+  StartOptions,
+} from '../../features/run/types.ts';
+import { type Site, siteOfRun, storedRun, runsWithStore, agentsOf, liveProblem } from './run-records.ts';
+import { dropRun, pruneRuns } from './retention.ts';
+
+// Starting a run removes those beyond both bounds, unless they hold unmerged or unreviewed work.
+const RUNS_KEPT = 20;
+const DAYS_KEPT = 7;
+
+export async function prepareRun(site: Site, request: RunRequest): Promise<Outcome<Prepared>> {
+  const opened = await openRepository(site.io, site.repository);
+  if (!opened.ok) return refuse('missing', opened.message, [], opened.todo);
+  const { prepare } = await import('../../features/run/prepare.ts');
+  return prepare(site.io, opened, request, (agents) => withReputations(site, agents));
+}
+
+export async function startRun(
+  site: Site,
+  prepared: Prepared,
+  { record = false, listen = null }: StartOptions = {},
+): Promise<Outcome<LiveRun>> {
+  const problem = (await site.halts.refusal(prepared.spec.scopes ?? [])) ?? (await roomOnDisk(site.repository));
+  if (problem !== null) return { ok: false, problem };
+  const others = await openMachines(prepared.machines ?? [], prepared.spec.sandbox);
+  if (!others.ok) return others;
+  await pruneRuns(site, { keep: RUNS_KEPT, days: DAYS_KEPT, dryRun: false });
+  const agents = await withReputations(site, prepared.spec.agents);
+  const run = await allocateRun(site.io, site.repository, prepared.spec.base);
+  await ensureBranch(site.io, site.repository, run, prepared.spec.base);
+  const { policyOnRecord } = await import('../../platform/policy/policy.ts');
+  const policy = policyOnRecord(site.repository);
+  const branch = `refs/heads/skein/${run}`;
+  const limits = await withinDailyBudget(site, run, prepared.spec, 0, prepared.costDayMax);
+  if (!limits.ok) {
+    await others.value?.close();
+    await dropRun(site, run, { force: false });
+    return limits;
+  }
+  const spec: work.RunSpec = {
+    ...prepared.spec,
+    agents,
+    limits: withRemoteSlots(limits.value, others.value),
+    run,
+    branch,
+    ...(policy === null ? {} : { policy }),
+  };
+  const live = await openRun(site, {
+    repository: site.repository,
+    run,
+    beginning: { kind: 'start', spec },
+    passEnv: spec.passEnv,
+    access: spec.access,
+    agents: agentsOf(spec),
+    limits: spec.limits,
+    used: {},
+    scopes: spec.scopes ?? [],
+    record,
+    listen,
+    machines: others.value,
+  });
+  if (!live.ok) await dropRun(site, run, { force: false }); // it holds nothing yet
+  // Adds earlier runs to memory. After a failure the next run, or `skein memory`, tries again.
+  else void import('../../features/run/run-memory.ts').then(({ rememberRuns }) => rememberRuns(site.repository)).catch(() => 0);
+  return live;
+}
+
+export async function resumeRun(
+  site: Site,
+  run: string,
+  changed: ResumeLimits,
+  { listen = null, key = null, machines = [] }: ResumeOptions = {},
+): Promise<Outcome<LiveRun>> {
+  const stored = await storedRun(site, run);
+  if (!stored.ok) return stored;
+  const { view, reading } = stored.value;
+  if (reading.owner !== null) return liveProblem(run, reading.owner);
+  const problem =
+    (await site.halts.refusal([`run/${run}`, ...(view.run.spec.scopes ?? [])])) ?? (await roomOnDisk(site.repository));
+  if (problem !== null) return { ok: false, problem };
+  const { limits: before, passEnv } = view.run.spec;
+  const limits = changedLimits(before, changed);
+  const refused = raisedLimits(before, limits).length > 0 ? await site.halts.refusalToRaise(run, key) : null;
+  if (refused !== null) return { ok: false, problem: refused };
+  const within = await withinDailyBudget(site, run, { ...view.run.spec, limits }, spentBy(view), changed.costDayMax);
+  if (!within.ok) return within;
+  const standings = await standingsOf(site, view.run.spec.agents, view);
+  const others = await openMachines(machines, view.run.spec.sandbox);
+  if (!others.ok) return others;
+  const { policyOnRecord } = await import('../../platform/policy/policy.ts');
+  const policy = policyOnRecord(site.repository);
+  const now = withRemoteSlots(within.value, others.value);
+  return openRun(site, {
+    repository: site.repository,
+    run,
+    beginning: {
+      kind: 'resume',
+      limits: now,
+      standings,
+      ...(policy === null ? {} : { policy }),
+      ...(await missingTipTree(site, view.run)),
+    },
+    passEnv,
+    access: view.run.spec.access,
+    agents: agentsOf(view.run.spec),
+    limits: now,
+    machines: others.value,
+    used: view.run.used ?? {},
+    listen,
+    scopes: view.run.spec.scopes ?? [],
+  });
+}
+
+export async function decideReview(site: Site, run: string, decision: ReviewDecision): Promise<Outcome<RunView>> {
+  const { reviewRun } = await import('../../features/run/delivery/review-run.ts');
+  const open: ReviewSite['open'] = (view, review) => reopenRun(site, view, { kind: 'review', review });
+  return reviewRun({ ...siteOfRun(site, run), open }, run, decision);
+}
+
+/** Opens a run that has ended, under its own limits, without starting an agent. */
+export async function reopenRun(site: Site, view: RunView, beginning: LiveOptions['beginning']): Promise<Outcome<LiveRun>> {
+  const { repository } = site;
+  const { spec, used = {} } = view.run;
+  const { run, passEnv, access, limits, scopes = [] } = spec;
+  const problem = (await site.halts.refusal([`run/${run}`, ...scopes])) ?? (await roomOnDisk(repository));
+  if (problem !== null) return { ok: false, problem };
+  return openRun(site, { repository, run, beginning, passEnv, access, agents: agentsOf(spec), limits, used, scopes });
+}
+
+export async function limitsRaisedBy(site: Site, run: string, changed: ResumeLimits): Promise<Outcome<readonly RaisedLimit[]>> {
+  const stored = await storedRun(site, run);
+  if (!stored.ok) return stored;
+  const { limits } = stored.value.view.run.spec;
+  return { ok: true, value: raisedLimits(limits, changedLimits(limits, changed)) };
+}
+
+async function openRun(site: Site, options: LiveOptions): Promise<Outcome<LiveRun>> {
+  const { openLive, RunIsLive } = await import('../../features/run/live.ts');
+  const { CannotStart } = await import('../../platform/open-host.ts');
+  try {
+    return { ok: true, value: await openLive(options) };
+  } catch (error) {
+    await options.machines?.close();
+    if (error instanceof RunIsLive || (error instanceof StoreError && error.code === 'busy')) {
+      return refuse('refused', error.message, [], `skein status ${options.run}`);
+    }
+    if (error instanceof CannotStart && error.problem !== null) return { ok: false, problem: error.problem };
+    if (error instanceof CannotStart)
+      return refuse(
+        'missing',
+        error.message,
+        [],
+        `fix the cause, then repeat skein ${options.beginning.kind === 'start' ? 'run' : 'resume'}`,
+      );
+    if (error instanceof StoreError)
+      return refuse('missing', error.message, [], `the records of run ${options.run} are in ${site.places.store(options.run)}`);
+    throw error;
+  }
+}
+
+/** Earlier versions did not record the tree of the tip, which the checks need before the run continues. */
+async function missingTipTree(site: Site, { tip, tipTree, spec }: work.RunRecord): Promise<Pick<work.Resume, 'tipTree'>> {
+  if (tipTree !== undefined || tip === spec.base) return {};
+  const found = await asUser(site.repository, ['git', 'rev-parse', '--verify', '--quiet', `${tip}^{tree}`]);
+  return found.exitCode === 0 ? { tipTree: found.stdout.toString().trim() } : {};
+}
+
+/** Lowers the cost limit to what is left of the daily budget, if there is one. */
+export async function withinDailyBudget(
+  site: Site,
+  run: string,
+  { limits, ...spec }: Pick<work.RunSpec, 'agents' | 'reviewer' | 'limits'>,
+  spent: number,
+  max: number | null | undefined,
+): Promise<Outcome<work.Limits>> {
+  const agents = agentsOf(spec);
+  if (max === null || max === undefined || isFree(agents)) return { ok: true, value: limits };
+  const runs = async (): Promise<Awaited<ReturnType<MoneyOfDay['runs']>>> => {
+    const stored = await Promise.all(
+      (await runsWithStore(site)).map(async (each) => [each, await storedRun(site, each)] as const),
+    );
+    return stored.flatMap(([each, found]) =>
+      found.ok ? { run: each, view: found.value.view, isLive: found.value.reading.owner !== null } : [],
+    );
+  };
+  const amount = limits.costMax === null ? null : Math.max(0, limits.costMax - spent);
+  const least = Math.min(...agents.map(({ attemptPrice }) => attemptPrice ?? 0));
+  const share = await shareOfDay({ path: site.places.money, runs }, { run, amount, least }, max);
+  return share.ok ? { ok: true, value: { ...limits, costMax: spent + share.value } } : share;
+}
+
+function changedLimits(before: work.Limits, changed: ResumeLimits): work.Limits {
+  const costMax = changed.costMax ?? before.costMax;
+  return {
+    agentsMax: changed.agentsMax ?? before.agentsMax,
+    ...(changed.agentsMax === null && before.agentsShared === true ? { agentsShared: true } : {}),
+    checksMax: before.checksMax,
+    attemptsMax: changed.attemptsMax ?? before.attemptsMax,
+    wallTime: changed.wallTimeMs ?? before.wallTime,
+    costMax,
+    ...changedAllowances(before, changed.allowances ?? NOTHING_SAID, costMax),
+  };
+}
+
+async function openMachines(names: readonly string[], sandbox: work.RunSpec['sandbox']): Promise<Outcome<Machines | null>> {
+  if (names.length === 0) return { ok: true, value: null };
+  const [{ Machines: Others }, { VERSION }] = await Promise.all([
+    import('../../features/run/remote/remote-workers.ts'),
+    import('../../features/run/adapters/sandbox-paths.ts'),
+  ]);
+  return Others.open(names, { version: VERSION, sandbox });
+}
+
+function withRemoteSlots(limits: work.Limits, machines: Machines | null): work.Limits {
+  return machines === null ? limits : { ...limits, agentsElsewhere: machines.places };
+}

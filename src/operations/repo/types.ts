@@ -1,0 +1,131 @@
+/** The interface that `openFleet` returns: every operation on the runs, halts and ledgers of one repository. */
+import type { DraftOptions, PlanDraft } from '../../features/run/drafting/types.ts';
+import type { host } from '../../core/contracts/index.ts';
+import type { HaltAuthority } from '../../core/protocol/index.ts';
+import type { AgentList } from '../../features/run/reputation/types.ts';
+import type {
+  AgentChoice,
+  RunView,
+  LiveRun,
+  RunReading,
+  RunRow,
+  RunRequest,
+  Prepared,
+  ReviewDecision,
+  LandOptions,
+  NewTask,
+  AddedTasks,
+  AddTaskOptions,
+  TaskEditOptions,
+  PublishOptions,
+  LandReport,
+  LedgerReport,
+  RunEvidence,
+  PullRequest,
+  ResumeOptions,
+  StartOptions,
+  ResumeLimits,
+  ReplayReport,
+} from '../../features/run/types.ts';
+import type { Outcome, Explanation, DeadLetterDone, RaisedLimit } from '../../platform/types.ts';
+import type { DrillReport, HaltRow, HaltRequest, HaltReport, ResumeReport, OperatorsReport } from '../../platform/halt/types.ts';
+import type { FleetLedgers, ForkReport, EntryProofReport } from '../ledger/types.ts';
+
+/**
+ * The runs, halts and ledgers of one repository. An expected failure resolves to `{ ok: false, problem }`; a rejected promise is a bug.
+ * A run is named by its number, as a string. A `key` is the path of an operator's key file; null uses the repository's own key.
+ */
+export interface Fleet {
+  /** Halts, reduces or freezes a scope. Also works when no host is running or a host hangs. */
+  halt(request: HaltRequest): Promise<Outcome<HaltReport>>;
+  /** Confirms lifting a halt. It is lifted once every required operator has confirmed. */
+  resumeHalt(id: string, reason: string, key: string | null): Promise<Outcome<ResumeReport>>;
+  /** Lists the limits of a run that `changed` would raise. */
+  raised(run: string, changed: ResumeLimits): Promise<Outcome<readonly RaisedLimit[]>>;
+  /** Lifts the freezes of a scope. */
+  thaw(scope: string, key: string | null): Promise<Outcome<readonly ResumeReport[]>>;
+  /** Lists the halts in force. */
+  halts(): Promise<Outcome<readonly HaltRow[]>>;
+  /** Lists the operators who may lift halts. */
+  operators(key: string | null): Promise<Outcome<OperatorsReport>>;
+  /** Confirms a new set of operators. */
+  setOperators(authority: HaltAuthority, key: string | null): Promise<Outcome<OperatorsReport>>;
+  /** Starts a test run, halts it and resumes it, and reports the result. */
+  drill(): Promise<Outcome<DrillReport>>;
+  /** Absolute path of the top of the repository; without one, of the directory that contains `home`. */
+  readonly repository: string;
+  /** Absolute path of the state directory. */
+  readonly home: string;
+  /** Reads the tasks, resolves agents and checks, and plans a run without starting it. */
+  prepare(request: RunRequest): Promise<Outcome<Prepared>>;
+  /**
+   * Has the one agent of `request` draft a task file from a specification, like `skein plan --from`. It works in a private clone, under the
+   * limits of `request`. Once an agent has started, the result is a `PlanDraft` with its cost, even if no valid draft came of it.
+   */
+  draft(request: RunRequest, options: DraftOptions): Promise<Outcome<PlanDraft>>;
+  /** Starts a prepared run in this process. `record` journals every input; `listen` serves metrics on a loopback port. */
+  start(prepared: Prepared, options?: StartOptions): Promise<Outcome<LiveRun>>;
+  /** Starts a new session of a stopped or interrupted run. A limit that is null keeps its value. */
+  resume(run: string, limits: ResumeLimits, options?: ResumeOptions): Promise<Outcome<LiveRun>>;
+  /** Returns a run's metrics in the Prometheus text format, from its host if it is live and otherwise from its records. */
+  metrics(run: string): Promise<Outcome<string>>;
+  /** Returns a run's state, processes and disk usage, whichever process runs it. */
+  read(run: string): Promise<Outcome<RunReading>>;
+  /** Verifies a run's ledger and records. `against` is a signed checkpoint saved earlier; `keys` has trusted public keys, one per line. */
+  verify(run: string, options?: { readonly against?: string; readonly keys?: string }): Promise<Outcome<LedgerReport>>;
+  /** Verifies all ledgers and detects missing ones. `against` is the `checkpoint` of an earlier result. */
+  verifyAll(against: string | null): Promise<Outcome<FleetLedgers>>;
+  /** Returns an inclusion proof for one ledger entry, which can be checked without the ledger or Skein. */
+  prove(run: string, entry: number): Promise<Outcome<EntryProofReport>>;
+  /** Replays a run's journaled inputs with this build and reports whether the results are the same. */
+  replay(run: string): Promise<Outcome<ReplayReport>>;
+  /** Creates a new run from the state at a ledger entry. The original is unchanged. */
+  fork(run: string, entry: number): Promise<Outcome<ForkReport>>;
+  /** Traces a task or a message from cause to outcome. For a subject such as `halt/7`, `run` is ignored. */
+  explain(run: string, subject: string): Promise<Outcome<Explanation>>;
+  /** Lists a run's dead letters, oldest first. */
+  deadLetters(run: string): Promise<Outcome<readonly host.DeadLetter[]>>;
+  /** Retries or drops one dead letter. */
+  settleDeadLetter(run: string, key: string, action: 'retry' | 'drop'): Promise<Outcome<DeadLetterDone>>;
+  /** Returns the diffs of these commits and the run's ledger. Never fails: what cannot be read is left out. */
+  evidence(run: string, commits: readonly string[]): Promise<RunEvidence>;
+  /** Atomically writes a run's HTML report and returns its path. */
+  keepReport(run: string, page: string): Promise<Outcome<string>>;
+  /** Returns the path of a run's HTML report, or null if there is none. */
+  reportOf(run: string): Promise<string | null>;
+  /** Lists the runs, newest first. */
+  list(): Promise<readonly RunRow[]>;
+  /**
+   * Approves or rejects a held change, while the run is live or after it has ended. An approved change is checked again on the run's
+   * current tip. Resolves with the state after that; no agent is started.
+   */
+  review(run: string, decision: ReviewDecision): Promise<Outcome<RunView>>;
+  /** Adds a task to a live run, in whichever process it runs. Resolves with the task once it is durable. */
+  addTask(run: string, task: NewTask, options?: AddTaskOptions): Promise<Outcome<RunView['tasks'][number]>>;
+  /**
+   * Adds the tasks of a task file to a live run; `-` is standard input. Nothing is added unless all of them are valid. Tasks that the run
+   * already has with the same id and content are skipped, so a call that was interrupted can be repeated.
+   */
+  addTasks(run: string, file: string, options?: AddTaskOptions): Promise<Outcome<AddedTasks>>;
+  /** Cancels one task of a live run for good: its agent is stopped, its change does not land, and its dependents are blocked. */
+  cancelTask(run: string, task: string, options?: TaskEditOptions): Promise<Outcome<RunView['tasks'][number]>>;
+  /** Lands the run, or only some of its tasks, on the branch that is checked out. */
+  land(run: string, tasks: readonly string[], options?: LandOptions): Promise<Outcome<LandReport>>;
+  /** Pushes the run's branch and opens a pull request with `gh`. Without `gh` or a remote, returns the commands to do so. */
+  publish(
+    run: string,
+    text: { readonly title: string; readonly body: string },
+    options?: PublishOptions,
+  ): Promise<Outcome<PullRequest>>;
+  /** Removes a run with its branch and refs. Fails for a live run and, without `force`, for one with unmerged or held changes. */
+  drop(run: string, options: { readonly force: boolean }): Promise<Outcome<{ readonly freedBytes: number | null }>>;
+  /** Removes ended runs that are not among the newest `keep` and are older than `days`, and returns their numbers. `dryRun` only lists them. */
+  prune(options: { readonly keep: number; readonly days: number; readonly dryRun: boolean }): Promise<readonly string[]>;
+  /** The card and reputation of every agent that has worked here, and of the `configured` ones. `skein.yaml` is not read. */
+  agents(configured?: readonly AgentChoice[]): Promise<Outcome<AgentList>>;
+  /** Stops counting an agent's earlier attempts, and returns how many those were. Fails if it never had any. */
+  resetAgent(name: string): Promise<Outcome<{ readonly attempts: number }>>;
+}
+
+/** Finds the repository around a directory, or opens the state directory `home`. */
+export type OpenFleet = (cwd: string, options?: { readonly home?: string }) => Promise<Outcome<Fleet>>;

@@ -1,0 +1,129 @@
+/** Contracts that a policy names: who changes alone what hosts say opens no host, and what two reviewers signed was tried out. */
+import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { Type } from 'typebox';
+import { afterEach, beforeEach, expect, it } from 'vitest';
+import { openHost, policyFiles, policyState } from '../../../src/index.ts';
+import { catalogue, work } from '../../../src/core/contracts/index.ts';
+import { contractDocument } from '../../../src/core/governance/index.ts';
+import type { Room } from '../../../src/core/ports/index.ts';
+import { type Contract, type ContractTerms, defineContract } from '../../../src/core/protocol/index.ts';
+import { until } from '../../features/run/process.ts';
+import { activate, NO_AGENTS, reviewer, type TestReviewer, writePolicy } from './reviewers.ts';
+
+let top: string;
+let reviewers: TestReviewer[];
+
+beforeEach(() => {
+  top = mkdtempSync(join(tmpdir(), 'skein-contracts-'));
+  reviewers = ['alice', 'boris'].map((name) => reviewer(top, name));
+});
+afterEach(() => rmSync(top, { recursive: true }));
+
+const closed = { additionalProperties: false } as const;
+const order = (more = {}, terms: Partial<ContractTerms> = {}): Contract =>
+  defineContract('desk.intent.order.v1', Type.Object({ n: Type.Integer(), ...more }, closed), { risk: 'gated', ...terms });
+const note = Type.Optional(Type.String({ maxLength: 20 }));
+
+const signs = (contract: Contract): ReturnType<typeof activate> => {
+  writePolicy(top, reviewers, { ...NO_AGENTS, 'contracts/order.json': JSON.stringify(contractDocument(contract)) });
+  return activate(top, reviewers);
+};
+const opens = async (...contracts: Contract[]): Promise<string> => {
+  const desk: Room = { name: 'desk', recordVersion: 1, contracts, load() {}, handle() {}, query: () => null };
+  try {
+    await (await openHost({ realm: 'desk', name: 'a', home: join(top, '.skein'), peers: 'none', rooms: [() => desk] })).close();
+    return 'open';
+  } catch (error) {
+    return (error as Error).message;
+  }
+};
+
+it('no host opens with another edition than two reviewers signed, and what it would say lies there for them', async ({
+  annotate,
+}) => {
+  await annotate('hosts with stores on disk');
+  const open = order({}, { risk: 'open' }); // a word in the code, and the gate would be passed by
+  expect(await opens(open)).toBe('open'); // nothing was named yet
+  expect(await signs(order())).toMatchObject({ ok: true, value: { active: true, evidence: { contractsChanged: 1 } } });
+  expect(await opens(order())).toBe('open');
+  const refused = await opens(open);
+  expect(refused).toContain('this host uses contracts that two reviewers have not signed');
+  const path = join(top, '.skein/policy/unreviewed/desk.intent.order.v1.json');
+  expect(refused).toContain(path);
+  expect(JSON.parse(readFileSync(path, 'utf8'))).toEqual(contractDocument(open));
+  expect(await opens(order(), defineContract('desk.event.new.v1', Type.Object({}, closed)))).toContain('desk.event.new.v1');
+});
+
+it('hosts and policies that know the released edition of a work contract accept the current one', async ({ annotate }) => {
+  await annotate('hosts with stores on disk');
+  const {
+    tipTree: _,
+    standings: _standings,
+    ...properties
+  } = (work.ResumeIntent.schema as ReturnType<typeof Type.Object>).properties;
+  const released = defineContract(work.ResumeIntent.type, Type.Object(properties, closed));
+  expect(catalogue().meet([{ type: released.type, minor: 0, hash: released.hash, number: 103 }]).ok).toBe(true);
+  await signs(released);
+  expect(await opens(work.ResumeIntent)).toBe('open');
+  expect(await opens(defineContract(released.type, Type.Object({}, closed)))).toContain('two reviewers have not signed');
+});
+
+it('a policy that comes into force while a host is at work holds from its next effect on', async ({ annotate }) => {
+  await annotate('a host with a store on disk');
+  const outcomes: string[] = [];
+  const handle: Room['handle'] = (input, { now }, out) => {
+    if (input.kind === 'activity') outcomes.push(input.outcome.status);
+    const effect = { name: 'work.agent', kind: 'idempotent', payload: null, fence: 1, attempt: 1, deadline: null } as const;
+    if (input.kind === 'message') out.perform(`agent/${now}`, effect);
+  };
+  const Go = defineContract('desk.intent.go.v1', Type.Object({}, closed));
+  const desk: Room = { name: 'work', recordVersion: 1, contracts: [Go], load() {}, handle, query: () => null };
+  const host = await openHost({
+    realm: 'desk',
+    name: 'a',
+    home: join(top, '.skein'),
+    peers: 'none',
+    rooms: [() => desk],
+    rules: [{ kind: 'effect', name: 'work.agent' }],
+    activities: { table: { 'work.agent': async () => null } },
+  });
+  const works = async (): Promise<string | undefined> => {
+    const before = outcomes.length;
+    await host.say(Go, {});
+    await until('it ended', () => outcomes.length > before, 5_000);
+    return outcomes.at(-1);
+  };
+  expect(await works()).toBe('done');
+  writePolicy(top, reviewers, NO_AGENTS);
+  expect(await activate(top, reviewers)).toMatchObject({ ok: true, value: { active: true } });
+  await new Promise((resolve) => setTimeout(resolve, 110)); // hosts look ten times a second
+  expect(await works()).toBe('refused');
+  await host.close();
+});
+
+it('a change that somebody would not understand is refused, any other was tried in a simulated fleet before it is signed', async ({
+  annotate,
+}) => {
+  await annotate('compares editions and simulates their exchange');
+  await signs(order());
+  const words = async (contract: Contract): Promise<string> => {
+    const answer = await signs(contract);
+    return answer.ok ? 'signed' : answer.problem.details.join('; ');
+  };
+  expect(await words(order({ size: Type.Integer() }))).toBe(
+    'desk.intent.order.v1 is not compatible with the active version (/ must have required properties size): give it a new version',
+  );
+  expect(await words(order({}, { risk: 'open' }))).toContain('give it a new version');
+  expect(await words(order({ note }))).toContain('raise minor to 1');
+  const signed = await signs(order({ note }, { minor: 1 }));
+  expect(signed).toMatchObject({ ok: true, value: { active: true, evidence: { contractsChanged: 1 } } });
+  expect(signed.ok && signed.value.evidence!.messagesExchanged).toBeGreaterThan(10);
+  expect(await opens(order())).toContain('desk.intent.order.v1');
+  const state = policyState(policyFiles(top));
+  expect(state.ok && state.value.changes.map(({ by }) => by)).toEqual([
+    ['alice', 'boris'],
+    ['alice', 'boris'],
+  ]);
+});

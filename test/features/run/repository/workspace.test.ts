@@ -1,0 +1,183 @@
+import { existsSync, readdirSync, readFileSync, symlinkSync } from 'node:fs';
+import { join } from 'node:path';
+import { expect, it } from 'vitest';
+import * as repository from '../../../../src/features/run/adapters/repository/index.ts';
+import { bench, commit, exists, executable, FILES, makeRepository, sh, temporary, write } from './support.ts';
+
+it('gives a clean private repository, detached at the base, without remote, branch or hook', async () => {
+  const b = await bench(makeRepository());
+  const { path, applied } = await b.workspace();
+  expect(applied).toBe(false);
+  expect(sh(path, 'rev-parse', 'HEAD')).toBe(b.base);
+  expect(sh(path, 'status', '--porcelain')).toBe('');
+  expect(sh(path, 'for-each-ref')).toBe('');
+  expect(sh(path, 'remote')).toBe('');
+  expect(existsSync(join(path, '.git', 'hooks'))).toBe(false);
+  expect(readFileSync(join(path, 'a.txt'), 'utf8')).toBe(FILES['a.txt']);
+});
+
+it('writes what the agent makes into the clone alone', async () => {
+  const b = await bench(makeRepository());
+  const before = sh(b.top, 'count-objects', '-v');
+  const { path } = await b.workspace();
+  commit(path, { 'new.txt': 'new' });
+  sh(path, 'stash', 'list');
+  sh(path, 'gc', '-q');
+  expect(sh(b.top, 'count-objects', '-v')).toBe(before);
+});
+
+it('silent base: stands on the explicit commit although the branch and its remote have moved since', async () => {
+  const b = await bench(makeRepository());
+  commit(b.top, { 'a.txt': 'later\n' });
+  sh(b.top, 'update-ref', 'refs/remotes/origin/main', 'HEAD');
+  const { path } = await b.workspace();
+  expect(sh(path, 'rev-parse', 'HEAD')).toBe(b.base);
+  expect(readFileSync(join(path, 'a.txt'), 'utf8')).toBe(FILES['a.txt']);
+});
+
+it('empty-commit repository: the workspace holds the files of HEAD, and an empty HEAD works too', async () => {
+  const top = makeRepository({});
+  const empty = await bench(top);
+  const first = await empty.workspace();
+  expect(readdirSync(first.path)).toEqual(['.git']);
+  write(first.path, { 'a.txt': 'a' });
+  expect((await empty.take(first.path)).files).toMatchObject([{ path: 'a.txt', status: 'added' }]);
+  commit(top, { 'a.txt': 'not empty' });
+  const { path } = await (await bench(top)).workspace();
+  expect(readFileSync(join(path, 'a.txt'), 'utf8')).toBe('not empty');
+});
+
+it('is clean again when the same payload runs a second time after a crash', async () => {
+  const b = await bench(makeRepository());
+  const { path } = await b.workspace();
+  write(path, { 'left.txt': 'from the first try', 'a.txt': 'changed' });
+  expect((await b.workspace()).path).toBe(path);
+  expect(sh(path, 'status', '--porcelain', '--ignored')).toBe('');
+});
+
+it('puts the change of an earlier attempt on a newer base as uncommitted edits, and drops it when it does not apply', async () => {
+  const b = await bench(makeRepository());
+  const first = await b.workspace();
+  write(first.path, { 'a.txt': FILES['a.txt'].replace('five', 'FIVE'), 'n.txt': 'new' });
+  const { commit: from } = await b.take(first.path);
+  const fits = commit(b.top, { 'a.txt': FILES['a.txt'].replace('one', 'ONE') });
+  const second = await b.workspace('t', { fence: 2, base: fits, from });
+  expect(second.applied).toBe(true);
+  expect(sh(second.path, 'rev-parse', 'HEAD')).toBe(fits);
+  expect(
+    sh(second.path, 'status', '--porcelain')
+      .split('\n')
+      .map((line) => line.trim()),
+  ).toEqual(['M a.txt', '?? n.txt']);
+  expect(readFileSync(join(second.path, 'a.txt'), 'utf8')).toBe('ONE\ntwo\nthree\nfour\nFIVE\n');
+  const conflicts = commit(b.top, { 'a.txt': 'all new\n' });
+  const third = await b.workspace('t', { fence: 3, base: conflicts, from });
+  expect(third.applied).toBe(false);
+  expect(sh(third.path, 'status', '--porcelain')).toBe('');
+});
+
+it('is made from a linked working tree, a shallow clone, a chain of alternates and a SHA-256 repository', async ({
+  annotate,
+}) => {
+  await annotate('slow because it makes four repositories of different kinds');
+  const top = makeRepository();
+  commit(top, { 'c.txt': 'c' });
+  const linked = join(temporary(), 'linked');
+  sh(top, 'worktree', 'add', '-q', '--detach', linked);
+  const shallow = join(temporary(), 'shallow');
+  sh(top, 'clone', '-q', '--depth=1', `file://${top}`, shallow);
+  const near = join(temporary(), 'near');
+  const far = join(temporary(), 'far');
+  sh(top, 'clone', '-q', '--shared', top, near);
+  sh(top, 'clone', '-q', '--shared', near, far);
+  const long = makeRepository(FILES, ['--object-format=sha256']);
+  for (const place of [linked, shallow, far, long]) {
+    const b = await bench(place);
+    const { path } = await b.workspace();
+    expect(sh(path, 'status', '--porcelain')).toBe('');
+    expect(sh(path, 'log', '--format=%H').split('\n')[0]).toBe(b.base);
+    expect(await b.attempt('t', { 'd.txt': 'd' })).toHaveLength(b.base.length);
+  }
+});
+
+it('holds unicode names, spaces, link loops, an empty submodule and the full tree of a sparse checkout', async () => {
+  const top = makeRepository({ 'dir ü/näme 日本.txt': 'x', 'plain.txt': 'y' });
+  symlinkSync('loop-b', join(top, 'loop-a'));
+  symlinkSync('loop-a', join(top, 'loop-b'));
+  sh(top, 'update-index', '--add', '--cacheinfo', `160000,${sh(top, 'rev-parse', 'HEAD')},sub`);
+  sh(top, 'add', 'loop-a', 'loop-b');
+  sh(top, 'commit', '-q', '-m', 'odd things');
+  sh(top, 'sparse-checkout', 'set', 'nothing');
+  const b = await bench(top);
+  const { path } = await b.workspace();
+  expect(readdirSync(path).toSorted()).toEqual(['.git', 'dir ü', 'loop-a', 'loop-b', 'plain.txt', 'sub']);
+  expect(readdirSync(join(path, 'sub'))).toEqual([]);
+  write(path, { 'dir ü/näme 日本.txt': 'changed' });
+  expect((await b.take(path)).files.map((file) => file.path)).toEqual(['dir ü/näme 日本.txt']);
+  const opened = await repository.openRepository(b.io, top);
+  expect(opened).toMatchObject({ ok: true, sparse: true, submodules: ['sub'] });
+});
+
+it('runs no hook or file monitor of the user', async () => {
+  const top = makeRepository();
+  const witness = join(temporary(), 'witness');
+  executable(join(top, '.git', 'hooks', 'post-checkout'), `#!/bin/sh\ntouch "${witness}"\n`);
+  sh(top, 'config', 'core.fsmonitor', `touch "${witness}"; false`);
+  await (await bench(top)).attempt('t', { 'n.txt': 'n' });
+  expect(exists(witness)).toBe(false);
+});
+
+it('does not take what preparation put there, and does take what an earlier attempt added', async () => {
+  const b = await bench(makeRepository());
+  const make = repository.workspaceActivity({
+    places: b.places,
+    prepare: (_, tree) => Promise.resolve(write(tree, { 'vendor/x/y.js': 'v', 'stamp.txt': 's' })),
+  });
+  const payload = { run: b.run, repository: b.top, task: 't', fence: 1, base: b.base, from: null, setup: 'true' };
+  const { path } = await make(payload, b.io);
+  write(path, { 'vendor/x/z.js': 'more', 'mine/new.txt': 'm' });
+  const taken = await b.take(path);
+  expect(taken.files.map((file) => file.path)).toEqual(['mine/new.txt']);
+  const again = await make({ ...payload, fence: 2, from: taken.commit }, b.io);
+  const next = await b.take(again.path, 't', { workspace: again.path, fence: 2 });
+  expect([again.applied, next.files.map((file) => file.path)]).toEqual([true, ['mine/new.txt']]);
+});
+
+it('is gone after discard, even when the agent took away its own permissions', async () => {
+  const b = await bench(makeRepository());
+  const { path } = await b.workspace();
+  write(path, { 'locked/x': 'x' });
+  await b.io.exec(['chmod', '000', join(path, 'locked')], {
+    cwd: '/',
+    env: { PATH: process.env['PATH']! },
+    timeoutMs: 5000,
+    keepBytes: 1,
+    outputBytesMax: 1,
+  });
+  const discard = repository.discardActivity({ places: b.places });
+  await discard({ run: b.run, task: 't', fence: 1 }, b.io);
+  expect(exists(join(path, '..'))).toBe(false);
+  expect(await discard({ run: b.run, task: 't', fence: 1 }, b.io)).toBeNull();
+});
+
+it('has one path for all attempts of a task, which a late discard or take of an earlier attempt leaves alone', async () => {
+  const b = await bench(makeRepository());
+  const discard = (fence: number): Promise<null> => repository.discardActivity(b)({ run: b.run, task: 't', fence }, b.io);
+  const { path } = await b.workspace();
+  const [, second] = await Promise.all([discard(1), b.workspace('t', { fence: 2 }), discard(1)]);
+  expect(second.path).toBe(path);
+  await expect(b.take(path)).rejects.toThrow('there is no workspace');
+  write(path, { 'n.txt': 'n' });
+  expect((await b.take(path, 't', { fence: 2 })).files).toMatchObject([{ path: 'n.txt' }]);
+  await discard(2);
+  expect(exists(path)).toBe(false);
+});
+
+it('takes from and discards a workspace at the path of an earlier release', async () => {
+  const b = await bench(makeRepository());
+  const old = join(b.places.workspaces(b.run), 't-1', 'tree');
+  write(old, { ...FILES, 'n.txt': 'n' });
+  expect((await b.take(old)).files).toMatchObject([{ path: 'n.txt' }]);
+  await repository.discardActivity(b)({ run: b.run, task: 't', fence: 1 }, b.io);
+  expect(exists(old)).toBe(false);
+});
