@@ -47,9 +47,93 @@ const VIOLATIONS: readonly (readonly [rule: string, what: string, planted: Plant
   ],
   [
     'layers',
-    'a feature imports one earlier in the chain',
-    { 'src/features/run/a.ts': "import '../repo/index.ts';" },
-    'features/run may not import features/repo',
+    'a feature imports an operation',
+    { 'src/features/run/a.ts': "import '../../operations/repo/index.ts';" },
+    'features/run may not import operations/repo',
+  ],
+  [
+    'layers',
+    'core imports a runtime',
+    { 'src/core/host/a.ts': "import '../../runtime/embedded/index.ts';" },
+    'core/host may not import runtime/embedded',
+  ],
+  [
+    'layers',
+    'the shared contracts import a feature',
+    { 'src/core/contracts/a.ts': "import '../../features/mesh/core/index.ts';" },
+    'core/contracts may not import features/mesh/core',
+  ],
+  [
+    'layers',
+    'a runtime imports the platform',
+    { 'src/runtime/embedded/a.ts': "import '../../platform/index.ts';" },
+    'runtime/embedded may not import platform',
+  ],
+  [
+    'layers',
+    'a feature imports one that is not listed for it',
+    { 'src/features/flow/a.ts': "import '../fleet/index.ts';" },
+    'features/flow may not import features/fleet',
+  ],
+  [
+    'layers',
+    'a feature imports the I/O of another',
+    { 'src/features/fleet/a.ts': "import '../mesh/io/index.ts';" },
+    'features/fleet may not import features/mesh/io',
+  ],
+  [
+    'layers',
+    'the core of a feature imports a runtime',
+    { 'src/features/flow/core/a.ts': "import '../../../runtime/embedded/index.ts';" },
+    'features/flow/core may not import runtime/embedded',
+  ],
+  [
+    'layers',
+    'an adapter imports its feature',
+    { 'src/features/run/adapters/a.ts': "import '../index.ts';" },
+    'features/run/adapters may not import features/run:',
+  ],
+  [
+    'layers',
+    'trust imports its feature',
+    { 'src/features/memory/trust/a.ts': "import '../core/index.ts';" },
+    'features/memory/trust may not import features/memory/core',
+  ],
+  [
+    'layers',
+    'an operation imports the core of a feature',
+    { 'src/operations/a.ts': "import '../features/flow/core/index.ts';" },
+    'operations may not import features/flow/core',
+  ],
+  [
+    'layers',
+    'an operation imports one that builds on it',
+    { 'src/operations/ledger/a.ts': "import '../repo/index.ts';" },
+    'operations/ledger may not import operations/repo',
+  ],
+  [
+    'layers',
+    'an operation imports a surface',
+    { 'src/operations/a.ts': "import '../surfaces/shared/index.ts';" },
+    'operations may not import surfaces/shared',
+  ],
+  [
+    'layers',
+    'a surface imports a runtime',
+    { 'src/surfaces/http/a.ts': "import '../../runtime/postgres/index.ts';" },
+    'surfaces/http may not import runtime/postgres',
+  ],
+  [
+    'layers',
+    'a server imports the CLI',
+    { 'src/surfaces/http/a.ts': "import '../cli/index.ts';" },
+    'surfaces/http may not import surfaces/cli',
+  ],
+  [
+    'layers',
+    'an entry point imports a surface',
+    { 'src/a.ts': "import './surfaces/cli/index.ts';" },
+    '. may not import surfaces/cli',
   ],
   [
     'layers',
@@ -72,13 +156,13 @@ const VIOLATIONS: readonly (readonly [rule: string, what: string, planted: Plant
   [
     'layers',
     'a surface reads a room',
-    { 'src/surfaces/cli/a.ts': "const room = await import('../../budget/index.ts');" },
-    'surfaces/cli may not import budget',
+    { 'src/surfaces/cli/a.ts': "const room = await import('../../core/budget/index.ts');" },
+    'surfaces/cli may not import core/budget',
   ],
   [
     'layers',
     'src imports a tool',
-    { 'src/core/budget/a.ts': "import { tokenize } from '../../tools/tidy/tokens.ts';" },
+    { 'src/core/budget/a.ts': "import { tokenize } from '../../../tools/tidy/tokens.ts';" },
     'from outside src',
   ],
   [
@@ -91,7 +175,7 @@ const VIOLATIONS: readonly (readonly [rule: string, what: string, planted: Plant
     'references',
     'a project refers against the arrows',
     { 'src/core/protocol/tsconfig.json': '{ "references": [{ "path": "../budget" }] }' },
-    'protocol may not refer to budget',
+    'core/protocol may not refer to core/budget',
   ],
   [
     'references',
@@ -125,7 +209,7 @@ const VIOLATIONS: readonly (readonly [rule: string, what: string, planted: Plant
     'a program that starts often loads more than it needs',
     {
       'src/surfaces/cli/process.ts':
-        "import { a } from '../../kernel/index.ts'; import type { B } from './types.ts'; await import('./late.ts');",
+        "import { a } from '../../core/kernel/index.ts'; import type { B } from './types.ts'; await import('./late.ts');",
       'src/core/kernel/index.ts': Array.from({ length: 17 }, (_, i) => `export { a${i} } from './a${i}.ts';`).join('\n'),
     },
     'loads 19 files; the limit is 18',
@@ -251,7 +335,7 @@ const VIOLATIONS: readonly (readonly [rule: string, what: string, planted: Plant
     'owners',
     'a second circuit breaker',
     { 'src/core/budget/a.ts': 'export class CircuitBreaker {}' },
-    'second circuit breaker: use the one of structures',
+    'second circuit breaker: use the one of core/structures',
   ],
   ['owners', 'a second retry schedule', { 'src/core/host/a.ts': 'const backoffMs = (n: number) => n;' }, 'second retry schedule'],
   [
@@ -347,7 +431,7 @@ describe('tidy', () => {
       'src/core/contracts/index.ts': "export * as work from './work.ts';",
       'src/platform/a.ts': `import { type Reading, readStore as read } from '../runtime/embedded/store/reading.ts';
         import '../runtime/embedded/checking.ts';
-        import * as work from '../contracts/work.ts';`,
+        import * as work from '../core/contracts/work.ts';`,
     };
     expect(findings('exports', files)).toEqual([]);
   });
@@ -426,12 +510,12 @@ describe('the tools in a copy of the house', () => {
     plant('src/core/budget/print.ts', 'export function print(): void {\n  console.log(process.pid);\n}\n');
     const { code, out } = run('tsc', '-b');
     expect(code).not.toBe(0);
-    expect(out).toMatch(/src\/kernel\/against\.ts.*TS(6059|6307)/);
-    expect(out).toMatch(/src\/host\/room\.ts.*TS(6059|6307)/);
-    expect(out).toMatch(/src\/protocol\/files\.ts.*node:fs/);
-    expect(out).toMatch(/src\/contracts\/later\.ts.*Cannot find name 'setTimeout'/);
-    expect(out).toMatch(/src\/budget\/print\.ts.*Cannot find name 'console'/);
-    expect(out).toMatch(/src\/budget\/print\.ts.*Cannot find name 'process'/);
+    expect(out).toMatch(/src\/core\/kernel\/against\.ts.*TS(6059|6307)/);
+    expect(out).toMatch(/src\/core\/host\/room\.ts.*TS(6059|6307)/);
+    expect(out).toMatch(/src\/core\/protocol\/files\.ts.*node:fs/);
+    expect(out).toMatch(/src\/core\/contracts\/later\.ts.*Cannot find name 'setTimeout'/);
+    expect(out).toMatch(/src\/core\/budget\/print\.ts.*Cannot find name 'console'/);
+    expect(out).toMatch(/src\/core\/budget\/print\.ts.*Cannot find name 'process'/);
   });
 
   it('refuse the clock, randomness, printing and a promise nobody waits for: the linter', () => {
@@ -468,7 +552,7 @@ describe('the tools in a copy of the house', () => {
       'src/core/budget/past.ts:2: uses Promise in a deterministic module: answer by callback or with effects',
     );
     expect(out).toContain('src/core/ports/now.ts:1: reads the clock by Date.now: take `now` from the context');
-    expect(out).toContain('src/core/ports/node.ts:1: ports is deterministic and imports node:fs');
+    expect(out).toContain('src/core/ports/node.ts:1: core/ports is deterministic and imports node:fs');
     expect(out).toMatch(/tidy: \d+ findings\n$/);
   });
 });

@@ -12,7 +12,7 @@ const EVIDENCE = /\]\(docs\/performance\.md/;
 const SHIPPED = /^(?:(?:docs|examples|schema)(?:\/|$)(?!.*\.test\.ts$)|[A-Z]+\.md$|LICENSE$)/;
 /** A path of this repository in code font. Guides also name the reader's own `src/` and `test/`, so only folders of ours count. */
 const OWN_PATH =
-  /`((?:src|test)\/(?:features|platform|runtime|surfaces|kernel|structures|protocol|ports|contracts|trust|host|governance|budget|chaos|real|packed|manual|tools)\/[\w./-]*|(?:tools|bench)\/[\w./-]+\.ts)`/g;
+  /`((?:src|test)\/(?:core|features|operations|platform|runtime|surfaces|kernel|structures|protocol|ports|contracts|trust|host|governance|budget|chaos|real|packed|manual|tools)\/[\w./-]*|(?:tools|bench)\/[\w./-]+\.ts)`/g;
 const INDEXES: Readonly<Record<string, RegExp>> = {
   'docs/README.md': /^docs\/(?!decisions\/|README).*\.md$/,
   'docs/decisions/README.md': /^docs\/decisions\/\d.*\.md$/,
