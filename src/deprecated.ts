@@ -6,7 +6,13 @@ export type {
 export type {
   /** @deprecated Internal to the CLI. */
   OpenFleet,
+  /** @deprecated Use `Runs`. */
+  Fleet,
 } from './operations/repo/types.ts';
+export {
+  /** @deprecated Use `openRuns`. */
+  openFleet,
+} from './operations/repo/open.ts';
 export {
   /** @deprecated Internal to the CLI. */
   operatorKey,
@@ -158,8 +164,6 @@ export {
 export {
   /** @deprecated Internal to the CLI. */
   type FaultClass,
-  /** @deprecated Internal to the CLI. */
-  type FleetOptions,
   /** @deprecated Internal to the CLI. */
   type FleetRequest,
   /** @deprecated Internal to the CLI. */

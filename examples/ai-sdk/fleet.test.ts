@@ -2,7 +2,7 @@ import { symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { wrapLanguageModel } from 'ai';
-import { agent, defineContract, fleet, Type } from 'skein';
+import { agent, defineContract, fleet, Type } from 'skein/fleet';
 import { expect, test } from 'vitest';
 import { documentOf, opened, projectOfExample, up } from '../../test/features/fleet/running-fleets.ts';
 import { blockOf, blocksOf } from '../../test/manual/examples.ts';

@@ -1,5 +1,5 @@
 import { gateway, type LanguageModelMiddleware, wrapLanguageModel } from 'ai';
-import { agent, type AgentContext, aiUsage, defineContract, fleet } from 'skein';
+import { agent, type AgentContext, aiUsage, defineContract, fleet } from 'skein/fleet';
 import { z } from 'zod';
 import { mockModel } from './mock-model.ts';
 import { orderAgent } from './order-agent.ts';

@@ -1,4 +1,4 @@
-import { agent, defineContract, fleet, Type } from 'skein';
+import { agent, defineContract, fleet, Type } from 'skein/fleet';
 
 export const Ticket = defineContract('desk.event.ticket.v1', Type.Object({ id: Type.String() }));
 export const Resolved = defineContract(

@@ -1,4 +1,4 @@
-import { agent, defineContract, fleet, Type } from 'skein';
+import { agent, defineContract, fleet, Type } from 'skein/fleet';
 
 export const Switch = defineContract(
   'edge.intent.switch-config.v1',

@@ -1,6 +1,6 @@
 /** A process that joins the mesh: `node gateway.ts NAME HOME WARM_UP_MS UPSTREAM...`. It can reach only the given upstreams. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { joinMesh } from 'skein';
+import { joinMesh } from 'skein/mesh';
 import { Switch } from './fleet.ts';
 
 const [name = 'gateway', home = '.skein', warmUpMs = '0', ...reachable] = process.argv.slice(2);

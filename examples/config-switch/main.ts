@@ -5,7 +5,8 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { constants, tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { type ActResult, connectFleet } from 'skein';
+import type { ActResult } from 'skein/mesh';
+import { connectFleet } from 'skein/client';
 import { Switch } from './fleet.ts';
 import { pathOf, start, stopAll } from './processes.ts';
 

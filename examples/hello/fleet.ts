@@ -1,4 +1,4 @@
-import { agent, defineContract, fleet, Type } from 'skein';
+import { agent, defineContract, fleet, Type } from 'skein/fleet';
 
 const Greet = defineContract('greet', Type.Object({ name: Type.String() }), { result: Type.String() });
 

@@ -1,4 +1,4 @@
-import { agent, defineContract, fleet, Type } from 'skein';
+import { agent, defineContract, fleet, Type } from 'skein/fleet';
 
 const payment = Type.Object({ customer: Type.String(), cents: Type.Integer(), card: Type.String() });
 const Payment = defineContract('bank.event.payment.v1', payment, { orderingKey: 'customer', encrypted: ['card'] });

@@ -1,5 +1,5 @@
 /** What earlier incidents taught, kept in memory. Read it with `skein memory recall api-service`. */
-import type { Memory } from 'skein';
+import type { Memory } from 'skein/memory';
 
 const TAG = 'incident';
 

@@ -5,7 +5,7 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { type Memory, openMemory } from 'skein';
+import { type Memory, openMemory } from 'skein/memory';
 
 const home = mkdtempSync(join(tmpdir(), 'skein-harbour-'));
 const AGENTS = ['ann', 'ben', 'cleo'] as const;

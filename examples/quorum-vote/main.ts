@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createOpenAICompatible } from '@ai-sdk/openai-compatible';
 import { generateText } from 'ai';
-import { agent, aiUsage, defineContract, fleet, Type } from 'skein';
+import { agent, aiUsage, defineContract, fleet, Type } from 'skein/fleet';
 import { startMockEndpoint } from './mock-endpoint.ts';
 
 const ROLES = ['product', 'security', 'privacy', 'compliance', 'operations'];

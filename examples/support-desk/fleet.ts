@@ -1,4 +1,4 @@
-import { agent, defineContract, fleet, Type } from 'skein';
+import { agent, defineContract, fleet, Type } from 'skein/fleet';
 
 const ticket = Type.Object({ id: Type.String(), text: Type.String({ minLength: 1, maxLength: 4096 }) });
 const refund = Type.Object({ id: Type.String(), amount: Type.Number() });

@@ -1,6 +1,7 @@
 /** Runs the desk over recorded prices, with the drills, and collects what it published. An interrupted backtest continues. */
 import { join } from 'node:path';
-import { type FleetEvent, type FlowReplayed, type FlowStatus, replayFlow, type RunningFleet } from 'skein';
+import type { FleetEvent, FlowStatus, RunningFleet } from 'skein/fleet';
+import { type FlowReplayed, replayFlow } from 'skein/testing';
 import type { Account } from './account.ts';
 import type { Archive } from './agents/compliance.ts';
 import { portfolio } from './agents/portfolio.ts';

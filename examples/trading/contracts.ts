@@ -1,5 +1,5 @@
 /** The messages of the desk. Prices and statistics are numbers; cash and sizes are exact decimal text. */
-import { type DataOf, defineContract, Type } from 'skein';
+import { type DataOf, defineContract, Type } from 'skein/fleet';
 
 export const SYMBOLS_MAX = 100;
 export const SYMBOL_CHARS_MAX = 100;

@@ -1,6 +1,6 @@
 /** What goes wrong during a backtest, on purpose. None of it changes a trading decision. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { type FlowStatus, MessageFailedError, type RunningFleet } from 'skein';
+import { type FlowStatus, MessageFailedError, type RunningFleet } from 'skein/fleet';
 import { Order, type Session } from './contracts.ts';
 import { must, type Operators } from './operators.ts';
 import type { PaperVenue } from './paper-venue.ts';

@@ -1,7 +1,7 @@
 /** The trading desk as a fleet. `skein up` runs the default export; `main.ts` builds its own for a backtest. */
 import { readFileSync } from 'node:fs';
 import { appendFile } from 'node:fs/promises';
-import { fleet, type FleetDefinition } from 'skein';
+import { fleet, type FleetDefinition } from 'skein/fleet';
 import { type Archive, compliance } from './agents/compliance.ts';
 import { execution } from './agents/execution.ts';
 import { portfolio } from './agents/portfolio.ts';

@@ -2,11 +2,11 @@
 import { createPublicKey, generateKeyPairSync } from 'node:crypto';
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { type Fleet, openFleet, type Outcome } from 'skein';
+import { type Runs, openRuns, type Outcome } from 'skein/runs';
 import { main, processSurface, type Terminal } from 'skein/cli';
 
 export interface Operators {
-  readonly control: Fleet;
+  readonly control: Runs;
   /** The paths of their private keys. */
   readonly keys: { readonly risk: string; readonly compliance: string };
   /** Runs a `skein` command on the desk's state directory, and throws if it fails. */
@@ -16,7 +16,7 @@ export interface Operators {
 export async function openOperators(directory: string, home: string): Promise<Operators> {
   const keys = { risk: join(directory, 'risk.pem'), compliance: join(directory, 'compliance.pem') };
   const signers = Object.entries(keys).map(([role, path]) => ({ role, publicKey: publicKeyAt(path) }));
-  const control = must(await openFleet(directory, { home }));
+  const control = must(await openRuns(directory, { home }));
   if (must(await control.operators(null)).resumeNeeds < 2) must(await control.setOperators({ signers, resumeNeeds: 2 }, null));
   const surface = { ...processSurface(), cwd: directory, env: {} };
   return {

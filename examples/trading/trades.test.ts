@@ -1,6 +1,6 @@
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { fleet } from 'skein';
+import { fleet } from 'skein/fleet';
 import { newHome, opened } from '../../test/features/fleet/running-fleets.ts';
 import { risk, SelloffExit } from './agents/risk.ts';
 import { Signals } from './contracts.ts';

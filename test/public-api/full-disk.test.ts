@@ -12,8 +12,8 @@ describe.skipIf(!canMountSmallDisk())('a full disk (needs mount namespaces)', ()
     (subject) => {
       const { crashes, broken, rejections } = runProgram('full-disk', subject);
       expect([...crashes, ...broken]).toEqual([]);
-      // `openFleet` reports failures as values, and may fit a halt into files that it already has.
-      if (subject !== 'openFleet') expect(rejections.join('\n')).toMatch(/full|no space/i);
+      // `openRuns` reports failures as values, and may fit a halt into files that it already has.
+      if (subject !== 'openRuns') expect(rejections.join('\n')).toMatch(/full|no space/i);
     },
   );
 });

@@ -197,7 +197,7 @@ const SCENARIOS: Record<string, () => Promise<void>> = {
       openMemory: (n) => target.learn!({ text: text(n * 2) }),
       openShard: (n) => target.need!('copy', text(n * 2)),
       openMesh: (n) => target.broadcast!(`${n}`),
-      openFleet: () => target.halt!(...argumentsOf(methods.halt!)),
+      openRuns: () => target.halt!(...argumentsOf(methods.halt!)),
     };
     const write = writes[subject] ?? ((n: number) => target.send!(Note, { key: n, body: text(n) }));
     for (let n = 0; n < 200 && report.rejections.length < 4 && report.broken.length === 0; n++)

@@ -198,7 +198,7 @@ export const OPENERS: Readonly<Record<string, Opener>> = {
     methods: { servers: [] },
     storesNothing: true,
   },
-  openFleet: {
+  openRuns: {
     example(home) {
       execFileSync('git', ['init', '-q', home]);
       execFileSync('git', [

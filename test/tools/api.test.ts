@@ -14,12 +14,11 @@ it('the API reference is up to date (npm run generate)', () => {
 });
 
 it('every export is either documented or marked as deprecated', async () => {
-  const documented = exportsOf(inRepository('src/index.ts')).map(({ name }) => name);
   const deprecated = exportsOf(inRepository('src/deprecated.ts'));
   expect(deprecated.filter(({ specifier }) => !specifier.getFullText().includes('@deprecated')).map(({ name }) => name)).toEqual(
     [],
   );
-  const known = [...documented, ...deprecated.map(({ name }) => name)];
+  const known = exportsOf(inRepository('src/index.ts')).map(({ name }) => name);
   expect(Object.keys(await import('../../src/index.ts')).filter((name) => !known.includes(name))).toEqual([]);
 });
 

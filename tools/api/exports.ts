@@ -7,6 +7,8 @@ export interface Export {
   readonly name: string;
   /** The last `// # Title` comment above it in the entry file. */
   readonly section: string;
+  /** The entry point, such as `skein/fleet`, that the opening comment of its file names. */
+  readonly entryPoint: string | undefined;
   /** Several for an overloaded function; none for a namespace or a name from another package. */
   readonly declarations: readonly ts.Statement[];
   /** The element of the export list, which may have a comment of its own. */
@@ -15,16 +17,21 @@ export interface Export {
 
 const parsed = new Map<string, ts.SourceFile>();
 
-/** The names in the file's `export { ... } from` statements, in their order. */
+/** The names in the file's `export { ... } from` statements and behind its `export * from`, in their order and each once. */
 export function exportsOf(path: string): readonly Export[] {
+  const { statements, text } = parse(path);
+  const entryPoint = /^\/\*\* `(skein\/\w+)`/.exec(text)?.[1];
   let section = '';
-  return parse(path).statements.flatMap((statement) => {
+  const all = statements.flatMap((statement) => {
+    if (ts.isExportDeclaration(statement) && statement.exportClause === undefined && !statement.isTypeOnly)
+      return exportsOf(join(dirname(path), (statement.moduleSpecifier as ts.StringLiteral).text));
     section = [...statement.getFullText().matchAll(/^\/\/ # (.+)$/gm)].at(-1)?.[1] ?? section;
     return specifiersOf(statement).map((specifier) => {
       const name = specifier.name.text;
-      return { name, section, specifier, declarations: declarationsOf(path, name) };
+      return { name, section, entryPoint, specifier, declarations: declarationsOf(path, name) };
     });
   });
+  return all.filter(({ name }, i) => all.findIndex((each) => each.name === name) === i);
 }
 
 function declarationsOf(path: string, name: string): readonly ts.Statement[] {

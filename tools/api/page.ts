@@ -11,7 +11,20 @@ const INTRODUCTION = `# API reference
 
 <!-- Generated from TSDoc by \`npm run generate\`. Do not edit. -->
 
-Everything on this page is imported from \`skein\`, except the [decision blocks](#decision-blocks), which are in \`skein/decide\`. The package also has \`skein/checks\`, with parsers and import graphs for the programs of a [goal](../guides/goals.md); \`skein/delegation\`, the built-in goals; and \`skein/cli\`, which runs the CLI inside your process.`;
+An entry point loads only what its capability needs. Each one also exports the [contracts](#contracts) and [errors](#errors).
+
+| Entry point | Exports |
+|---|---|
+| \`skein/fleet\` | [Fleets](#fleets) and [flows](#flows) |
+| \`skein/client\` | The [client](#client) of a fleet in another process |
+| \`skein/testing\` | The simulator, replay and fuzzing, for [testing](#testing) |
+| \`skein/memory\` | [Memory](#memory) |
+| \`skein/mesh\` | The [mesh](#mesh) |
+| \`skein/runs\` | [Runs](#runs) and [goals](#goals) |
+| \`skein\` | Everything on this page except the decision blocks |
+| \`skein/decide\` | [Decision blocks](#decision-blocks) |
+
+The package also has \`skein/checks\`, with parsers and import graphs for the programs of a [goal](../guides/goals.md); \`skein/delegation\`, the built-in goals; and \`skein/cli\`, which runs the CLI inside your process.`;
 
 const TAG_LABELS: Readonly<Record<string, string>> = {
   returns: 'Returns',
@@ -21,17 +34,25 @@ const TAG_LABELS: Readonly<Record<string, string>> = {
 };
 
 export function apiPage(entry: string, deprecatedEntry: string, ...otherEntries: readonly string[]): string {
-  const sections = Map.groupBy([entry, ...otherEntries].flatMap(exportsOf), ({ section }) => section);
+  const deprecated = exportsOf(deprecatedEntry).map(({ name }) => name);
+  const current = exportsOf(entry).filter(({ name }) => !deprecated.includes(name));
+  const sections = Map.groupBy([...current, ...otherEntries.flatMap(exportsOf)], ({ section }) => section);
   const titles = [...sections.keys(), 'Deprecated'];
-  const deprecated = exportsOf(deprecatedEntry).map(({ name }) => `\`${name}\``);
   return `${[
     INTRODUCTION,
     titles.map((title) => `[${title}](#${title.toLowerCase().replaceAll(' ', '-')})`).join(' · '),
-    ...[...sections].flatMap(([title, exports]) => [`## ${title}`, ...exports.flatMap(describe)]),
+    ...[...sections].flatMap(([title, exports]) => [`## ${title}`, ...importHint(exports[0]!), ...exports.flatMap(describe)]),
     '## Deprecated',
     'These names keep working but are not meant for new code. They are internals of the CLI, or have a newer name that your editor shows.',
-    `${deprecated.toSorted((a, b) => a.localeCompare(b, 'en')).join(', ')}.`,
+    `${deprecated
+      .toSorted((a, b) => a.localeCompare(b, 'en'))
+      .map((name) => `\`${name}\``)
+      .join(', ')}.`,
   ].join('\n\n')}\n`;
+}
+
+function importHint({ entryPoint }: Export): readonly string[] {
+  return entryPoint === undefined ? [] : [`Import these from \`${entryPoint}\`.`];
 }
 
 function describe({ name, declarations, specifier }: Export): readonly string[] {

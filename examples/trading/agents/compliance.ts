@@ -1,5 +1,5 @@
 /** Copies every execution to an archive. While the archive is down, they become dead letters and trading continues. */
-import { agent, type Agent } from 'skein';
+import { agent, type Agent } from 'skein/fleet';
 import { Execution } from '../contracts.ts';
 
 /** It can be called twice for one execution; `orderId` tells the copies apart from new ones. */

@@ -1,5 +1,5 @@
 /** The only agent that talks to the venue. Thompson sampling learns whether orders slip less at the open or at the close. */
-import { agent, type Agent } from 'skein';
+import { agent, type Agent } from 'skein/fleet';
 import { thompson } from 'skein/decide';
 import { Execution, Order } from '../contracts.ts';
 import { seededRandom } from '../random.ts';

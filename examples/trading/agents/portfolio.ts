@@ -1,5 +1,5 @@
 /** Keeps the books. In each session it first executes the orders decided on the previous close, and then decides the next ones. */
-import { agent, type Agent, MessageFailedError } from 'skein';
+import { agent, type Agent, MessageFailedError } from 'skein/fleet';
 import type { UtilityWeights } from 'skein/decide';
 import { type Account, afterTrade, OPENING_ACCOUNT } from '../account.ts';
 import { Order, Targets, Valuation, type View } from '../contracts.ts';

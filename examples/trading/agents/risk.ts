@@ -1,5 +1,5 @@
 /** Takes the desk out of a symbol during a sell-off, which an event-window rule detects. */
-import { agent, defineFlag } from 'skein';
+import { agent, defineFlag } from 'skein/fleet';
 import { windowRules } from 'skein/decide';
 import { Signals, Targets, type View } from '../contracts.ts';
 

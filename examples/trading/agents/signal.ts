@@ -1,5 +1,5 @@
 /** Decides for each symbol whether to hold it. A LinUCB bandit learns which of three rules suits the state of the market. */
-import { agent } from 'skein';
+import { agent } from 'skein/fleet';
 import { linUcb } from 'skein/decide';
 import { type Bar, Session, Signals, type View } from '../contracts.ts';
 

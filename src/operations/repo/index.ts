@@ -1,5 +1,5 @@
-/** One repository as a whole: `openFleet` and the checks behind `skein doctor`. */
-export { openFleet } from './open.ts';
+/** One repository as a whole: `openRuns` and the checks behind `skein doctor`. */
+export { openFleet, openRuns } from './open.ts';
 export { examineHome, examineMachine, examinePlan, EXTRAS, type Finding, missing } from './doctor.ts';
 export { RunReader, type RunSnapshot } from './run-reader.ts';
-export type { Fleet, OpenFleet } from './types.ts';
+export type { Fleet, OpenFleet, Runs } from './types.ts';

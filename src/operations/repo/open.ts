@@ -1,4 +1,4 @@
-/** `openFleet`: every operation on the runs, halts and ledgers of one repository. The operations are in the files beside this one. */
+/** `openRuns`: every operation on the runs, halts and ledgers of one repository. The operations are in the files beside this one. */
 import { existsSync } from 'node:fs';
 import { basename, dirname, join, resolve } from 'node:path';
 import { checkArgument, checkOptions, is } from '../../core/kernel/options.ts';
@@ -11,7 +11,7 @@ import { Halts } from '../../platform/halt/halts.ts';
 import { refuse } from '../../platform/problem.ts';
 import type { Outcome } from '../../platform/types.ts';
 import { isRestoring } from '../backup/restoring.ts';
-import type { Fleet, OpenFleet } from './types.ts';
+import type { Fleet, OpenFleet, Runs } from './types.ts';
 import { type Site, listRuns, readRun, runMetrics, runEvidence, saveReport, savedReport, siteOfRun } from './run-records.ts';
 import { land, publish } from './land.ts';
 import { orderHalt } from './run-halts.ts';
@@ -28,13 +28,20 @@ export { schemaLibrary } from '../../runtime/embedded/checking.ts'; // loading t
  * Expected failures, such as a directory outside any repository, resolve to `{ ok: false, problem }`. A rejected promise is a bug.
  *
  * @example
- * const opened = await openFleet(process.cwd());
+ * const opened = await openRuns(process.cwd());
  * if (!opened.ok) throw new Error(opened.problem.what);
  * for (const { run, landed, tasks } of await opened.value.list()) console.log(`run ${run}: ${landed} of ${tasks} landed`);
  */
-export const openFleet: OpenFleet = async (cwd, options = {}) => {
-  checkArgument('openFleet', 'cwd', cwd, is.path);
-  checkOptions('openFleet', options, { home: is.path });
+export function openRuns(cwd: string, options: { readonly home?: string } = {}): Promise<Outcome<Runs>> {
+  return open('openRuns', cwd, options);
+}
+
+/** The earlier name of `openRuns`. */
+export const openFleet: OpenFleet = (cwd, options = {}) => open('openFleet', cwd, options);
+
+async function open(caller: string, cwd: string, options: { readonly home?: string }): Promise<Outcome<Runs>> {
+  checkArgument(caller, 'cwd', cwd, is.path);
+  checkOptions(caller, options, { home: is.path });
   const { home } = options;
   if (home === undefined) return openRepository(cwd);
   const path = resolve(cwd, home);
@@ -53,7 +60,7 @@ export const openFleet: OpenFleet = async (cwd, options = {}) => {
     ok: true,
     value: fleetAt({ io: { exec: direct }, repository: parent, hasGit: false, places, halts: new Halts(places) }),
   };
-};
+}
 
 async function openRepository(cwd: string): Promise<Outcome<Fleet>> {
   const io: GitIo = { exec: direct };

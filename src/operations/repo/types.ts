@@ -1,4 +1,4 @@
-/** The interface that `openFleet` returns: every operation on the runs, halts and ledgers of one repository. */
+/** The interface that `openRuns` returns: every operation on the runs, halts and ledgers of one repository. */
 import type { DraftOptions, PlanDraft } from '../../features/run/drafting/types.ts';
 import type { host } from '../../core/contracts/index.ts';
 import type { HaltAuthority } from '../../core/protocol/index.ts';
@@ -35,7 +35,7 @@ import type { FleetLedgers, ForkReport, EntryProofReport } from '../ledger/types
  * The runs, halts and ledgers of one repository. An expected failure resolves to `{ ok: false, problem }`; a rejected promise is a bug.
  * A run is named by its number, as a string. A `key` is the path of an operator's key file; null uses the repository's own key.
  */
-export interface Fleet {
+export interface Runs {
   /** Halts, reduces or freezes a scope. Also works when no host is running or a host hangs. */
   halt(request: HaltRequest): Promise<Outcome<HaltReport>>;
   /** Confirms lifting a halt. It is lifted once every required operator has confirmed. */
@@ -126,6 +126,9 @@ export interface Fleet {
   /** Stops counting an agent's earlier attempts, and returns how many those were. Fails if it never had any. */
   resetAgent(name: string): Promise<Outcome<{ readonly attempts: number }>>;
 }
+
+/** The earlier name of `Runs`. */
+export type Fleet = Runs;
 
 /** Finds the repository around a directory, or opens the state directory `home`. */
 export type OpenFleet = (cwd: string, options?: { readonly home?: string }) => Promise<Outcome<Fleet>>;

@@ -35,6 +35,15 @@ test('the starter runs and remembers where skein is not installed and package.js
   expect(await running.stop()).toMatchObject({ code: 0, stderr: '' });
 });
 
+test('every entry point resolves to the running copy where skein is not installed', async () => {
+  const names = ['', '/fleet', '/client', '/memory', '/mesh', '/runs', '/testing', '/decide'];
+  const imports = names.map((name) => `import 'skein${name}';`).join('\n');
+  const project = scratchProject({ files: { 'all.ts': imports, 'wrong.ts': "import 'skein/fleets';" } });
+  rmSync(join(project.directory, '../node_modules/skein'));
+  expect((await documentOf(project, 'skein up all.ts', 2)).what).toBe('all.ts has no default export');
+  expect((await documentOf(project, 'skein up wrong.ts', 2)).what).toContain("Skein has no entry point 'skein/fleets'");
+});
+
 test('a file that cannot be run gets an error that names the cause and the remedy', async () => {
   const project = scratchProject({
     files: {

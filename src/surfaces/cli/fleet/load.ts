@@ -9,10 +9,7 @@ import { describeValue, messageOf } from '../../../core/kernel/index.ts';
 import type { Outcome } from '../../../platform/index.ts';
 import { refuse } from '../../../platform/problem.ts';
 
-const OWN_MODULES = new Map([
-  ['skein', '../../../index'],
-  ['skein/decide', '../../../features/decide/core/index'],
-]);
+const MANIFEST = new URL('../../../../package.json', import.meta.url);
 const DEFAULT_FILES = ['fleet.ts', 'fleet.mts', 'fleet.js', 'fleet.mjs'];
 const ESM_SYNTAX = /^\s*(?:import\s*[\w{*'"]|export\s)/m;
 const MODULE_FORMATS: Readonly<Record<string, string>> = { '.ts': 'module-typescript', '.js': 'module' };
@@ -60,13 +57,12 @@ export async function loadFleet(file: string, cwd: string): Promise<Outcome<Flee
 }
 
 const resolveImport: ResolveHookSync = (specifier, context, next) => {
-  const own = OWN_MODULES.get(specifier);
-  if (own !== undefined)
+  if (specifier === 'skein' || specifier.startsWith('skein/'))
     try {
       return next(specifier, context);
     } catch {
       // The project has no copy of its own, as with a global install.
-      return { url: new URL(own + extname(import.meta.url), import.meta.url).href, shortCircuit: true };
+      return { url: ownEntryPoint(specifier), shortCircuit: true };
     }
   const isRelative = /^(?:\.\.?\/|#)/.test(specifier);
   if (!localFiles.has(pathOf(isRelative ? context.parentURL : specifier))) return next(specifier, context);
@@ -82,6 +78,16 @@ const resolveImport: ResolveHookSync = (specifier, context, next) => {
       : resolved.format;
   return { ...resolved, format, url: loads === 1 ? resolved.url : `${pathToFileURL(path).href}?load=${loads}` };
 };
+
+/** The URL of an entry point of the running copy of Skein. */
+function ownEntryPoint(specifier: string): string {
+  const { exports } = JSON.parse(readFileSync(MANIFEST, 'utf8')) as {
+    readonly exports: Readonly<Record<string, Readonly<Record<string, string>>>>;
+  };
+  const path = exports[specifier.replace('skein', '.')]?.[import.meta.url.endsWith('.ts') ? 'skein-source' : 'default'];
+  if (path === undefined) throw new Error(`Skein has no entry point '${specifier}': import from 'skein' instead`);
+  return new URL(path, MANIFEST).href;
+}
 
 /** Also accepts the spellings that TypeScript projects use for `./a.ts`: `./a.js` and `./a`. */
 function firstResolved(specifier: string, next: (candidate: string) => ResolveFnOutput): ResolveFnOutput {

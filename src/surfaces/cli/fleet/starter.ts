@@ -5,7 +5,7 @@ import type { Parsed } from '../../shared/flags.ts';
 import type { InitDocument } from '../../shared/schema.ts';
 import { emit, type ExitCode, fail, type Surface, wantsJson } from '../../shared/surface.ts';
 
-const STARTER = `import { agent, defineContract, fleet, Type } from 'skein';
+const STARTER = `import { agent, defineContract, fleet, Type } from 'skein/fleet';
 
 // A contract names a message and gives its schema. Zod, Valibot and ArkType schemas work too.
 const Ask = defineContract('ask', Type.Object({ question: Type.String({ minLength: 1, maxLength: 4096 }) }), {

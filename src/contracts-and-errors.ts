@@ -1,0 +1,29 @@
+/** The names that every entry point exports. */
+
+// # Contracts
+export {
+  defineContract,
+  /** TypeBox's schema builder, for the schemas of contracts: `Type.Object({ id: Type.String() })`. */
+  Type,
+  type Contract,
+} from './core/protocol/index.ts';
+export type { ContractOptions, ContractTerms, DataOf, ResultOf, Validator, StandardSchema } from './core/protocol/index.ts';
+export type {
+  /** Any JSON value. */
+  Json,
+} from './core/kernel/index.ts';
+
+// # Errors
+export {
+  SkeinError,
+  InvalidOptionError,
+  InvalidDataError,
+  PayloadTooLargeError,
+  OverloadedError,
+  ClosedError,
+  StorageError,
+  CancelledError,
+  MessageFailedError,
+  TimeoutError,
+  NonDeterminismError,
+} from './core/kernel/index.ts';

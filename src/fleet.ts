@@ -1,0 +1,79 @@
+/** `skein/fleet`: define and run fleets and flows. */
+
+// # Fleets
+export { fleet } from './features/fleet/definition.ts';
+export type { FleetDefinition, FleetEvent, FleetOptions, OpenFleetOptions, RunningFleet } from './features/fleet/types.ts';
+export type { ClusterEvent, ClusterOptions, Labels } from './features/fleet/cluster/options.ts';
+export type { SecurityOptions } from './features/fleet/cluster/security/options.ts';
+export { defineFlag, type FeatureFlag, type FlagOptions, type FlagValue, type ReadFlagOptions } from './features/flow/flag.ts';
+export type { FlagControl, FlagStatus, SetFlagOptions } from './features/fleet/flags/control.ts';
+export type { Schedule } from './features/fleet/schedules.ts';
+export type { SubscribeOptions, Subscriber } from './features/fleet/subscriptions.ts';
+export {
+  command,
+  http,
+  a2a,
+  worker,
+  type CommandOptions,
+  type HttpOptions,
+  type A2aOptions,
+  type WorkerOptions,
+  type ExternalHandler,
+} from './features/fleet/external/index.ts';
+export type { ProgramOptions } from './features/fleet/external/programs.ts';
+export type { EndpointOptions } from './features/fleet/external/endpoint.ts';
+
+// # Flows
+export {
+  agent,
+  openFlow,
+  NonRetryableError,
+  type Agent,
+  type AgentOptions,
+  type Turn,
+  type Flow,
+  type FlowOptions,
+} from './features/flow/open.ts';
+export type {
+  /** A message with its id, its contract type and the ids of what caused it. */
+  FlowMessage,
+} from './features/flow/core/index.ts';
+export type { FlowOutput } from './features/flow/open.ts';
+export type {
+  /** Queue lengths, counts, latencies and canary state of a flow. */
+  FlowStatus,
+} from './features/flow/core/index.ts';
+export type { CanaryOptions, AgentRelease } from './features/flow/open.ts';
+export {
+  DeadlockError,
+  type AgentContext,
+  type Step,
+  type StepOptions,
+  type SignalOptions,
+  type CallAllOptions,
+  type Handler,
+  type Budget,
+  type BudgetStatus,
+  type Spend,
+  type RateLimit,
+  type Receipt,
+  type MessageId,
+  type ResultOptions,
+  type RetryOptions,
+  type Backoff,
+  type BreakerOptions,
+  type BreakerStatus,
+  type OpenDifference,
+  type DrainOptions,
+  type Drained,
+  type FlowDefinition,
+  type AgentRuntime,
+  type FlowEvent,
+} from './features/flow/index.ts';
+export type { SendOptions, SpendReport } from './features/flow/index.ts';
+export type { TraceContext } from './core/ports/index.ts';
+export { aiUsage, type TokenPrice } from './features/flow/usage.ts';
+export type { ApprovalRequest } from './features/flow/approval-store.ts';
+export type { ModelUsage } from './features/flow/usage.ts';
+
+export * from './contracts-and-errors.ts';

@@ -1,0 +1,32 @@
+/** `skein/mesh`: act on many agents at once, and gather their answers. */
+
+// # Mesh
+export type { ActingOptions, ActionContext, ActionHandlers } from './features/flow/index.ts';
+export { joinMesh } from './features/fleet/mesh/join.ts';
+export type { AnswerContext, JoinedMesh, JoinMeshOptions } from './features/fleet/mesh/join-types.ts';
+export type {
+  ActCounts,
+  ActOptions,
+  ActResult,
+  FleetMesh,
+  MemberOutcome,
+  MemberSelector,
+  MeshMember,
+} from './features/fleet/mesh/types.ts';
+export type { GatherMethod } from './features/fleet/mesh/gather-method.ts';
+export type {
+  Gather,
+  GatherAmount,
+  GatherAnswer,
+  GatherFailure,
+  GatherOptions,
+  GatherOutcome,
+  GatherReply,
+  GatherResult,
+  HedgeOptions,
+} from './features/mesh/gather/types.ts';
+export { openMesh } from './features/mesh/open.ts';
+export type { LiveMesh, MeshOptions, AskOptions, WorkOptions, AgentAnswer } from './features/mesh/live-mesh.ts';
+export type { AgentProgram, AgentActions, AgentCall } from './features/mesh/io/index.ts';
+
+export * from './contracts-and-errors.ts';
