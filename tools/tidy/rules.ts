@@ -118,7 +118,7 @@ const doors: Rule = {
 const STARTS: Readonly<Record<string, number>> = {
   'src/surfaces/cli/process.ts': 18, // every call of skein
   'src/operations/repo/open.ts': 146, // whatever asks about runs: status, verify, halt
-  'src/runtime/embedded/warden/main.ts': 52,
+  'src/runtime/embedded/warden/main.ts': 53,
   'src/runtime/embedded/store/commit-thread.ts': 52,
   'src/features/run/pure-functions.ts': 30,
 };

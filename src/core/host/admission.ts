@@ -4,6 +4,7 @@
  *
  *   contract known · for me · signature · skew, ttl · schema, projected ──▶ inbox ──▶ still alive · halt · gate ──▶ room
  */
+import { HALT_MODES, type WorkPhase } from '../protocol/halt-levels.ts';
 import { fleet } from '../contracts/index.ts';
 import { canonicalJson, type Millis } from '../kernel/index.ts';
 import { type Contract, type Envelope, projectMessage, type Refusal, withAncestors } from '../protocol/index.ts';
@@ -49,6 +50,8 @@ export class Admission {
   readonly #scopes: readonly string[];
   readonly halts: HaltRecords;
   readonly agents: Agents = new Agents();
+  /** The actors whose activities each begin a piece of work. */
+  readonly startingWork: Set<string> = new Set();
   readonly #readAgain: () => void;
 
   /** `readAgain`: a halt was missed, the record has to be read once more. */
@@ -118,7 +121,7 @@ export class Admission {
   /** What is asked last of all, in the turn that hands the message to its room. */
   gate(envelope: Envelope, { risk, check }: Terms, now: Millis, retried: boolean): Gated {
     if (risk !== 'gated') return { ok: true, envelope, decision: null };
-    const halted = this.haltRefusal([], false);
+    const halted = this.haltRefusal([], 'continuing');
     if (halted !== null) return { ok: false, refusal: halted, decision: null };
     const { gate } = this.#options;
     if (gate === undefined || !envelope.approvals.some((text) => readApproval(text)?.policy === gate.policy)) {
@@ -156,19 +159,19 @@ export class Admission {
   }
 
   /** null = effects in the scopes of this host and these ones may start now. */
-  haltRefusal(scopes: readonly string[], reduces: boolean): Refusal | null {
+  haltRefusal(scopes: readonly string[], phase: WorkPhase): Refusal | null {
     const { halt, clock } = this.#options;
     if (halt === undefined) return null;
     const lease = halt.lease();
     if (lease !== null && lease.epoch > this.halts.epoch) this.#readAgain();
-    return this.halts.refusal(this.scopes(scopes), reduces, lease, clock.monotonic());
+    return this.halts.refusal(this.scopes(scopes), phase, lease, clock.monotonic());
   }
 
   /** Why no new work is begun here; null = it may be. What was begun goes on, so only who begins something asks this. */
   frozen(): Refusal | null {
     if (this.#options.halt === undefined) return null;
     const { state, record } = this.halts.state(this.scopes([]));
-    if (state !== 'FROZEN' || record === null) return null;
+    if (state === 'RUNNING' || record === null || HALT_MODES[state].liftedBy !== 'thaw') return null;
     return { reason: 'halted', detail: `${record.scope} is frozen by ${record.by}: no new work starts (${record.reason})` };
   }
 

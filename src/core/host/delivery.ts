@@ -103,7 +103,7 @@ export class Delivery {
   /** The batch is durable. */
   leave({ draft, said, pending }: Send): void {
     if (pending !== null) this.#peers.transmit(pending);
-    else if (said !== null && (draft.contract.risk !== 'gated' || this.#admission.haltRefusal([], false) === null))
+    else if (said !== null && (draft.contract.risk !== 'gated' || this.#admission.haltRefusal([], 'continuing') === null))
       this.#peers.send(said);
   }
 

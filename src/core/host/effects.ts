@@ -3,6 +3,7 @@
  * halt record with its permission lease, and the runtime's permit, in that order, right before the start; and takes exactly one
  * outcome for each attempt. Intents are durable before they come here; this keeps no records and waits for nothing.
  */
+import { HALT_MODES, type HaltMode } from '../protocol/halt-levels.ts';
 import { assert, canonicalJson, type Id, type Json, type Millis, PassingMap, sha256Hex } from '../kernel/index.ts';
 import { host } from '../contracts/index.ts';
 import type { Refusal } from '../protocol/index.ts';
@@ -192,9 +193,13 @@ export class EffectAdapter {
   cancelHalted(): void {
     for (const flight of this.#inFlight.values()) {
       if (!flight.started || flight.outcome !== null) continue;
-      const { state: present } = this.#admission().halts.state(this.#admission().scopes(effectScopes(flight.request)));
-      if (present === 'HALTED' || present === 'KILLED') this.cancel(flight);
+      if (this.#haltMode(flight.request)?.abortsWork === true) this.cancel(flight);
     }
+  }
+
+  #haltMode(request: ActivityRequest): HaltMode | null {
+    const { state } = this.#admission().halts.state(this.#admission().scopes(effectScopes(request)));
+    return state === 'RUNNING' ? null : HALT_MODES[state];
   }
 
   #request(room: string, key: string, activity: Activity, causation: Id | null): ActivityRequest {
@@ -213,10 +218,12 @@ export class EffectAdapter {
     const asked = this.#ask(flight);
     if ('reason' in asked) {
       const { decision } = flight;
+      const isFrozen = asked.reason === 'halted' && this.#haltMode(flight.request)?.liftedBy === 'thaw';
       return this.#settle(flight, {
         status: 'refused',
         refusal: asked,
         ...(decision?.verdict === 'ask' ? { ask: decision.why } : {}),
+        ...(isFrozen ? { isFrozen } : {}),
       });
     }
     flight.started = true;
@@ -243,7 +250,8 @@ export class EffectAdapter {
         return denied(action, { ...decision, reason: `its approval was not issued under the active policy ${gate.policy}` });
       if (decision.verdict === 'trim') asked = { ...request, payload: decision.input };
     }
-    return this.#admission().haltRefusal(effectScopes(request), request.reduces === true) ?? this.#options.permit(asked) ?? asked;
+    const phase = request.reduces === true ? 'reducing' : this.#admission().startingWork.has(request.room) ? 'new' : 'continuing';
+    return this.#admission().haltRefusal(effectScopes(request), phase) ?? this.#options.permit(asked) ?? asked;
   }
 
   #action(request: ActivityRequest): Action {

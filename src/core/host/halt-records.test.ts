@@ -15,11 +15,13 @@ describe('the halt record of one host', () => {
     records.complete();
     records.merge(word(1, 'global', 'RUNNING'));
     records.merge(word(3, 'host/a', 'RUNNING')); // the second, which halted everything, was lost on the way
-    expect(records.refusal(['global', 'host/a'], false, { until: LATER, epoch: 3 }, NOW)).toMatchObject({ reason: 'halted' });
+    expect(records.refusal(['global', 'host/a'], 'continuing', { until: LATER, epoch: 3 }, NOW)).toMatchObject({
+      reason: 'halted',
+    });
     records.merge(word(2, 'global', 'HALTED'));
     records.complete();
     expect(records.epoch).toBe(3);
-    expect(records.refusal(['host/a'], false, { until: LATER, epoch: 3 }, NOW)).toBeNull();
-    expect(records.refusal(['global'], false, { until: LATER, epoch: 3 }, NOW)?.detail).toContain('(halt/2 by');
+    expect(records.refusal(['host/a'], 'continuing', { until: LATER, epoch: 3 }, NOW)).toBeNull();
+    expect(records.refusal(['global'], 'continuing', { until: LATER, epoch: 3 }, NOW)?.detail).toContain('(halt/2 by');
   });
 });

@@ -4,11 +4,10 @@
  * knows of a halt that this host has not heard of.
  */
 import { assert, type MonotonicMillis } from '../kernel/index.ts';
-import { haltId, type Refusal } from '../protocol/index.ts';
+import { HALT_MODES, haltId, type Refusal, type WorkPhase } from '../protocol/index.ts';
 import type { HaltRecord, HaltState, PermissionLease } from '../ports/index.ts';
 
 const HALTS_MAX = 100_000; // three for each of 30,000 agents; a record of more than that is no record of halts
-const SEVERITY: Readonly<Record<HaltState, number>> = { RUNNING: 0, FROZEN: 1, REDUCING: 2, HALTED: 3, KILLED: 4 };
 
 interface Scope {
   readonly halts: Map<number, HaltRecord>;
@@ -64,7 +63,7 @@ export class HaltRecords {
     let worst: HaltRecord | null = null;
     for (const scope of scopes) {
       const record = this.#byScope.get(scope)?.worst ?? null;
-      if (record !== null && (worst === null || SEVERITY[record.state] > SEVERITY[worst.state])) worst = record;
+      if (record !== null && (worst === null || severity(record) > severity(worst))) worst = record;
     }
     return { state: worst?.state ?? 'RUNNING', record: worst };
   }
@@ -72,13 +71,13 @@ export class HaltRecords {
   /** null = an effect in these scopes may start now. */
   refusal(
     scopes: readonly string[],
-    reduces: boolean,
+    phase: WorkPhase,
     lease: PermissionLease | null,
     monotonic: MonotonicMillis,
   ): Refusal | null {
     const { state, record } = this.state(scopes);
     if (record === null && state !== 'RUNNING') return halted('the host has not read the halt record yet: try again shortly');
-    if (record !== null && (SEVERITY[state] >= SEVERITY.HALTED || (state === 'REDUCING' && !reduces)))
+    if (record !== null && state !== 'RUNNING' && !HALT_MODES[state].allows.includes(phase))
       return halted(
         `${record.scope} is ${state} (${haltId(record.epoch)} by ${record.by})${record.reason === '' ? '' : `: ${record.reason}`}`,
       );
@@ -93,11 +92,15 @@ export class HaltRecords {
   }
 }
 
+function severity({ state }: HaltRecord): number {
+  return state === 'RUNNING' ? 0 : HALT_MODES[state].severity;
+}
+
 function worstOf({ halts, ended }: Scope): HaltRecord | null {
   let worst: HaltRecord | null = null;
   for (const halt of halts.values()) {
-    if (ended.has(halt.epoch) && halt.state !== 'KILLED') continue;
-    const severer = worst === null ? 1 : SEVERITY[halt.state] - SEVERITY[worst.state];
+    if (ended.has(halt.epoch) && (halt.state === 'RUNNING' || HALT_MODES[halt.state].liftedBy !== null)) continue;
+    const severer = worst === null ? 1 : severity(halt) - severity(worst);
     if (worst === null || severer > 0 || (severer === 0 && halt.epoch < worst.epoch)) worst = halt;
   }
   return worst;
@@ -105,7 +108,7 @@ function worstOf({ halts, ended }: Scope): HaltRecord | null {
 
 /** Two words about one halt: the more severe counts, then the larger text, so that every host keeps the same one. */
 function replaces(known: HaltRecord, record: HaltRecord): boolean {
-  if (known.state !== record.state) return SEVERITY[record.state] > SEVERITY[known.state];
+  if (known.state !== record.state) return severity(record) > severity(known);
   const [before, after] = [`${known.by}\0${known.reason}\0${known.at}`, `${record.by}\0${record.reason}\0${record.at}`];
   return after > before;
 }

@@ -715,6 +715,7 @@ export class Host {
       const random = roomRandom(seed, host, room.name, incarnation);
       const slot = new RoomSlot(room, { random, host, incarnation }, this.#nextId, this.#options.journal !== undefined);
       this.#slots.set(room.name, slot);
+      if (room.startsWork === true) this.#admission.startingWork.add(room.name);
       for (const contract of room.contracts) this.#admission.register(contract, room.name);
       const stored = records.filter((record) => record.room === room.name && !this.#cold.isCold(room.name, record.table));
       for (const record of stored) checkVersion(record, room.recordVersion);

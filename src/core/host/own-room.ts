@@ -172,7 +172,7 @@ export class OwnRoom {
 
   #handIn(letter: host.DeadLetter, from: string | undefined, now: Millis, batch: Batch): Refusal | null {
     const { admission, letters, delivery } = this.#desk;
-    const halted = admission.frozen() ?? admission.haltRefusal([`room/${letter.room}`], false);
+    const halted = admission.frozen() ?? admission.haltRefusal([`room/${letter.room}`], 'continuing');
     if (halted !== null) return halted;
     if (letter.kind !== 'timer' && letter.bytes === null)
       return { reason: 'invalid', detail: `dead letter ${letter.key} was too large to keep: drop it and send a smaller message` };

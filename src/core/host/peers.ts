@@ -90,7 +90,7 @@ export class Peers {
     pending.timer ??= SEND + envelope.id;
     this.#arm(pending.timer, this.#options.clock.now() + this.outbox.wait(pending));
     if (this.#options.bus.isAway === true) return;
-    pending.withheld = gated ? this.#admission.haltRefusal([], false) : null;
+    pending.withheld = gated ? this.#admission.haltRefusal([], 'continuing') : null;
     if (pending.withheld === null) this.send(envelope);
   }
 

@@ -3,10 +3,9 @@
  * effects, so that a host which hears nothing stops by itself. Who may halt and who may resume is not decided here.
  */
 import type { Millis } from '../kernel/index.ts';
-import type { PermissionLease } from '../protocol/index.ts';
+import type { HaltLevel, PermissionLease } from '../protocol/index.ts';
 
-/** FROZEN (no new work, work in hand finishes) < REDUCING (only what reduces) < HALTED (nothing starts) < KILLED (nothing ever starts again). */
-export type HaltState = 'RUNNING' | 'FROZEN' | 'REDUCING' | 'HALTED' | 'KILLED';
+export type HaltState = 'RUNNING' | HaltLevel;
 
 export interface HaltRecord {
   /** `global`, `host/<host>`, `room/<room>`, or what an activity names: `agent/a17`, `venue/x`. */

@@ -54,6 +54,8 @@ export type Outcome<R = unknown> =
       readonly refusal: Refusal;
       /** Set if the policy gate requires approval: the reason for the approver. */
       readonly ask?: string;
+      /** Set if a freeze covers the activity. */
+      readonly isFrozen?: true;
     }
   | { readonly status: 'unknown'; readonly detail: string };
 
@@ -190,6 +192,8 @@ export interface Room<I = RoomInput, Q = unknown, A = unknown> {
   readonly contracts: readonly Contract[];
   /** Tables whose records are not passed to `load`. See `ColdRoom`, which reads them on demand. Default: none. */
   readonly coldTables?: readonly string[];
+  /** Each of its activities begins a piece of work, so none starts under `skein freeze`. Default: they continue accepted work. */
+  readonly startsWork?: true;
   /** Rebuilds the state from records sorted by table and key. Only `timer`, `put` and `measure` are allowed on `out`. */
   load(records: Iterable<StoredRecord>, now: Millis, out: Effects): void;
   /** Handles one input synchronously; aim for under 2 ms. If it throws, its effects are discarded and the actor is reloaded. */

@@ -8,6 +8,7 @@
  * A log may follow that of another machine. Each order of that one is passed on as it was signed there and checked here once more;
  * its halts hold here under an epoch of here, and only an end that was signed there ends them.
  */
+import { HALT_MODES } from './halt-levels.ts';
 import { canonicalJson, fromHex, type Millis } from '../kernel/index.ts';
 import type { Crypto } from './crypto.ts';
 import {
@@ -23,7 +24,6 @@ import {
   RESUME_LIFE,
   RESUME_STAGES,
   rolesOf,
-  SEVERITY,
   type SignedHaltOrder,
 } from './halt-order.ts';
 import { verifyIn } from './keys.ts';
@@ -160,7 +160,7 @@ export class HaltLog {
     for (const order of this.#halts.values()) {
       if ((scopes?.includes(order.scope) ?? true) && !this.#resumed.has(order.epoch)) found.push({ order, level: order.level! });
     }
-    return found.toSorted((a, b) => SEVERITY[b.level] - SEVERITY[a.level] || a.order.epoch - b.order.epoch);
+    return found.toSorted((a, b) => HALT_MODES[b.level].severity - HALT_MODES[a.level].severity || a.order.epoch - b.order.epoch);
   }
 
   /** Percent of these scopes that may go, and the halt whose resume is not through yet: the last one that was resumed, because what
@@ -168,7 +168,8 @@ export class HaltLog {
   stage(scopes: readonly string[]): { readonly share: number; readonly names: number | null } {
     let last = { share: 100, names: 0, by: 0 };
     for (const [names, { scope, share, by }] of this.#resumed) {
-      if (scopes.includes(scope) && by > last.by && this.#halts.get(names)!.level !== 'FROZEN') last = { share, names, by };
+      if (scopes.includes(scope) && by > last.by && HALT_MODES[this.#halts.get(names)!.level!].liftedBy !== 'thaw')
+        last = { share, names, by };
     }
     return { share: last.share, names: last.share === 100 ? null : last.names };
   }
@@ -263,7 +264,11 @@ export class HaltLog {
   #thaws({ names, by }: HaltOrder, signatures: readonly HaltSignature[]): boolean {
     const { level, by: frozenBy } = this.#halts.get(names!)!;
     if (frozenBy.startsWith('rule ')) return false;
-    return level === 'FROZEN' && by === frozenBy && signatures.some(({ publicKey }) => publicKey === this.#signers.get(names!));
+    return (
+      HALT_MODES[level!].liftedBy === 'thaw' &&
+      by === frozenBy &&
+      signatures.some(({ publicKey }) => publicKey === this.#signers.get(names!))
+    );
   }
 
   #signatureProblem(order: HaltOrder, signatures: readonly HaltSignature[]): string | null {
@@ -285,14 +290,15 @@ export class HaltLog {
     const id = haltId(names);
     if (halt === undefined) return no('not-found', `${id} does not exist: list the halts with skein halt --list`);
     if (halt.scope !== scope) return no('denied', `${id} applies to ${halt.scope}, so a ${kind} of ${scope} does not end it`);
-    if (halt.level === 'KILLED') return no('denied', `${id} killed ${scope}, which cannot be undone`);
+    const { liftedBy } = HALT_MODES[halt.level!];
+    if (liftedBy === null) return no('denied', `${id} killed ${scope}, which cannot be undone`);
     const resumed = this.#resumed.get(names);
     if (kind === 'resume') {
       if (this.#isTheirs(names)) return no('denied', `${id} was ordered by ${halt.by}: resume it on that machine`);
       if (resumed !== undefined) return no('duplicate', `${id} was already resumed: ${resumed.share} % of ${scope} may run`);
       if (signatures.every(({ role }) => role === HALTS_ONLY) && !this.#thaws(order, signatures))
         return no('denied', `this key may only halt, so it cannot resume ${id}`);
-      const first = halt.level === 'FROZEN' ? 100 : RESUME_STAGES[0];
+      const first = liftedBy === 'thaw' ? 100 : RESUME_STAGES[0];
       return share === first ? null : no('denied', `a resume of ${id} must start at ${first} %, not ${share} %`);
     }
     if (resumed === undefined) return no('denied', `${id} is still active: resume it before raising its stage`);

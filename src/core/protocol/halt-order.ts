@@ -3,12 +3,11 @@
  * An order is signed with its epoch, so a copy of an old one says again what was said then and nothing else. What orders add up
  * to is in halt-log.ts.
  */
+import { HALT_MODES, type HaltLevel } from './halt-levels.ts';
 import { canonicalJson, hex, type Millis, utf8 } from '../kernel/index.ts';
 import type { Signer } from './keys.ts';
 
-/** FROZEN: no new work, work in hand finishes. REDUCING: only what makes exposure smaller. HALTED, KILLED: nothing; KILLED for ever. */
-export type HaltLevel = 'FROZEN' | 'REDUCING' | 'HALTED' | 'KILLED';
-export const SEVERITY: Readonly<Record<HaltLevel, number>> = { FROZEN: 1, REDUCING: 2, HALTED: 3, KILLED: 4 };
+export type { HaltLevel };
 
 /** What may go after a resume, in percent of what was halted. */
 export const RESUME_STAGES: readonly number[] = [10, 50, 100];
@@ -114,7 +113,7 @@ export function orderProblem({
   }
   const sound =
     kind === 'halt'
-      ? level !== null && Object.hasOwn(SEVERITY, level) && names === null && share === 0
+      ? level !== null && Object.hasOwn(HALT_MODES, level) && names === null && share === 0
       : (kind === 'resume' || kind === 'stage') && level === null && Number.isSafeInteger(names) && RESUME_STAGES.includes(share);
   return sound ? null : 'it is not a valid halt, resume or resume stage';
 }

@@ -1,6 +1,7 @@
 /** Whether a halt covers a running flow, from the scopes that its host has entered in the halt record. */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
+import { haltedState } from '../../core/protocol/halt-levels.ts';
 import { HaltRecordError, HaltRegister } from '../../runtime/embedded/halt/register.ts';
 
 /** `partly halted`: only some of its agents. */
@@ -15,10 +16,7 @@ export function haltOf(home: string, who: string): FlowHalt | null {
     register = new HaltRegister({ path, readOnly: true });
     const log = register.read();
     const { scopes = [], activityScopes = [] } = register.present().find((one) => one.who === who) ?? {};
-    const level = log.inForce(['global', ...scopes])[0]?.level;
-    if (level === 'HALTED' || level === 'KILLED') return 'halted';
-    if (log.inForce(activityScopes).some((one) => one.level === 'HALTED' || one.level === 'KILLED')) return 'partly halted';
-    return level === undefined ? null : level === 'FROZEN' ? 'frozen' : 'reducing';
+    return haltedState(log.inForce(['global', ...scopes])[0], log.inForce(activityScopes));
   } catch (error) {
     if (!(error instanceof HaltRecordError)) throw error;
     return null;

@@ -2,11 +2,10 @@
  * Halts by rule: what a host saw and what the halt record shows goes to the rules of governance; what they call for becomes an
  * order like any other, signed by the key of this repository, and is enforced like any other. Decides nothing itself.
  */
+import { HALT_MODES } from '../../core/protocol/halt-levels.ts';
 import { HaltWatchdog } from '../../core/governance/index.ts';
 import type { Observed } from '../../core/ports/index.ts';
 import { HaltRecordError, type HaltRegister, type Operator } from '../../runtime/embedded/index.ts';
-
-const RANK = { FROZEN: 1, REDUCING: 2, HALTED: 3, KILLED: 4 } as const;
 
 /** The author of the orders with which a node keeps its state directory in step with its cluster. */
 export const CLUSTER_NODE = 'the cluster node';
@@ -45,7 +44,8 @@ export class AutomaticHalts {
     const scope = halt.scope ?? (seen.kind === 'command' ? 'global' : own); // a stolen credential is everybody's matter
     try {
       const log = register.read();
-      if (log.inForce(['global', scope]).some((present) => RANK[present.level] >= RANK[level])) return;
+      if (log.inForce(['global', scope]).some((present) => HALT_MODES[present.level].severity >= HALT_MODES[level].severity))
+        return;
       const by = `rule ${rule} on ${own}`;
       const draft = {
         scope,

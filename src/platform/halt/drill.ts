@@ -94,7 +94,7 @@ export async function drill(places: Places): Promise<Outcome<DrillReport>> {
           resolve();
         });
       });
-      return refused.ended === 'not-started' && records.refusal(scopes, false, port.lease(), performance.now()) !== null;
+      return refused.ended === 'not-started' && records.refusal(scopes, 'continuing', port.lease(), performance.now()) !== null;
     });
     await timed('a resume lifts the halt', null, () => typeof write('resume', 'run/drill', epoch) !== 'string');
     await timed('a repeated resume is rejected', null, () => typeof write('resume', 'run/drill', epoch) === 'string');

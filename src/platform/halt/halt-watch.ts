@@ -4,6 +4,7 @@
  * or they have become slow. The warden does the killing; this tells the room, so that what was cut off can go on.
  */
 import { setTimeout as timeout } from 'node:timers/promises';
+import { abortsWork } from '../../core/protocol/halt-levels.ts';
 import { placesAt, ResumeStage } from '../../core/host/index.ts';
 import { haltId } from '../../core/protocol/index.ts';
 import { type HaltRegister, type HaltWatch, type Operator, watchHalts } from '../../runtime/embedded/index.ts';
@@ -37,7 +38,7 @@ export function watchRun(path: string, run: string, scopes: readonly string[], a
     {
       halt({ id, scope, level, by, reason, whole }) {
         const why = `${id} (${level} ${scope}) by ${by}${reason === '' ? '' : `: ${reason}`}`.slice(0, 500);
-        if (whole) return say(id, level === 'FROZEN' || level === 'REDUCING' ? acts.drain(why) : acts.kill(why));
+        if (whole) return say(id, abortsWork({ level }) ? acts.kill(why) : acts.drain(why));
         parts.set(id, scope);
         return say(id, hold());
       },
@@ -139,13 +140,7 @@ export class StagedAgents {
 
   #willBeCancelled(scopes: readonly string[]): boolean {
     const { cancelsOnHalt = false, register } = this.#options;
-    return (
-      cancelsOnHalt &&
-      register
-        .read()
-        .inForce(scopes)
-        .some(({ level }) => level === 'HALTED' || level === 'KILLED')
-    );
+    return cancelsOnHalt && register.read().inForce(scopes).some(abortsWork);
   }
 
   /** '' = nothing. */

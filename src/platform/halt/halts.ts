@@ -5,6 +5,7 @@
  */
 import { existsSync } from 'node:fs';
 import { dirname } from 'node:path';
+import { abortsWork, HALT_MODES } from '../../core/protocol/halt-levels.ts';
 import type { HaltAck, Operator, Places, Present } from '../../runtime/embedded/index.ts';
 import { openOperator } from '../../runtime/embedded/halt/operator.ts';
 import { isHaltPending } from '../../runtime/embedded/halt/pending.ts';
@@ -43,7 +44,7 @@ export class Halts {
     const ordered = first.ok || request.key === null ? first : await this.#order({ ...request, key: null });
     if (ordered.ok || ordered.problem.kind !== 'missing') return ordered;
     const { problem } = ordered;
-    if (isStop(request.level)) return haltWithoutRecord(this.#places.haltRecord, problem);
+    if (abortsWork(request)) return haltWithoutRecord(this.#places.haltRecord, problem);
     return refuse(
       'missing',
       `nothing is ${request.level}: ${problem.what}`,
@@ -58,7 +59,7 @@ export class Halts {
       const draft = { ...asked, kind: 'halt', names: null, share: 0, by: operator.name, reason, at: Date.now() } as const;
       const appended = register.append(draft, operator.sign);
       // The key that this record was made with is gone: then whoever asks for a stop stops everything.
-      const isAlarm = !appended.ok && appended.refusal.reason === 'bad-signature' && key === null && isStop(asked.level);
+      const isAlarm = !appended.ok && appended.refusal.reason === 'bad-signature' && key === null && abortsWork(asked);
       if (!appended.ok && !isAlarm) return refuse('refused', appended.refusal.detail, [], LIST);
       const { epoch, scope, by } = appended.ok ? appended.order : register.alarm(draft);
       const level = appended.ok ? asked.level : 'HALTED';
@@ -78,7 +79,7 @@ export class Halts {
           answers.some((one) => one.who === who && one.acknowledged && one.left.length > 0) && !isAlive(process),
       );
       let fenced = 0;
-      for (const { record } of isStop(level) ? [...gone, ...silent, ...unfinished] : []) {
+      for (const { record } of abortsWork({ level }) ? [...gone, ...silent, ...unfinished] : []) {
         // Nobody is there who could end them: by their record, from here.
         // oxlint-disable-next-line no-await-in-loop -- one after another
         const { groups, escaped } = record === null ? { groups: 0, escaped: 0 } : await cleanWardenRecord(record);
@@ -215,8 +216,9 @@ export class Halts {
         return { ok: true, value: { kind: 'policy', what, details: [], next: 'skein lease follow PLACE, and keep it running' } };
       }
       const { id, scope, level, by, reason, there } = rowOf(worst, log);
-      const ends = level === 'FROZEN' ? `skein thaw ${scope === 'global' ? 'all' : scope}` : `skein resume ${there ?? id}`;
-      const next = level === 'KILLED' ? '' : there === undefined ? ends : `${ends}, on the followed machine`;
+      const { liftedBy } = HALT_MODES[level];
+      const ends = liftedBy === 'thaw' ? `skein thaw ${scope === 'global' ? 'all' : scope}` : `skein resume ${there ?? id}`;
+      const next = liftedBy === null ? '' : there === undefined ? ends : `${ends}, on the followed machine`;
       const details = [`${id} by ${by}: ${reason === '' ? 'no reason given' : reason}`];
       return { ok: true, value: { kind: 'policy', what: `${wholeOf(scope)} is ${level}: nothing can start`, details, next } };
     });
@@ -327,13 +329,9 @@ function wholeOf(scope: string): string {
   return scope === 'global' ? 'everything' : scope;
 }
 
-function isStop(level: HaltRequest['level']): boolean {
-  return level === 'HALTED' || level === 'KILLED';
-}
-
 /** Who has programs answers when they stopped, who has rooms when nothing new starts. */
 function isAsked({ answers, scopes }: Present, level: HaltRequest['level'], scope: string): boolean {
-  return answers !== (isStop(level) ? 'ease' : 'stop') && concerns(scopes, scope);
+  return answers !== (abortsWork({ level }) ? 'ease' : 'stop') && concerns(scopes, scope);
 }
 
 /** The public key in this file, drawn now where there is none: for a person who becomes an operator. */

@@ -1,4 +1,5 @@
 /** How an open host takes part in halts: the scopes that name it, its acknowledgements, and stopping when the record is unusable. */
+import { abortsWork } from '../../core/protocol/halt-levels.ts';
 import type { Host } from '../../core/host/index.ts';
 import type { Halt } from '../../core/ports/index.ts';
 import { withAncestors } from '../../core/protocol/halt-order.ts';
@@ -40,7 +41,7 @@ export class HostHalts {
     const watch = watchHalts(
       { path, who: `host ${realm}/${name}`, scopes: withAncestors(scopes), activityScopes: withAncestors(activityScopes) },
       {
-        halt: ({ scope, level, whole }) => (level === 'HALTED' || level === 'KILLED' ? host.running(whole ? null : scope) : []),
+        halt: ({ scope, level, whole }) => (abortsWork({ level }) ? host.running(whole ? null : scope) : []),
         left: (names) => {
           const running = new Set(host.running(null));
           return names.filter((one) => running.has(one));

@@ -1,4 +1,5 @@
 /** Lifting halts and changing the operators, on the halt record of a state directory or of a cluster. */
+import { HALT_MODES } from '../../core/protocol/halt-levels.ts';
 import {
   ANY_KEY,
   authorityProblem,
@@ -31,10 +32,10 @@ export function resumeHalt(record: OrderRecord, operator: Operator, id: string, 
   if (halt === null) return refuse('usage', `${id} does not exist`, [], LIST);
   const { scope, level } = halt;
   const at = Date.now();
-  const share = level === 'FROZEN' ? 100 : RESUME_STAGES[0]!;
+  const share = HALT_MODES[level!].liftedBy === 'thaw' ? 100 : RESUME_STAGES[0]!;
   const draft = { scope, kind: 'resume', level: null, names, share, by: operator.name, reason, at } as const;
   const may = record.read().authority.signers.filter(({ role }) => role !== HALTS_ONLY);
-  const isOwnPause = level === 'FROZEN' && halt.by === operator.name;
+  const isOwnPause = HALT_MODES[level!].liftedBy === 'thaw' && halt.by === operator.name;
   if (!isOwnPause && rolesOf(may, operator.publicKey).length === 0) {
     const who = [...new Set(may.map(({ role }) => role))].join(', ');
     const what = `this key cannot lift ${id}: it requires the key of one of these roles: ${who}`;
@@ -52,7 +53,7 @@ export function resumeHalt(record: OrderRecord, operator: Operator, id: string, 
 
 /** What a thaw of the scope lifts; a problem if that is nothing. */
 export function freezesOf(rows: readonly HaltRow[], scope: string): Outcome<readonly HaltRow[]> {
-  const freezes = rows.filter(({ level }) => level === 'FROZEN');
+  const freezes = rows.filter(({ level }) => HALT_MODES[level].liftedBy === 'thaw');
   const frozen = freezes.filter((row) => row.scope === scope);
   if (frozen.length > 0) return { ok: true, value: frozen };
   const others = freezes.map((row) => `${row.id} froze ${row.scope}: skein thaw ${row.scope}`);

@@ -84,7 +84,9 @@ class Member {
   starts(scopes: readonly string[], reduces = false): boolean {
     const lease = this.#port.lease();
     if (lease !== null && lease.epoch > this.#records.epoch) this.#again();
-    return this.#records.refusal(['global', this.name, ...scopes], reduces, lease, this.#time.now) === null;
+    return (
+      this.#records.refusal(['global', this.name, ...scopes], reduces ? 'reducing' : 'continuing', lease, this.#time.now) === null
+    );
   }
 
   #again(): void {

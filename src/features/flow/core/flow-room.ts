@@ -66,6 +66,7 @@ type FlowAnswer = FlowStatus | SignalState | TransferBatch | StreamTotals | read
 export class FlowRoom implements ColdRoom<FlowQuestion, FlowAnswer> {
   readonly name: string = FLOW_ROOM;
   readonly recordVersion = 3;
+  readonly startsWork = true;
   readonly contracts: readonly Contract[];
   readonly coldTables: readonly string[] = COLD_TABLES;
   readonly #options: FlowRoomOptions;

@@ -308,8 +308,10 @@ export class Runs {
           return work.applyApproval(item, work.approvals.ask(record.agent, item.message!, outcome.ask, now, out), context, out);
         }
         const refusal: Refusal = outcome.status === 'refused' ? outcome.refusal : { reason: 'halted', detail: outcome.detail };
-        // A gated message must not go ahead by itself when the halt is over: a person decides whether it still applies.
-        const waits = !isSpent && refusal.reason === 'halted' && work.contracts.get(record.type)!.risk !== 'gated';
+        // A gated message must not go ahead by itself after more than a freeze: a person decides whether it still applies.
+        const mayWait =
+          (outcome.status === 'refused' && outcome.isFrozen === true) || work.contracts.get(record.type)!.risk !== 'gated';
+        const waits = !isSpent && refusal.reason === 'halted' && mayWait;
         line.end(key, waits ? 'halted' : 'unclear', now);
         if (!waits) return failed(refusal, refusal.reason !== 'overloaded');
         if (!wasPaused) work.event(item, 'paused', { detail: refusal.detail }, out);

@@ -1,4 +1,5 @@
 /** Applies the orders of the halt record to a mesh: freezes their scope, interrupts running agents and acknowledges. */
+import { abortsWork } from '../../../core/protocol/halt-levels.ts';
 import type { mesh } from '../../../core/contracts/index.ts';
 import type { Json } from '../../../core/kernel/index.ts';
 import { type HaltWatch, watchHalts } from '../../../runtime/embedded/index.ts';
@@ -75,7 +76,7 @@ export class Halts {
     this.#halts = watchHalts(
       { path, who: 'mesh', scopes: ['mesh'] },
       {
-        halt: ({ id, scope, level }) => stop(id, scope, level === 'HALTED' || level === 'KILLED'),
+        halt: (halt) => stop(halt.id, halt.scope, abortsWork(halt)),
         left: (names) =>
           names.filter((name) => interrupted.get(name)?.some((agent) => hosts.goesOn(agent)) ?? hosts.isCommitting),
         over: ({ id }) => release(id),

@@ -3,6 +3,7 @@
  * first slot that becomes free anywhere, and an idle machine steals it from one that is slow to prepare its clone.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
+import { abortsWork } from '../../../core/protocol/halt-levels.ts';
 import type { work } from '../../../core/contracts/index.ts';
 import type { StagedAgents } from '../../../platform/halt/halt-watch.ts';
 import { haltId } from '../../../core/protocol/index.ts';
@@ -58,9 +59,7 @@ export function elsewhere(
   ): Promise<work.AgentResult | null> => {
     const halted = (): string => {
       const [halt] = halts.read().inForce(scopesOf(payload));
-      return halt === undefined || halt.level === 'FROZEN' || halt.level === 'REDUCING'
-        ? ''
-        : `${haltId(halt.order.epoch)} (${halt.level} ${halt.order.scope})`;
+      return halt === undefined || !abortsWork(halt) ? '' : `${haltId(halt.order.epoch)} (${halt.level} ${halt.order.scope})`;
     };
     const slowAt = performance.now() + PREPARE_MS + PREPARE_FACTOR * ms;
     const isStolen = (): boolean => performance.now() >= slowAt && hasThief();

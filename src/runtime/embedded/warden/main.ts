@@ -6,6 +6,7 @@ import { randomBytes } from 'node:crypto';
 import { chmodSync, mkdirSync, rmSync, statSync } from 'node:fs';
 import { createServer, Socket } from 'node:net';
 import { dirname } from 'node:path';
+import { abortsWork } from '../../../core/protocol/halt-levels.ts';
 import { withAncestors } from '../../../core/protocol/halt-order.ts';
 import { type HaltNotice, type HaltWatch, type HaltWatchSettings, watchHalts } from '../halt/watch.ts';
 import { begin, closeShellPool, type Execution } from './execution.ts';
@@ -67,7 +68,7 @@ function halt(why: string = haltedBy): number {
 
 /** By the record: the names are of whole groups, so that one whose leader died and left somebody behind is not called stopped. */
 function haltByRecord({ id, level, scope, by, reason, whole }: HaltNotice): string[] {
-  if (level === 'FROZEN' || level === 'REDUCING') return []; // work in hand finishes; the host starts nothing new
+  if (!abortsWork({ level })) return []; // work in hand finishes; the host starts nothing new
   const why = `${id} (${level} ${scope}) by ${by}: ${reason}`;
   const hit = [...executions.values()].filter(({ request }) => whole || withAncestors(request.scopes ?? []).includes(scope));
   const names = hit.map(nameOf);

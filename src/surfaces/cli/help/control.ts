@@ -54,7 +54,10 @@ export const CONTROL: Commands = {
     usage: TARGET,
     argumentsMax: 1,
     summary: 'Pause new work until skein thaw',
-    description: ['Lets running work finish and land. Nothing new starts until `skein thaw`.', TARGETS],
+    description: [
+      'Lets running agents and handlers finish, and finished changes land. Nothing new starts until `skein thaw`: fleets and flows keep accepting messages, which wait.',
+      TARGETS,
+    ],
     flags: ORDER,
     examples: [["skein freeze --reason 'release in progress'", 'Pause everything']],
     guide: 'guides/halt.md',

@@ -1,5 +1,6 @@
 /** The state of a clustered fleet as its database has it, and what its nodes say about themselves. */
 import { basename } from 'node:path';
+import { haltedState } from '../../../../core/protocol/halt-levels.ts';
 import { DEAD_TABLE, type DeadLetter, HOST_ROOM } from '../../../../core/contracts/host.ts';
 import { SkeinError } from '../../../../core/kernel/index.ts';
 import { rowOf } from '../../../../platform/halt/orders.ts';
@@ -116,9 +117,8 @@ export function askNodes(link: ClusterLink, nodes: readonly NodeInfo[], verb: 'h
 function haltOf(halts: readonly HaltRow[], fleet: string, agents: readonly { readonly name: string }[]): FlowHalt | null {
   const whole = ['global', 'host/flow', `host/flow/${fleet}`, `agent/${fleet}`];
   const parts = new Set(agents.flatMap(({ name }) => [`agent/${name}`, `agent/${fleet}:${name}`]));
-  const stops = halts.filter(({ level }) => level === 'HALTED' || level === 'KILLED');
-  if (stops.some(({ scope }) => whole.includes(scope))) return 'halted';
-  if (stops.some(({ scope }) => parts.has(scope) || scope.startsWith(`host/flow/${fleet}/`))) return 'partly halted';
-  const level = halts.find(({ scope }) => whole.includes(scope))?.level;
-  return level === undefined ? null : level === 'FROZEN' ? 'frozen' : 'reducing';
+  return haltedState(
+    halts.find(({ scope }) => whole.includes(scope)),
+    halts.filter(({ scope }) => parts.has(scope) || scope.startsWith(`host/flow/${fleet}/`)),
+  );
 }
