@@ -53,9 +53,9 @@ describe('the docs check', () => {
 
   it('refuses an invariant that names no test', () => {
     const table = '| Invariant | Tests |\n|---|---|\n| nothing lands twice | sure |';
-    expect(says({ 'docs/invariants.md': table })).toContain('docs/invariants.md:3: this invariant names no test');
+    expect(says({ 'design/invariants.md': table })).toContain('design/invariants.md:3: this invariant names no test');
     expect(
-      says({ 'docs/invariants.md': table.replace('sure', '`test/core/host/x.test.ts`'), 'test/core/host/x.test.ts': '' }),
+      says({ 'design/invariants.md': table.replace('sure', '`test/core/host/x.test.ts`'), 'test/core/host/x.test.ts': '' }),
     ).toBe('');
   });
 });

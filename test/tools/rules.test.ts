@@ -290,13 +290,13 @@ const VIOLATIONS: readonly (readonly [rule: string, what: string, planted: Plant
   [
     'dependencies',
     'a version range',
-    { 'package.json': '{ "dependencies": {\n"x": "^1.0.0" } }', 'docs/decisions/1.md': '`x`' },
+    { 'package.json': '{ "dependencies": {\n"x": "^1.0.0" } }', 'design/decisions/1.md': '`x`' },
     'package.json:2: x is pinned to "^1.0.0"',
   ],
   [
     'dependencies',
     'a dependency without a reason',
-    { 'package.json': '{ "devDependencies": { "x": "1.0.0" } }', 'docs/decisions/1.md': 'x' },
+    { 'package.json': '{ "devDependencies": { "x": "1.0.0" } }', 'design/decisions/1.md': 'x' },
     'x has no reason',
   ],
   [
@@ -304,7 +304,7 @@ const VIOLATIONS: readonly (readonly [rule: string, what: string, planted: Plant
     'an import of what users do not get',
     {
       'package.json': '{ "devDependencies": { "@a/b": "1.0.0" } }',
-      'docs/decisions/1.md': '`@a/b`',
+      'design/decisions/1.md': '`@a/b`',
       'src/core/kernel/a.ts': "import { c } from '@a/b/c';",
     },
     'imports @a/b, which users do not get',
@@ -481,7 +481,7 @@ describe('the tools in a copy of the house', () => {
   beforeAll(() => {
     copy = mkdtempSync(join(tmpdir(), 'skein-house-'));
     symlinkSync(join(root, 'node_modules'), join(copy, 'node_modules'));
-    for (const file of ['.oxlintrc.json', 'tsconfig.base.json', 'LICENSE', 'package.json', 'docs/decisions']) {
+    for (const file of ['.oxlintrc.json', 'tsconfig.base.json', 'LICENSE', 'package.json', 'design/decisions']) {
       cpSync(join(root, file), join(copy, file), { recursive: true });
     }
     const { references } = JSON.parse(readFileSync(join(root, 'tsconfig.json'), 'utf8')) as { references: { path: string }[] };

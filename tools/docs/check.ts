@@ -14,8 +14,9 @@ const SHIPPED = /^(?:(?:docs|examples|schema)(?:\/|$)(?!.*\.test\.ts$)|[A-Z]+\.m
 const OWN_PATH =
   /`((?:src|test)\/(?:core|features|operations|platform|runtime|surfaces|kernel|structures|protocol|ports|contracts|trust|host|governance|budget|chaos|real|packed|manual|tools)\/[\w./-]*|(?:tools|bench)\/[\w./-]+\.ts)`/g;
 const INDEXES: Readonly<Record<string, RegExp>> = {
-  'docs/README.md': /^docs\/(?!decisions\/|README).*\.md$/,
-  'docs/decisions/README.md': /^docs\/decisions\/\d.*\.md$/,
+  'docs/README.md': /^docs\/(?!README).*\.md$/,
+  'design/README.md': /^design\/(?!decisions\/\d|README).*\.md$/,
+  'design/decisions/README.md': /^design\/decisions\/\d.*\.md$/,
 };
 
 export function checkDocuments(files: readonly RepositoryFile[]): readonly Finding[] {
@@ -28,7 +29,7 @@ export function checkDocuments(files: readonly RepositoryFile[]): readonly Findi
     ...(file.path === 'README.md' ? figures(file) : []),
     ...ownPaths(file, paths),
     ...unlisted(file, paths),
-    ...(file.path === 'docs/invariants.md' ? invariants(file) : []),
+    ...(file.path === 'design/invariants.md' ? invariants(file) : []),
   ]);
 }
 

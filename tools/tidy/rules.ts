@@ -364,7 +364,7 @@ const dependencies: Rule = {
     if (file === undefined) return [];
     const manifest = manifestOf(files);
     const findings: Finding[] = [];
-    const decisions = files.filter((each) => /^docs\/decisions\/.+\.md$/.test(each.path));
+    const decisions = files.filter((each) => /^design\/decisions\/.+\.md$/.test(each.path));
     for (const group of ['dependencies', 'devDependencies', 'optionalDependencies', 'peerDependencies'] as const) {
       for (const [name, version] of Object.entries(manifest[group] ?? {})) {
         const line = file.lineOf(`"${name}": "${version}"`);
@@ -372,7 +372,7 @@ const dependencies: Rule = {
           findings.push(file.finding(line, `${name} is pinned to "${version}": write one exact version`));
         }
         if (!decisions.some((each) => each.text.includes(`\`${name}\``))) {
-          findings.push(file.finding(line, `${name} has no reason: name it as \`${name}\` in a file of docs/decisions`));
+          findings.push(file.finding(line, `${name} has no reason: name it as \`${name}\` in a file of design/decisions`));
         }
       }
     }

@@ -2,7 +2,7 @@
  * A backup back in its place, all of it or nothing. Everything is unpacked beside `.skein` and verified there; one ref that is written
  * (outside git, one file) then decides that it counts, and whoever opens the repository next finishes what was cut short after it. What is restored goes on
  * under incarnations that the original never reaches, and with keys of its own unless it takes the place of the original
- * (docs/decisions/130-restored-homes.md).
+ * (design/decisions/130-restored-homes.md).
  */
 import { existsSync, lstatSync, mkdirSync, readFileSync, renameSync, rmSync, statfsSync, statSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
