@@ -9,7 +9,7 @@ const EXAMPLE = /^```(sh|bash|shell|ts|typescript)\b/;
 const FIGURE = /(?<![\w.-])\d[\d.,]*\s?(?:ms|µs|us|ns|s|seconds|x|times|×|%|MB\/s|\/s)(?![\w-])/;
 const EVIDENCE = /\]\(docs\/performance\.md/;
 /** What the package ships; `files` in package.json has the same list. */
-const SHIPPED = /^(?:(?:docs|examples|schema)(?:\/|$)(?!.*\.test\.ts$)|[A-Z]+\.md$|LICENSE$)/;
+const SHIPPED = /^(?:(?:docs|examples|schema)(?:\/|$)(?!.*\.test\.ts$)|(?:README|CHANGELOG)\.md$|LICENSE$)/;
 /** A path of this repository in code font. Guides also name the reader's own `src/` and `test/`, so only folders of ours count. */
 const OWN_PATH =
   /`((?:src|test)\/(?:core|features|operations|platform|runtime|surfaces|kernel|structures|protocol|ports|contracts|trust|host|governance|budget|chaos|real|packed|manual|tools)\/[\w./-]*|(?:tools|bench)\/[\w./-]+\.ts)`/g;
