@@ -443,6 +443,12 @@ const OWNERS: readonly { readonly mechanism: string; readonly owner: readonly st
   { mechanism: 'lease machine', owner: ['core/structures'], declared: /^lease(machine|table)?$|createLease|LeaseMachine/i },
   { mechanism: 'capability matcher', owner: ['core/structures'], declared: /capabilityMatch|matchCapabilit/i },
   { mechanism: 'retry schedule', owner: ['core/structures'], declared: /backoff|retrySchedule|retryDelay|fullJitter/i },
+  {
+    mechanism: 'atomic file write',
+    owner: ['runtime/embedded'],
+    declared: /^(write|replace)(File)?Atomic|^atomicWrite|^(sync|flush)(Directory|Path)/i,
+  },
+  { mechanism: 'line framer', owner: ['runtime/embedded'], declared: /lineFramer|lineBuffer|lineDecoder/i },
   { mechanism: 'ring buffer', owner: ['core/structures'], declared: /ringBuffer|disruptor/i },
   { mechanism: 'timing wheel', owner: ['core/structures'], declared: /timingWheel/i },
   { mechanism: 'DAG ranks', owner: ['core/structures'], declared: /upwardRank/i },

@@ -24,7 +24,7 @@ export {
   type ReadMerkleNode,
   merkleNodesIn,
 } from './merkle.ts';
-export { type FailedTry, fullJitter, nextRetry, type Retry, RetryBudget, type RetryPolicy } from './retry.ts';
+export { backoffMs, type FailedTry, fullJitter, nextRetry, type Retry, RetryBudget, type RetryPolicy } from './retry.ts';
 export {
   checkLinearizability,
   explainViolation,

@@ -41,9 +41,14 @@ export function nextRetry(policy: RetryPolicy, failure: FailedTry, random: Rando
 
 /** ms, an integer in 0..min(cap, base * 2^failures); `unit` is a draw in [0, 1), `failures` counts from 0. */
 export function fullJitter(failures: number, baseMs: number, capMs: number, unit: number): number {
-  let most = Math.min(capMs, baseMs);
-  for (let i = 0; i < failures && most < capMs; i++) most = Math.min(capMs, most * 2);
-  return Math.floor(unit * (most + 1));
+  return Math.floor(unit * (backoffMs(failures, baseMs, capMs) + 1));
+}
+
+/** min(cap, base * 2^failures), without jitter; `failures` counts from 0. */
+export function backoffMs(failures: number, baseMs: number, capMs: number): number {
+  let ms = Math.min(capMs, baseMs);
+  for (let i = 0; i < failures && ms < capMs; i++) ms = Math.min(capMs, ms * 2);
+  return ms;
 }
 
 /**

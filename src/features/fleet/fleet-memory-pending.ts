@@ -2,11 +2,11 @@
  * Holds the request of a `ctx.learn` from just before its handler's commit until the memory has it. The fleet's history, which
  * cannot be erased, then needs only the key.
  */
-import { randomUUID } from 'node:crypto';
-import { mkdir, open, readFile, rename, rm, writeFile } from 'node:fs/promises';
+import { mkdir, readFile, rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import type { memory } from '../../core/contracts/index.ts';
 import { messageOf, StorageError } from '../../core/kernel/index.ts';
+import { syncPath, writeAtomic } from '../../runtime/embedded/atomic-file.ts';
 import { NonRetryableError } from '../flow/index.ts';
 import { pendingDirectory, pendingFiles } from '../memory/unlearned.ts';
 import type { RequestStore, StoredRequest } from './uncommitted-learns.ts';
@@ -27,17 +27,10 @@ export class PendingLearns implements RequestStore {
 
   async #write(key: string, request: memory.LearnRequest): Promise<void> {
     const created = await mkdir(this.#directory, { recursive: true, mode: 0o700 });
-    const path = join(this.#directory, key);
-    const beside = `${path}.${randomUUID()}`; // an earlier attempt may have committed the same key
-    try {
-      await writeFile(beside, JSON.stringify(request), { mode: 0o600, flush: true });
-      await rename(beside, path);
-    } catch (error) {
-      await rm(beside, { force: true });
-      throw error;
-    }
+    // An earlier attempt may have committed the same key.
+    await writeAtomic(join(this.#directory, key), JSON.stringify(request), { mode: 0o600, flush: true });
     const parent = dirname(this.#directory);
-    await Promise.all([this.#directory, ...(created === undefined ? [] : [parent, dirname(parent)])].map(syncDirectory));
+    await Promise.all([this.#directory, ...(created === undefined ? [] : [parent, dirname(parent)])].map(syncPath));
   }
 
   async get(key: string): Promise<memory.LearnRequest> {
@@ -62,10 +55,4 @@ export class PendingLearns implements RequestStore {
   discard({ version }: StoredRequest): Promise<void> {
     return this.remove(version);
   }
-}
-
-async function syncDirectory(path: string): Promise<void> {
-  const directory = await open(path, 'r');
-  // oxlint-disable-next-line typescript/no-misused-promises -- `finally` awaits it
-  await directory.sync().finally(() => directory.close());
 }

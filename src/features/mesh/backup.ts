@@ -4,13 +4,13 @@
  * believed.
  */
 import { createHash } from 'node:crypto';
-import { existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
-import { rename, writeFile as writeFileLater } from 'node:fs/promises';
+import { existsSync, mkdirSync, readFileSync, renameSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { gunzipSync, gzipSync } from 'node:zlib';
 import type { StoredWrite } from '../../core/ports/index.ts';
 import { meshHostName, MESH_REALM } from './io/index.ts';
 import { readStore } from '../../runtime/embedded/index.ts';
+import { writeAtomic, writeAtomicSync } from '../../runtime/embedded/atomic-file.ts';
 import { commitOnce } from '../../platform/new-store.ts';
 import { refuse } from '../../platform/problem.ts';
 import type { Outcome } from '../../platform/types.ts';
@@ -58,10 +58,7 @@ export function keepSnapshot(home: string, started: number, snapshot: AgentSnaps
 
 /** The same without holding the loop, for while the mesh is up. */
 export async function keepSnapshotNow(home: string, started: number, snapshot: AgentSnapshot): Promise<void> {
-  const path = snapshotPath(home, started);
-  const beside = `${path}.${process.pid}.now`;
-  await writeFileLater(beside, `${JSON.stringify(snapshot)}\n`, { flush: true, mode: 0o600 });
-  await rename(beside, path);
+  await writeAtomic(snapshotPath(home, started), `${JSON.stringify(snapshot)}\n`, { flush: true, mode: 0o600 });
 }
 
 export function readSnapshot(home: string, started: number): AgentSnapshot | null {
@@ -125,7 +122,5 @@ function readBackup(file: string): Outcome<Body & { readonly sha256: string; rea
 
 function whole(path: string, content: string | Uint8Array): void {
   mkdirSync(dirname(path), { recursive: true });
-  const beside = `${path}.${process.pid}`;
-  writeFileSync(beside, content, { flush: true, mode: 0o600 });
-  renameSync(beside, path);
+  writeAtomicSync(path, content, { flush: true, mode: 0o600 });
 }

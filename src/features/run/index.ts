@@ -54,7 +54,7 @@ export { acceptSkill, listSkills, readSkill, rejectSkill, type Skill, SKILLS_DIR
 export { hostOf } from './work-host.ts';
 export { unavailableNote, prepare } from './prepare.ts';
 export { freeAt, roomOnDisk, sizeOf } from './disk-space.ts';
-export { readEvidence, writeWhole } from './evidence/evidence.ts';
+export { readEvidence } from './evidence/evidence.ts';
 export { type LiveOptions, openLive, RunIsLive } from './live.ts';
 export { Machines } from './remote/remote-workers.ts';
 export { isFree, type MoneyOfDay, rememberSpent, shareOfDay, spentBy } from './daily-budget.ts';

@@ -3,7 +3,7 @@
  * The name holds the file's SHA-256, and the time after which any shard may delete it.
  */
 import { hash, randomBytes } from 'node:crypto';
-import { mkdir, open, readdir, readFile, rm } from 'node:fs/promises';
+import { mkdir, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { fleet } from '../../core/contracts/index.ts';
 import {
@@ -14,6 +14,7 @@ import {
   PayloadTooLargeError,
   StorageError,
 } from '../../core/kernel/index.ts';
+import { syncPath } from '../../runtime/embedded/atomic-file.ts';
 
 const FILE = /^file:(\d+-[0-9a-f]{8}-([0-9a-f]{64})\.json)$/; // no JSON text starts like this
 const KEPT_MS = 25 * 60 * 60_000; // beyond the deadline: longer than an idempotency key lives
@@ -60,8 +61,8 @@ export class Values {
     try {
       await mkdir(this.#directory, { recursive: true, mode: 0o700 });
       await this.#sweep();
-      await sync(path, json);
-      await sync(this.#directory, null);
+      await writeFile(path, json, { flag: 'wx', mode: 0o600, flush: true });
+      await syncPath(this.#directory);
     } catch (cause) {
       await rm(path, { force: true }).catch(() => {});
       throw new StorageError(`${what} could not be written to ${this.#directory}: ${messageOf(cause)}`, { cause });
@@ -89,16 +90,5 @@ export class Values {
       (name) => FILE.test(`file:${name}`) && Number.parseInt(name, 10) < now,
     );
     await Promise.all(expired.map((name) => rm(join(this.#directory, name), { force: true })));
-  }
-}
-
-/** Creates a file with this text, or with null opens a directory, and flushes it to the disk. */
-async function sync(path: string, text: string | null): Promise<void> {
-  const handle = await open(path, text === null ? 'r' : 'wx', 0o600);
-  try {
-    if (text !== null) await handle.writeFile(text);
-    await handle.sync();
-  } finally {
-    await handle.close();
   }
 }

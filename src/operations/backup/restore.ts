@@ -21,6 +21,7 @@ import {
   openAtRest,
   placesOf,
 } from '../../runtime/embedded/index.ts';
+import { syncPath, writeAtomicSync } from '../../runtime/embedded/atomic-file.ts';
 import {
   checkedOutAmong,
   type GitIo,
@@ -32,18 +33,7 @@ import {
   setOwnRefs,
   unbundle,
 } from '../../features/run/adapters/index.ts';
-import {
-  Archive,
-  ArchiveError,
-  beginNewLife,
-  flushed,
-  type Found,
-  type Lock,
-  lockFile,
-  partKind,
-  partsIn,
-  synced,
-} from './io/index.ts';
+import { Archive, ArchiveError, beginNewLife, flushed, type Found, type Lock, lockFile, partKind, partsIn } from './io/index.ts';
 import { BUNDLE, type BackupSays, KEYS } from './backup.ts';
 import { Halts, openHome } from '../../platform/halt/halts.ts';
 import { AUTHOR } from '../../features/memory/keys.ts';
@@ -182,9 +172,8 @@ export async function finishRestore(top: string, home: string = join(top, '.skei
 async function notePlan({ top, home, hasGit }: BackupSite, plan: Plan): Promise<void> {
   if (hasGit) return noteUnder(io, top, RESTORING, JSON.stringify(plan));
   const file = join(besideOf(home), PLAN);
-  writeFileSync(`${file}.new`, JSON.stringify(plan), { flush: true });
-  renameSync(`${file}.new`, file);
-  await synced(besideOf(home));
+  writeAtomicSync(file, JSON.stringify(plan), { flush: true, temporary: `${file}.new` });
+  await syncPath(besideOf(home));
 }
 
 /** Every step can be done twice. */
@@ -206,7 +195,7 @@ async function finishLocked(site: BackupSite): Promise<void> {
     // Somebody may have begun another one between two tries.
     else if (existsSync(home)) renameSync(home, existsSync(before) ? `${before}-${process.pid}` : before);
     renameSync(beside, home);
-    await synced(top);
+    await syncPath(top);
   }
   if (counts && hasGit) await setOwnRefs(io, top, new Map([[RESTORING, null]]));
   for (const name of [LOCK, MARK, PLAN]) rmSync(join(home, name), { force: true });

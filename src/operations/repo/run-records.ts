@@ -10,7 +10,7 @@ import { callHost } from '../../runtime/embedded/control/host-file.ts';
 import { placesOf } from '../../runtime/embedded/places.ts';
 import { claimedRuns, emptyClaim, workingTrees } from '../../features/run/adapters/repository/claims.ts';
 import { readStore } from '../../runtime/embedded/store/reading.ts';
-import { readEvidence, writeWhole } from '../../features/run/evidence/evidence.ts';
+import { writeAtomic } from '../../runtime/embedded/atomic-file.ts';
 import { Halts } from '../../platform/halt/halts.ts';
 import { refuse } from '../../platform/problem.ts';
 import { viewOf } from '../../features/run/projection.ts';
@@ -95,14 +95,15 @@ export async function runMetrics(site: Site, run: string): Promise<Outcome<strin
   return { ok: true, value: exposition(metrics.read()) };
 }
 
-export function runEvidence(site: Site, run: string, commits: readonly string[]): Promise<RunEvidence> {
+export async function runEvidence(site: Site, run: string, commits: readonly string[]): Promise<RunEvidence> {
+  const { readEvidence } = await import('../../features/run/evidence/evidence.ts');
   return readEvidence(site.io, site.repository, site.places.store(run), site.places.witness, commits);
 }
 
 export async function saveReport(site: Site, run: string, page: string): Promise<Outcome<string>> {
   const path = reportPath(site, run);
   try {
-    await writeWhole(path, page);
+    await writeAtomic(path, page);
     return { ok: true, value: path };
   } catch (error) {
     return refuse('missing', `the report of run ${run} could not be written: ${(error as Error).message}`, [], '');

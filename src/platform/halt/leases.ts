@@ -20,6 +20,7 @@ import {
   openOperator,
   type Operator,
 } from '../../runtime/embedded/index.ts';
+import { backoffMs } from '../../core/structures/retry.ts';
 import { accountFor, openHome } from './halts.ts';
 
 const AGAIN_MS = 250; // after a connection that ended, then twice as long each time: a lease lasts eight times as long
@@ -88,7 +89,7 @@ export async function followHalts({ home, place, clockBoundMs, signal, onChange 
       why = [ended, await close()].filter((each) => each !== '').join(': ');
       if (told !== null && !signal.aborted) tell(why);
       // oxlint-disable-next-line no-await-in-loop
-      await pause(Math.min(AGAIN_MS * 2 ** failures, AGAIN_MS_MAX), undefined, { signal }).catch(() => {});
+      await pause(backoffMs(failures, AGAIN_MS, AGAIN_MS_MAX), undefined, { signal }).catch(() => {});
       failures += 1;
     }
   } finally {

@@ -1,10 +1,11 @@
 /** Blobs as files named by their SHA-256, written beside and renamed into place; the same bytes are stored once. */
-import { createHash, randomUUID } from 'node:crypto';
+import { createHash } from 'node:crypto';
 import { readFileSync } from 'node:fs';
-import { mkdir, open, readFile, rename, rm, utimes, writeFile } from 'node:fs/promises';
+import { mkdir, readFile, utimes } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { messageOf, StorageError } from '../../core/kernel/errors.ts';
 import type { BlobRef } from '../../core/ports/index.ts';
+import { syncPath, writeAtomic } from './atomic-file.ts';
 
 /** Content-addressed storage for values that are too large for a record. */
 export interface Blobs {
@@ -74,27 +75,11 @@ async function write(target: string, bytes: Uint8Array): Promise<void> {
     .catch(() => null);
   if (existing?.equals(bytes) !== true) {
     await mkdir(folder, { recursive: true, mode: 0o700 });
-    const beside = `${target}.${randomUUID()}`;
-    try {
-      await writeFile(beside, bytes, { flush: true, mode: 0o600 });
-      await rename(beside, target);
-    } catch (error) {
-      await rm(beside, { force: true });
-      throw error;
-    }
+    await writeAtomic(target, bytes, { flush: true, mode: 0o600 });
   }
-  // Also for an existing file: whoever wrote it, or created its directories, may not have flushed their names yet.
-  await Promise.all([folder, dirname(folder), dirname(dirname(folder))].map(flushDirectory));
-}
-
-async function flushDirectory(path: string): Promise<void> {
   if (process.platform === 'win32') return; // directories cannot be opened there
-  const handle = await open(path, 'r');
-  try {
-    await handle.sync();
-  } finally {
-    await handle.close();
-  }
+  // Also for an existing file: whoever wrote it, or created its directories, may not have flushed their names yet.
+  await Promise.all([folder, dirname(folder), dirname(dirname(folder))].map(syncPath));
 }
 
 function hashOf(bytes: Uint8Array): string {

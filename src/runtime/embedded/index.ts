@@ -2,6 +2,7 @@
 export { schemaLibrary } from './checking.ts'; // loading this room is what provides it
 export { type ActivityFunction, type ActivityIo, ActivityError, blameless, InterruptedError } from './activity.ts';
 export { type ActivitiesOptions, type ActivityTable, embeddedActivities, failureOf } from './activities.ts';
+export { syncPath, writeAtomic, writeAtomicSync } from './atomic-file.ts';
 export { type Blobs, fileBlobs, blobPath, readBlobSync } from './blobs.ts';
 export { type BusOptions, inProcessBus } from './bus/in-process-bus.ts';
 export { callAt, type ClockOptions, embeddedClock } from './clock.ts';
@@ -21,6 +22,7 @@ export {
 } from './control/index.ts';
 export { openAtRest, type OpenedCrypto, openCrypto, sealAtRest } from './crypto/index.ts';
 export { type Account, direct, type Exec, type ExecOptions, type ExecResult, type Sandbox } from './exec.ts';
+export { LineFramer } from './line-framer.ts';
 export { cacheHome, cloneHome, type Places, placesOf, socketHome, witnessOf } from './places.ts';
 export { identityOf, isAlive, ownIdentity, type ProcessIdentity } from './process-identity.ts';
 export {

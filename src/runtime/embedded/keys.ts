@@ -13,6 +13,7 @@ import type { Keys } from '../../core/ports/index.ts';
 import { KeysError } from '../../core/ports/keys.ts';
 import type { Crypto, KeyRing } from '../../core/protocol/index.ts';
 import { HostKeys } from '../../core/protocol/host-keys.ts';
+import { syncPathSync } from './atomic-file.ts';
 
 const MAGIC = Uint8Array.of(0x53, 0x4b, 0x53, 1); // "SKS", layout 1
 const SEED_END = 36;
@@ -120,12 +121,7 @@ function drawSeed(path: string, primitives: Crypto): Uint8Array {
   } finally {
     rmSync(beside, { force: true });
   }
-  const folder = openSync(dirname(path), 'r');
-  try {
-    fsyncSync(folder);
-  } finally {
-    closeSync(folder);
-  }
+  syncPathSync(dirname(path));
   return bytes;
 }
 

@@ -3,6 +3,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { ClosedError, messageOf, PayloadTooLargeError, SkeinError } from '../../../core/kernel/index.ts';
 import type { ControlAnswer, ControlRequest } from '../../../runtime/embedded/index.ts';
 import type { Queryable } from '../../../runtime/postgres/index.ts';
+import { backoffMs } from '../../../core/structures/retry.ts';
 import { unlessAborted } from '../abort.ts';
 import { isLive, readRoster, type Roster } from './roster.ts';
 import type { AskOptions, AskTarget, FleetSettings, NodeInfo } from './types.ts';
@@ -65,12 +66,12 @@ export class Asker {
     const started = performance.now();
     const isLate = (): boolean => performance.now() - started >= timeoutMs;
     let failure: string | null = null;
-    for (let waitMs = RETRY_MS_MIN; ; waitMs = Math.min(2 * waitMs, RETRY_MS_MAX)) {
+    for (let failures = 0; ; failures++) {
       signal?.throwIfAborted();
       if (this.#isClosed) throw new ClosedError(`the connection to the fleet ${this.#fleet.name} is closed`);
       const node = this.#locate(target);
       const isGone = node === null && 'node' in target && this.#roster.askedAt >= started;
-      if (isGone || (waitMs > RETRY_MS_MIN && isLate())) throw this.#unreachable(target, node, failure);
+      if (isGone || (failures > 0 && isLate())) throw this.#unreachable(target, node, failure);
       try {
         const text = node === null ? null : await this.#attempt(target, node, envelope, isLate, signal);
         const answer = JSON.parse(text ?? 'null') as ControlAnswer | null;
@@ -80,7 +81,7 @@ export class Asker {
         failure = messageOf(error);
       }
       this.#reread(REREAD_MS);
-      await sleep(waitMs);
+      await sleep(backoffMs(failures, RETRY_MS_MIN, RETRY_MS_MAX));
     }
   }
 

@@ -1,8 +1,9 @@
 /** What a node keeps in its home: how it reaches the cluster, for the CLI, and its command socket. The file is private to its user. */
-import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { InvalidOptionError } from '../../../core/kernel/index.ts';
 import type { NatsPlace } from '../../../core/ports/index.ts';
+import { writeAtomicSync } from '../../../runtime/embedded/atomic-file.ts';
 import type { RegionUrls } from './options.ts';
 import type { SecurityOptions } from './security/options.ts';
 
@@ -48,8 +49,7 @@ export function touchRecord(path: string): void {
 
 export function writeRecord(home: string, record: NodeRecord): void {
   const path = recordPath(home, record.fleet);
-  writeFileSync(`${path}.new`, JSON.stringify(record), { mode: 0o600, flush: true });
-  renameSync(`${path}.new`, path);
+  writeAtomicSync(path, JSON.stringify(record), { mode: 0o600, flush: true, temporary: `${path}.new` });
 }
 
 /** A record that cannot be read counts as none: the next start writes it again, and a parser's error would quote a password. */

@@ -1,6 +1,7 @@
 /** A worker process and the attempts that it is handling: frames its lines, routes them, and enforces cancellation. */
 import { messageOf, PAYLOAD_BYTES_MAX } from '../../../core/kernel/index.ts';
 import type { Contract } from '../../../core/protocol/index.ts';
+import { LineFramer } from '../../../runtime/embedded/line-framer.ts';
 import { type AgentContext, NonRetryableError } from '../../flow/index.ts';
 import { excerpt } from './answer.ts';
 import type { Exit, Program, ProgramSpec } from '../io/index.ts';
@@ -8,7 +9,6 @@ import { startProgram } from './programs.ts';
 import { type Line, WorkerAttempt } from './worker-attempt.ts';
 
 const LINE_BYTES_MAX = 3 * PAYLOAD_BYTES_MAX; // many JSON encoders escape everything that is not ASCII
-const NEWLINE = 0x0a;
 
 export interface WorkerSpec extends ProgramSpec {
   readonly calls: readonly Contract[];
@@ -25,8 +25,7 @@ export class WorkerProcess {
   readonly #attempts = new Map<string, WorkerAttempt>();
   /** Attempts that were cancelled and that the worker has not ended yet. */
   readonly #cancelled = new Map<string, { readonly attempt: WorkerAttempt; readonly timer: NodeJS.Timeout }>();
-  #partial: Buffer[] = [];
-  #partialBytes = 0;
+  readonly #framer = new LineFramer(LINE_BYTES_MAX);
   #count = 0;
   /** Why it was killed. */
   #violation: string | null = null;
@@ -85,18 +84,10 @@ export class WorkerProcess {
   }
 
   #read(chunk: Buffer): void {
-    for (let from = 0; from < chunk.length && this.#violation === null;) {
-      const end = chunk.indexOf(NEWLINE, from);
-      const piece = chunk.subarray(from, end === -1 ? chunk.length : end);
-      this.#partial.push(piece);
-      this.#partialBytes += piece.length;
-      if (this.#partialBytes > LINE_BYTES_MAX) return this.#kill(`it wrote a line of more than ${LINE_BYTES_MAX} bytes`);
-      if (end === -1) return;
-      const text = Buffer.concat(this.#partial).toString();
-      this.#partial = [];
-      this.#partialBytes = 0;
-      from = end + 1;
-      if (text.trim() !== '') this.#route(text);
+    for (const text of this.#framer.push(chunk)) {
+      if (this.#violation !== null) return;
+      if (text === null) this.#kill(`it wrote a line of more than ${LINE_BYTES_MAX} bytes`);
+      else if (text.trim() !== '') this.#route(text);
     }
   }
 
@@ -122,7 +113,6 @@ export class WorkerProcess {
 
   #kill(violation: string): void {
     this.#violation ??= violation;
-    this.#partial = [];
     this.#program.kill();
   }
 

@@ -6,6 +6,7 @@ import type { OpenHost } from '../../../platform/open-host.ts';
 import type { RecordWrite } from '../../../core/ports/index.ts';
 import type { Blobs } from '../../../runtime/embedded/index.ts';
 import { FLOW_ROOM, OUTBOUND_TABLE, type TransferBatch, type TransferReceipt } from '../../flow/core/index.ts';
+import { backoffMs } from '../../../core/structures/retry.ts';
 import { sendBlobs } from './blob-transfer.ts';
 import type { PartitionLink } from './link.ts';
 
@@ -51,15 +52,16 @@ export class Forwarder {
 
   async #run(stream: Stream): Promise<void> {
     stream.isRunning = true;
-    for (let pauseMs = PAUSE_MS_MIN; !this.#ended.aborted && (stream.hasNews || stream.receipt.congested.length > 0);) {
+    for (let failures = 0; !this.#ended.aborted && (stream.hasNews || stream.receipt.congested.length > 0);) {
       const hasAdvanced = await this.#step(stream).catch((error: unknown) => {
         // A closed host is this partition's own, which is stopping. Its next holder sends the transfers.
         if (!this.#ended.aborted && !(error instanceof ClosedError)) this.#link.notice(stream.to, messageOf(error));
         stream.hasNews = true;
         return false;
       });
-      pauseMs = hasAdvanced ? PAUSE_MS_MIN : Math.min(2 * pauseMs, PAUSE_MS_MAX);
-      if (!hasAdvanced) await sleep(pauseMs, undefined, { signal: this.#ended }).catch(() => {});
+      failures = hasAdvanced ? 0 : failures + 1;
+      if (!hasAdvanced)
+        await sleep(backoffMs(failures, PAUSE_MS_MIN, PAUSE_MS_MAX), undefined, { signal: this.#ended }).catch(() => {});
     }
     stream.isRunning = false;
   }

@@ -1,9 +1,8 @@
 /** Writes memories as JSON Lines or Markdown, page by page. */
 import { randomBytes } from 'node:crypto';
-import { createWriteStream, existsSync, realpathSync, statSync } from 'node:fs';
-import { rename, rm } from 'node:fs/promises';
-import { pipeline } from 'node:stream/promises';
+import { existsSync, realpathSync, statSync } from 'node:fs';
 import { checkArgument, checkOptions, InvalidOptionError, is, messageOf, StorageError } from '../../../core/kernel/index.ts';
+import { writeAtomic } from '../../../runtime/embedded/atomic-file.ts';
 import type { MemoryEntry } from './entries.ts';
 import { exportedItem, formatOfName, type TransferFormat } from './formats.ts';
 import type { TransferAccess } from './store.ts';
@@ -84,12 +83,10 @@ async function writeWhole(path: string, texts: AsyncIterable<string>, overwrite:
   if (exists && !overwrite)
     throw new InvalidOptionError(`${path} already exists: to replace it, pass --force (in a program, overwrite: true)`);
   const file = exists ? realpathSync(path) : path;
-  const partial = `${file}.${randomBytes(4).toString('hex')}.partial`;
+  const temporary = `${file}.${randomBytes(4).toString('hex')}.partial`;
   try {
-    await pipeline(texts, createWriteStream(partial, { flags: 'wx', mode: 0o600, flush: true }));
-    await rename(partial, file);
+    await writeAtomic(file, texts, { mode: 0o600, flush: true, temporary });
   } catch (cause) {
-    await rm(partial, { force: true }).catch(() => {});
     if ((cause as NodeJS.ErrnoException).syscall === undefined) throw cause;
     throw new StorageError(`cannot export to ${path}: ${messageOf(cause).split(',')[0]}`, { cause });
   }

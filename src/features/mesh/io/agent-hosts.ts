@@ -13,6 +13,7 @@ import { openCrypto } from '../../../runtime/embedded/crypto/index.ts';
 import { machineMs } from './machine-time.ts';
 import { socketHome } from '../../../runtime/embedded/places.ts';
 import { SocketHub } from '../../../runtime/embedded/bus/socket-hub.ts';
+import { backoffMs } from '../../../core/structures/retry.ts';
 import { type AgentColumns, agentColumns } from './agent-columns.ts';
 import type { HostFigures, HostStart, LocalAnswer, LocalOrder } from './host-thread.ts';
 import type { AnswerBatch } from './answers.ts';
@@ -346,7 +347,7 @@ export class AgentHosts {
     if (culprit !== null) this.#poison.add(poisonKey(culprit.agent, culprit.textHash));
     line.deaths = performance.now() - line.startedAt > STEADY_MS ? 1 : line.deaths + 1;
     this.#options.onEnded({ host: line.host, why, agent: culprit?.agent ?? null });
-    const wait = line.deaths === 1 ? 0 : Math.min(AGAIN_MS_MAX, AGAIN_MS * 2 ** (line.deaths - 2));
+    const wait = line.deaths === 1 ? 0 : backoffMs(line.deaths - 2, AGAIN_MS, AGAIN_MS_MAX);
     line.again = setTimeout(() => {
       line.again = null;
       this.#start(line).catch(() => {}); // it ended again, and was told so

@@ -1,5 +1,6 @@
 /** Exponential backoff for agents whose provider rate-limits them. Soft state: a restart begins with the shortest delay again. */
 import type { Millis } from '../../../core/kernel/index.ts';
+import { backoffMs } from '../../../core/structures/retry.ts';
 
 const FIRST_DELAY: Millis = 2000;
 const DELAY_MAX: Millis = 60_000;
@@ -16,7 +17,7 @@ export class RateLimits {
     // Attempts that ran side by side meet the same limit: they share one wait.
     const waits = now < before.until ? before.waits : before.waits + 1;
     if (waits > WAITS_MAX || (retryAfterMs ?? 0) > RETRY_AFTER_MAX) return null;
-    const delay = Math.max(retryAfterMs ?? 0, Math.min(DELAY_MAX, FIRST_DELAY * (1 << (waits - 1))));
+    const delay = Math.max(retryAfterMs ?? 0, backoffMs(waits - 1, FIRST_DELAY, DELAY_MAX));
     const until = Math.max(before.until, now + delay);
     this.#agents.set(agent, { until, waits });
     return until;

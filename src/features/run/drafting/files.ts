@@ -3,9 +3,9 @@ import { constants, createReadStream } from 'node:fs';
 import { access, lstat, open, realpath, stat, writeFile } from 'node:fs/promises';
 import { basename, dirname, extname, resolve } from 'node:path';
 import type { Readable } from 'node:stream';
+import { writeAtomic } from '../../../runtime/embedded/atomic-file.ts';
 import { refuse } from '../../../platform/problem.ts';
 import type { Outcome } from '../../../platform/types.ts';
-import { writeWhole } from '../evidence/evidence.ts';
 import { decodeText } from '../read-tasks.ts';
 import type { DraftFormat } from './instructions.ts';
 
@@ -75,7 +75,7 @@ export async function checkOutput(cwd: string, from: string, out: string, force:
 }
 
 export async function writeOutput({ path, force }: Output, text: string): Promise<void> {
-  await (force ? writeWhole(await realpath(path).catch(() => path), text) : writeFile(path, text, { flag: 'wx' }));
+  await (force ? writeAtomic(await realpath(path).catch(() => path), text) : writeFile(path, text, { flag: 'wx' }));
 }
 
 /** The agent controls `path`, and this process is outside its sandbox: a link is not followed, and a pipe is not waited for. */

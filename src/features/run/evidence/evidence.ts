@@ -1,6 +1,4 @@
-/** What a page about a run shows beside its records, read from git and from the ledger; and the page on disk, whole or not at all. */
-import { randomUUID } from 'node:crypto';
-import { rename, rm, writeFile } from 'node:fs/promises';
+/** What a page about a run shows beside its records, read from git and from the ledger. */
 import type { GitIo } from '../adapters/index.ts';
 import { readDiffs } from '../adapters/repository/read-diffs.ts';
 import { readLedger } from '../../../runtime/embedded/store/ledger-page.ts';
@@ -22,16 +20,5 @@ export async function readEvidence(
     return { diffs, ledger: { ...verifyRun(store, { witness }), kinds, rows: lines } };
   } catch {
     return { diffs, ledger: null };
-  }
-}
-
-export async function writeWhole(path: string, text: string): Promise<void> {
-  const beside = `${path}.${randomUUID()}`;
-  try {
-    await writeFile(beside, text);
-    await rename(beside, path);
-  } catch (error) {
-    await rm(beside, { force: true });
-    throw error;
   }
 }

@@ -3,14 +3,14 @@
  * Before a run is dropped, its extract is written to a file of its own.
  */
 import { existsSync, readFileSync } from 'node:fs';
-import { mkdir, readdir, rename, rm, writeFile } from 'node:fs/promises';
-import { randomUUID } from 'node:crypto';
+import { mkdir, readdir, rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { messageOf } from '../../../core/kernel/errors.ts';
 import { StoreError } from '../../../core/ports/store.ts';
 import { NewerFormatError } from '../../../runtime/embedded/format-version.ts';
 import type { Places } from '../../../runtime/embedded/places.ts';
 import { EmptyStoreError, readStore } from '../../../runtime/embedded/store/reading.ts';
+import { writeAtomic } from '../../../runtime/embedded/atomic-file.ts';
 import { viewOf } from '../projection.ts';
 import type { RunView } from '../types.ts';
 
@@ -58,13 +58,7 @@ export async function readExtracts<T>(directory: string, isValid: (value: unknow
 /** Atomic and durable, because the source of the record may be deleted next. */
 export async function writeRecord(path: string, record: object): Promise<void> {
   await mkdir(dirname(path), { recursive: true, mode: 0o700 });
-  const beside = `${path}.${randomUUID()}`;
-  try {
-    await writeFile(beside, JSON.stringify({ format: FORMAT, ...record }), { flush: true, mode: 0o600 });
-    await rename(beside, path);
-  } finally {
-    await rm(beside, { force: true });
-  }
+  await writeAtomic(path, JSON.stringify({ format: FORMAT, ...record }), { flush: true, mode: 0o600 });
 }
 
 export async function readRecords<T>(

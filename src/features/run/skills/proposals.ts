@@ -9,7 +9,7 @@ import { refuse } from '../../../platform/problem.ts';
 import type { Outcome } from '../../../platform/types.ts';
 import { direct } from '../../../runtime/embedded/exec.ts';
 import { placesOf } from '../../../runtime/embedded/places.ts';
-import { writeWhole } from '../evidence/evidence.ts';
+import { writeAtomic } from '../../../runtime/embedded/atomic-file.ts';
 import { examplesOf, type LessonSite, readLessons } from './lessons.ts';
 import { parseSkill, SKILL_NAME, skillName, skillText } from './skill-file.ts';
 
@@ -50,7 +50,7 @@ export function listSkills(site: LessonSite): Promise<Outcome<SkillList>> {
       const examples = await examplesOf(site, lessons);
       if (examples.length === 0) continue;
       await mkdir(dirname(pathOf(site, 'proposed', name)), { recursive: true, mode: 0o700 });
-      await writeWhole(pathOf(site, 'proposed', name), skillText(lessons[0]!.kind, examples));
+      await writeAtomic(pathOf(site, 'proposed', name), skillText(lessons[0]!.kind, examples));
       // oxlint-enable no-await-in-loop
     }
     const lists = STATES.map(async (state) => {

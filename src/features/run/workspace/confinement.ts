@@ -3,7 +3,7 @@
  * throwaway layers over dependencies and build caches, and explicit grants.
  */
 import { createHash } from 'node:crypto';
-import { existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, readFileSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { basename, join } from 'node:path';
 import type { work } from '../../../core/contracts/index.ts';
@@ -13,6 +13,7 @@ import { withoutSecrets } from '../adapters/environment/credentials.ts';
 import type { Sandbox } from '../../../runtime/embedded/exec.ts';
 import type { ActivityIo, Places } from '../../../runtime/embedded/index.ts';
 import { realPath, within } from '../../../runtime/embedded/paths.ts';
+import { writeAtomicSync } from '../../../runtime/embedded/atomic-file.ts';
 import { grantsOf } from './access.ts';
 import { agentSandboxProblem } from './agent-sandbox.ts';
 import { withPrivateCopies } from './dependency-copies.ts';
@@ -92,8 +93,7 @@ function publicNpmSettings(hidden: readonly string[], store: string): Record<str
   const file = join(store, `npmrc-${createHash('sha256').update(text).digest('hex').slice(0, 16)}`);
   if (!existsSync(file)) {
     mkdirSync(store, { recursive: true });
-    writeFileSync(`${file}.${process.pid}`, text, { mode: 0o600 });
-    renameSync(`${file}.${process.pid}`, file);
+    writeAtomicSync(file, text, { mode: 0o600 });
   }
   return { npm_config_userconfig: file };
 }

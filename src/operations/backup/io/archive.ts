@@ -10,6 +10,7 @@ import { constants } from 'node:fs';
 import { type FileHandle, link, mkdir, open, readdir, rename, rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { direct } from '../../../runtime/embedded/exec.ts';
+import { syncPath } from '../../../runtime/embedded/atomic-file.ts';
 
 const BLOCK = 512;
 const CHUNK = 1024 * 1024;
@@ -106,7 +107,7 @@ export class ArchiveWriter {
       if (!['EPERM', 'ENOTSUP', 'EOPNOTSUPP', 'ENOSYS'].includes((error as NodeJS.ErrnoException).code ?? '')) throw error;
       await rename(this.#beside, this.#path);
     }
-    await synced(dirname(this.#path));
+    await syncPath(dirname(this.#path));
   }
 
   /** Leaves nothing behind. */
@@ -296,16 +297,6 @@ export async function flushed(directory: string): Promise<void> {
   if (process.platform === 'linux' && (await direct(['sync', '-f', directory], wish)).exitCode === 0) return;
   for (const entry of await readdir(directory, { recursive: true, withFileTypes: true }))
     // oxlint-disable-next-line no-await-in-loop -- as many at once as the disk takes would be no faster
-    await synced(join(entry.parentPath, entry.name));
-  await synced(directory);
-}
-
-/** The names in a directory, or the bytes of a file, are on the disk. */
-export async function synced(path: string): Promise<void> {
-  const file = await open(path, 'r');
-  try {
-    await file.sync();
-  } finally {
-    await file.close();
-  }
+    await syncPath(join(entry.parentPath, entry.name));
+  await syncPath(directory);
 }

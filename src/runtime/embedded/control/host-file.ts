@@ -6,6 +6,7 @@ import { randomBytes } from 'node:crypto';
 import { linkSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { connect } from 'node:net';
 import { dirname, join } from 'node:path';
+import { LineFramer } from '../line-framer.ts';
 import { socketHome } from '../places.ts';
 import { isAlive, ownIdentity, type ProcessIdentity } from '../process-identity.ts';
 import { type ControlAnswer, type ControlHandler, type ControlRequest, type ControlServer, serveControl } from './server.ts';
@@ -109,8 +110,7 @@ export async function callHost(hostFile: string, request: ControlRequest, timeou
 export function callControl(path: string, request: ControlRequest, timeoutMs: number): Promise<ControlAnswer | string> {
   return new Promise((resolve) => {
     const socket = connect(path);
-    const chunks: Buffer[] = [];
-    let bytes = 0;
+    const framer = new LineFramer(ANSWER_BYTES_MAX);
     const end = (answer: ControlAnswer | string): void => {
       clearTimeout(timer);
       socket.destroy();
@@ -122,10 +122,8 @@ export function callControl(path: string, request: ControlRequest, timeoutMs: nu
     );
     socket.once('connect', () => socket.write(`${JSON.stringify(request)}\n`));
     socket.on('data', (chunk: Buffer) => {
-      chunks.push(chunk);
-      bytes += chunk.length;
-      if (chunk.includes(10)) end(parseAnswer(Buffer.concat(chunks).toString('utf8')));
-      else if (bytes > ANSWER_BYTES_MAX) end(`answered with more than ${ANSWER_BYTES_MAX} bytes`);
+      const [line] = framer.push(chunk);
+      if (line !== undefined) end(line === null ? `answered with more than ${ANSWER_BYTES_MAX} bytes` : parseAnswer(line));
     });
     socket.once('error', (error) => end(`cannot be reached on ${path}: ${error.message}`));
     socket.once('close', () => end('ended before it answered'));
@@ -134,7 +132,7 @@ export function callControl(path: string, request: ControlRequest, timeoutMs: nu
 
 function parseAnswer(line: string): ControlAnswer | string {
   try {
-    return JSON.parse(line.slice(0, line.indexOf('\n'))) as ControlAnswer;
+    return JSON.parse(line) as ControlAnswer;
   } catch {
     return 'answered with something that is not JSON';
   }

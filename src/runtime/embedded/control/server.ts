@@ -5,6 +5,7 @@
 import { chmodSync, existsSync, lstatSync, mkdirSync, statSync, unlinkSync } from 'node:fs';
 import { createServer, connect, type Server, type Socket } from 'node:net';
 import { dirname } from 'node:path';
+import { LineFramer } from '../line-framer.ts';
 
 export const REQUEST_BYTES_MAX: number = 64 * 1024;
 const CLIENTS_MAX = 64; // a person, an editor and a dashboard each poll with one
@@ -105,25 +106,23 @@ function listen(server: Server, path: string): Promise<void> {
 
 /** Requests of one client are answered one after the other; it is not read while one is being answered. */
 function serveClient(socket: Socket, handler: ControlHandler, silenceMsMax: number): void {
-  let received: Buffer = Buffer.alloc(0);
+  const framer = new LineFramer(REQUEST_BYTES_MAX);
+  let lines: (string | null)[] = [];
   let busy = false;
   socket.setTimeout(silenceMsMax).on('timeout', () => socket.destroy());
   socket.on('end', () => socket.end()); // comes after the last answer, because the socket is paused while one is made
   socket.on('error', () => socket.destroy()); // the client went away: nobody is left to tell
   const work = async (): Promise<void> => {
-    for (let end = received.indexOf(10); end >= 0 && !socket.destroyed; end = received.indexOf(10)) {
-      const line = received.toString('utf8', 0, end);
-      received = received.subarray(end + 1);
-      if (end > REQUEST_BYTES_MAX) return tooLong(socket);
+    for (let line = lines.shift(); line !== undefined && !socket.destroyed; line = lines.shift()) {
+      if (line === null) return tooLong(socket);
       socket.setTimeout(0); // it is we who are silent
       const answer = await answerTo(line, handler);
       socket.setTimeout(silenceMsMax);
       if (!socket.write(`${JSON.stringify(answer)}\n`)) await drained(socket); // a client that does not read is not answered further
     }
-    if (received.length > REQUEST_BYTES_MAX) tooLong(socket);
   };
   socket.on('data', (chunk: Buffer) => {
-    received = received.length === 0 ? chunk : Buffer.concat([received, chunk]);
+    lines = lines.concat(framer.push(chunk));
     if (busy) return;
     busy = true;
     socket.pause();

@@ -4,22 +4,11 @@
  * `.skein/policy`: each set under its hash, and the last decisions. Owns names, bounds and durability; knows nothing of their meaning.
  */
 import { createPublicKey, sign, verify } from 'node:crypto';
-import {
-  appendFileSync,
-  closeSync,
-  existsSync,
-  fsyncSync,
-  mkdirSync,
-  openSync,
-  readdirSync,
-  readFileSync,
-  renameSync,
-  statSync,
-  writeFileSync,
-} from 'node:fs';
+import { appendFileSync, existsSync, mkdirSync, readdirSync, readFileSync, statSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { hex, SkeinError } from '../../../core/kernel/index.ts';
 import { KeysError } from '../../../core/ports/index.ts';
+import { writeAtomicSync } from '../atomic-file.ts';
 import { makeHome } from '../home.ts';
 import { openPersonalKey } from '../personal-key.ts';
 
@@ -294,15 +283,7 @@ export class PolicyFiles {
     const path = join(this.#folder, name);
     makeHome(this.home);
     mkdirSync(dirname(path), { recursive: true });
-    const part = `${path}.${process.pid}.part`;
-    const file = openSync(part, 'w');
-    try {
-      writeFileSync(file, text);
-      fsyncSync(file);
-    } finally {
-      closeSync(file);
-    }
-    renameSync(part, path);
+    writeAtomicSync(path, text, { flush: true, temporary: `${path}.${process.pid}.part` });
   }
 }
 

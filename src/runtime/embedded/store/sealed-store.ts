@@ -9,18 +9,7 @@
  *   keys     { segment: { key number: base 64 of nonce, wrapped key and tag } }
  */
 import { randomBytes, scryptSync } from 'node:crypto';
-import {
-  closeSync,
-  existsSync,
-  fstatSync,
-  fsyncSync,
-  mkdirSync,
-  openSync,
-  readFileSync,
-  renameSync,
-  writeFileSync,
-  writeSync,
-} from 'node:fs';
+import { closeSync, existsSync, fstatSync, fsyncSync, mkdirSync, openSync, readFileSync, writeSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { canonicalJson, concat, fromUtf8, utf8 } from '../../../core/kernel/index.ts';
 import type {
@@ -37,6 +26,7 @@ import type {
 } from '../../../core/ports/index.ts';
 import { StoreError } from '../../../core/ports/store.ts';
 import { decodeLedgerHeader } from '../../../core/protocol/ledger.ts';
+import { syncPathSync, writeAtomicSync } from '../atomic-file.ts';
 import { openAtRest, sealAtRest } from '../crypto/aes-gcm.ts';
 
 const NONCE_BYTES = 12;
@@ -176,19 +166,12 @@ export class SegmentKeys {
       }
     }
     mkdirSync(dirname(this.#path), { recursive: true, mode: 0o700 });
-    const beside = `${this.#path}.new`;
-    const file = openSync(beside, 'w', 0o600);
-    try {
-      writeFileSync(file, canonicalJson(wrapped)); // all of it, or it throws
-      fsyncSync(file);
-    } finally {
-      closeSync(file);
-    }
     // The file that it replaces has the keys that were dropped: its blocks are overwritten while somebody still knows them.
     const before = existsSync(this.#path) ? openSync(this.#path, 'r+') : null;
     try {
-      renameSync(beside, this.#path);
-      syncNames(dirname(this.#path)); // or a power cut gives the name back to what is overwritten next
+      // A fixed temporary name, so that no copy that a crash left keeps a key that is dropped later.
+      writeAtomicSync(this.#path, canonicalJson(wrapped), { flush: true, mode: 0o600, temporary: `${this.#path}.new` });
+      syncPathSync(dirname(this.#path)); // or a power cut gives the name back to what is overwritten next
       this.#isWritten = true;
       if (before === null) return;
       writeSync(before, new Uint8Array(fstatSync(before).size), 0, null, 0);
@@ -196,15 +179,6 @@ export class SegmentKeys {
     } finally {
       if (before !== null) closeSync(before);
     }
-  }
-}
-
-function syncNames(path: string): void {
-  const directory = openSync(path, 'r');
-  try {
-    fsyncSync(directory);
-  } finally {
-    closeSync(directory);
   }
 }
 

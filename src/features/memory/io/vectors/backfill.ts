@@ -1,5 +1,6 @@
 /** Embeds the queued chunks in batches, the latest first, and retries with backoff while the provider fails. */
 import { EventEmitter, once } from 'node:events';
+import { backoffMs } from '../../../../core/structures/retry.ts';
 import { BATCH_MAX, type Embedder } from './embedder.ts';
 import { EmbeddingError } from './providers.ts';
 import type { Tracker } from './tracker.ts';
@@ -20,7 +21,7 @@ export class Backfill {
   readonly #steps = new EventEmitter().setMaxListeners(0);
   #isRunning = false;
   #retry: NodeJS.Timeout | null = null;
-  #retryMs = RETRY_MS_MIN;
+  #failures = 0;
   #verifiedAt = -Infinity;
   /** Counts replacements of the model, so that no vector of the previous one is stored. */
   #generation = 0;
@@ -84,7 +85,7 @@ export class Backfill {
       for (let file = await this.#tracker.current(); this.#hasWork(file); file = await this.#tracker.current()) {
         // oxlint-disable-next-line no-await-in-loop
         await this.#embedBatch();
-        this.#retryMs = RETRY_MS_MIN;
+        this.#failures = 0;
         this.#steps.emit('step');
       }
       this.failure = null;
@@ -127,7 +128,7 @@ export class Backfill {
     this.distrust();
     this.#onFailure(error);
     const askedMs = error instanceof EmbeddingError ? Math.min(error.retryAfterMs, RETRY_MS_MAX) : 0;
-    this.#retry = setTimeout(() => this.start(), Math.max(this.#retryMs, askedMs)).unref();
-    this.#retryMs = Math.min(this.#retryMs * 2, RETRY_MS_MAX);
+    const waitMs = backoffMs(this.#failures++, RETRY_MS_MIN, RETRY_MS_MAX);
+    this.#retry = setTimeout(() => this.start(), Math.max(waitMs, askedMs)).unref();
   }
 }

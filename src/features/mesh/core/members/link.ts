@@ -2,6 +2,7 @@
  * One session between two tiers. It turns frames that may be lost, repeated or reordered into messages that arrive once and in
  * order, and measures the delay and the peer's clock with pings.
  */
+import { backoffMs } from '../../../../core/structures/retry.ts';
 import { ClockBound, type ClockEstimate, DRIFT_PPM } from '../clock-bound.ts';
 import type { Frame } from './messages.ts';
 
@@ -123,8 +124,8 @@ export class Link<Out> {
     this.#transmitted = end;
     if (isRetry) this.#retries = Math.min(this.#retries + 1, 8);
     if (isRetry || (this.#retransmitAt === Infinity && end > this.#acknowledged)) {
-      const backoffMs = Math.min(RETRANSMIT_MS_MAX, RETRANSMIT_MS_MIN << this.#retries);
-      this.#retransmitAt = now + this.delayMs + this.slowDelayMs + backoffMs;
+      const waitMs = backoffMs(this.#retries, RETRANSMIT_MS_MIN, RETRANSMIT_MS_MAX);
+      this.#retransmitAt = now + this.delayMs + this.slowDelayMs + waitMs;
     }
     if (this.#owesAck && frames.length === 0) frames.push(head);
     this.#owesAck = false;

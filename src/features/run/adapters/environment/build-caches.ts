@@ -3,7 +3,7 @@
  * from a seed that only the baseline adds to; its own writes are discarded.
  */
 import { createHash } from 'node:crypto';
-import { constants, existsSync, mkdirSync, mkdtempSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
+import { constants, existsSync, mkdirSync, mkdtempSync, readFileSync, renameSync } from 'node:fs';
 import { cp, readdir, rm } from 'node:fs/promises';
 import { homedir } from 'node:os';
 import { delimiter, dirname, isAbsolute, join, relative } from 'node:path';
@@ -11,6 +11,7 @@ import type { ActivityIo } from '../../../../runtime/embedded/activity.ts';
 import type { CacheLayer, ExecOptions, Sandbox } from '../../../../runtime/embedded/exec.ts';
 import { entryAt, namesIn, realPath, removeAbandoned, removeAll, within } from '../../../../runtime/embedded/paths.ts';
 import { hasLayers, layersOnDisk } from '../../../../runtime/embedded/warden/sandbox.ts';
+import { writeAtomicSync } from '../../../../runtime/embedded/atomic-file.ts';
 import { cargoRoot, copyCrates, newestSeed, saveSeed, thirdPartyCrates, vendorsCrates } from './cargo-cache.ts';
 
 type Env = Readonly<Record<string, string | undefined>>;
@@ -168,10 +169,7 @@ function goSeed(store: string): string {
   for (const group of namesIn(seed))
     for (const path of namesIn(join(seed, group)).map((name) => join(seed, group, name)))
       if (Date.now() - (entryAt(path)?.mtimeMs ?? Infinity) > GO_SEED_AGE_MS_MAX) removeAll(path);
-  const write = (name: string, text: string): void => {
-    writeFileSync(join(seed, `${name}.${process.pid}`), text);
-    renameSync(join(seed, `${name}.${process.pid}`), join(seed, name));
-  };
+  const write = (name: string, text: string): void => writeAtomicSync(join(seed, name), text);
   // What `go clean -testcache` writes, with the latest time there is. Go does not see the files that a test's subprocess or a
   // service reads, so a cached test result is no verdict.
   write('testexpire.txt', '9223372036854775807\n');

@@ -3,6 +3,7 @@
  * service that does not answer: after a while the question is answered here.
  */
 import { connect } from 'node:net';
+import { LineFramer } from '../../../../runtime/embedded/line-framer.ts';
 import type { Answers, Question } from './answers.ts';
 
 /** The service answers one at a time; behind a few others a large package takes this long. Cold it takes some 20 s. */
@@ -22,25 +23,20 @@ export async function ask<Q extends Question>(
 function overSocket(path: string, question: Question): Promise<unknown> {
   return new Promise((resolve) => {
     const socket = connect(path);
-    let held = '';
+    const framer = new LineFramer(ANSWER_BYTES_MAX);
     const timer = setTimeout(() => end(null), ANSWER_MS_MAX);
     const end = (value: unknown): void => {
       clearTimeout(timer);
       socket.destroy();
       resolve(value);
     };
-    socket.setEncoding('utf8');
     socket.on('error', () => end(null));
     socket.on('close', () => end(null));
     socket.on('connect', () => socket.write(`${JSON.stringify(question)}\n`));
-    socket.on('data', (chunk: string) => {
-      held += chunk;
-      if (held.length > ANSWER_BYTES_MAX) end(null);
-      else if (held.endsWith('\n')) {
-        // What it could not answer it may not have been allowed to read: here it may be.
-        const reply = JSON.parse(held) as { ok?: unknown };
-        end(reply.ok ?? null);
-      }
+    socket.on('data', (chunk: Buffer) => {
+      const [line] = framer.push(chunk);
+      // What it could not answer it may not have been allowed to read: here it may be.
+      if (line !== undefined) end(line === null ? null : ((JSON.parse(line) as { ok?: unknown }).ok ?? null));
     });
   });
 }

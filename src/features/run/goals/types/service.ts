@@ -4,6 +4,7 @@
  * it listens.
  */
 import { createServer, type Socket } from 'node:net';
+import { LineFramer } from '../../../../runtime/embedded/line-framer.ts';
 import { answer, type Question } from './answers.ts';
 
 /** A question names files and holds none of their text; the longest list of a large package stays far below. */
@@ -17,17 +18,13 @@ if (path === undefined) {
 }
 
 function serve(socket: Socket): void {
-  let held = '';
-  socket.setEncoding('utf8');
+  const framer = new LineFramer(REQUEST_BYTES_MAX);
   socket.on('error', () => socket.destroy());
-  socket.on('data', (chunk: string) => {
-    held += chunk;
-    for (let end = held.indexOf('\n'); end >= 0; end = held.indexOf('\n')) {
-      const line = held.slice(0, end);
-      held = held.slice(end + 1);
+  socket.on('data', (chunk: Buffer) => {
+    for (const line of framer.push(chunk)) {
+      if (line === null) return void socket.destroy();
       socket.write(`${JSON.stringify(reply(line))}\n`);
     }
-    if (held.length > REQUEST_BYTES_MAX) socket.destroy();
   });
 }
 

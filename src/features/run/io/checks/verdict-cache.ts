@@ -3,11 +3,12 @@
  * into place, with a sum over its content: a torn or edited file is a miss. Only complete verdicts are kept; a time-out or a
  * missing tool may be gone the next time.
  */
-import { createHash, randomUUID } from 'node:crypto';
-import { existsSync, mkdirSync, renameSync, writeFileSync } from 'node:fs';
+import { createHash } from 'node:crypto';
+import { existsSync, mkdirSync } from 'node:fs';
 import { readdir, readFile, stat, unlink } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { work } from '../../../../core/contracts/index.ts';
+import { writeAtomicSync } from '../../../../runtime/embedded/atomic-file.ts';
 
 export interface VerdictCache {
   get(key: string): Promise<work.CheckVerdict | null>;
@@ -58,9 +59,7 @@ export function textCache(directory: string, max: number = VERDICTS_MAX): TextCa
       if (body.length > VERDICT_BYTES_MAX) return false;
       try {
         mkdirSync(directory, { recursive: true });
-        const beside = join(directory, `.${key}.${randomUUID()}`);
-        writeFileSync(beside, `${key} ${sum(body)}\n${body}`);
-        renameSync(beside, join(directory, key));
+        writeAtomicSync(join(directory, key), `${key} ${sum(body)}\n${body}`);
         return true;
       } catch {
         return false;

@@ -1,0 +1,22 @@
+import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { expect, it, onTestFinished } from 'vitest';
+import { writeAtomic, writeAtomicSync } from './atomic-file.ts';
+
+it.each([writeAtomic, writeAtomicSync])(
+  '$name sets the mode and leaves no temporary file, also after a failure',
+  async (write) => {
+    const directory = mkdtempSync(join(tmpdir(), 'skein-atomic-'));
+    onTestFinished(() => rmSync(directory, { recursive: true }));
+    const [path, temporary, taken] = [join(directory, 'file'), join(directory, 'file.new'), join(directory, 'taken')];
+    writeFileSync(path, 'old');
+    writeFileSync(temporary, 'left by a crash', { mode: 0o644 });
+    await write(path, 'new', { mode: 0o600, flush: true, temporary });
+    expect([readFileSync(path, 'utf8'), statSync(path).mode & 0o777]).toEqual(['new', 0o600]);
+
+    mkdirSync(taken);
+    await expect(async () => write(taken, 'text')).rejects.toThrow('EISDIR');
+    expect(readdirSync(directory).toSorted()).toEqual(['file', 'taken']);
+  },
+);

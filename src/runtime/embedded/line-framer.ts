@@ -1,0 +1,46 @@
+/** Splits a byte stream into UTF-8 lines, and holds no more than the limit of one line in memory. */
+const NEWLINE = 0x0a;
+
+export class LineFramer {
+  readonly #bytesMax: number;
+  #parts: Buffer[] = [];
+  #bytes = 0;
+
+  /** The limit does not count the newline. */
+  constructor(bytesMax: number) {
+    this.#bytesMax = bytesMax;
+  }
+
+  /**
+   * The lines that this chunk completes, including empty ones. A line that is too long is reported as null, once and as soon as it
+   * passes the limit, and is skipped to its end. The caller may reuse the chunk.
+   */
+  push(chunk: Buffer): (string | null)[] {
+    const lines: (string | null)[] = [];
+    for (let start = 0; start < chunk.length;) {
+      const newline = chunk.indexOf(NEWLINE, start);
+      const part = chunk.subarray(start, newline < 0 ? chunk.length : newline);
+      const fitted = this.#bytes <= this.#bytesMax;
+      this.#bytes += part.length;
+      const fits = this.#bytes <= this.#bytesMax;
+      if (fits) this.#parts.push(newline < 0 ? Buffer.from(part) : part);
+      else if (fitted) {
+        this.#parts = [];
+        lines.push(null);
+      }
+      if (newline < 0) break;
+      const line = this.end();
+      if (fits) lines.push(line);
+      start = newline + 1;
+    }
+    return lines;
+  }
+
+  /** Takes the last line, which has no newline. Empty if there is none, or if it was too long. */
+  end(): string {
+    const parts = this.#parts;
+    this.#parts = [];
+    this.#bytes = 0;
+    return (parts.length === 1 ? parts[0]! : Buffer.concat(parts)).toString('utf8');
+  }
+}
