@@ -64,6 +64,7 @@ const LONG = [
   'test/features/run/pains/pains.test.ts',
   'test/features/run/perf/responsive.test.ts',
   'test/features/shards/growth.test.ts',
+  'test/platform/halt/levels.test.ts',
   'test/runtime/bus/{crowd,hosts}.test.ts',
   'test/runtime/nats/{bus,deployments,halt,hosts,members,register,storm}.test.ts',
   'test/{runtime/postgres,cluster}/**/*.test.ts',
