@@ -39,7 +39,9 @@ export class HostAlerts {
       yield ['skein_host_clock_ahead_ms', clockAheadMs?.() ?? 0];
       yield ['skein_halt_silent_hosts', silent()];
       yield ['skein_bus_away', isAway() ? 1 : 0];
-      for (const { type, p95 } of contracts) yield [`skein_host_durable_slo_ms{contract="${type}"}`, Math.max(p95, targetMsMin)];
+      // A flow's own commands mean nothing to its user, who sets targets for its agents.
+      for (const { type, p95 } of contracts)
+        if (!type.startsWith('flow.intent.')) yield [`skein_host_durable_slo_ms{contract="${type}"}`, Math.max(p95, targetMsMin)];
     });
     const watch = new AlertWatch(ALERT_RULES.filter(({ name }) => name !== STORE_FAILING));
     watch.begin(metrics.read());

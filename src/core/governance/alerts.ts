@@ -23,9 +23,12 @@ export interface AlertRule {
   readonly above: number | string;
   /** In a row. */
   readonly intervals: number;
-  /** `{value}`, `{above}` and `{labels}` are filled in. */
+  /** `{value}`, `{above}`, `{labels}` (their values) and `{agent}` (from the label `class`) are filled in. */
   readonly says: string;
 }
+
+/** The `class` label of figures for a whole fleet or flow. */
+const ALL_AGENTS = 'flow';
 
 export const ALERT_INTERVAL: Millis = 10_000;
 export const RUNBOOK = 'docs/guides/monitoring.md';
@@ -59,7 +62,7 @@ export const ALERT_RULES: readonly AlertRule[] = [
     of: 'value',
     above: 'skein_host_durable_slo_ms',
     intervals: 3,
-    says: 'p95 commit latency of messages {labels} is {value} ms, above the target of {above} ms',
+    says: 'p95 commit latency of {labels} messages is {value} ms, above the target of {above} ms',
   },
   {
     name: 'flow-slo-missed',
@@ -68,7 +71,7 @@ export const ALERT_RULES: readonly AlertRule[] = [
     of: 'value',
     above: 'skein_flow_slo_ms',
     intervals: 3,
-    says: 'p95 latency of flow agent {labels} is {value} ms, above the target of {above} ms',
+    says: 'p95 latency of {agent} is {value} ms, above the target of {above} ms',
   },
   {
     name: 'edition-rolled-back',
@@ -77,7 +80,7 @@ export const ALERT_RULES: readonly AlertRule[] = [
     of: 'increase',
     above: 0,
     intervals: 1,
-    says: 'the canary version of {labels} performed worse than the current version and was rolled back',
+    says: 'the canary version of {agent} performed worse than the current version and was rolled back',
   },
   {
     name: 'budget-exhausted',
@@ -86,7 +89,7 @@ export const ALERT_RULES: readonly AlertRule[] = [
     of: 'value',
     above: 0,
     intervals: 1,
-    says: 'the budget of {labels} is exhausted: its messages wait until the window ends or the budget is raised',
+    says: 'the budget of {agent} is exhausted: its messages wait until the window ends or the budget is raised',
   },
   {
     name: 'dead-letters',
@@ -140,7 +143,7 @@ export const ALERT_RULES: readonly AlertRule[] = [
     of: 'increase',
     above: 4, // a key that rotates or a host that restarts ends one or two
     intervals: 1,
-    says: '{value} connections between hosts were rejected within 10 s {labels}',
+    says: '{value} connections between hosts were rejected within 10 s: {labels}',
   },
   {
     name: 'room-failed',
@@ -209,8 +212,10 @@ export class AlertWatch {
     this.#held.set(key, held);
     const state = held === rule.intervals ? 'firing' : held === 0 && was >= rule.intervals ? 'resolved' : null;
     if (state === null) return [];
-    const words = { value: String(measured), above: String(above), labels };
-    const detail = rule.says.replaceAll(/\{(value|above|labels)\}/g, (_, name: keyof typeof words) => words[name]);
+    const values = [...labels.matchAll(/"([^"]*)"/g)].map(([, text]) => text).join(', ');
+    const agent = values === ALL_AGENTS ? 'all agents together' : `the agent ${values}`;
+    const words = { value: String(measured), above: String(above), labels: values, agent };
+    const detail = rule.says.replaceAll(/\{(value|above|labels|agent)\}/g, (_, name: keyof typeof words) => words[name]);
     const { name, severity } = rule;
     return [{ rule: name, severity, state, labels, detail, runbook: `${RUNBOOK}#${name}` }];
   }
@@ -223,6 +228,7 @@ export function prometheusRules(rules: readonly AlertRule[] = ALERT_RULES): stri
     const measured = of === 'value' ? metric : `increase(${metric}[${2 * seconds}s])`; // two scrapes at least
     const words = says
       .replaceAll('{value}', '{{ $value }}')
+      .replaceAll('{agent}', 'the agent {{ $labels.class }}')
       .replaceAll('{labels}', '{{ $labels }}')
       .replaceAll(' of {above} ms', '');
     return [

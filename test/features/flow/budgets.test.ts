@@ -93,7 +93,14 @@ describe('a fleet with a budget', { timeout: 60_000 }, () => {
     await open({ agents: [spender], budget: { usd: 1 }, onAlert: (alert) => alerts.push(alert) });
     vi.advanceTimersByTime(ALERT_INTERVAL);
     await eventually(() =>
-      expect(alerts).toMatchObject([{ rule: 'budget-exhausted', state: 'firing', labels: '{class="spender"}' }]),
+      expect(alerts).toMatchObject([
+        {
+          rule: 'budget-exhausted',
+          state: 'firing',
+          labels: '{class="spender"}',
+          detail: expect.stringMatching(/^the budget of the agent spender is/),
+        },
+      ]),
     );
   });
 
