@@ -8,7 +8,7 @@ import { code, fenced, page, table } from './markdown.ts';
 
 export function cliPage(): string {
   return page('Command-line reference', 'src/surfaces/cli/help/', [
-    fenced('text', 'skein <command> [arguments] [flags]\nskein help [command]\nskein --version'),
+    fenced('text', 'skein <command> [arguments] [flags]\nskein help [command | --all]\nskein --version'),
     'Output is text on a terminal and [JSON](json-output.md) when piped; that page also lists the exit codes. A run can be named as `12`, `run/12` or `skein/12`. Arguments after `--` are never read as flags. Settings can also come from [environment variables](environment.md) and [`skein.yaml`](skein-yaml.md).',
     'Every command accepts these flags:',
     flagTable(COMMON),

@@ -77,7 +77,7 @@ export async function retireShard(home: string, { name, address }: ShardReading,
   const answer = await askHost(path, { verb: 'shard-retire', reason });
   if (typeof answer === 'string' || !answer.ok) {
     const why = typeof answer === 'string' ? answer : answer.detail;
-    return refuse('refused', `${name} did not accept the command to retire`, [why], 'skein fleet status');
+    return refuse('refused', `${name} did not accept the command to retire`, [why], 'skein shards status');
   }
   for (const until = Date.now() + RETIRED_MS_MAX; Date.now() < until; await after(LOOK_MS)) {
     const { owner, records } = readStore(path, [[fleet.FLEET_ROOM, fleet.ENDED_TABLE]]);
@@ -85,7 +85,7 @@ export async function retireShard(home: string, { name, address }: ShardReading,
     if (records.length > 0) return { ok: true, value: null };
     return refuse('refused', `${name} stopped before it had handed over its work`, [], 'reopen it to resume its requests');
   }
-  return refuse('refused', `${name} is still retiring after ${RETIRED_MS_MAX / 1000} s`, [], 'skein fleet status');
+  return refuse('refused', `${name} is still retiring after ${RETIRED_MS_MAX / 1000} s`, [], 'skein shards status');
 }
 
 function storeOf(home: string, host: string): string {

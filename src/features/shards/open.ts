@@ -125,7 +125,7 @@ export async function openShard(options: ShardOptions): Promise<Shard> {
   return shard;
 }
 
-/** What `skein fleet` asks over the host's command socket. */
+/** What `skein shards` asks over the host's command socket. */
 function commandsOf(opened: Promise<WorkContext>, callbacks: Callbacks): HostCommands {
   return {
     async 'shard-status'() {

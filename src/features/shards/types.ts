@@ -113,7 +113,7 @@ export interface ShardOptions {
 /** @deprecated Use `ShardOptions`. */
 export type ShardPlan = ShardOptions;
 
-/** One shard in a module for `skein fleet spawn`, which supplies the state directory. */
+/** One shard in a module for `skein shards spawn`, which supplies the state directory. */
 export type ShardDefinition = Omit<ShardOptions, 'home'>;
 
 /** The options of `Shard.need`. */

@@ -22,3 +22,27 @@ export const GROUPS: readonly CommandGroup[] = [
 ];
 
 export const COMMANDS: Commands = Object.fromEntries(GROUPS.flatMap(({ commands }) => Object.entries(commands)));
+
+/** The current names of renamed commands. */
+export const DEPRECATED_NAMES: ReadonlyMap<string, string> = new Map([['fleet', 'shards']]);
+
+/** What `skein --help` shows; it must fit on a screen of 24 lines. */
+export const EVERYDAY: readonly { readonly title: string; readonly names: readonly string[] }[] = [
+  { title: 'Give coding agents tasks', names: ['run', 'review', 'land'] },
+  { title: 'Run a fleet of your own agents', names: ['init', 'up', 'send', 'dlq'] },
+  { title: 'For both', names: ['status', 'explain', 'console', 'halt', 'resume', 'doctor'] },
+];
+
+/** Commands that people expect from other tools, and what does the job here. */
+export const SUGGESTIONS: ReadonlyMap<string, string> = new Map(
+  Object.entries({
+    stop: 'halt',
+    pause: 'freeze',
+    start: 'up',
+    dev: 'up --watch',
+    ui: 'console',
+    dashboard: 'console',
+    retry: 'dlq retry',
+    ps: 'status',
+  }),
+);

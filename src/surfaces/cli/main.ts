@@ -3,14 +3,17 @@ import { parseFlags } from '../shared/flags.ts';
 import { hint } from '../shared/nearest.ts';
 import { type ExitCode, fail, styleOf, type Surface, wantsJson } from '../shared/surface.ts';
 import type { Problem } from '../../platform/index.ts';
-import { COMMANDS, GROUPS } from './commands.ts';
+import { COMMANDS, DEPRECATED_NAMES, EVERYDAY, GROUPS, SUGGESTIONS } from './commands.ts';
 import { ON_CLUSTER } from './help/cluster-flags.ts';
 
 export async function main(args: readonly string[], surface: Surface): Promise<ExitCode> {
-  const [name, ...rest] = args;
+  const [word = 'help', ...rest] = args;
+  const name = DEPRECATED_NAMES.get(word) ?? word;
   const json = wantsJson(surface, args.includes('--json'));
-  if (name === undefined || ['help', '--help', '-h'].includes(name))
-    return help(rest.find((word) => !word.startsWith('-')) ?? 'help', surface);
+  if (['help', '--help', '-h'].includes(name)) {
+    const topic = rest.find((each) => !each.startsWith('-')) ?? 'help';
+    return help(DEPRECATED_NAMES.get(topic) ?? topic, surface, rest.includes('--all'));
+  }
   if (['version', '--version', '-V', '-v'].includes(name)) {
     const { skein, node, platform } = surface.versions;
     // Plain text even when piped: `$(skein --version)` is what people write; --json gives the document.
@@ -36,8 +39,9 @@ export async function main(args: readonly string[], surface: Surface): Promise<E
 }
 
 function unknownCommand(name: string): Problem {
-  const what = `unknown command "${name}"${hint(name, [...Object.keys(COMMANDS), 'help', 'version'])}`;
-  return { kind: 'usage', what, details: [], next: 'skein help' };
+  const known = [...Object.keys(COMMANDS), 'help', 'version'];
+  const suggestion = SUGGESTIONS.has(name) ? `; did you mean ${SUGGESTIONS.get(name)}?` : hint(name, known);
+  return { kind: 'usage', what: `unknown command "${name}"${suggestion}`, details: [], next: 'skein help --all' };
 }
 
 function newerFormatProblem(error: Error): Problem | null {
@@ -66,12 +70,16 @@ function fileSystemProblem({ code = '', path, message }: NodeJS.ErrnoException):
   return { kind: 'missing', what: `${path} cannot be used: ${why}`, details: [], next };
 }
 
-async function help(name: string, surface: Surface): Promise<ExitCode> {
+async function help(name: string, surface: Surface, isAll = false): Promise<ExitCode> {
   const isOverview = name === 'help' || name === 'version';
   if (!isOverview && !Object.hasOwn(COMMANDS, name)) return fail(surface, wantsJson(surface, false), unknownCommand(name));
-  const { commandHelp, overview } = await import('./help/text.ts');
+  const { commandHelp, fullOverview, overview } = await import('./help/text.ts');
   const style = styleOf(surface, surface.stdout);
-  const lines = isOverview ? overview(GROUPS, style) : commandHelp(name, COMMANDS[name]!, style);
+  const lines = !isOverview
+    ? commandHelp(name, COMMANDS[name]!, style)
+    : isAll
+      ? fullOverview(GROUPS, style)
+      : overview(EVERYDAY, COMMANDS, style);
   surface.stdout.write(`${lines.join('\n')}\n`);
   return 0;
 }

@@ -23,7 +23,7 @@ describe('the program itself', () => {
   });
 
   test('help names every verb, and help of a verb every flag', () => {
-    const { stdout, status } = call(['help']);
+    const { stdout, status } = call(['help', '--all']);
     expect(status).toBe(0);
     for (const verb of ['run', 'plan', 'status', 'resume', 'runs', 'land', 'pr'])
       expect(stdout).toMatch(new RegExp(`^  ${verb} `, 'm'));

@@ -2,7 +2,7 @@
 import { existsSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
 import { MESH_STRATEGIES } from '../../../src/features/mesh/index.ts';
-import { COMMANDS, GROUPS } from '../../../src/surfaces/cli/commands.ts';
+import { COMMANDS, GROUPS, SUGGESTIONS } from '../../../src/surfaces/cli/commands.ts';
 import { settingsOf } from '../../../src/surfaces/cli/config/config.ts';
 import { parseFlags } from '../../../src/surfaces/shared/index.ts';
 import { skein } from './fake.ts';
@@ -16,8 +16,25 @@ function argumentsOf(line) {
   return words.slice(0, words.includes('>') ? words.indexOf('>') : undefined).map((word) => word.replace(/^'(.*)'$/, '$1'));
 }
 
-test('the overview lists each command once, on one line of 80 columns, with run first', async () => {
-  const listed = [...(await help()).matchAll(/^ {2}(?!skein )([a-z][\w-]*) {2,}(.*)$/gm)].map(([, name, summary]) => [
+test('the overview fits on one screen, with commands for runs and for fleets', async () => {
+  const lines = (await help()).split('\n');
+  expect([lines.length <= 24, lines.filter((line) => line.length > 80)]).toEqual([true, []]);
+  for (const name of ['run', 'land', 'up', 'send', 'console']) expect(lines).toContainEqual(expect.stringMatching(`^  ${name} `));
+  expect(lines.at(-2)).toContain('skein help --all');
+});
+
+test('skein fleet is still a name of skein shards', async () => {
+  expect(await help('fleet')).toBe(await help('shards'));
+  expect((await skein(['fleet', 'spawnx']).done).err).toContain('did you mean spawn?');
+});
+
+test.each([...SUGGESTIONS])('skein %s suggests %s, which exists', async (word, meant) => {
+  expect((await skein([word]).done).err).toContain(`did you mean ${meant}?`);
+  expect(COMMANDS).toHaveProperty(meant.split(' ')[0]);
+});
+
+test('the full overview lists each command once, on one line of 80 columns, with run first', async () => {
+  const listed = [...(await help('--all')).matchAll(/^ {2}(?!skein )([a-z][\w-]*) {2,}(.*)$/gm)].map(([, name, summary]) => [
     name,
     summary,
   ]);

@@ -1,7 +1,8 @@
 /** `skein init` in a real repository, through the verb and the runtime that a person calls. */
-import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { expect, test } from 'vitest';
+import { expect, onTestFinished, test } from 'vitest';
 import { Check } from 'typebox/value';
 import { openFleet } from '../../../src/index.ts';
 import { main, processSurface } from '../../../src/surfaces/cli/index.ts';
@@ -46,4 +47,12 @@ test('writes what was found, changes nothing that a run does, never overwrites a
   expect(refused.document.details).toContain('- limits: { minutes: 3 }');
   expect(refused.document.details).toContain('+   attempts: 3 # failed attempts before a task is left open');
   rmSync(path);
+});
+
+test('outside git, doctor finds nothing missing and init writes a fleet', async () => {
+  const directory = mkdtempSync(join(tmpdir(), 'skein-init-'));
+  onTestFinished(() => rmSync(directory, { recursive: true }));
+  const { code, document } = await skein(directory, 'doctor');
+  expect([code, document.findings[0].next]).toEqual([0, expect.stringContaining('skein init --fleet')]);
+  expect((await skein(directory, 'init')).document).toMatchObject({ path: join(directory, 'fleet.ts'), written: true });
 });

@@ -7,6 +7,7 @@ import type { HaltRow } from '../../../platform/index.ts';
 import { homeOf, isHomeNamed } from '../../shared/home.ts';
 import { clusterAddress } from '../cluster/link.ts';
 import { requestOf, settingsOf } from '../config/config.ts';
+import { isOutsideGit } from '../git-directory.ts';
 import { type Parsed, usage } from '../../shared/flags.ts';
 import type { DoctorDocument } from '../../shared/schema.ts';
 import { endOf, haltWords } from '../../shared/summary.ts';
@@ -16,6 +17,12 @@ import { beside, clean, pad, plural, type Style, symbol, wrap } from '../../shar
 const LINES_MAX = 6; // of one finding; the document has all of it
 /** Programs match on `about`, so its values stay as released and only the terminal shows a better label. */
 const LABELS: ReadonlyMap<string, string> = new Map([['at once', 'concurrency']]);
+const NO_REPOSITORY: Finding = {
+  about: 'repository',
+  state: 'less',
+  what: 'this directory is not in a git repository: fleets work here, but skein run needs one',
+  next: 'skein init --fleet, or change into a repository',
+};
 
 export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const json = wantsJson(surface, flags.on('json'));
@@ -34,6 +41,7 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
   if (!home.ok && isHomeNamed(flags, surface)) return fail(surface, json, home.problem);
   if (home.ok && !(basename(home.value) === '.skein' && existsSync(join(home.value, '..', '.git'))))
     return report(await examineWithoutGit(home.value, surface), null, json, surface);
+  if (!home.ok && isOutsideGit(surface)) return report([NO_REPOSITORY, nodeVersion(surface)], null, json, surface);
   const cwd = home.ok && isHomeNamed(flags, surface) ? dirname(home.value) : surface.cwd;
   const { examineMachine, missing } = await import('../../../operations/repo/doctor.ts');
   const [machine, opened] = await Promise.all([examineMachine(cwd), surface.openFleet(cwd)]);

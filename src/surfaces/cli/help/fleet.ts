@@ -179,11 +179,13 @@ export const FLEET: Commands = {
     guide: 'guides/soak.md',
     load: () => import('../fleet/commands/soak.ts'),
   },
-  fleet: {
+  shards: {
     usage: '[status | init | spawn | retire] [file] [shard...]',
     argumentsMax: 200,
     summary: 'Show, start and retire shards',
-    description: ['A shard is a long-lived process that offers capabilities to the other shards of its state directory.'],
+    description: [
+      'A shard is a long-lived process that offers capabilities to the other shards of its state directory. `skein fleet` is a deprecated name of this command.',
+    ],
     subcommands: [
       ['status', 'Show the shards and their health (default)'],
       ['init', 'Write a starter file with the default shards'],
@@ -202,10 +204,10 @@ export const FLEET: Commands = {
       ...HOME,
     },
     examples: [
-      ['skein fleet init', 'Write the starter file'],
-      ['skein fleet spawn shards.mts', 'Start its shards'],
-      ['skein fleet status', 'See how they are doing'],
-      ['skein fleet retire preventive', 'Retire one'],
+      ['skein shards init', 'Write the starter file'],
+      ['skein shards spawn shards.mts', 'Start its shards'],
+      ['skein shards status', 'See how they are doing'],
+      ['skein shards retire preventive', 'Retire one'],
     ],
     guide: 'guides/shards.md',
     load: () => import('../shards/command.ts'),

@@ -283,7 +283,7 @@ export const SETUP: Commands = {
     argumentsMax: 0,
     summary: 'Check prerequisites and suggest fixes',
     description: [
-      'Examines Node, git, the sandbox, agents and their logins, the checks, disk space, halts and earlier runs. Starts no agent and changes nothing in the repository. Exits with 4 if a problem would prevent a run. Outside git, examines only Node and the state directory.',
+      'Examines Node, git, the sandbox, agents and their logins, the checks, disk space, halts and earlier runs. Starts no agent and changes nothing in the repository. Exits with 4 if a problem would prevent a run. Outside git, where only fleets can run, it examines Node and the state directory.',
       'On a node of a cluster, or with `--store`, it examines the cluster instead: both servers, the logins, certificates, the clock, the nodes, and whether PostgreSQL keeps acknowledged work.',
     ],
     flags: {
@@ -304,7 +304,7 @@ export const SETUP: Commands = {
     argumentsMax: 0,
     summary: 'Write a commented skein.yaml, or a starter fleet',
     description: [
-      'Writes `skein.yaml` with the default limits, and the detected checks as comments. The file is optional. An existing file is never overwritten.',
+      'Writes `skein.yaml` with the default limits, and the detected checks as comments. The file is optional. Outside a git repository, or with `--fleet`, writes a starter `fleet.ts` instead. An existing file is never overwritten.',
     ],
     flags: {
       print: { type: 'boolean', help: 'Print the file instead of writing it' },

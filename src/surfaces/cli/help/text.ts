@@ -2,12 +2,28 @@
 import { fileURLToPath } from 'node:url';
 import { COMMON, type Flag } from '../../shared/flags.ts';
 import { type Style, wrap } from '../../shared/terminal.ts';
-import type { Command, CommandGroup } from './command.ts';
+import type { Command, CommandGroup, Commands } from './command.ts';
 
 const DOCS = new URL('../../../../docs/', import.meta.url);
 const LABEL_COLUMNS = 28;
+const EVERYDAY_COLUMNS = 12;
 
-export function overview(groups: readonly CommandGroup[], style: Style): string[] {
+export function overview(
+  groups: readonly { readonly title: string; readonly names: readonly string[] }[],
+  commands: Commands,
+  style: Style,
+): string[] {
+  const rows = (names: readonly string[]): string[] =>
+    names.flatMap((name) => row(style, name, commands[name]!.summary, EVERYDAY_COLUMNS));
+  return [
+    'Usage: skein <command> [arguments] [flags]',
+    ...groups.flatMap(({ title, names }) => section(style, title, rows(names))),
+    '',
+    'skein help <command> shows flags and examples, skein help --all every command.',
+  ];
+}
+
+export function fullOverview(groups: readonly CommandGroup[], style: Style): string[] {
   const column = 4 + Math.max(...groups.flatMap(({ commands }) => Object.keys(commands).map((name) => name.length)));
   return [
     ...wrap(style, 'Skein runs agents on your tasks, within your limits, and proves what happened.', 0),
@@ -20,7 +36,11 @@ export function overview(groups: readonly CommandGroup[], style: Style): string[
         Object.entries(commands).flatMap(([name, { summary }]) => row(style, name, summary, column)),
       ),
     ),
-    ...section(style, 'Get started', ['  skein doctor', "  skein run -m 'Fix the parser' --agent claude", '  skein land']),
+    ...section(style, 'Get started', [
+      "  skein run -m 'Fix the parser' --agent claude && skein land",
+      '  skein init --fleet && skein up',
+      '  skein console',
+    ]),
     '',
     'Run skein help <command> for its flags and examples, or skein --version.',
     ...wrap(

@@ -1,4 +1,4 @@
-/** `skein fleet`: shows the shards of a state directory, writes the starter file, and starts and retires shards. */
+/** `skein shards`: shows the shards of a state directory, writes the starter file, and starts and retires shards. */
 import { writeFileSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { readShards, retireShard, type ShardReading } from '../../../features/shards/inspect.ts';
@@ -24,23 +24,23 @@ const REASON_CHARS_MAX = 200;
 export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const json = wantsJson(surface, flags.on('json'));
   const [action = 'status', ...words] = flags.words;
-  const wrong = (what: string): ExitCode => fail(surface, json, usage(what, 'skein help fleet').problem);
-  if (!Object.hasOwn(ACTIONS, action)) return wrong(`unknown fleet command "${action}"${hint(action, Object.keys(ACTIONS))}`);
+  const wrong = (what: string): ExitCode => fail(surface, json, usage(what, 'skein help shards').problem);
+  if (!Object.hasOwn(ACTIONS, action)) return wrong(`unknown shards command "${action}"${hint(action, Object.keys(ACTIONS))}`);
   for (const [other, names] of Object.entries(ACTIONS)) {
     const stray = names.find((name) => other !== action && (flags.on(name) || flags.text(name) !== null));
-    if (stray !== undefined) return wrong(`--${stray} applies only to skein fleet ${other}`);
+    if (stray !== undefined) return wrong(`--${stray} applies only to skein shards ${other}`);
   }
   const extra = action === 'status' ? words[0] : action === 'init' ? words[1] : undefined;
-  if (extra !== undefined) return wrong(`unexpected argument "${extra}" for skein fleet ${action}`);
+  if (extra !== undefined) return wrong(`unexpected argument "${extra}" for skein shards ${action}`);
   if (action === 'init') return init(words[0] ?? STARTER_FILE, surface, json);
   if (action !== 'status' && words.length === 0)
-    return wrong(`skein fleet ${action} requires ${action === 'spawn' ? 'a file that defines shards' : 'the name of a shard'}`);
+    return wrong(`skein shards ${action} requires ${action === 'spawn' ? 'a file that defines shards' : 'the name of a shard'}`);
   const home = homeOf(flags, surface, { create: action === 'spawn' });
   if (!home.ok) return fail(surface, json, home.problem);
   if (action === 'spawn') return (await import('./spawn.ts')).spawnShards(home.value, flags, surface, json);
   const reading = await readShards(home.value, flags.text('fleet'));
   if (action === 'retire') return retire(home.value, reading.shards, flags, surface, json);
-  const none = [`no shards in ${clean(home.value)}; skein fleet init writes a starter`];
+  const none = [`no shards in ${clean(home.value)}; skein shards init writes a starter`];
   emit(surface, json, { schema: 'skein.shards.v1', home: home.value, ...reading }, (style) => {
     const lines = shardLines(reading, style);
     return lines.length === 0 ? none : lines;
@@ -50,13 +50,13 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
 
 function init(file: string, surface: Surface, json: boolean): ExitCode {
   const path = resolve(surface.cwd, file);
-  const next = `skein fleet spawn ${shellWord(file)}`;
+  const next = `skein shards spawn ${shellWord(file)}`;
   try {
     writeFileSync(path, STARTER, { flag: 'wx' });
   } catch (error) {
     const exists = (error as NodeJS.ErrnoException).code === 'EEXIST';
     const what = exists ? `${file} exists already and was left as it is` : `cannot write ${file}: ${messageOf(error)}`;
-    return fail(surface, json, { kind: 'refused', what, details: [], next: 'skein fleet init OTHER-FILE' });
+    return fail(surface, json, { kind: 'refused', what, details: [], next: 'skein shards init OTHER-FILE' });
   }
   emit(surface, json, { schema: 'skein.shards-init.v1', file: path, next }, (style) => [
     `wrote ${clean(file)}`,
@@ -72,8 +72,8 @@ async function retire(
   surface: Surface,
   json: boolean,
 ): Promise<ExitCode> {
-  const reason = flags.text('reason') ?? `skein fleet retire, by ${surface.env['USER'] ?? 'an operator'}`;
-  const wrong = (what: string, next = 'skein fleet status'): ExitCode => fail(surface, json, usage(what, next).problem);
+  const reason = flags.text('reason') ?? `skein shards retire, by ${surface.env['USER'] ?? 'an operator'}`;
+  const wrong = (what: string, next = 'skein shards status'): ExitCode => fail(surface, json, usage(what, next).problem);
   if (reason.length > REASON_CHARS_MAX) return wrong(`--reason is longer than ${REASON_CHARS_MAX} characters`, 'shorten it');
   const chosen: ShardReading[] = [];
   for (const name of new Set(flags.words.slice(1))) {

@@ -1,4 +1,4 @@
-/** `skein fleet spawn`: runs the shards that a module defines, each in a background process or all in this one. */
+/** `skein shards spawn`: runs the shards that a module defines, each in a background process or all in this one. */
 import { spawn } from 'node:child_process';
 import { closeSync, existsSync, mkdirSync, openSync } from 'node:fs';
 import { extname, join, resolve } from 'node:path';
@@ -38,13 +38,13 @@ export async function spawnShards(home: string, flags: Parsed, surface: Surface,
   const announce = (shards: readonly Spawned[]): void =>
     emit(surface, json, { schema: 'skein.shards-spawned.v1', home, shards }, () => shards.map(startedLine));
   const refuse = (details: readonly string[]): ExitCode =>
-    fail(surface, json, { kind: 'refused', what: `not every shard of ${file} started`, details, next: 'skein fleet status' });
+    fail(surface, json, { kind: 'refused', what: `not every shard of ${file} started`, details, next: 'skein shards status' });
   if (flags.on('foreground')) {
     const error = await runHere([...loaded.value.values()], surface, announce);
     return error === null ? 0 : refuse([error]);
   }
   const passed = ['fleet', 'name'].flatMap((flag) => (flags.text(flag) === null ? [] : [`--${flag}=${flags.text(flag)}`]));
-  const command = ['fleet', 'spawn', '--foreground', `--home=${home}`, ...passed, '--', path];
+  const command = ['shards', 'spawn', '--foreground', `--home=${home}`, ...passed, '--', path];
   const results: (Spawned | string)[] = [];
   // In the order of the file, so that the first shard of a role becomes the active one.
   for (const [defined, options] of loaded.value) results.push(await startInBackground([...command, defined], options, surface));
@@ -66,14 +66,14 @@ async function definitionsOf(
   flags: Parsed,
 ): Promise<Outcome<ReadonlyMap<string, ShardOptions>>> {
   if (!existsSync(path))
-    return { ok: false, problem: { kind: 'missing', what: `${path} does not exist`, details: [], next: 'skein fleet init' } };
+    return { ok: false, problem: { kind: 'missing', what: `${path} does not exist`, details: [], next: 'skein shards init' } };
   const [fleet, alias] = [flags.text('fleet'), flags.text('name')];
   const all = new Map<string, ShardOptions>();
   try {
     const module = (await import(pathToFileURL(path).href)) as { readonly default?: unknown };
     const definitions = [module.default].flat();
     if (definitions.length === 0 || !definitions.every(isPlainObject))
-      return usage(`the default export of ${path} must be the options of a shard, or an array of them`, 'skein fleet init');
+      return usage(`the default export of ${path} must be the options of a shard, or an array of them`, 'skein shards init');
     for (const definition of definitions) {
       if (definition['home'] !== undefined) return usage(`a shard in ${path} sets "home"`, 'remove it, and use --home');
       const options = { ...definition, home, ...(fleet === null ? {} : { fleet }) } as ShardOptions;

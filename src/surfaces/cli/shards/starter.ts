@@ -1,9 +1,9 @@
-/** The file that `skein fleet init` writes. It imports only types from Skein, so it runs before the package is installed. */
+/** The file that `skein shards init` writes. It imports only types from Skein, so it runs before the package is installed. */
 export const STARTER_FILE = 'shards.mts';
 
 export const STARTER: string = `// Three shards that watch this machine's disk. Replace the probe and the handlers with your own.
-//   skein fleet spawn shards.mts     starts each in a process of its own
-//   skein fleet status               shows them and the health graph
+//   skein shards spawn shards.mts     starts each in a process of its own
+//   skein shards status               shows them and the health graph
 import { statfs } from 'node:fs/promises';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Shard, ShardDefinition, ShardWork } from 'skein';
@@ -75,7 +75,7 @@ const preventive: ShardDefinition = {
   name: 'preventive',
   kind: 'workload',
   scope: { workload: 'preventive' },
-  // To add a hot standby: skein fleet spawn shards.mts preventive --name preventive-2
+  // To add a hot standby: skein shards spawn shards.mts preventive --name preventive-2
   role: 'preventive',
   work: { capacity_planning: planCapacity },
 };

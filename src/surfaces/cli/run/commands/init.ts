@@ -1,7 +1,8 @@
-/** `skein init`: writes skein.yaml with what was found here. Never needed, and it never overwrites. */
+/** `skein init`: writes skein.yaml with what was detected, or a starter fleet outside git. It never overwrites a file. */
 import { lstat, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { requestOf, settingsOf } from '../../config/config.ts';
+import { isOutsideGit } from '../../git-directory.ts';
 import type { Parsed } from '../../../shared/flags.ts';
 import type { InitDocument } from '../../../shared/schema.ts';
 import { changedLines, skeinYaml } from '../../config/skein-yaml.ts';
@@ -10,10 +11,11 @@ import { emit, type ExitCode, fail, type Surface, wantsJson } from '../../../sha
 const LINES_MAX = 40; // a person reads the first ones; --print has all
 
 export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
-  if (flags.on('fleet')) return (await import('../../fleet/starter.ts')).writeStarter(flags, surface);
+  const writeStarter = async (): Promise<ExitCode> => (await import('../../fleet/starter.ts')).writeStarter(flags, surface);
+  if (flags.on('fleet')) return writeStarter();
   const json = wantsJson(surface, flags.on('json'));
   const opened = await surface.openFleet(surface.cwd);
-  if (!opened.ok) return fail(surface, json, opened.problem);
+  if (!opened.ok) return isOutsideGit(surface) ? writeStarter() : fail(surface, json, opened.problem);
   const fleet = opened.value;
   // As if nobody had said anything: neither a flag, nor a variable, nor a file that may be there already.
   const settings = settingsOf(flags, {}, {});
