@@ -33,3 +33,9 @@ it('lists the fields of an effect or a cost that is not an attempt of a run', ()
 it('says when a body was erased', () => {
   expect(formatEntry('decision', null)).toBe('the body of this entry was erased');
 });
+
+it('shows a dead letter without the fields that only the host needs', () => {
+  const body = { letter: 'own/1', type: 'a.v1', room: 'flow', gated: false, reason: 'failed', detail: 'it threw' };
+  expect(formatEntry('input.refused', body)).toBe('dead letter own/1 of a.v1: it threw (failed)');
+  expect(formatEntry('decision', { letter: 'own/1', done: 'retried', by: 'ops' })).toBe('dead letter own/1 retried by ops');
+});

@@ -11,6 +11,10 @@ export function formatEntry(kind: string, body: Body | null): string {
   if (body === null) return 'the body of this entry was erased';
   if (kind === 'activity.intent') return `${String(body.key)} scheduled${body.attempt === 1 ? '' : ' again'}`;
   if (kind === 'activity.outcome') return String(body.status);
+  if (typeof body.letter === 'string') {
+    const ofLetter = formatDeadLetter(kind, body.letter, body);
+    if (ofLetter !== null) return ofLetter;
+  }
   const ofFlow = kind === 'decision' ? formatFlowDecision(body) : null;
   if (ofFlow !== null) return ofFlow;
   const isAttempt = typeof body.fence === 'number';
@@ -18,6 +22,13 @@ export function formatEntry(kind: string, body: Body | null): string {
   if (known !== null) return `attempt ${String(body.fence)} ${known}`;
   // Nested objects are configuration, which `skein status` shows.
   return formatFields(Object.entries(body).filter(([name, value]) => !HIDDEN_FIELDS.has(name) && !isObject(value)));
+}
+
+function formatDeadLetter(kind: string, key: string, { type, reason, detail, done, by, from }: Body): string | null {
+  if (kind === 'input.refused' && typeof detail === 'string')
+    return `dead letter ${key}${typeof type === 'string' ? ` of ${type}` : ''}: ${detail} (${String(reason)})`;
+  if (kind !== 'decision' || typeof done !== 'string') return null;
+  return `dead letter ${key} ${done} by ${String(by)}${typeof from === 'string' && from !== '' ? `, from step "${from}"` : ''}`;
 }
 
 function formatAttempt(kind: string, body: Body): string | null {
