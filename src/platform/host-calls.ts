@@ -1,7 +1,8 @@
 /** A program's calls into its host: copies what is handed over, retries under overload, and rejects with error classes. */
 import { randomBytes } from 'node:crypto';
-import type { Host } from '../core/host/index.ts';
+import type { Acknowledge, Delivered, Host } from '../core/host/index.ts';
 import {
+  assertCanonical,
   checkArgument,
   ClosedError,
   copyJson,
@@ -16,7 +17,7 @@ import {
   type SkeinError,
   StorageError,
 } from '../core/kernel/index.ts';
-import { StoreError } from '../core/ports/index.ts';
+import { type LocalRequest, StoreError } from '../core/ports/index.ts';
 import { aContract, type Contract, type Envelope, makeEnvelope, type Refusal, type Spoken } from '../core/protocol/index.ts';
 
 const DATA_BYTES_MAX = 64 * 1024 * 1024; // the tasks of a large run are one message
@@ -56,6 +57,7 @@ export class HostCalls {
   readonly #unanswered = new PassingMap<(error: Error) => void, true>();
   #failure: SkeinError | null = null;
   #isClosed = false;
+  #submissions = 0;
 
   constructor(host: Host, address: string, now: () => number) {
     this.#host = host;
@@ -98,29 +100,46 @@ export class HostCalls {
   say<T>(contract: Contract<T>, data: T, spoken: Partial<Spoken<T>> = {}): Promise<Json> {
     return new Promise((resolve, reject) => {
       const envelope = this.#envelopeOf(contract, data, spoken);
-      const offer = (left: number): void => {
-        const ended = this.#ended();
-        if (ended !== null) return reject(ended);
-        const answer = (refusal: Refusal | null, result: Json = null): void => {
-          this.#unanswered.delete(reject);
-          if (refusal === null || refusal.reason === 'duplicate') return resolve(result);
-          if (/^the disk of .* is full \(/s.test(refusal.detail))
-            return reject(new StorageError(refusal.detail, { code: 'disk-full' }));
-          const isBusy = refusal.reason === 'unavailable' || refusal.reason === 'overloaded';
-          const end = isBusy ? this.#ended() : null;
-          if (isBusy && end === null && left > 0) setTimeout(offer, OFFER_AGAIN_MS * 2 ** (OFFERS_MAX - left), left - 1);
-          else reject(end ?? errorOf(contract, refusal));
-        };
-        try {
-          const delivered = this.#host.deliver(envelope, answer);
-          if (delivered.ok) this.#unanswered.set(reject, true);
-          else answer(delivered.refusal, delivered.result);
-        } catch (error) {
-          reject(error);
-        }
-      };
-      offer(OFFERS_MAX);
+      this.#offer(contract.type, (acknowledge) => this.#host.deliver(envelope, acknowledge), resolve, reject);
     });
+  }
+
+  /** Resolves once the actor has durably handled the requests of its running activities. They must not change afterwards. */
+  submit(room: string, requests: readonly LocalRequest[]): Promise<unknown> {
+    return new Promise((resolve, reject) => {
+      assertCanonical(requests); // inside the actor, the same failure would reload the host
+      const submission = { number: (this.#submissions += 1), room, requests };
+      this.#offer('a request of a handler', (acknowledge) => this.#host.submit(submission, acknowledge), resolve, reject);
+    });
+  }
+
+  /** Offers an input again while the host is overloaded or reloading. */
+  #offer(
+    what: string,
+    deliver: (acknowledge: Acknowledge) => Delivered,
+    resolve: (result: Json) => void,
+    reject: (error: unknown) => void,
+    left = OFFERS_MAX,
+  ): void {
+    const ended = this.#ended();
+    if (ended !== null) return reject(ended);
+    const answer = (refusal: Refusal | null, result: Json = null): void => {
+      this.#unanswered.delete(reject);
+      if (refusal === null || refusal.reason === 'duplicate') return resolve(result);
+      if (/^the disk of .* is full \(/s.test(refusal.detail))
+        return reject(new StorageError(refusal.detail, { code: 'disk-full' }));
+      const isBusy = refusal.reason === 'unavailable' || refusal.reason === 'overloaded';
+      const end = isBusy ? this.#ended() : null;
+      if (!isBusy || end !== null || left === 0) return reject(end ?? errorOf(what, refusal));
+      setTimeout(() => this.#offer(what, deliver, resolve, reject, left - 1), OFFER_AGAIN_MS * 2 ** (OFFERS_MAX - left));
+    };
+    try {
+      const delivered = deliver(answer);
+      if (delivered.ok) this.#unanswered.set(reject, true);
+      else answer(delivered.refusal, delivered.result);
+    } catch (error) {
+      reject(error);
+    }
   }
 
   #envelopeOf<T>(contract: Contract<T>, data: T, spoken: Partial<Spoken<T>>): Envelope {
@@ -128,7 +147,7 @@ export class HostCalls {
     checkArgument('say', 'spoken', spoken, is.object);
     for (const [key, rule] of HEADERS) checkArgument('say', key, spoken[key], rule);
     const copy = copyJson(data, `${contract.type} was rejected (invalid): its data`, DATA_BYTES_MAX) as T;
-    const id = randomBytes(16).toString('hex') as Id;
+    const id = spoken.id ?? (randomBytes(16).toString('hex') as Id);
     const own = { id, source: this.#address, time: this.#now(), subject: '', audience: this.#address };
     const approvals = spoken.approvals === undefined ? {} : { approvals: [...spoken.approvals] };
     const envelope = makeEnvelope(contract, copy, { ...own, ...withoutUndefined(spoken), ...approvals });
@@ -147,8 +166,8 @@ function withoutUndefined<T extends object>(headers: T): T {
     : headers;
 }
 
-function errorOf({ type }: Pick<Contract, 'type'>, { reason, detail }: Refusal): SkeinError {
-  const message = `${type} was rejected (${reason}): ${detail}`;
+function errorOf(what: string, { reason, detail }: Refusal): SkeinError {
+  const message = `${what} was rejected (${reason}): ${detail}`;
   if (reason === 'invalid') return new InvalidDataError(message);
   return reason === 'overloaded' || reason === 'unavailable'
     ? new OverloadedError(message)

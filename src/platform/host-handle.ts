@@ -6,6 +6,7 @@ import type { Json } from '../core/kernel/index.ts';
 import type {
   Bus,
   Directory,
+  LocalRequest,
   Membership,
   QueryAnswer,
   QueryRequest,
@@ -45,6 +46,8 @@ export interface OpenHost {
   release(agent: string): Promise<Left>;
   /** The alerts that are firing now. */
   readonly alerts: readonly Alert[];
+  /** @internal Passes requests of running activities to their actor, and resolves once they are durably handled. */
+  readonly submit?: (room: string, requests: readonly LocalRequest[]) => Promise<unknown>;
   /** @internal Raises the alert for a failing store. */
   readonly reportStorageFailure?: (error: Error) => void;
   /** This host's membership of the realm, or `null` for a host without peers. */

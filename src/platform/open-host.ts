@@ -384,6 +384,7 @@ export async function openHost(options: HostOptions): Promise<OpenHost> {
       get alerts() {
         return alerts.firing;
       },
+      submit: (room, requests) => calls.submit(room, requests),
       reportStorageFailure: (error) => reportStorageFailure(new Error(messageOf(error))),
       member,
       close() {

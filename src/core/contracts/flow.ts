@@ -29,7 +29,7 @@ const TakeAny = Type.Object({ type: Word, data: Type.Unknown() }, closed);
 export const TakeAnyIntent: Contract<Static<typeof TakeAny>> = defineContract('flow.intent.take.v2', TakeAny);
 
 const Report = Type.Object({ requests: Type.Array(Document) }, closed);
-/** Requests of running handlers, accepted only from the flow's own process. A restart ends those runs, so no key is kept. */
+/** Requests of running handlers, as the journals of earlier releases have them. Handlers now send a local input. */
 export const ReportIntent: Contract<Static<typeof Report>> = defineContract('flow.intent.report.v1', Report, {
   durability: 'ephemeral',
 });

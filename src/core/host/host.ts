@@ -35,6 +35,7 @@ import type {
   ColdRoomInput,
   Commit,
   HaltRecord,
+  LocalInput,
   RecordQuery,
   Room,
   StoredRecord,
@@ -53,8 +54,9 @@ import { Delivery } from './delivery.ts';
 import { EffectAdapter } from './effects.ts';
 import type { InFlight } from './in-flight.ts';
 import { HaltRecords } from './halt-records.ts';
-import { causeOf, type Input, inputName, messageName, subjectOf } from './inputs.ts';
+import { causeOf, type Input, inputName, messageName, subjectOf, submissionName } from './inputs.ts';
 import { Intake } from './intake.ts';
+import type { Submission } from './message.ts';
 import type { Acknowledge, Delivered, HostOptions } from './options.ts';
 import { Outbox } from './outbox.ts';
 import { OwnRoom } from './own-room.ts';
@@ -181,15 +183,30 @@ export class Host {
    * and offers it again under the same id and idempotency key until then. Other hosts hear by `host.event.ack.v1`.
    */
   deliver(envelope: Envelope, acknowledge: Acknowledge | null = null): Delivered {
+    const delivered =
+      this.#findObstacle(() => messageName(envelope)) ?? this.#intake.take(envelope, acknowledge, this.#options.clock.now());
+    this.#scheduleTurn(); // also after a refusal, which is sent to a host that waits
+    return delivered;
+  }
+
+  /** Like `deliver`, for the requests of running activities. Their actor gets a `LocalInput`. The requests are not copied. */
+  submit(submission: Submission, acknowledge: Acknowledge): Delivered {
+    const obstacle = this.#findObstacle(() => submissionName(submission));
+    if (obstacle !== null) return obstacle;
+    const failure = this.#strikes.isEmpty ? null : this.#strikes.whyOut(submissionName(submission));
+    if (failure !== null) return refused('corrupt', `${submissionName(submission)} made the actor fail: ${failure}`);
+    this.#scheduleTurn();
+    return this.#intake.submit(submission, acknowledge);
+  }
+
+  /** Why the host cannot accept the input with this name now, or null. */
+  #findObstacle(name: () => string): Delivered | null {
     if (this.#diskFull !== null) return refused('unavailable', this.#diskFull.message);
-    const refusal = this.#storeFailures.whyRefused(() => messageName(envelope));
+    const refusal = this.#storeFailures.whyRefused(name);
     if (refusal !== null) return refused('invalid', `the store refuses this message: ${refusal}`);
     if (this.#phase === 'waiting') return refused('unavailable', this.#storeError!.message);
-    if (this.#phase !== 'open')
-      return refused('unavailable', `host ${this.#options.host} is ${this.#phase}: try again when it is open`);
-    const delivered = this.#intake.take(envelope, acknowledge, this.#options.clock.now());
-    this.#scheduleTurn(); // also after a refusal: a host that waits is told of it
-    return delivered;
+    if (this.#phase === 'open') return null;
+    return refused('unavailable', `host ${this.#options.host} is ${this.#phase}: try again when it is open`);
   }
 
   /** Around this host a key was admitted, succeeded or revoked, or an authority is trusted: its ledger says so, once. */
@@ -405,6 +422,9 @@ export class Host {
     switch (input.kind) {
       case 'message':
         return this.#intake.handle(input, now, batch);
+      case 'local':
+        this.#feed(input.room, { kind: 'local', requests: input.requests }, null, now, batch);
+        return this.#intake.acknowledgeAfter(input, batch);
       case 'timer': {
         const [room, key] = splitTimer(input.key);
         if (room === HOST) {
@@ -456,7 +476,7 @@ export class Host {
     }
   }
 
-  #feed(room: string, input: ColdRoomInput, causation: Id | null, now: Millis, batch: Batch): void {
+  #feed(room: string, input: ColdRoomInput | LocalInput, causation: Id | null, now: Millis, batch: Batch): void {
     const slot = this.#slots.get(room);
     if (slot === undefined) assert(false, `host ${this.#options.host} has no actor named ${room}`);
     const orders = batch.orders.length;

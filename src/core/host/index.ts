@@ -1,6 +1,7 @@
 /** One host: checks, dedupes, feeds its rooms, commits, and only then lets effects out. */
 export { Host } from './host.ts';
 export type { Acknowledge, Delivered, HostOptions, RefusedInput } from './options.ts';
+export type { Submission } from './message.ts';
 export { FLOOD, type FloodRules } from './flood.ts';
 export { HaltRecords } from './halt-records.ts';
 export { placesAt, ResumeStage, type StageAnswer, type StageOptions } from './resume-stages.ts';

@@ -5,11 +5,12 @@ import type { AuditEntry, HaltRecord, Outcome, StoredWrite } from '../ports/inde
 import type { ReadOrder } from './batch.ts';
 import type { OnRecords } from './dedupe.ts';
 import { flightKey, type InFlight } from './in-flight.ts';
-import type { Message } from './message.ts';
+import type { Message, Submission, Submitted } from './message.ts';
 import type { RefusedInput } from './options.ts';
 
 export type Input =
   | Message
+  | Submitted
   | { readonly kind: 'timer'; readonly key: string }
   | { readonly kind: 'outcome'; readonly flight: InFlight; readonly outcome: Outcome }
   | { readonly kind: 'records'; readonly read: ReadOrder; readonly records: readonly StoredWrite[] }
@@ -26,6 +27,8 @@ export function inputName(input: Input): string {
   switch (input.kind) {
     case 'message':
       return messageName(input.envelope);
+    case 'local':
+      return submissionName(input);
     case 'timer':
       return `timer ${input.key.replace('\u0000', '/')}`;
     case 'outcome': {
@@ -59,9 +62,17 @@ export function causeOf(input: Input): Id | null {
 /** The message or the activity that an input is about; null for other inputs. */
 export function subjectOf(input: Input): RefusedInput | null {
   if (input.kind === 'message') return { envelope: input.envelope };
+  if (input.kind === 'local') {
+    const key = input.requests[0]?.key;
+    return key !== undefined && input.requests.every((request) => request.key === key) ? { room: input.room, key } : null;
+  }
   return input.kind === 'outcome' ? { room: input.flight.request.room, key: input.flight.request.key } : null;
 }
 
 export function messageName({ id }: Pick<Envelope, 'id'>): string {
   return `message ${id}`;
+}
+
+export function submissionName({ room, number }: Submission): string {
+  return `requests ${number} to ${room}`;
 }

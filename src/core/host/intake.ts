@@ -13,7 +13,7 @@ import type { Dedupe } from './dedupe.ts';
 import type { Lookup } from './key-lookup.ts';
 import { FloodGuard } from './flood.ts';
 import { Inbox } from './inbox.ts';
-import { Message } from './message.ts';
+import { Message, type Submission, type Submitted } from './message.ts';
 import type { Acknowledge, Delivered, HostOptions } from './options.ts';
 import type { OwnRoom } from './own-room.ts';
 import type { Peers } from './peers.ts';
@@ -33,14 +33,14 @@ export interface Behind {
 }
 
 export class Intake {
-  readonly inbox: Inbox<Message> = new Inbox();
+  readonly inbox: Inbox<Message | Submitted> = new Inbox();
   /** Messages whose turn has come, in order, behind one whose key is still being looked up. */
   readonly #parked: Message[] = [];
   readonly #options: HostOptions;
   readonly #behind: Behind;
   readonly #flood: FloodGuard | null;
   /** Messages whose senders still wait; a sender may hand in the same function for all of them. */
-  readonly #unacknowledged = new PassingMap<Message, Acknowledge>();
+  readonly #unacknowledged = new PassingMap<Message | Submitted, Acknowledge>();
 
   constructor(options: HostOptions, behind: Behind) {
     this.#options = options;
@@ -66,6 +66,30 @@ export class Intake {
     return delivered;
   }
 
+  /** Requests share the lane of control messages, and so stay in order with a signal or a cancellation. */
+  submit({ number, room, requests }: Submission, acknowledge: Acknowledge): Delivered {
+    const input: Submitted = { kind: 'local', number, room, requests };
+    if (!this.inbox.push(room, input, 0)) return this.#inboxFull();
+    this.#unacknowledged.set(input, acknowledge);
+    return TAKEN;
+  }
+
+  /** Acknowledges a submission once the batch is durable. */
+  acknowledgeAfter(input: Submitted, batch: Batch): void {
+    const leave = (): void => {
+      const acknowledge = this.#unacknowledged.get(input);
+      if (this.#unacknowledged.delete(input)) acknowledge!(null);
+    };
+    batch.after.push({ leave });
+  }
+
+  #inboxFull(): Delivered {
+    return refused(
+      'overloaded',
+      `the inbox of host ${this.#options.host} is full (${this.inbox.size} messages): try again later`,
+    );
+  }
+
   /** Tells everybody who still waits for an acknowledgement that there will be none. */
   disown(refusal: Refusal): void {
     const waiting = [...this.#unacknowledged.values()];
@@ -80,7 +104,7 @@ export class Intake {
   }
 
   /** The next message of the inbox, unless messages are parked. */
-  next(held: (room: string) => boolean): Message | null {
+  next(held: (room: string) => boolean): Message | Submitted | null {
     return this.#parked.length === 0 ? (this.inbox.shift(held) ?? null) : null;
   }
 
@@ -219,8 +243,7 @@ export class Intake {
     const message = new Message(envelope, null, acknowledge, null, received, lookup);
     if (!this.inbox.push(room, message, priority)) {
       if (lookup !== null) dedupe.release(lookup, false);
-      const full = `the inbox of host ${this.#options.host} is full (${this.inbox.size} messages): try again later`;
-      return refused('overloaded', full);
+      return this.#inboxFull();
     }
     if (acknowledge !== null) this.#unacknowledged.set(message, acknowledge);
     return TAKEN;

@@ -1,4 +1,5 @@
-/** A message in the inbox of an actor. */
+/** What waits in the inbox of an actor. */
+import type { LocalRequest } from '../ports/index.ts';
 import type { Envelope } from '../protocol/index.ts';
 import type { Lookup } from './key-lookup.ts';
 import type { Acknowledge } from './options.ts';
@@ -31,4 +32,17 @@ export class Message {
     this.letter = letter;
     this.lookup = lookup;
   }
+}
+
+/** Requests of running activities to their actor. The caller offers the same submission again after a reload. */
+export interface Submission {
+  /** Counts the submissions of this process, so that the host recognises one that keeps failing. */
+  readonly number: number;
+  readonly room: string;
+  readonly requests: readonly LocalRequest[];
+}
+
+/** A submission in the inbox of an actor. */
+export interface Submitted extends Submission {
+  readonly kind: 'local';
 }

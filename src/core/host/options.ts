@@ -76,7 +76,7 @@ export interface HostOptions {
   onFailed(error: Error): void;
 }
 
-/** A message, or the outcome of an actor's activity. */
+/** A message, or the outcome or the requests of an actor's activity. */
 export type RefusedInput = { readonly envelope: Envelope } | { readonly room: string; readonly key: string };
 
 /**

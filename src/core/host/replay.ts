@@ -258,6 +258,7 @@ function writtenIn(entries: readonly LedgerEntry[], incarnation: number): readon
 function nameOf({ input, room }: JournalInput): string {
   if (input.kind === 'message') return `message ${input.envelope.type} ${input.envelope.id} to ${room}`;
   if (input.kind === 'activity') return `outcome of ${input.key} for ${room}`;
+  if (input.kind === 'local') return `requests of ${input.requests[0]?.key} to ${room}`;
   if (input.kind === 'records') return `records ${input.key} for ${room}`;
   return input.kind === 'timer' ? `timer ${input.key} of ${room}` : `load of ${room}`;
 }

@@ -3,11 +3,11 @@
  * they are good for that input alone. It hands inputs in and keeps nothing of them.
  */
 import type { Id, Millis, Random } from '../kernel/index.ts';
-import type { ColdRoomInput, Context, Room, StoredRecord } from '../ports/index.ts';
+import type { ColdRoomInput, Context, LocalInput, Room, StoredRecord } from '../ports/index.ts';
 import { type Batch, Collector } from './batch.ts';
 
 export class RoomSlot {
-  readonly room: Room<ColdRoomInput>;
+  readonly room: Room<ColdRoomInput | LocalInput>;
   readonly #context: { -readonly [K in keyof Context]: Context[K] };
   readonly #collector: Collector;
   readonly #journaled: boolean;
@@ -39,7 +39,7 @@ export class RoomSlot {
   }
 
   /** Answers the ids it drew, null when nobody wants them. Throws when the room does. */
-  handle(input: ColdRoomInput, causation: Id | null, now: Millis, batch: Batch): readonly Id[] | null {
+  handle(input: ColdRoomInput | LocalInput, causation: Id | null, now: Millis, batch: Batch): readonly Id[] | null {
     if (this.#journaled) this.#ids = [];
     this.#context.now = now;
     this.#context.causation = causation;

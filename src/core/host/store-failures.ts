@@ -30,7 +30,7 @@ export class StoreFailures {
     this.#wait = { ms: waitMs, until: now + waitMs };
     this.input = null;
     if (error.isRefusal) this.#isolatesUntil = now + ISOLATING_MS;
-    if (cause?.kind === 'message') this.#refused.add(inputName(cause), now, error.message);
+    if (cause?.kind === 'message' || cause?.kind === 'local') this.#refused.add(inputName(cause), now, error.message);
     return { waitMs, cause };
   }
 

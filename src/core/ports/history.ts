@@ -3,7 +3,6 @@
  * Pruning is planned here and carried out by the store when the plan is committed as a ledger entry of kind `erasure`.
  */
 import type { Millis } from '../kernel/index.ts';
-import type { Envelope } from '../protocol/index.ts';
 import type { JournaledCommit, JournalInput } from './journal.ts';
 import type { LedgerEntry, StoreError } from './store.ts';
 
@@ -13,6 +12,8 @@ export type HistoryDone<T> = (error: StoreError | null, value: T | null) => void
 export interface PlacedInput extends JournalInput {
   readonly incarnation: number;
   readonly commit: number;
+  /** Of a local input, which has no id: its position among the inputs of the commit. */
+  readonly place?: number;
 }
 
 /** `cursor` is opaque, and null on the last page. A page may be empty. */
@@ -64,9 +65,9 @@ export interface History {
   planPrune(before: Millis, done: HistoryDone<PrunePlan>): void;
 }
 
-/** A flow's handlers report their steps in batches. The `key` of each request is `<agent>/<message id>`. */
-export function handlerRequests({ type, data }: Pick<Envelope, 'type' | 'data'>): readonly Readonly<Record<string, unknown>>[] {
-  if (type !== 'flow.intent.report.v1') return [];
-  const { requests } = data as { readonly requests?: unknown };
+/** The requests of a flow's handlers in an input. The `key` of each is `<agent>/<message id>`. Older journals have them in a message. */
+export function handlerRequests(input: JournalInput['input']): readonly Readonly<Record<string, unknown>>[] {
+  const isReport = input.kind === 'message' && input.envelope.type === 'flow.intent.report.v1';
+  const { requests } = (isReport ? input.envelope.data : input) as { readonly requests?: unknown };
   return Array.isArray(requests) ? requests : [];
 }

@@ -4,6 +4,7 @@
  */
 import type { Id, Millis } from '../kernel/index.ts';
 import type { ColdRoomInput } from './cold-records.ts';
+import type { LocalInput } from './local-input.ts';
 import type { RecordWrite, StoredWrite } from './store.ts';
 
 /** full: kept as long as the ledger; window: the newest only; none: counted, so that a replay knows what it lacks. */
@@ -12,7 +13,7 @@ export type JournalClass = 'full' | 'window' | 'none';
 export interface JournalInput {
   readonly room: string;
   /** `load`: the room was rebuilt from the records of the opening. */
-  readonly input: ColdRoomInput | { readonly kind: 'load' };
+  readonly input: ColdRoomInput | LocalInput | { readonly kind: 'load' };
   /** Host time at which it was handled. */
   readonly at: Millis;
   readonly causation: Id | null;

@@ -1,6 +1,6 @@
 /** The activities of a flow. Each runs an agent's handler, sends its requests to the actor, and passes it its step log. */
 import { once } from 'node:events';
-import { flow as contracts, host } from '../../core/contracts/index.ts';
+import { host } from '../../core/contracts/index.ts';
 import type { RefusedInput } from '../../core/host/index.ts';
 import { PassingMap } from '../../core/kernel/index.ts';
 import type { RecordWrite } from '../../core/ports/index.ts';
@@ -143,7 +143,7 @@ export class FlowActivities {
   /** The store has refused a commit. `input` is its only one, if that is known. */
   onRefused(error: Error, input: RefusedInput | null): void {
     this.#isolatesUntil = this.#port.now() + ISOLATING_MS;
-    const key = input === null ? undefined : itemIn(input);
+    const key = input !== null && 'key' in input && input.room === FLOW_ROOM ? input.key : undefined;
     if (key !== undefined) this.#refusals.set(key, [...(this.#refusals.get(key) ?? []), error.message]);
   }
 
@@ -250,9 +250,9 @@ export class FlowActivities {
       listener(parseStepKey(key)[1], value as unknown as StepEntry);
   }
 
-  /** Handlers that one commit has woken make their next requests together, so those share a message. */
+  /** Handlers that one commit has woken make their next requests together, so those share an input. */
   #send(report: Report, chars: number): Promise<void> {
-    // While the store refuses something, a message holds the requests of one item, so that a refusal names it.
+    // While the store refuses something, an input holds the requests of one item, so that a refusal names it.
     if (this.#isolatesUntil > 0 && this.#batch?.requests[0]!.key !== report.key && this.#port.now() < this.#isolatesUntil)
       this.#flush();
     if (this.#batch === null) {
@@ -269,19 +269,8 @@ export class FlowActivities {
     if (this.#batch === null) return;
     const { requests, sent } = this.#batch;
     this.#batch = null;
-    const data = { requests: requests as unknown as Record<string, unknown>[] };
-    this.#port.say(contracts.ReportIntent, data, { priority: 0 }).then(() => sent.resolve(), sent.reject);
+    this.#port.report(requests).then(() => sent.resolve(), sent.reject);
   };
-}
-
-/** The item whose run has made this input. */
-function itemIn(input: RefusedInput): string | undefined {
-  if ('key' in input) return input.room === FLOW_ROOM ? input.key : undefined;
-  const { type, data } = input.envelope;
-  const keys = new Set(
-    type === contracts.ReportIntent.type ? (data as { requests: Report[] }).requests.map(({ key }) => key) : [],
-  );
-  return keys.size === 1 ? [...keys][0] : undefined;
 }
 
 /** The store's own words may quote what it refuses, so the dead letter has them in ASCII. */

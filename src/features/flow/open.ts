@@ -12,7 +12,7 @@ import { type Blobs, fileBlobs, Metrics } from '../../runtime/embedded/index.ts'
 import { aRetention } from '../../runtime/embedded/store/retention.ts';
 import { type ApprovalOptions, setUpApprovals } from './approval-setup.ts';
 import type { FlowClient } from './client.ts';
-import { WHOLE } from './core/index.ts';
+import { FLOW_ROOM, WHOLE } from './core/index.ts';
 import { DEFINITION_RULES, describeFlow, type FlowEngine, type FlowInternals, guarded } from './describe.ts';
 import type { Drained, DrainOptions, Flow, FlowDefinition, FlowOptions, ResultOptions, RetryOptions } from './flow.ts';
 import { FLOW_REALM } from './inspect.ts';
@@ -116,6 +116,7 @@ export async function openFlowWith<O extends readonly Contract[]>(
   const engine = description.connect(
     {
       say: (contract, data, spoken) => onHost((open) => open.say(contract, data, spoken)),
+      report: (requests) => onHost((open) => open.submit!(FLOW_ROOM, requests)),
       ask: (room, question) => onHost((open) => open.ask(room, question)),
       read: (room, query) => onHost((open) => open.read(room, query)),
       defer: (callback) => void setImmediate(callback),

@@ -3,7 +3,7 @@ import type { Id, Json } from '../../core/kernel/index.ts';
 import type { RecordQuery, StoredRecord } from '../../core/ports/index.ts';
 import type { Contract, Spoken } from '../../core/protocol/index.ts';
 import type { Blobs } from '../../runtime/embedded/index.ts';
-import { FLOW_ROOM } from './core/index.ts';
+import { FLOW_ROOM, type Report } from './core/index.ts';
 import type { TraceSource } from './tracing.ts';
 
 const PAGE = 1_000;
@@ -11,6 +11,8 @@ const PAGE = 1_000;
 export interface FlowPort {
   /** Resolves with the actor's answer once the message is durably handled. */
   say<T>(contract: Contract<T>, data: T, spoken?: Partial<Spoken<T>>): Promise<Json>;
+  /** Resolves once the flow's actor has durably handled these requests of running handlers. */
+  report(requests: readonly Report[]): Promise<unknown>;
   ask(room: string, question: unknown): Promise<unknown>;
   read(room: string, query: RecordQuery): Promise<readonly StoredRecord[]>;
   /** Calls back in a later turn of the event loop, after the pending microtasks. */

@@ -99,6 +99,7 @@ function concerns({ input }: JournalInput, subject: string): boolean {
       return isPart(input.key, subject);
     case 'timer':
       return isPart(input.key, subject);
+    case 'local':
     case 'records':
     case 'load':
       return false;

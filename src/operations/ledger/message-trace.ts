@@ -121,16 +121,16 @@ export class Trace {
       const step = `${host} ${stepOf(incarnation, commit, input.key)}`;
       if (this.#isNew(step)) this.outcomes.set(step, { text: lineOfInput(placed).what, hash: hashOfOutcome(input.outcome) });
     }
-    if (input.kind !== 'message') return;
-    const name = `${host} ${incarnation}/${commit} ${room} ${input.envelope.id}`;
-    const requests = handlerRequests(input.envelope);
+    if (input.kind !== 'message' && input.kind !== 'local') return;
+    const name = `${host} ${incarnation}/${commit} ${room} ${input.kind === 'local' ? placed.place : input.envelope.id}`;
+    const requests = handlerRequests(input);
     for (const [i, request] of requests.entries()) {
       const [agent = '', message = ''] = String(request['key']).split('/');
       const what = this.#asked.has(message) ? formatHandlerRequest(request) : null;
       if (what !== null && this.#isNew(`${name} ${i}`))
         this.steps.push({ message, line: { entry: null, at, incarnation, commit, kind: 'step', who: `agent ${agent}`, what } });
     }
-    if (requests.length > 0 || !this.#isNew(name)) return;
+    if (input.kind === 'local' || requests.length > 0 || !this.#isNew(name)) return;
     const { id, causation: cause, correlation, idempotencyKey } = input.envelope;
     const { kind, who, what } = lineOfInput(placed);
     const line = { entry: null, at, incarnation, commit, kind, who, what: `${what} on ${host}` };

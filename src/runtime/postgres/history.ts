@@ -1,6 +1,6 @@
 /** The `History` port for a logical host in PostgreSQL. Each call reads one snapshot, and needs no lease. */
 import type { CommitsPage, History, HistoryDone, MentionsPage, PrunePlan } from '../../core/ports/history.ts';
-import { type RecordWrite, StoreError } from '../../core/ports/index.ts';
+import { StoreError } from '../../core/ports/index.ts';
 import { commitsOf } from '../embedded/store/history.ts';
 import { inputsIn, matchingEntries, type MentionsOptions } from '../embedded/store/history-mentions.ts';
 import type { Database, Queryable } from './database.ts';
@@ -33,7 +33,11 @@ export class PostgresHistory implements History {
         return { inputs: [], entries: matchingEntries(rows, new Set(keys)), cursor: JSON.stringify(next) };
       }
       const { rows, last } = await journalBlock(snapshot, this.#host, span);
-      return { inputs: inputsIn(rows, new Set(keys), this.#options), entries: [], cursor: journalCursor(last) };
+      return {
+        inputs: inputsIn(rows, new Set(keys), this.#options, this.#host.cipher),
+        entries: [],
+        cursor: journalCursor(last),
+      };
     });
   }
 
@@ -46,11 +50,7 @@ export class PostgresHistory implements History {
         this.#host,
         await nextSpan(snapshot, this.#host, JOURNAL, after, bounds),
       );
-      const { cipher } = this.#host;
-      const readable = (write: RecordWrite): RecordWrite =>
-        cipher == null || write.value === null ? write : { ...write, value: cipher.decrypt(write.value) };
-      const commits = commitsOf(rows).map((commit) => Object.assign(commit, { writes: commit.writes.map(readable) }));
-      return { commits, cursor: journalCursor(last) };
+      return { commits: commitsOf(rows, this.#host.cipher), cursor: journalCursor(last) };
     });
   }
 

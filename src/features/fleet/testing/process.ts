@@ -1,5 +1,5 @@
 /** One lifetime of a simulated fleet's process: the real host and flow engine on a simulated store and clock. */
-import { Host, ruleGate } from '../../../core/host/index.ts';
+import { type Acknowledge, type Delivered, Host, ruleGate } from '../../../core/host/index.ts';
 import { type Id, type Json, type Random, SkeinError } from '../../../core/kernel/index.ts';
 import type { HostCommands } from '../../../platform/host-commands.ts';
 import type { HostRule } from '../../../platform/open-host.ts';
@@ -43,6 +43,7 @@ export class SimulatedProcess {
   readonly #host: Host;
   readonly #activities: HandlerActivities;
   #requests = 0;
+  #submissions = 0;
   #isAlive = true;
 
   constructor(machine: Machine) {
@@ -54,6 +55,10 @@ export class SimulatedProcess {
     this.engine = machine.description.connect(
       {
         say: (contract, data, spoken) => this.#say(contract, data, spoken),
+        report: (requests) => {
+          const submission = { number: (this.#submissions += 1), room: 'flow', requests };
+          return this.#offer('a request of a handler', (acknowledge) => this.#host.submit(submission, acknowledge));
+        },
         ask: (room, question) => this.#request((resolve, reject) => this.#host.query(room, question, resolve, reject)),
         read: (room, query) => this.#request((resolve, reject) => this.#host.read(room, query, resolve, reject)),
         defer: (callback) => void this.#request<void>((resolve) => timeline.after(0, resolve)).then(alive(callback)),
@@ -124,18 +129,23 @@ export class SimulatedProcess {
   }
 
   #say<T>(contract: Contract<T>, data: T, spoken: Partial<Spoken<T>> = {}): Promise<Json> {
-    const { address, oscillator, scheduler } = this.#machine;
+    const { address, oscillator } = this.#machine;
     const about = { id: this.#newId(), source: address, time: oscillator.now(), subject: '', audience: address };
     const envelope = makeEnvelope(contract, data, { ...about, ...spoken });
+    return this.#offer(contract.type, (acknowledge) => this.#host.deliver(envelope, acknowledge));
+  }
+
+  #offer(what: string, deliver: (acknowledge: Acknowledge) => Delivered): Promise<Json> {
+    const { scheduler } = this.#machine;
     return this.#request((resolve, reject) => {
       const answer = (refusal: Refusal | null, result: Json = null): void => {
         if (refusal === null || refusal.reason === 'duplicate') resolve(result);
         else if (refusal.reason === 'unavailable' || refusal.reason === 'overloaded')
           scheduler.timeline.after(OFFER_AGAIN_MS, offer);
-        else reject(new SkeinError(refusal.reason, `${contract.type} was rejected (${refusal.reason}): ${refusal.detail}`));
+        else reject(new SkeinError(refusal.reason, `${what} was rejected (${refusal.reason}): ${refusal.detail}`));
       };
       const offer = this.#whileAlive((): void => {
-        const delivered = this.#host.deliver(envelope, answer);
+        const delivered = deliver(answer);
         if (!delivered.ok) answer(delivered.refusal, delivered.result);
       });
       offer();

@@ -5,7 +5,15 @@
  */
 import { flow, host } from '../../../core/contracts/index.ts';
 import { assert, type Id, isId, type Json, type Millis, sha256Hex } from '../../../core/kernel/index.ts';
-import type { ColdEffects, ColdRoom, ColdRoomInput, Context, RecordsInput, StoredRecord } from '../../../core/ports/index.ts';
+import type {
+  ColdEffects,
+  ColdRoom,
+  ColdRoomInput,
+  Context,
+  LocalInput,
+  RecordsInput,
+  StoredRecord,
+} from '../../../core/ports/index.ts';
 import { unpackTrace } from '../../../core/ports/index.ts';
 import { type Contract, deedOf, type Envelope } from '../../../core/protocol/index.ts';
 import { personOf } from './person.ts';
@@ -129,9 +137,10 @@ export class FlowRoom implements ColdRoom<FlowQuestion, FlowAnswer> {
     out.timer(EXPIRY, now); // also the first input, which starts the handlers
   }
 
-  handle(input: ColdRoomInput, context: Context, out: ColdEffects): void {
+  handle(input: ColdRoomInput | LocalInput, context: Context, out: ColdEffects): void {
     this.#work.waits.followClock(context.now, out);
     if (input.kind === 'message') this.#receive(input.envelope, context, out);
+    else if (input.kind === 'local') for (const report of input.requests) this.#runs.report(report as Report, context, out);
     else if (input.kind === 'activity') this.#runs.ended(input.key, input.outcome, context, out);
     else if (input.kind === 'records') this.#read(input, context, out);
     else this.#fire(input.key, context.now, out);
@@ -240,6 +249,7 @@ export class FlowRoom implements ColdRoom<FlowQuestion, FlowAnswer> {
     const work = this.#work;
     const by = personOf(envelope, this.#options.address);
     if (type === flow.ReportIntent.type) {
+      // Only from the journals of earlier releases.
       for (const report of (data as { readonly requests: readonly Report[] }).requests) this.#runs.report(report, context, out);
     } else if (type === flow.SignalIntent.type) {
       const { id, name, data: value } = data as flow.Signal;

@@ -24,10 +24,10 @@ export function addIds(text: string, keys: Set<string>): void {
 
 export function addInputKeys({ input, causation }: JournalInput, keys: Set<string>): void {
   if (causation !== null) keys.add(causation);
+  for (const { key } of handlerRequests(input)) addIds(String(key), keys);
   if (input.kind === 'message') {
     const { id, correlation, causation: cause, idempotencyKey } = input.envelope;
     for (const key of [id, correlation, cause, idempotencyKey]) if (typeof key === 'string') keys.add(key);
-    for (const { key } of handlerRequests(input.envelope)) addIds(String(key), keys);
     if (input.envelope.type === 'flow.intent.transfer.v1') addTransferKeys(input.envelope.data, keys);
   } else if ('key' in input) addIds(input.key, keys);
 }

@@ -3,9 +3,11 @@ import type { DatabaseSync } from 'node:sqlite';
 import { isId } from '../../../core/kernel/index.ts';
 import type { MentionsPage, PlacedInput } from '../../../core/ports/history.ts';
 import type { LedgerEntry, RecordWrite } from '../../../core/ports/index.ts';
+import type { StoreCipher } from '../crypto/store-cipher.ts';
 import { bufferOf, hasArchive, LEDGER_BLOCK } from './history-blocks.ts';
 import { addEntryKeys, addInputKeys, blocksWith } from './history-index.ts';
 import { type JournalRow, parseInputs, readJournalBlock, recentRows, START } from './journal-rows.ts';
+import { withValues } from './journal-values.ts';
 import { unpackWrites } from './packing.ts';
 import { readSegments, type SegmentRow } from './segment-blocks.ts';
 import { entriesOf, ownBytes, storedEntries } from './segment.ts';
@@ -58,16 +60,32 @@ function recentSegments(database: DatabaseSync): Iterable<SegmentRow> {
   return database.prepare('SELECT * FROM segment ORDER BY realm, host, first').iterate() as unknown as Iterable<SegmentRow>;
 }
 
-export function inputsIn(rows: Iterable<JournalRow>, keys: ReadonlySet<string>, options: MentionsOptions = {}): PlacedInput[] {
+export function inputsIn(
+  rows: Iterable<JournalRow>,
+  keys: ReadonlySet<string>,
+  options: MentionsOptions = {},
+  cipher?: StoreCipher | null,
+): PlacedInput[] {
   // An id is written as it is, and searching for a few is much cheaper than parsing.
   const ids = keys.size <= TEXT_SEARCH_KEYS_MAX && [...keys].every(isId) ? [...keys] : null;
   const found: PlacedInput[] = [];
   for (const row of rows) {
     if (ids?.some((id) => bufferOf(row.inputs).includes(id)) === false) continue;
     const writes = options.withWrites === true ? { writes: row.writes } : {};
-    for (const { n: _n, ...input } of parseInputs(row).inputs)
+    let unpacked: readonly RecordWrite[] | undefined;
+    const valueOfWrite = (index: number): string | null | undefined => {
+      const value = (unpacked ??= unpackWrites(row.writes))[index]?.value;
+      return value == null || cipher == null ? value : cipher.decrypt(value);
+    };
+    for (const { n, ...input } of parseInputs(row).inputs)
       if (hasAny(keys, (own) => addInputKeys(input, own)))
-        found.push({ ...input, incarnation: row.incarnation, commit: row.sequence, ...writes });
+        found.push({
+          ...withValues(input, valueOfWrite),
+          incarnation: row.incarnation,
+          commit: row.sequence,
+          ...(input.input.kind === 'local' ? { place: n } : {}),
+          ...writes,
+        });
   }
   return found;
 }

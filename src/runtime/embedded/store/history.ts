@@ -4,10 +4,12 @@ import type { DatabaseSync } from 'node:sqlite';
 import { Worker } from 'node:worker_threads';
 import type { CommitsPage, History, HistoryDone, MentionsPage, PrunePlan } from '../../../core/ports/history.ts';
 import { StoreError } from '../../../core/ports/store.ts';
+import type { StoreCipher } from '../crypto/store-cipher.ts';
 import { layoutOf, storeError } from './database.ts';
 import { hasArchive, prunedBefore } from './history-blocks.ts';
 import { findMentions, type MentionsOptions } from './history-mentions.ts';
 import { comparePositions, groupRows, type JournalRow, parseInputs, type Position, recentRows, START } from './journal-rows.ts';
+import { withValues } from './journal-values.ts';
 import { checkEntries } from './ledger-spot-check.ts';
 import { unpackWrites } from './packing.ts';
 import type { PruneAnswer, PruneRequest } from './prune-thread.ts';
@@ -123,7 +125,7 @@ function commitsAfter(
   return { commits: commitsOf(rows), cursor: group === null && bytes < PAGE_BYTES ? null : JSON.stringify(after) };
 }
 
-export function commitsOf(rows: readonly JournalRow[]): CommitsPage['commits'] {
+export function commitsOf(rows: readonly JournalRow[], cipher?: StoreCipher | null): CommitsPage['commits'] {
   const commits: JournalRow[][] = [];
   for (const row of rows) {
     if (row.sequence === 0) continue;
@@ -131,10 +133,10 @@ export function commitsOf(rows: readonly JournalRow[]): CommitsPage['commits'] {
     if (last !== undefined && comparePositions(last[0]!, row) === 0) last.push(row);
     else commits.push([row]);
   }
-  return commits.map((parts) => ({
-    incarnation: parts[0]!.incarnation,
-    sequence: parts[0]!.sequence,
-    inputs: parts.flatMap((row) => parseInputs(row).inputs).toSorted((a, b) => a.n - b.n),
-    writes: parts.flatMap((row) => unpackWrites(row.writes)),
-  }));
+  return commits.map((parts) => {
+    const writes = parts.flatMap((row) => unpackWrites(row.writes, cipher));
+    const inputs = parts.flatMap((row) => parseInputs(row).inputs).toSorted((a, b) => a.n - b.n);
+    const { incarnation, sequence } = parts[0]!;
+    return { incarnation, sequence, inputs: inputs.map((input) => withValues(input, (index) => writes[index]?.value)), writes };
+  });
 }

@@ -15,6 +15,7 @@ import type {
 import { type HostRow, layoutOf } from './database.ts';
 import { prunedBefore } from './history-blocks.ts';
 import { type Inputs, type JournalRow, journalRows, parseInputs } from './journal-rows.ts';
+import { withValueReferences, withValues } from './journal-values.ts';
 import { type JournalTexts, unpackWrites } from './packing.ts';
 import { withSnapshot } from './reading.ts';
 
@@ -49,13 +50,13 @@ export class PendingInputs {
   }
 
   /** What the next commit keeps. A commit without inputs is kept for what it writes. */
-  take(): JournalTexts {
+  take(writes: readonly RecordWrite[] = []): JournalTexts {
     const skipped = Object.keys(this.#skipped).length === 0 ? undefined : this.#skipped;
     const onlyWindow = this.#full.length === 0 && (this.#window.length > 0 || skipped !== undefined);
     const texts = onlyWindow
       ? { full: null, window: JSON.stringify({ inputs: this.#window, skipped }) }
       : {
-          full: JSON.stringify({ inputs: this.#full, skipped }),
+          full: JSON.stringify({ inputs: withValueReferences(this.#full, writes), skipped }),
           window: this.#window.length === 0 ? null : JSON.stringify({ inputs: this.#window }),
         };
     this.#full = [];
@@ -136,8 +137,9 @@ class Life {
       if (input.kind === 'activity' && 'result' in input.outcome) this.#gaps.push(`the result of ${input.key} is missing`);
     let commit = this.#commits.at(-1);
     if (commit?.sequence !== sequence) this.#commits.push((commit = { sequence, inputs: [], writes: [] }));
-    commit.inputs = commit.inputs.concat(inputs);
-    commit.writes = commit.writes.concat(unpackWrites(row.writes));
+    const writes = unpackWrites(row.writes);
+    commit.inputs = commit.inputs.concat(inputs.map((input) => withValues(input, (index) => writes[index]?.value)));
+    commit.writes = commit.writes.concat(writes);
   }
 
   read(previous: JournaledLife | undefined, pruned: number): JournaledLife {

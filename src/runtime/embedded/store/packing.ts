@@ -200,14 +200,15 @@ export function unpack(buffer: ArrayBuffer, length: number, { onWrite, onEntries
   }
 }
 
-/** Writes as the journal keeps them. */
-export function unpackWrites(packed: Uint8Array): readonly RecordWrite[] {
+/** Writes as the journal keeps them. `cipher` decrypts their values. */
+export function unpackWrites(packed: Uint8Array, cipher?: { decrypt(text: string): string } | null): readonly RecordWrite[] {
   const bytes = Buffer.from(packed.buffer, packed.byteOffset, packed.byteLength);
   const writes: RecordWrite[] = [];
   for (let at = 0; at < bytes.length;) {
     const [{ version, room, table, key, value }, end] = writeAt(bytes, at);
     const text = (one: Uint8Array): string => Buffer.from(one).toString();
-    writes.push({ version, room: text(room), table: text(table), key: text(key), value: value === null ? null : text(value) });
+    const plain = value === null ? null : (cipher?.decrypt(text(value)) ?? text(value));
+    writes.push({ version, room: text(room), table: text(table), key: text(key), value: plain });
     at = end;
   }
   return writes;

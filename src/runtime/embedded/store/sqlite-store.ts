@@ -194,7 +194,7 @@ export class SqliteStore implements Store, Ledger, Journal {
     }
     const before = group.packet.length;
     if (this.#options.journal === undefined) group.packet.add(commit);
-    else group.packet.add(commit, this.#inputs.take());
+    else group.packet.add(commit, this.#inputs.take(commit.writes));
     this.#waitingBytes += group.packet.length - before;
     group.dones.push(done);
     this.#send();

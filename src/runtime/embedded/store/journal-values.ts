@@ -1,0 +1,45 @@
+/**
+ * Keeps a step's result once in the journal. A request's `value` that the same commit writes into a record is journaled as `valueIn`,
+ * the index of that write, and is put back when the journal is read.
+ */
+import type { JournalInput, LocalRequest, RecordWrite } from '../../../core/ports/index.ts';
+
+interface JournaledRequest extends LocalRequest {
+  readonly value?: unknown;
+  readonly valueIn?: number;
+}
+
+/** The inputs as they are journaled beside these writes. */
+export function withValueReferences<T extends JournalInput>(inputs: readonly T[], writes: readonly RecordWrite[]): readonly T[] {
+  let next = 0; // records are written in the order of their requests
+  const referring = (request: JournaledRequest): JournaledRequest => {
+    if (typeof request.value !== 'string') return request;
+    // In canonical JSON this can only be the record's last field.
+    const ending = `,"value":${JSON.stringify(request.value)}}`;
+    for (let index = next; index < writes.length; index++) {
+      const { key, value } = writes[index]!;
+      if (value === null || !value.endsWith(ending) || !key.startsWith(request.key)) continue;
+      next = index + 1;
+      return { ...request, value: undefined, valueIn: index };
+    }
+    return request;
+  };
+  return inputs.map((one) => mapRequests(one, referring));
+}
+
+/** Reverses `withValueReferences`. A reference that leads nowhere stays, and a replay reports the difference. */
+export function withValues<T extends JournalInput>(input: T, valueOfWrite: (index: number) => string | null | undefined): T {
+  return mapRequests(input, (request) => {
+    const { valueIn, ...others } = request;
+    if (valueIn === undefined) return request;
+    try {
+      return { ...others, value: (JSON.parse(valueOfWrite(valueIn)!) as { readonly value: unknown }).value };
+    } catch {
+      return request;
+    }
+  });
+}
+
+function mapRequests<T extends JournalInput>(one: T, map: (request: JournaledRequest) => JournaledRequest): T {
+  return one.input.kind === 'local' ? { ...one, input: { kind: 'local', requests: one.input.requests.map(map) } } : one;
+}
