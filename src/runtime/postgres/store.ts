@@ -20,10 +20,12 @@ import {
 } from '../../core/ports/index.ts';
 import { decryptRecords, encryptCommit, encryptJournal } from '../embedded/crypto/store-cipher.ts';
 import { PendingInputs } from '../embedded/store/journal.ts';
-import { COMMIT_GROUP, CommitGroup, type Tenure } from './commit-group.ts';
+import { CommitGroup, type Tenure } from './commit-group.ts';
+import { writeGroup } from './commit-statement.ts';
 import { databaseError } from './errors.ts';
 import { despiteOutage } from './outage.ts';
 import { readActiveRecords, readLedger, readRecords } from './records.ts';
+import { writeShared } from './shared-commits.ts';
 import { migrateStore } from './store-tables.ts';
 import { beginTenure, type LogicalHost } from './tenure.ts';
 
@@ -92,7 +94,10 @@ export class PostgresStore implements Store, Ledger, Journal {
     if (waiting.at(-1)?.group.isFull !== false) waiting.push({ group: new CommitGroup(tenure, commit.sequence), dones: [] });
     const { group, dones } = waiting.at(-1)!;
     const { cipher, journal } = this.#options;
-    group.add(encryptCommit(cipher, commit), journal === undefined ? undefined : encryptJournal(cipher, inputs.take()));
+    group.add(
+      encryptCommit(cipher, commit),
+      journal === undefined ? undefined : encryptJournal(cipher, inputs.take(commit.writes)),
+    );
     dones.push(done);
     session.writing ??= this.#writeAll(session);
   }
@@ -173,9 +178,10 @@ export class PostgresStore implements Store, Ledger, Journal {
 
   async #write({ tenure, ended }: Session, group: CommitGroup): Promise<StoreError | null> {
     const { database } = this.#options;
-    const values = group.seal();
+    const sealed = group.seal();
+    let attempts = 0; // a repeat goes alone, in case this host has caused the failure
     const attempt = async (): Promise<StoreError | null> =>
-      (await database.query(COMMIT_GROUP, values)).length === 1 ? null : this.#settle(tenure, group);
+      (await ((attempts += 1) === 1 ? writeShared : writeGroup)(database, sealed)) ? null : this.#settle(tenure, group);
     return despiteOutage(attempt, ended.signal).catch((error: unknown) => databaseError(database.name, error));
   }
 

@@ -2,7 +2,8 @@
 import { randomBytes } from 'node:crypto';
 import type { Id } from '../../core/kernel/index.ts';
 import { StoreError } from '../../core/ports/index.ts';
-import { COMMIT_GROUP, CommitGroup } from './commit-group.ts';
+import { CommitGroup } from './commit-group.ts';
+import { writeGroup } from './commit-statement.ts';
 import type { Database, Queryable } from './database.ts';
 import { readRecords } from './records.ts';
 import { migrateStore } from './store-tables.ts';
@@ -27,7 +28,7 @@ export async function trialCommit(database: Database): Promise<void> {
     const group = new CommitGroup(tenure, 1);
     const entry = { kind: 'decision', id: '1'.repeat(32) as Id, causation: null, time: Date.now(), body: RECORD.value } as const;
     group.add({ sequence: 1, writes: [RECORD], entries: [entry] }, undefined);
-    await transaction.query(COMMIT_GROUP, group.seal());
+    await writeGroup(transaction, group.seal());
     const [stored] = await readRecords(transaction, tenure.id, { ...RECORD, keys: [RECORD.key] });
     if (stored?.value !== RECORD.value)
       throw new StoreError('failed', `PostgreSQL at ${database.name} did not return a test record as it was written`);

@@ -4,7 +4,7 @@
  */
 import { Tenancy } from '../../../src/features/fleet/cluster/tenancy.ts';
 import { HaltRegister } from '../../../src/runtime/embedded/halt/register.ts';
-import { COMMIT_GROUP } from '../../../src/runtime/postgres/commit-group.ts';
+import { COMMIT_GROUP } from '../../../src/runtime/postgres/commit-statement.ts';
 import { Database } from '../../../src/runtime/postgres/database.ts';
 
 const query = Object.getOwnPropertyDescriptor(Database.prototype, 'query').value;

@@ -68,6 +68,54 @@ describe.skipIf(!hasPostgres)('with PostgreSQL,', () => {
     expect((await open(next)).records.map(({ key }) => key)).toEqual(['k1']);
   });
 
+  describe('hosts that commit at the same time', () => {
+    const transactionsOf = (places) =>
+      database.query(
+        `SELECT r.xmin::text AS id FROM skein.record r JOIN skein.host h ON h.id = r.host WHERE h.host = ANY ($1) AND key = 'k1'`,
+        [places.map(({ host }) => host)],
+      );
+    async function opened(places) {
+      const stores = [];
+      for (const place of places)
+        await open(stores[stores.push(new PostgresStore({ database, ...place, mayOpen: async () => true })) - 1]);
+      onTestFinished(() => Promise.all(stores.map(close)));
+      return stores;
+    }
+
+    it('share one transaction, except a former holder of one of them', async () => {
+      const places = [newHost(), newHost(), newHost()];
+      const [former, ...stores] = await opened([places[0], ...places]);
+      const [fenced, ...results] = await Promise.allSettled([former, ...stores].map((store) => commit(store, 1)));
+      expect(fenced.reason.message).toMatch(/taken over by another process/);
+      expect(results.map(({ value }) => value)).toEqual([1, 1, 1]);
+      const [{ id }, ...others] = await transactionsOf(places);
+      expect(others).toEqual([{ id }, { id }]);
+      for (const store of stores) expect(await promisify(store.read.bind(store))(0, 10)).toHaveLength(1);
+    });
+
+    it('do not fail with one whose commit is refused', async () => {
+      const [refused, other] = await opened([newHost(), newHost()]);
+      const writes = [{ room: 'work', table: 'item', key: randomBytes(5000).toString('hex'), version: 1, value: '1' }];
+      const tooLong = promisify(refused.commit.bind(refused))({ sequence: 1, writes, entries: [] });
+      expect(await Promise.allSettled([tooLong, commit(other, 1)])).toMatchObject([
+        { reason: { isRefusal: true } },
+        { value: 1 },
+      ]);
+    });
+
+    it('do not wait for one whose row is locked', async () => {
+      const places = [newHost(), newHost()];
+      const [locked, other] = await opened(places);
+      const { waiting } = await database.transaction(async (transaction) => {
+        await transaction.query('SELECT 1 FROM skein.host WHERE host = $1 FOR UPDATE', [places[0].host]);
+        const first = commit(locked, 1);
+        expect([await commit(other, 1), await commit(other, 2)]).toEqual([1, 2]);
+        return { waiting: first };
+      });
+      expect(await waiting).toBe(1);
+    });
+  });
+
   it('a commit whose reply was lost is acknowledged and stored once, and one during a restart waits', async () => {
     const relay = await relayTo(server().port);
     const behind = await Database.open({ url: url.replace(/:\d+\//, `:${relay.port}/`) });

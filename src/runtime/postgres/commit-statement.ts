@@ -1,0 +1,79 @@
+/**
+ * Writes the commit groups of one or more hosts as a single SQL statement. It is atomic, holds no lock while the client is paused, and
+ * writes nothing of a group unless its host's row is as that holder left it. That check is both the fence and what makes a repeat
+ * harmless. Every row carries its group's position `n` instead of the host's id, because two holders of one host may share a statement.
+ */
+import { byteaArray } from './array-parameter.ts';
+import type { SealedGroup } from './commit-group.ts';
+import type { Queryable } from './database.ts';
+import type { Prepared } from './session.ts';
+
+const sql = (condition: string): string => `
+  WITH fence AS (
+    UPDATE skein.host h SET commit_sequence = g.last, committed_at = greatest(h.committed_at, $1), ledger_length = g.length, ledger_root = g.root
+    FROM unnest($2::integer[], $3::integer[], $4::bigint[], $5::text[], $6::bigint[], $7::bigint[], $8::bigint[], $9::bytea[])
+      AS g (n, id, incarnation, holder, previous, last, length, root)
+    WHERE h.id = g.id AND h.incarnation = g.incarnation AND h.holder = g.holder AND h.commit_sequence = g.previous ${condition}
+    RETURNING g.n, h.id, h.incarnation
+  ), put AS (
+    INSERT INTO skein.record SELECT id, room, "table", key, version, convert_from(value, 'UTF8')
+    FROM fence JOIN unnest($10::integer[], $11::text[], $12::text[], $13::bytea[], $14::integer[], $15::bytea[])
+      AS w (n, room, "table", key, version, value) USING (n)
+    ON CONFLICT (host, room, "table", key) DO UPDATE SET version = excluded.version, value = excluded.value
+  ), removed AS (
+    DELETE FROM skein.record WHERE ctid = ANY (ARRAY(
+      SELECT (SELECT ctid FROM skein.record r WHERE r.host = fence.id AND r.room = w.room AND r."table" = w."table" AND r.key = w.key)
+      FROM fence JOIN unnest($16::integer[], $17::text[], $18::text[], $19::bytea[]) AS w (n, room, "table", key) USING (n)))
+  ), entries AS (
+    INSERT INTO skein.ledger_entry SELECT id, index, header, body_hash, body, leaf, nodes
+    FROM fence JOIN unnest($20::integer[], $21::bigint[], $22::bytea[], $23::bytea[], $24::bytea[], $25::bytea[], $26::bytea[])
+      AS e (n, index, header, body_hash, body, leaf, nodes) USING (n)
+  ), erased AS (
+    UPDATE skein.ledger_entry SET body = NULL WHERE ctid = ANY (ARRAY(
+      SELECT (SELECT ctid FROM skein.ledger_entry l WHERE l.host = fence.id AND l.index = e.index)
+      FROM fence JOIN unnest($27::integer[], $28::bigint[]) AS e (n, index) USING (n)))
+  ), journaled AS (
+    INSERT INTO skein.journal SELECT id, incarnation, sequence, class, inputs, writes
+    FROM fence JOIN unnest($29::integer[], $30::bigint[], $31::smallint[], $32::bytea[], $33::bytea[])
+      AS j (n, sequence, class, inputs, writes) USING (n)
+  ) SELECT n FROM fence`;
+
+// Both are prepared, because planning them takes longer than running them.
+export const COMMIT_GROUP: Prepared = { name: 'skein_commit_group', text: sql('') };
+/** Skips a host that another transaction has locked, so that it neither delays the others nor deadlocks with them. */
+const COMMIT_GROUPS: Prepared = {
+  name: 'skein_commit_groups',
+  text: sql('AND h.id = ANY (ARRAY(SELECT id FROM skein.host WHERE id = ANY ($3) FOR NO KEY UPDATE SKIP LOCKED))'),
+};
+
+/** Resolves with whether the group was written. */
+export async function writeGroup(database: Queryable, group: SealedGroup): Promise<boolean> {
+  return (await database.query(COMMIT_GROUP, parameters([group]))).length === 1;
+}
+
+/** Resolves with the groups that were written. */
+export async function writeGroups(database: Queryable, groups: readonly SealedGroup[]): Promise<ReadonlySet<SealedGroup>> {
+  return new Set((await database.query<{ n: number }>(COMMIT_GROUPS, parameters(groups))).map(({ n }) => groups[n]!));
+}
+
+function parameters(groups: readonly SealedGroup[]): readonly unknown[] {
+  /** One array for the groups' positions, then one for each column. */
+  const columns = (rowsOf: (group: SealedGroup) => readonly (readonly unknown[])[], types: string): unknown[] => {
+    const rows = groups.flatMap(rowsOf);
+    const values = Array.from(types, (type, column) => {
+      const cells = rows.map((row) => row[column]);
+      return type === 'b' ? byteaArray(cells as (Uint8Array | null)[]) : cells;
+    });
+    return [groups.flatMap((group, n) => rowsOf(group).map(() => n)), ...values];
+  };
+  // In the types, `b` is a column of bytes, `t` of text and `i` of integers.
+  return [
+    Date.now(),
+    ...columns(({ fence }) => [fence], 'iitiiib'),
+    ...columns(({ puts }) => puts, 'ttbib'),
+    ...columns(({ deletions }) => deletions, 'ttb'),
+    ...columns(({ entries }) => entries, 'ibbbbb'),
+    ...columns(({ erased }) => erased, 'i'),
+    ...columns(({ journal }) => journal, 'iibb'),
+  ];
+}

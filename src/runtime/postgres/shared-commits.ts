@@ -1,0 +1,90 @@
+/**
+ * Lets the hosts that use one database share statements, and so transactions and flushes. A group that a shared statement does not
+ * write is repeated alone, so a refusal or a lost fence reaches only the host that it concerns.
+ */
+import { StoreError } from '../../core/ports/index.ts';
+import { GROUP_BYTES_MAX, type SealedGroup } from './commit-group.ts';
+import { writeGroup, writeGroups } from './commit-statement.ts';
+import type { Queryable } from './database.ts';
+
+const STATEMENTS_MAX = 2; // one is being flushed while the server executes the next
+const STALLED_MS = 50; // after this, a statement no longer holds back the next
+
+interface Waiting {
+  readonly group: SealedGroup;
+  readonly resolve: (isWritten: boolean | Promise<boolean>) => void;
+  readonly reject: (error: unknown) => void;
+}
+
+const byDatabase = new WeakMap<Queryable, SharedCommits>();
+
+/** Like `writeGroup`, together with the groups of other hosts that are waiting. */
+export function writeShared(database: Queryable, group: SealedGroup): Promise<boolean> {
+  let shared = byDatabase.get(database);
+  if (shared === undefined) byDatabase.set(database, (shared = new SharedCommits(database)));
+  return shared.write(group);
+}
+
+class SharedCommits {
+  readonly #database: Queryable;
+  readonly #waiting: Waiting[] = [];
+  #statements = 0;
+  #isScheduled = false;
+
+  constructor(database: Queryable) {
+    this.#database = database;
+  }
+
+  write(group: SealedGroup): Promise<boolean> {
+    return new Promise((resolve, reject) => {
+      this.#waiting.push({ group, resolve, reject });
+      this.#schedule();
+    });
+  }
+
+  #schedule(): void {
+    if (this.#isScheduled || this.#waiting.length === 0 || this.#statements >= STATEMENTS_MAX) return;
+    this.#isScheduled = true;
+    setImmediate(() => {
+      this.#isScheduled = false;
+      this.#start(this.#takeBatch());
+      this.#schedule();
+    });
+  }
+
+  #takeBatch(): Waiting[] {
+    let bytes = 0;
+    const end = this.#waiting.findIndex(({ group }, index) => (bytes += group.bytes) > GROUP_BYTES_MAX && index > 0);
+    return this.#waiting.splice(0, end < 0 ? Infinity : end);
+  }
+
+  #start(batch: readonly Waiting[]): void {
+    let isCounted = true;
+    const release = (): void => {
+      clearTimeout(stalled);
+      if (isCounted) this.#statements -= 1;
+      isCounted = false;
+      this.#schedule();
+    };
+    const stalled = setTimeout(release, STALLED_MS);
+    this.#statements += 1;
+    void this.#run(batch).then(release);
+  }
+
+  /** Never rejects. */
+  async #run(batch: readonly Waiting[]): Promise<void> {
+    const [first] = batch;
+    if (batch.length === 1) return writeGroup(this.#database, first!.group).then(first!.resolve, first!.reject);
+    let written: ReadonlySet<SealedGroup> = new Set();
+    try {
+      written = await writeGroups(
+        this.#database,
+        batch.map(({ group }) => group),
+      );
+    } catch (error) {
+      // Each host waits out an outage by itself.
+      if (error instanceof StoreError && error.code === 'busy') return batch.forEach(({ reject }) => reject(error));
+    }
+    for (const { group, resolve } of batch) resolve(written.has(group) || writeGroup(this.#database, group));
+  }
+}
