@@ -172,7 +172,7 @@ export class FlowActivities {
       const trace = traceSource === undefined ? null : RunTrace.start(traceSource, plan.name, payload);
       const link: StepLink = {
         request: async (request, chars) => {
-          const report = { ...request, key, run: payload.run! };
+          const report = { key, run: payload.run!, ...request };
           await this.#send(trace?.packed === undefined ? report : { ...report, trace: trace.packed }, chars);
           if (this.#inherited.get(key) === payload.run) throw new Error('the host has reloaded since the handler started');
         },
@@ -185,7 +185,6 @@ export class FlowActivities {
         },
       };
       const flow: FlowServices = {
-        ...services,
         plan,
         link,
         runtime,
@@ -194,6 +193,7 @@ export class FlowActivities {
         unstored: this.#unstoredOf(key),
         suspended: kept?.handler,
         keep: (handler) => this.#keep(key, handler, listener!),
+        ...services,
       };
       const start = (): Promise<RunOutcome> =>
         trace === null ? run(payload, io, flow) : trace.run(() => run(payload, io, flow), link, io.signal);

@@ -20,7 +20,7 @@ import {
   type Suspended,
 } from './core/index.ts';
 import { asFinal } from './failures.ts';
-import { OperationOrder } from './operation-order.ts';
+import { OperationOrder, type Placed } from './operation-order.ts';
 import { isWanted, recordPromises, trackWait } from './promise-graph.ts';
 import { WaitPromise } from './wait-promise.ts';
 
@@ -93,7 +93,7 @@ export class Execution {
   /** The number of results that the handler has received. */
   deliveries = 0;
   /** Called when a result or a pause has arrived. */
-  onProgress: (entry: StepEntry) => void = ignore;
+  readonly #onProgress: () => void;
   #link: StepLink;
   #signal: AbortSignal;
   readonly #canSuspend: boolean;
@@ -120,7 +120,8 @@ export class Execution {
   #end: RunEnd | null = null;
   #finish: ((end: RunEnd) => void) | null = null;
 
-  constructor(link: StepLink, signal: AbortSignal, canSuspend: boolean, startPause: Pause) {
+  constructor(link: StepLink, signal: AbortSignal, canSuspend: boolean, startPause: Pause, onProgress: () => void) {
+    this.#onProgress = onProgress;
     this.#startPause = startPause;
     this.#link = link;
     this.#signal = signal;
@@ -152,7 +153,7 @@ export class Execution {
     const started = entry.is === 'paused' ? this.started.get(entry.at) : undefined;
     if (started !== undefined) this.#pause(started);
     if (entry.is === 'due') this.#scheduleTick();
-    if (entry.is === 'ended' || entry.is === 'paused') this.onProgress(entry);
+    if (entry.is === 'ended' || entry.is === 'paused') this.#onProgress();
     if (entry.is === 'ended' && !this.#isTickPending) this.#deliverNext();
   };
 
@@ -220,23 +221,38 @@ export class Execution {
     compensation?: number,
   ): Promise<unknown> {
     const isReplayed = this.#replay !== null && compensation === undefined;
-    const { isAfterIo, ...placed } =
+    const placed: Placed =
       compensation === undefined
         ? this.#order.place(kind, name, branch)
         : { at: compensation, kind, name, isAfterIo: false, isUncertain: false };
-    const { at } = placed;
+    const { at, isAfterIo, isUncertain } = placed;
     const logged = this.log.operations.get(at);
     const isStored = logged?.state === 'ended';
-    const started: Started = { ...placed, isStored, begin, decode, resolve: ignore, reject: ignore, state: 'open', awaits: 0 };
+    const started: Started = {
+      at,
+      kind,
+      name,
+      ...(placed.branch === undefined ? null : { branch: placed.branch }),
+      isUncertain,
+      isStored,
+      begin,
+      decode,
+      resolve: ignore,
+      reject: ignore,
+      state: 'open',
+      awaits: 0,
+    };
     const settle = (resolve: Started['resolve'], reject: Started['reject']): void => {
       started.resolve = resolve;
       started.reject = reject;
     };
     const promise = new (kind === 'step' || kind === 'signal' ? Promise : WaitPromise)(settle);
     promise.catch(ignore); // an operation that the handler never awaits must not end the process
-    if (promise instanceof WaitPromise) promise.onAwait = (): void => this.#await(started);
+    // V8 allocates a function literal that is assigned to a property in the old generation, where it would keep the whole run alive.
+    const onAwait = (): void => this.#await(started);
+    if (promise instanceof WaitPromise) promise.onAwait = onAwait;
     if (kind === 'signal') {
-      trackWait((started.promise = promise), () => this.#await(started));
+      trackWait((started.promise = promise), onAwait);
       this.#signalWaits += 1;
     }
     if (kind === 'sleep' || this.#signalWaits > 0) recordPromises('operation');

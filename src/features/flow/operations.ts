@@ -60,7 +60,7 @@ export class Operations {
 
   constructor(options: Omit<StepRunnerOptions, 'sleep'>) {
     this.#options = options;
-    this.steps = new StepRunner({ ...options, sleep: (ms) => this.sleep(ms) });
+    this.steps = new StepRunner({ sleep: (ms) => this.sleep(ms), ...options });
   }
 
   step(name: string, run: StepFunction, options?: StepOptions): Promise<unknown> {

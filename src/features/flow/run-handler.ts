@@ -26,7 +26,7 @@ import {
   type RunOutcome,
   type Said,
 } from './core/index.ts';
-import { Execution, type RunEnd, type StepLink } from './execution.ts';
+import { Execution, type Pause, type RunEnd, type StepLink } from './execution.ts';
 import { asFinal, isFinal, storedError } from './failures.ts';
 import { offlineLink } from './offline.ts';
 import { draw, Operations, partsOf } from './operations.ts';
@@ -118,16 +118,16 @@ class HandlerRun implements SuspendedRun {
     this.#idempotencyKey = idempotencyKey;
     this.#environment = new RunEnvironment(agent.plan, io, flow);
     this.#link = flow?.link ?? offlineLink(payload.steps ?? []);
-    const execution = (this.#execution = new Execution(this.#link, io.signal, canSuspend, (ms, then) =>
-      this.#environment.pause(ms, then),
-    ));
-    const environment = (): RunEnvironment => this.#environment;
-    this.#operations = new Operations({ execution, environment, payload, idempotencyKey, retry: agent.plan.retry });
-    execution.onProgress = (): void => {
+    const onProgress = (): void => {
       this.#restoreTimeLimit?.();
       this.#restoreTimeLimit = !canSuspend && execution.hasPaused ? this.#environment.extend(Infinity) : null;
       this.#environment.renew();
     };
+    const pause: Pause = (ms, then) => this.#environment.pause(ms, then);
+    const execution: Execution = new Execution(this.#link, io.signal, canSuspend, pause, onProgress);
+    this.#execution = execution;
+    const environment = (): RunEnvironment => this.#environment;
+    this.#operations = new Operations({ execution, environment, payload, idempotencyKey, retry: agent.plan.retry });
   }
 
   async run(runtime: AgentRuntime): Promise<RunOutcome> {

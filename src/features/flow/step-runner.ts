@@ -84,7 +84,7 @@ export class StepRunner {
     const branch = compensation === undefined ? currentBranch() : '';
     const retry =
       maxAttempts === undefined && backoff === undefined ? null : retryPolicy(this.#options.retry, maxAttempts, backoff);
-    const plan = { ...options, name, run, retry, idempotencyKey: this.#keyFor(name, branch ?? '', compensation) };
+    const plan = { name, run, retry, idempotencyKey: this.#keyFor(name, branch ?? '', compensation), ...options };
     if (retry === null || this.#options.payload.named === true || compensation !== undefined)
       return this.#start(plan, branch, compensation);
     const result = this.#startWithSleeps(plan, retry, 0);

@@ -39,7 +39,10 @@ interface Attempt {
   readonly request: ActivityRequest;
   readonly done: (outcome: Outcome) => void;
   readonly abort: AbortController;
+  deadline: Millis | null;
   disarm: () => void;
+  /** Set while its function runs. */
+  onStop: (() => void) | null;
   isOver?: true;
   /** What cancel or deadline decided while the function has not stopped yet. */
   decided: Outcome | null;
@@ -83,36 +86,44 @@ export function embeddedActivities(options: ActivitiesOptions): Activities {
     if (attempt.decided !== null) return;
     attempt.decided = outcome;
     attempt.disarm();
-    if (bulkheads.get(attempt.request.name)?.giveUp(attempt) === true) setImmediate(finish, attempt, outcome);
-    else attempt.abort.abort();
+    if (bulkheads.get(attempt.request.name)?.giveUp(attempt) === true) return void setImmediate(finish, attempt, outcome);
+    attempt.onStop?.();
+    attempt.abort.abort();
   };
 
   const setDeadline = (attempt: Attempt, deadline: Millis | null): void => {
+    if (attempt.decided !== null || attempt.isOver === true) return;
+    const isPostponed = deadline !== null && attempt.deadline !== null && deadline >= attempt.deadline;
+    attempt.deadline = deadline;
+    // Each step of a handler postpones its deadline. The timer stays, and looks again when it fires.
+    if (!isPostponed) arm(attempt);
+  };
+
+  const arm = (attempt: Attempt): void => {
+    const { deadline, request } = attempt;
     attempt.disarm();
-    if (deadline === null || attempt.decided !== null || attempt.isOver === true) return;
-    const { name, key } = attempt.request;
-    attempt.disarm = callAt(now, deadline, () =>
-      stop(attempt, {
-        status: 'timed-out',
-        detail: `${name} of ${key} did not finish by its deadline ${new Date(deadline).toJSON()}`,
-      }),
-    );
+    if (deadline === null) return;
+    attempt.disarm = callAt(now, deadline, () => {
+      if (attempt.deadline !== deadline) return arm(attempt);
+      const detail = `${request.name} of ${request.key} did not finish by its deadline ${new Date(deadline).toJSON()}`;
+      stop(attempt, { status: 'timed-out', detail });
+    });
   };
 
   const next = (name: string): void => {
     const bulkhead = bulkheadOf(name);
     for (let attempt = bulkhead.enter(); attempt !== null; attempt = bulkhead.enter()) {
       const entered = attempt;
-      void run(entered).then((outcome) => {
+      run(entered, (outcome) => {
         bulkhead.leave();
-        setImmediate(finish, entered, outcome); // a host that throws on an outcome must not reject this promise
-        return next(name);
+        setImmediate(finish, entered, outcome); // a host that throws on an outcome must not reject the function's promise
+        next(name);
       });
     }
     if (bulkhead.isEmpty) bulkheads.delete(name);
   };
 
-  const run = async (attempt: Attempt): Promise<Outcome> => {
+  const run = (attempt: Attempt, settle: (outcome: Outcome) => void): void => {
     const { request, abort } = attempt;
     const io: ActivityIo = {
       idempotencyKey: request.idempotencyKey,
@@ -126,18 +137,28 @@ export function embeddedActivities(options: ActivitiesOptions): Activities {
       request.kind === 'pure' && pure !== undefined
         ? (payload: unknown): Promise<unknown> => pure.run(request.name, payload)
         : (options.table[request.name] as ActivityFunction<unknown, unknown>);
-    // The function's first part runs in its own turn: a host that starts ten of them goes on handling in between.
-    const settled = new Promise((resolve) => setImmediate(resolve))
-      .then(() => (attempt.decided === null ? perform(request.payload, io) : null))
-      .then((value) => outcomeOf(request.name, value, options.resultBytesMax), failureOf);
     let grace: NodeJS.Timeout | undefined;
-    const givenUp = new Promise<null>((resolve) => {
-      const wait = (): void => void (grace = setTimeout(resolve, options.graceMs ?? GRACE_MS, null));
-      abort.signal.addEventListener('abort', wait, { once: true });
-    });
-    const reached = await Promise.race([settled, givenUp]);
-    clearTimeout(grace);
-    return attempt.decided ?? reached!; // given up only after it was decided
+    const end = (outcome: Outcome | null): void => {
+      if (attempt.onStop === null) return; // it was given up
+      attempt.onStop = null;
+      clearTimeout(grace);
+      settle(attempt.decided ?? outcome!);
+    };
+    // V8 allocates a function literal that is assigned to a property in the old generation, where it would keep the attempt alive.
+    const startGrace = (): void => void (grace = setTimeout(end, options.graceMs ?? GRACE_MS, null));
+    attempt.onStop = startGrace;
+    const call = async (): Promise<void> => {
+      let outcome: Outcome | null = null;
+      try {
+        if (attempt.decided === null)
+          outcome = outcomeOf(request.name, await perform(request.payload, io), options.resultBytesMax);
+      } catch (error) {
+        outcome = failureOf(error);
+      }
+      end(outcome);
+    };
+    // The function's first part runs in its own turn: a host that starts ten of them continues to handle inputs in between.
+    setImmediate(() => void call());
   };
 
   return {
@@ -149,7 +170,16 @@ export function embeddedActivities(options: ActivitiesOptions): Activities {
           false,
           `activity ${request.name} of ${request.room}/${request.key} is already running with fence ${request.fence}`,
         );
-      const attempt: Attempt = { request, done, abort: new AbortController(), disarm: () => {}, decided: null, successor: null };
+      const attempt: Attempt = {
+        request,
+        done,
+        abort: new AbortController(),
+        deadline: null,
+        disarm: () => {},
+        onStop: null,
+        decided: null,
+        successor: null,
+      };
       live.set(key, attempt);
       if (earlier === undefined) admit(attempt);
       else earlier.successor = attempt;

@@ -20,7 +20,8 @@ export function withValueReferences<T extends JournalInput>(inputs: readonly T[]
       const { key, value } = writes[index]!;
       if (value === null || !value.endsWith(ending) || !key.startsWith(request.key)) continue;
       next = index + 1;
-      return { ...request, value: undefined, valueIn: index };
+      const { value: _value, ...others } = request;
+      return { valueIn: index, ...others };
     }
     return request;
   };
