@@ -1,18 +1,25 @@
 /** A fleet as one shard of its state directory: it serves what the agents offer, and asks other shards for what they do not. */
 import { once } from 'node:events';
-import { CancelledError, ClosedError, isId } from '../../core/kernel/index.ts';
+import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { CancelledError, ClosedError, isId, messageOf } from '../../core/kernel/index.ts';
 import type { Contract } from '../../core/protocol/index.ts';
+import { backoffMs } from '../../core/structures/retry.ts';
+import { hostId } from '../../platform/host-address.ts';
 import { InterruptedError } from '../../runtime/embedded/index.ts';
+import { namesIn } from '../../runtime/embedded/paths.ts';
 import type { FlowClient } from '../flow/client.ts';
 import { NonRetryableError } from '../flow/index.ts';
+import { MEMORY_REALM } from '../memory/location.ts';
 import type { NeedAnswer, Shard, ShardWork } from '../shards/index.ts';
 import { unlessAborted } from './abort.ts';
-import { shardName } from './names.ts';
+import { memoryHost, OPERATION_REALM, partitionHost, shardName } from './names.ts';
 import type { Caller } from './recall.ts';
 import { REMOTE_CALL_MS, type RemoteCalls } from './remote-calls.ts';
 import type { FleetDefinition } from './types.ts';
 
 const SERVED_MAX = 256; // requests of other shards in flight; each waits for a message of the flow
+const [POLL_MS, RETRY_MS_MAX] = [200, 60_000];
 
 export class FleetShard implements RemoteCalls {
   readonly #home: string;
@@ -27,6 +34,20 @@ export class FleetShard implements RemoteCalls {
     this.#definition = definition;
     this.#flow = flow;
     this.#stopping = stopping;
+  }
+
+  /**
+   * Lets other shards call what the agents offer. A fleet that is alone in its state directory has no callers, so its shard, with a
+   * store and keys of its own, is opened only once another host is there. Callers keep asking for much longer than that takes.
+   */
+  async serveOffers(): Promise<void> {
+    if (this.#definition.offers.length === 0) return;
+    const { name } = this.#definition;
+    const own = [hostId('flow', partitionHost(name, 0)), hostId(MEMORY_REALM, memoryHost(name)), hostId(OPERATION_REALM, name)];
+    // The store of its own shard counts too, because it may hold open requests.
+    const isNeeded = (): boolean => namesIn(join(this.#home, 'hosts')).some((id) => !own.includes(id));
+    if (isNeeded()) await this.open();
+    else void this.#openWhen(isNeeded);
   }
 
   open(): Promise<Shard> {
@@ -49,6 +70,19 @@ export class FleetShard implements RemoteCalls {
 
   async close(): Promise<void> {
     await (await this.#opening?.catch(() => null))?.close();
+  }
+
+  async #openWhen(isNeeded: () => boolean): Promise<void> {
+    for (let failures = 0; ;) {
+      await sleep(backoffMs(failures, POLL_MS, RETRY_MS_MAX), undefined, { ref: false });
+      if (this.#stopping.aborted) return;
+      try {
+        if (isNeeded()) return void (await this.open());
+      } catch (error) {
+        failures += 1;
+        process.emitWarning(`other shards cannot call the fleet ${this.#definition.name}: ${messageOf(error)}`, 'SkeinWarning');
+      }
+    }
   }
 
   async #open(): Promise<Shard> {

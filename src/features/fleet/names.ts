@@ -4,6 +4,8 @@ import { InvalidOptionError, is, type OptionRule } from '../../core/kernel/index
 import { locateHome } from '../../platform/home-location.ts';
 import { hostId } from '../../platform/host-address.ts';
 
+export const OPERATION_REALM = 'actions';
+
 export const aFleetName: OptionRule = is.matching(
   /^[a-z][a-z0-9-]{0,47}$/,
   'at most 48 lower-case letters, digits and hyphens, starting with a letter',

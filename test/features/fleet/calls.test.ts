@@ -1,6 +1,8 @@
+import { readdirSync } from 'node:fs';
+import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { fleet } from '../../../src/features/fleet/index.ts';
-import { offer } from '../../../src/features/shards/index.ts';
+import { offer, readShards } from '../../../src/features/shards/index.ts';
 import { agent, defineContract, NonRetryableError, openShard, Type } from '../../../src/index.ts';
 import { newHome, opened } from './running-fleets.ts';
 
@@ -43,6 +45,28 @@ test('a plain shard serves a fleet, learns which agent asks, and calls what the 
   await app.result(id);
   expect(callers).toEqual([['agent:shop/buyer', id]]);
   expect(await shard.need(Order, [4])).toMatchObject({ ok: true, result: [2] });
+});
+
+test('a fleet opens its shard once another host appears in the state directory, and from then on at every start', async () => {
+  const home = newHome();
+  const hosts = () => readdirSync(join(home, 'hosts'));
+  const app = await opened(
+    pricing(({ items }) => items * 2),
+    { home },
+  );
+  expect(await app.call(Quote, { items: 1 })).toBe(2);
+  expect(hosts()).toHaveLength(1);
+
+  const shard = await openShard({ home, name: 'late' });
+  onTestFinished(() => shard.close());
+  expect(await shard.need(Quote, { items: 2 })).toMatchObject({ ok: true, result: 4 });
+  await app.close();
+  await opened(
+    pricing(() => 0),
+    { home },
+  );
+  const { shards } = await readShards(home);
+  expect(shards.find(({ name }) => name === 'fleet-pricing')).toMatchObject({ pid: process.pid });
 });
 
 test('a remote call survives a restart of its caller without running twice, and ends when its message is cancelled', async () => {

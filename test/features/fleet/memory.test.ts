@@ -103,7 +103,9 @@ test('a replay recalls what was recorded and reports a changed handler', async (
 });
 
 test('the shard of a fleet is not taken for its memory, which has the same name', async () => {
-  const app = await opened(fleet({ name: 'notes', agents: [finder] }));
+  const home = newHome();
+  await (await opened(fleet({ name: 'neighbour', agents: [finder] }), { home })).close(); // a fleet that is alone opens no shard
+  const app = await opened(fleet({ name: 'notes', agents: [finder] }), { home });
   await app.call(Find, { text: 'a' });
   expect(listMemories(app.home)).toMatchObject([{ host: 'fleet-notes', realm: 'memory' }]);
 });

@@ -6,12 +6,11 @@ import { openHost } from '../../../platform/open-host.ts';
 import { fileBlobs } from '../../../runtime/embedded/index.ts';
 import { loadPayload, storePayload } from '../../flow/payloads.ts';
 import type { OperationRecords } from '../../mesh/core/index.ts';
+import { OPERATION_REALM } from '../names.ts';
 import type { FleetDefinition } from '../types.ts';
 import { ledgerEntry, PARTS } from './ledger-entry.ts';
 import type { MeshLink } from './link.ts';
 import { OPERATION_ROOM, OperationRoom, PART_TABLE, StorePart } from './operation-room.ts';
-
-const REALM = 'actions';
 
 export interface OperationLog extends Pick<MeshLink, 'store'> {
   close(): Promise<void>;
@@ -21,8 +20,8 @@ export async function openOperationLog({ name, retention }: FleetDefinition, hom
   const rooms = [(): OperationRoom => new OperationRoom()];
   const kept = retention === undefined ? {} : { retention };
   // It starts no effect, so no policy applies to it.
-  const host = await openHost({ home, realm: REALM, name, rooms, peers: 'none', policy: null, ...kept });
-  const blobs = fileBlobs(join(home, 'hosts', hostId(REALM, name), 'blobs'));
+  const host = await openHost({ home, realm: OPERATION_REALM, name, rooms, peers: 'none', policy: null, ...kept });
+  const blobs = fileBlobs(join(home, 'hosts', hostId(OPERATION_REALM, name), 'blobs'));
   return {
     async store(id, records) {
       const what = `the operation ${id}`;

@@ -3,15 +3,13 @@ import { setMaxListeners } from 'node:events';
 import { flow as contracts } from '../../../core/contracts/index.ts';
 import { ClosedError } from '../../../core/kernel/index.ts';
 import type { HostBackend } from '../../../platform/host-backend.ts';
-import { traceOf } from '../../../core/ports/trace-context.ts';
-import { type FlowClient, inputsOf } from '../../flow/client.ts';
+import { inputsOf } from '../../flow/client.ts';
 import type { FlowPlan, PartitionOptions } from '../../flow/core/index.ts';
-import { type FlowInternals, guarded } from '../../flow/describe.ts';
+import type { FlowInternals } from '../../flow/describe.ts';
 import type { Drained, DrainOptions, Flow, FlowOptions } from '../../flow/index.ts';
-import { type HostInternals, openFlowWith } from '../../flow/open.ts';
-import { CursorRoom, FlagRoom } from '../core/index.ts';
+import type { HostInternals } from '../../flow/open.ts';
+import { FleetHost } from '../fleet-host.ts';
 import { partitionHost } from '../names.ts';
-import { LocalOutputLog } from '../output-log.ts';
 import type { ComposedFleet, FleetEvent } from '../types.ts';
 import { Forwarder } from './forwarder.ts';
 import type { PartitionLink } from './link.ts';
@@ -49,20 +47,14 @@ export function planOf({ options }: ComposedFleet): FlowPlan {
 export async function openPartition(place: PartitionPlace): Promise<OpenPartition> {
   const { fleet, number, layout, link, onEvent, budgets, previousHolder } = place;
   const name = partitionHost(fleet, number);
-  const report = guarded(`onEvent of fleet ${fleet}`, onEvent);
   const [stopping, ended] = [new AbortController(), new AbortController()];
   setMaxListeners(0, stopping.signal, ended.signal);
   const composed = place.compose(stopping.signal);
   const { options, internals } = composed;
   const plan = planOf(composed);
-  const opened = Promise.withResolvers<Flow>();
-  const client = Promise.withResolvers<FlowClient>();
+  const own = new FleetHost(fleet, plan.says, stopping);
   const server = Promise.withResolvers<PartitionServer>();
-  const host = opened.promise.then((flow) => flow.host);
-  const log = new LocalOutputLog(
-    opened.promise,
-    plan.says.map(({ type }) => type),
-  );
+  const host = own.flow.then((flow) => flow.host);
   const { blobs } = place.internals.backend;
   const forwarder = new Forwarder(number, link, host, blobs, ended.signal);
   const wake = (): void => {
@@ -77,34 +69,12 @@ export async function openPartition(place: PartitionPlace): Promise<OpenPartitio
     limits.leave();
   };
 
-  const flow = await openFlowWith(
-    {
-      ...options,
-      ...place.options,
-      name,
-      scopes: [`agent/${fleet}`],
-      onOutput(output) {
-        const { type, correlation } = output.message;
-        log.wake();
-        report?.({ kind: 'output', number: output.number, type, correlation, ...traceOf(output.message) });
-        return options.onOutput?.(output);
-      },
-      onApproval(request) {
-        report?.({ kind: 'approval', request });
-        return options.onApproval?.(request);
-      },
-      onAlert(alert) {
-        report?.({ kind: 'alert', alert });
-        return options.onAlert?.(alert);
-      },
-    },
+  const opening = own.open(
+    { ...options, ...place.options, name },
     {
       ...internals,
       ...place.internals,
-      onEvent,
       partition: { number, layout, limits, budgets, previousHolder },
-      onOpened: client.resolve,
-      rooms: [() => new CursorRoom(), () => new FlagRoom(), ...(place.internals.rooms ?? [])],
       commands: (say) => ({
         ...place.internals.commands?.(say),
         partition: async (request) => (await server.promise).answer(request),
@@ -114,12 +84,13 @@ export async function openPartition(place: PartitionPlace): Promise<OpenPartitio
         place.internals.onCommitted?.(writes, loaded);
       },
     },
-  ).catch((error: unknown) => {
+    onEvent,
+  );
+  const flow = await opening.catch((error: unknown) => {
     end();
     throw error;
   });
-  opened.resolve(flow);
-  const served = new PartitionServer({ flow, client: await client.promise, log, blobs, inputs: inputsOf(plan) });
+  const served = new PartitionServer({ flow, client: await own.client, log: own.log, blobs, inputs: inputsOf(plan) });
   server.resolve(served);
   const close = async (): Promise<void> => {
     stopping.abort();
@@ -128,21 +99,15 @@ export async function openPartition(place: PartitionPlace): Promise<OpenPartitio
     } finally {
       end();
       served.close();
-      log.wake();
+      own.log.wake();
     }
   };
   return {
     flow,
     server: served,
     stopping: stopping.signal,
-    async drain(how) {
-      const drained = flow.drain(how);
-      // Not before the flow has stopped starting handlers.
-      await Promise.race([drained, flow.status().catch(() => {})]);
-      stopping.abort();
-      // oxlint-disable-next-line typescript/no-misused-promises -- `finally` awaits it
-      return drained.finally(close);
-    },
+    // oxlint-disable-next-line typescript/no-misused-promises -- `finally` awaits it
+    drain: (how) => own.drain(flow, how).finally(close),
     close,
   };
 }

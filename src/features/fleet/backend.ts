@@ -1,0 +1,33 @@
+/** What differs between a fleet in one process and a node of a cluster. `open.ts` builds the `RunningFleet` on either. */
+import type { Metrics } from '../../runtime/embedded/index.ts';
+import type { Drained, Flow } from '../flow/index.ts';
+import type { FlagStore } from './flags/store.ts';
+import type { MeshService, MeshServiceOptions } from './mesh/service.ts';
+import type { OutputLog } from './subscriptions.ts';
+import type { FleetDefinition, FleetEvent, OpenFleetOptions, RunningFleet } from './types.ts';
+
+export interface BackendContext {
+  readonly definition: FleetDefinition;
+  readonly how: OpenFleetOptions & { readonly home: string };
+  /** `onEvent`, guarded so that it does not throw. */
+  readonly report: ((event: FleetEvent) => void) | undefined;
+  readonly telemetry: Metrics;
+  readonly stopping: AbortController;
+  /** Reports a failure that the fleet cannot recover from, and closes it. Not to be called before `start`. */
+  readonly onFailed: (error: Error) => void;
+}
+
+export interface FleetBackend {
+  readonly mesh: Pick<MeshServiceOptions, 'calls' | 'link' | 'cluster' | 'clock'>;
+  start(mesh: MeshService): Promise<StartedFleet>;
+  /** Also after `start` has failed. The mesh is closed by then. */
+  close(): Promise<void>;
+}
+
+export interface StartedFleet {
+  readonly methods: Omit<Flow, 'tell' | 'said' | 'drain' | 'close'> & Pick<RunningFleet, 'memory' | 'metrics' | 'readiness'>;
+  readonly log: OutputLog;
+  readonly flags: FlagStore;
+  /** Aborts `stopping`. */
+  drain(timeoutMs: number): Promise<Drained>;
+}

@@ -1,0 +1,84 @@
+/** A fleet in one process: its host, its memory and shard if it uses them, and its schedules. */
+import { statSync } from 'node:fs';
+import { dirname } from 'node:path';
+import { InvalidOptionError } from '../../core/kernel/index.ts';
+import { StoreError } from '../../core/ports/store.ts';
+import type { Flow } from '../flow/index.ts';
+import type { BackendContext, FleetBackend } from './backend.ts';
+import { recordPath } from './cluster/home.ts';
+import { CLUSTER_RULES } from './cluster/options.ts';
+import { encryptedFields } from './cluster/security/fields.ts';
+import { CommandServer } from './command-server.ts';
+import { findFleet } from './connection.ts';
+import { hostFlags } from './flags/store.ts';
+import { FleetHost } from './fleet-host.ts';
+import { FleetMemory } from './fleet-memory.ts';
+import { FleetShard } from './fleet-shard.ts';
+import { metricsOf, readinessOf, storeFailures } from './monitoring.ts';
+import { partitionDirectory } from './names.ts';
+import { runTimetable } from './schedule-timer.ts';
+import type { OpenFleetOptions } from './types.ts';
+
+export async function embeddedBackend(context: BackendContext): Promise<FleetBackend> {
+  const { definition, how, telemetry, stopping, onFailed } = context;
+  const [{ name }, { home }] = [definition, how];
+  refuseClusterUse(name, home, how);
+  const fields = encryptedFields(definition).join(', ');
+  if (fields !== '')
+    process.emitWarning(`the fleet ${name} stores ${fields} unencrypted: only a cluster encrypts fields`, 'SkeinWarning');
+  // The flow's store would refuse too, but only after the memory has waited for its own.
+  const other = await findFleet(home, name, 0).catch(() => null);
+  if (other !== null) throw new StoreError('busy', `the fleet ${name} is running in process ${other.pid}`);
+
+  const host = new FleetHost(name, definition.outputs, stopping);
+  const memory = new FleetMemory(home, name, definition.embeddings());
+  const shard = new FleetShard(home, definition, host.client, stopping.signal);
+  let opened: Flow | null = null;
+  return {
+    mesh: { calls: host.client, clock: how.clock },
+    async start(mesh) {
+      const flags = hostFlags(host.flow);
+      const server = new CommandServer(definition, partitionDirectory(home, name, 0), host.flow, host.log, mesh, flags);
+      const { options, internals } = definition.compose({ memory, remote: shard, flags });
+      await memory.openIfStored();
+      const flow = await host.open(
+        { ...options, home, onFailed },
+        { ...internals, telemetry, commands: () => ({ fleet: (request) => server.answer(request) }) },
+        how.onEvent,
+      );
+      opened = flow;
+      void memory.pending.sweep({ host: flow.host, stopping: stopping.signal });
+      await shard.serveOffers();
+      for (const timetable of definition.timetables) void runTimetable(flow, timetable, stopping.signal);
+      // oxlint-disable-next-line typescript/unbound-method -- a fleet omits the deprecated names
+      const { tell: _tell, said: _said, ...methods } = flow;
+      return {
+        methods: {
+          ...methods,
+          memory: () => memory.open(),
+          metrics: () => metricsOf(flow, telemetry, memory.metrics(), storeFailures(flow.host.alerts).length > 0),
+          readiness: () => readinessOf(flow, home, name, stopping.signal.aborted),
+        },
+        log: host.log,
+        flags,
+        drain: (timeoutMs) => host.drain(flow, { timeoutMs }),
+      };
+    },
+    async close() {
+      await opened?.close();
+      host.log.wake();
+      await Promise.all([shard.close(), memory.close()]);
+    },
+  };
+}
+
+/** A forgotten `store` must not start a second, empty fleet beside the cluster. */
+function refuseClusterUse(name: string, home: string, how: OpenFleetOptions): void {
+  const option = Object.keys(CLUSTER_RULES).find((key) => how[key as keyof OpenFleetOptions] !== undefined);
+  if (option !== undefined) throw new InvalidOptionError(`fleet ${name}: open: ${option} is for a cluster, and requires store`);
+  const record = recordPath(home, name);
+  if ((statSync(record, { throwIfNoEntry: false })?.size ?? 0) > 0)
+    throw new InvalidOptionError(
+      `${home} is the home of a cluster node of the fleet ${name}: pass --store, or delete ${dirname(record)} to run a separate fleet here`,
+    );
+}
