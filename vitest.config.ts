@@ -13,7 +13,7 @@ for (const name of Object.keys(process.env)) if (name.startsWith('SKEIN_EMBEDDIN
 const SLOW = [
   'examples/{ai-sdk,support-desk}/fleet.test.ts',
   'examples/quorum-vote/main.test.ts',
-  'test/public-api/{full-disk,hostile-values}.test.ts',
+  'test/public-api/{entry-points,full-disk,hostile-values}.test.ts',
   'test/features/fleet/{calls,client,failure-model,real-failures,flags,gather,memory,schedules,external/*,partition/partitions}.test.ts',
   'test/features/flow/{approvals,calls,compensations,data,parallel-steps,recovery,retention,steps,storm-handlers}.test.ts',
   'test/runtime/store/prune.test.ts',

@@ -1,4 +1,5 @@
 /** The names that every entry point exports. */
+import './runtime/embedded/checking.ts'; // registers the schema validator that contracts use
 
 // # Contracts
 export {

@@ -17,40 +17,22 @@ export {
   /** @deprecated Internal to the CLI. */
   operatorKey,
 } from './platform/halt/halts.ts';
-export {
+export type {
   /** @deprecated Internal to the CLI. */
-  backUp,
-  /** @deprecated Internal to the CLI. */
-  type BackupReport,
+  BackupReport,
 } from './operations/backup/backup.ts';
-export {
+export type {
   /** @deprecated Internal to the CLI. */
-  restore,
-  /** @deprecated Internal to the CLI. */
-  type RestoreReport,
+  RestoreReport,
 } from './operations/backup/restore.ts';
-export {
+export type {
   /** @deprecated Internal to the CLI. */
-  examineHome,
-  /** @deprecated Internal to the CLI. */
-  examineMachine,
-  /** @deprecated Internal to the CLI. */
-  examinePlan,
-  /** @deprecated Internal to the CLI. */
-  EXTRAS,
-  /** @deprecated Internal to the CLI. */
-  type Finding,
-  /** @deprecated Internal to the CLI. */
-  missing,
+  Finding,
 } from './operations/repo/doctor.ts';
 export {
   /** @deprecated Internal to the CLI. */
   prometheusRules,
 } from './core/governance/index.ts';
-export {
-  /** @deprecated Internal to the CLI. */
-  workFor,
-} from './features/run/remote/worker.ts';
 export {
   /** @deprecated Internal to the CLI. */
   type KeptRecords,
@@ -73,15 +55,11 @@ export {
   /** @deprecated Internal to the CLI. */
   agentsIn,
 } from './features/flow/replay.ts';
-export {
+export type {
   /** @deprecated Internal to the CLI. */
-  decideEdition,
+  EditionDecided,
   /** @deprecated Internal to the CLI. */
-  type EditionDecided,
-  /** @deprecated Internal to the CLI. */
-  type FlowReading,
-  /** @deprecated Internal to the CLI. */
-  readFlows,
+  FlowReading,
 } from './features/flow/inspect.ts';
 export type {
   /** @deprecated Use `FlowOutput`. */
@@ -103,21 +81,15 @@ export {
   /** @deprecated Internal to the CLI. */
   swarmOf,
 } from './features/run/swarm.ts';
-export {
+export type {
   /** @deprecated Internal to the CLI. */
-  rehearse,
+  Rehearsal,
   /** @deprecated Internal to the CLI. */
-  REHEARSAL_MODEL,
+  RehearsalResult,
   /** @deprecated Internal to the CLI. */
-  type Rehearsal,
+  AtLeast,
   /** @deprecated Internal to the CLI. */
-  type RehearsalModel,
-  /** @deprecated Internal to the CLI. */
-  type RehearsalResult,
-  /** @deprecated Internal to the CLI. */
-  type AtLeast,
-  /** @deprecated Internal to the CLI. */
-  type Spread,
+  Spread,
 } from './features/run/rehearse.ts';
 export {
   /** @deprecated Internal to the CLI. */
@@ -161,53 +133,29 @@ export {
   /** @deprecated Internal to the CLI. */
   readCases,
 } from './platform/policy/cases.ts';
-export {
+export type {
   /** @deprecated Internal to the CLI. */
-  type FaultClass,
+  FaultClass,
   /** @deprecated Internal to the CLI. */
-  type FleetRequest,
+  FleetRequest,
   /** @deprecated Internal to the CLI. */
-  shrinkSeed,
+  SimulatedFailure,
   /** @deprecated Internal to the CLI. */
-  type SimulatedFailure,
-  /** @deprecated Internal to the CLI. */
-  type SimulatedSeed,
-  /** @deprecated Internal to the CLI. */
-  simulatedCode,
-  /** @deprecated Internal to the CLI. */
-  simulateSeed,
-  /** @deprecated Internal to the CLI. */
-  SIMULATION,
-  /** @deprecated Internal to the CLI. */
-  simulationCrypto,
+  SimulatedSeed,
 } from './features/simulate/seeds.ts';
-export {
-  /** @deprecated Internal to the CLI. */
-  STRATEGIES as MESH_STRATEGIES,
-} from './features/mesh/cascade.ts';
-export {
-  /** @deprecated Internal to the CLI. */
-  callMesh,
-  /** @deprecated Internal to the CLI. */
-  meshIsLive,
-  /** @deprecated Internal to the CLI. */
-  serveMesh,
-} from './features/mesh/control.ts';
 export {
   /** @deprecated Internal to the CLI. */
   meshPlace,
 } from './platform/home-location.ts';
-export {
+export type {
   /** @deprecated Internal to the CLI. */
-  Desk,
+  DeskAnswer,
   /** @deprecated Internal to the CLI. */
-  type DeskAnswer,
+  DeskRequest,
   /** @deprecated Internal to the CLI. */
-  type DeskRequest,
+  MeshLive,
   /** @deprecated Internal to the CLI. */
-  type MeshLive,
-  /** @deprecated Internal to the CLI. */
-  type MeshTop,
+  MeshTop,
 } from './features/mesh/commands.ts';
 export {
   /** @deprecated Internal to the CLI. */
@@ -217,11 +165,9 @@ export {
   /** @deprecated Internal to the CLI. */
   panel as meshPanel,
 } from './features/mesh/format.ts';
-export {
+export type {
   /** @deprecated Internal to the CLI. */
-  programsFor,
-  /** @deprecated Internal to the CLI. */
-  type Programs,
+  Programs,
 } from './features/mesh/programs.ts';
 export {
   /** @deprecated Internal to the CLI. */
@@ -237,10 +183,6 @@ export {
   /** @deprecated Internal to the CLI. */
   type ProcessIdentity,
 } from './runtime/embedded/index.ts';
-export {
-  /** @deprecated Internal to the CLI. */
-  restoreBackup,
-} from './features/mesh/backup.ts';
 export {
   /** @deprecated Internal to the CLI. */
   dropScope,
@@ -265,13 +207,71 @@ export type {
   /** @deprecated Use `ShardOptions`. */
   ShardPlan,
 } from './features/shards/open.ts';
-export {
-  /** @deprecated Internal to the CLI. */
-  forgetRuns,
-  /** @deprecated Internal to the CLI. */
-  rememberRuns,
-} from './features/run/run-memory.ts';
 export type {
   /** @deprecated Use `MemoryOptions`. */
   MemoryPlan,
 } from './features/memory/open.ts';
+export {
+  /** @deprecated Internal to the CLI. */
+  EXTRAS,
+} from './operations/repo/optional-packages.ts';
+export {
+  /** @deprecated Internal to the CLI. */
+  SIMULATION,
+} from './features/simulate/parameters.ts';
+export {
+  /** @deprecated Internal to the CLI. */
+  REHEARSAL_MODEL,
+  /** @deprecated Internal to the CLI. */
+  type RehearsalModel,
+} from './features/run/rehearsal-model.ts';
+export {
+  /** @deprecated Internal to the CLI. */
+  STRATEGIES as MESH_STRATEGIES,
+} from './features/mesh/strategies.ts';
+export {
+  /** @deprecated Internal to the CLI. */
+  backUp,
+  /** @deprecated Internal to the CLI. */
+  restore,
+  /** @deprecated Internal to the CLI. */
+  examineHome,
+  /** @deprecated Internal to the CLI. */
+  examineMachine,
+  /** @deprecated Internal to the CLI. */
+  examinePlan,
+  /** @deprecated Internal to the CLI. */
+  missing,
+  /** @deprecated Internal to the CLI. */
+  workFor,
+  /** @deprecated Internal to the CLI. */
+  decideEdition,
+  /** @deprecated Internal to the CLI. */
+  readFlows,
+  /** @deprecated Internal to the CLI. */
+  rehearse,
+  /** @deprecated Internal to the CLI. */
+  shrinkSeed,
+  /** @deprecated Internal to the CLI. */
+  simulatedCode,
+  /** @deprecated Internal to the CLI. */
+  simulateSeed,
+  /** @deprecated Internal to the CLI. */
+  simulationCrypto,
+  /** @deprecated Internal to the CLI. */
+  callMesh,
+  /** @deprecated Internal to the CLI. */
+  meshIsLive,
+  /** @deprecated Internal to the CLI. */
+  serveMesh,
+  /** @deprecated Internal to the CLI. */
+  Desk,
+  /** @deprecated Internal to the CLI. */
+  programsFor,
+  /** @deprecated Internal to the CLI. */
+  restoreBackup,
+  /** @deprecated Internal to the CLI. */
+  forgetRuns,
+  /** @deprecated Internal to the CLI. */
+  rememberRuns,
+} from './deprecated-lazy.ts';

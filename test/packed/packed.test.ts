@@ -40,17 +40,21 @@ describe('what is published', () => {
   it('is the compiled program, its types, its schemas, the manual and the examples, and no test', () => {
     const others = skein.packed.filter((path) => !/^dist\/.*(?:\.d\.c?ts|\.c?js)$|^(?:deploy|docs|examples)\//.test(path));
     expect(others.toSorted()).toEqual([
-      'AGENTS.md',
-      'ARCHITECTURE.md',
       'CHANGELOG.md',
-      'CONTRIBUTING.md',
       'LICENSE',
       'README.md',
       'dist/features/run/adapters/agents/presets/presets.json',
+      'dist/package.json',
       'package.json',
       ...SCHEMAS.map((name) => `schema/${name}`),
     ]);
     expect(skein.packed.filter((path) => /\.test\.|\.bench\.|conformance|fixtures/.test(path))).toEqual([]);
+  });
+
+  it('has TSDoc in its declarations and no comments in its JavaScript', () => {
+    const text = (path: string): string => readFileSync(join(skein.package, 'dist/features/fleet', path), 'utf8');
+    expect(text('definition.d.ts')).toContain('@example');
+    expect(text('definition.js')).not.toContain('/**');
   });
 
   it('has a manual whose links all lead to installed files', () => {
@@ -84,6 +88,13 @@ describe('what is published', () => {
         directory,
       ).toEqual([]);
     }
+  });
+
+  it('has entry points that load, and deprecated functions that load on first use', () => {
+    const program = `for (const name of ['fleet', 'client', 'memory', 'mesh', 'runs', 'testing']) await import('skein/' + name);
+      console.log((await import('skein')).simulatedCode());`;
+    const options = { cwd: skein.app, encoding: 'utf8' } as const;
+    expect(execFileSync(process.execPath, ['--input-type=module', '-e', program], options)).toMatch(/^[0-9a-f]{12}\n$/);
   });
 
   it('has doors that lead somewhere', () => {

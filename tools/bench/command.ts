@@ -3,6 +3,7 @@ import { execFileSync, spawn } from 'node:child_process';
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { writeDistManifest } from '../dist-manifest.ts';
 
 const top = fileURLToPath(new URL('../../', import.meta.url));
 const SAMPLE_MS = 50;
@@ -13,6 +14,7 @@ export function compiled(): string {
     cwd: top,
     stdio: 'inherit',
   });
+  writeDistManifest();
   return join(top, 'dist/surfaces/cli/bin.js');
 }
 

@@ -1,21 +1,10 @@
-/**
- * Strategies as people choose them: which there are for each verb, and in words how an operation went, phase by phase. What each of
- * them does is decided by the room.
- */
+/** Describes how an operation went under its strategy, phase by phase. */
 import type { mesh } from '../../core/contracts/index.ts';
 import { strategyOf } from './core/index.ts';
 import { count, type Line } from './format.ts';
 import type { Cascade } from './live/types.ts';
+import { CASCADES } from './strategies.ts';
 import { formatDuration } from '../../core/kernel/duration.ts';
-
-const CASCADES: readonly Cascade[] = ['pipelined', 'parallel', 'wave', 'priority-first'];
-
-/** The first is what the verb does by itself. */
-export const STRATEGIES: Readonly<Record<string, readonly mesh.Begin['strategy'][]>> = {
-  broadcast: CASCADES,
-  ask: ['gather', ...CASCADES],
-  delegate: ['direct', 'pipeline', ...CASCADES],
-};
 
 export function isCascade(strategy: string | undefined): strategy is Cascade {
   return CASCADES.includes(strategy as Cascade);

@@ -1,5 +1,5 @@
 /** The mesh: thousands of agents that act at a common target time. */
-export { STRATEGIES, STRATEGIES as MESH_STRATEGIES } from './cascade.ts';
+export { STRATEGIES, STRATEGIES as MESH_STRATEGIES } from './strategies.ts';
 export { callMesh, meshIsLive, serveMesh } from './control.ts';
 export { Desk, type DeskAnswer, type DeskRequest, type MeshLive, type MeshTop } from './commands.ts';
 export { escalatedText, type Line, panel, SYNTHETIC as MESH_SYNTHETIC } from './format.ts';

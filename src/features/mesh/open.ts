@@ -1,7 +1,6 @@
 /** Opens a mesh, and makes it reachable from the command line. */
 import { basename, dirname, resolve } from 'node:path';
-import { offerMesh } from './control.ts';
-import { type LiveMesh, type MeshOptions, startLiveMesh } from './live-mesh.ts';
+import type { LiveMesh, MeshOptions } from './live-mesh.ts';
 
 /**
  * Starts a mesh in this process. Its agents are table rows in worker threads. Resolves once they are running. If `home` is
@@ -15,6 +14,8 @@ import { type LiveMesh, type MeshOptions, startLiveMesh } from './live-mesh.ts';
  * await mesh.close();
  */
 export async function openMesh(options: MeshOptions = {}): Promise<LiveMesh> {
+  // Loaded on use, so that a program that only joins a mesh does not load the engine.
+  const [{ startLiveMesh }, { offerMesh }] = await Promise.all([import('./live-mesh.ts'), import('./control.ts')]);
   const live = await startLiveMesh(options);
   const home = options.home === undefined ? '' : resolve(options.home);
   try {

@@ -1,9 +1,8 @@
 /** Several model servers behind one address: the room that decides, and the connections. */
 import type { inference } from '../../core/contracts/index.ts';
 import { checkArgument, checkOptions, is, type OptionRules, TIMER_MS_MAX } from '../../core/kernel/index.ts';
-import { blocksOf, Router } from './core/index.ts';
 import { Metrics } from '../../runtime/embedded/index.ts';
-import { type KvOptions, type ModelCall, type ModelTally, serveModels } from './io/index.ts';
+import type { KvOptions, ModelCall, ModelTally } from './io/index.ts';
 
 /** Options of `openModels`. */
 export interface ModelsOptions {
@@ -84,6 +83,8 @@ export async function openModels(options: ModelsOptions): Promise<ModelServers> 
   const { atOnce, port, host, lookMs = LOOK_MS } = options;
   const servers = options.servers.map(withoutVersion);
   const kv = kvOf(options);
+  // Loaded on use, because every program that imports the package root loads this file.
+  const [{ blocksOf, Router }, { serveModels }] = await Promise.all([import('./core/index.ts'), import('./io/index.ts')]);
   const routing = new Router<ModelCall>({ servers: servers.length, atOnce, cacheBlocks: CACHE_BLOCKS, waitingMax: WAITING_MAX });
   const front = await serveModels({ servers, routing, blocksOf, metrics: new Metrics(), port, host, lookMs, kv });
   return {

@@ -62,15 +62,8 @@ export { type ReviewSite, reviewRun } from './delivery/review-run.ts';
 export { gaugesOf } from './gauges.ts';
 export { workFor } from './remote/worker.ts';
 export { swarmOf } from './swarm.ts';
-export {
-  rehearse,
-  REHEARSAL_MODEL,
-  type Rehearsal,
-  type RehearsalModel,
-  type RehearsalResult,
-  type AtLeast,
-  type Spread,
-} from './rehearse.ts';
+export { rehearse, type Rehearsal, type RehearsalResult, type AtLeast, type Spread } from './rehearse.ts';
+export { REHEARSAL_MODEL, type RehearsalModel } from './rehearsal-model.ts';
 export { forgetRuns, rememberRuns } from './run-memory.ts';
 export { storedOutput } from './stored-output.ts';
 export { lastEvents, RunTranscripts, type Transcript, type TranscriptEvent } from './transcripts.ts';

@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { work } from '../../core/contracts/index.ts';
-import { rehearse, type Rehearsal, REHEARSAL_MODEL, type RehearsalModel } from './rehearse.ts';
+import { REHEARSAL_MODEL, type RehearsalModel } from './rehearsal-model.ts';
+import { rehearse, type Rehearsal } from './rehearse.ts';
 import type { Prepared } from './types.ts';
 
 function prepared(needs: readonly (readonly string[])[], over: Partial<work.Limits> = {}): Prepared {

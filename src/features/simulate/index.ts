@@ -8,6 +8,6 @@ export {
   type SimulatedSeed,
   simulatedCode,
   simulateSeed,
-  SIMULATION,
   simulationCrypto,
 } from './seeds.ts';
+export { SIMULATION } from './parameters.ts';

@@ -28,21 +28,6 @@ export interface SimulatedFailure {
   readonly runs: number;
 }
 
-export const SIMULATION: {
-  readonly faultClasses: readonly FaultClass[];
-  readonly hostsMax: number;
-  readonly agentsMax: number;
-  readonly checkers: Readonly<Record<string, string>>;
-  /** How many incidents its seed draws. */
-  readonly incidents: (request: FleetRequest) => number;
-} = {
-  faultClasses: spine.FAULT_CLASSES,
-  hostsMax: spine.HOSTS_MAX,
-  agentsMax: spine.AGENTS_MAX,
-  checkers: spine.CHECKERS,
-  incidents: (request) => spine.drawFleet(request).incidents.length,
-};
-
 /** The modules whose code a hash depends on. */
 const DECIDING = [
   'core/kernel',

@@ -22,6 +22,7 @@ import { freeAt, roomOnDisk, sizeOf } from '../../features/run/disk-space.ts';
 import type { HaltRow } from '../../platform/halt/types.ts';
 import type { Outcome, Problem } from '../../platform/types.ts';
 import type { Prepared, RunRow } from '../../features/run/types.ts';
+import { EXTRAS } from './optional-packages.ts';
 import { GONE, storesOf } from '../ledger/verify-all.ts';
 
 export interface Finding {
@@ -36,28 +37,6 @@ export interface Finding {
 const FILES_MIN = 1024; // what Linux gives every program, and what test runners are made for
 const CLOCK_BEHIND_MS = 60_000; // records of this machine cannot be newer than now
 const SHOWN_MAX = 5; // of one kind: the next ones say the same
-
-/** What Skein gets from packages that it does not bring. */
-export const EXTRAS: readonly { readonly gives: string; readonly packages: readonly string[] }[] = [
-  { gives: 'model: agents', packages: ['ai', '@ai-sdk/openai-compatible'] },
-  { gives: 'hosts on multiple machines', packages: ['@nats-io/jetstream', '@nats-io/transport-node'] },
-  { gives: 'fleets on PostgreSQL', packages: ['pg'] },
-  { gives: 'memory sync through Redis', packages: ['@redis/client'] },
-  { gives: 'skein mcp', packages: ['@modelcontextprotocol/server'] },
-  { gives: 'skein a2a', packages: ['@a2a-js/sdk', 'express'] },
-  { gives: 'OIDC sign-in', packages: ['openid-client'] },
-  { gives: 'passkeys', packages: ['@simplewebauthn/server'] },
-  {
-    gives: 'OpenTelemetry traces',
-    packages: ['api', 'context-async-hooks', 'core', 'exporter-trace-otlp-proto', 'resources', 'sdk-trace'].map(
-      (name) => `@opentelemetry/${name}`,
-    ),
-  },
-  { gives: '--goal codemod', packages: ['@ast-grep/napi'] },
-  { gives: 'the sandbox on macOS', packages: ['@anthropic-ai/sandbox-runtime'] },
-  { gives: 'faster semantic recall', packages: ['sqlite-vec'] },
-  { gives: 'faster signatures', packages: ['sodium-native'] },
-];
 
 const fit = (about: string, what: string): Finding => ({ about, state: 'fit', what, next: '' });
 const less = (about: string, what: string, next: string): Finding => ({ about, state: 'less', what, next });

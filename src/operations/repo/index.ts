@@ -1,5 +1,6 @@
 /** One repository as a whole: `openRuns` and the checks behind `skein doctor`. */
 export { openFleet, openRuns } from './open.ts';
-export { examineHome, examineMachine, examinePlan, EXTRAS, type Finding, missing } from './doctor.ts';
+export { examineHome, examineMachine, examinePlan, type Finding, missing } from './doctor.ts';
+export { EXTRAS } from './optional-packages.ts';
 export { RunReader, type RunSnapshot } from './run-reader.ts';
 export type { Fleet, OpenFleet, Runs } from './types.ts';

@@ -30,4 +30,6 @@ export { FROZEN, type Lost, type NetworkFaults, type Sealed, SimNetwork, type Si
 export { SimHalt, type SimHaltOptions, SimHaltRegister } from './halt.ts';
 export { SimJournal } from './journal.ts';
 export * as spine from './spine/index.ts';
+export { AGENTS_MAX, drawFleet, FAULT_CLASSES, type FaultClass, type FleetRequest, HOSTS_MAX } from './spine/options.ts';
+export { CHECKERS } from './spine/watch.ts';
 export { codecWire } from './codec-wire.ts';

@@ -7,7 +7,7 @@ import { isFleet } from '../brand.ts';
 import type { FleetDefinition } from '../types.ts';
 import type { SimulatedProcess } from './process.ts';
 import type { SimulatedFleet, SimulatedRun, SimulateOptions } from './types.ts';
-import { World } from './world.ts';
+import type { World } from './world.ts';
 
 const ADVANCE_MS_MAX = 100 * 365 * 86_400_000;
 const someFaults = is.shape({ crashes: is.integer(0), duplicates: is.boolean, delays: is.boolean, storageErrors: is.integer(0) });
@@ -41,9 +41,11 @@ export async function simulateFleet<T>(
     onCall: is.function,
   });
   const { seed: first = 1, seeds = 1 } = options;
+  // Loaded on use, because every program that imports the package root loads this file.
+  const simulator = await import('./world.ts');
   const runs: SimulatedRun<T>[] = [];
   for (let seed = first; seed < first + seeds; seed++) {
-    const world = new World(definition, seed, options);
+    const world = new simulator.World(definition, seed, options);
     try {
       const played = Promise.resolve(handleOf(world)).then(scenario);
       const value = await world.scheduler.run(Promise.race([played, world.failure]));

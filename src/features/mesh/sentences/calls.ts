@@ -1,6 +1,7 @@
 /** The commands that a sentence can stand for. The grammar and a model both produce these calls, and both are validated here. */
-import { type TObject, type TProperties, Type } from 'typebox';
-import { Check, Errors } from 'typebox/value';
+import type { TObject, TProperties } from 'typebox';
+import { Type } from '../../../core/protocol/schema.ts';
+import { schemaLibrary } from '../../../runtime/embedded/checking.ts';
 
 interface CallOf<Tool, Input = object> {
   readonly tool: Tool;
@@ -82,8 +83,8 @@ export function checkCalls(calls: readonly unknown[]): readonly Call[] | string 
   for (const call of calls) {
     const { tool: name, input } = Object(call) as { readonly tool?: unknown; readonly input?: unknown };
     if (typeof name !== 'string' || !Object.hasOwn(TOOLS, name)) return `there is no command ${JSON.stringify(name)}`;
-    if (Check(TOOLS[name]!, input)) continue;
-    const [error] = Errors(TOOLS[name]!, input);
+    const [isValid, [error]] = schemaLibrary().Errors(TOOLS[name]!, input);
+    if (isValid) continue;
     return `invalid arguments for ${name}: ${`${error?.instancePath.slice(1)} ${error?.message}`.trim()}`;
   }
   return calls as readonly Call[];

@@ -1,0 +1,64 @@
+/** Deprecated functions whose modules load on first use. Together they are a third of what the package root would otherwise load. */
+import { createRequire } from 'node:module';
+import { extname } from 'node:path';
+import type * as Backup from './operations/backup/backup.ts';
+import type * as Restore from './operations/backup/restore.ts';
+import type * as Doctor from './operations/repo/doctor.ts';
+import type * as RemoteWorker from './features/run/remote/worker.ts';
+import type * as FlowInspection from './features/flow/inspect.ts';
+import type * as Rehearse from './features/run/rehearse.ts';
+import type * as Seeds from './features/simulate/seeds.ts';
+import type * as MeshControl from './features/mesh/control.ts';
+import type * as MeshCommands from './features/mesh/commands.ts';
+import type * as MeshPrograms from './features/mesh/programs.ts';
+import type * as MeshBackup from './features/mesh/backup.ts';
+import type * as RunMemory from './features/run/run-memory.ts';
+
+export const backUp: typeof Backup.backUp = async (...args) => (await import('./operations/backup/backup.ts')).backUp(...args);
+export const restore: typeof Restore.restore = async (...args) =>
+  (await import('./operations/backup/restore.ts')).restore(...args);
+export const examineHome: typeof Doctor.examineHome = async (...args) =>
+  (await import('./operations/repo/doctor.ts')).examineHome(...args);
+export const examineMachine: typeof Doctor.examineMachine = async (...args) =>
+  (await import('./operations/repo/doctor.ts')).examineMachine(...args);
+export const examinePlan: typeof Doctor.examinePlan = requiredOnUse('./operations/repo/doctor', 'examinePlan');
+export const missing: typeof Doctor.missing = requiredOnUse('./operations/repo/doctor', 'missing');
+export const workFor: typeof RemoteWorker.workFor = async (...args) =>
+  (await import('./features/run/remote/worker.ts')).workFor(...args);
+export const decideEdition: typeof FlowInspection.decideEdition = async (...args) =>
+  (await import('./features/flow/inspect.ts')).decideEdition(...args);
+export const readFlows: typeof FlowInspection.readFlows = requiredOnUse('./features/flow/inspect', 'readFlows');
+export const rehearse: typeof Rehearse.rehearse = requiredOnUse('./features/run/rehearse', 'rehearse');
+export const shrinkSeed: typeof Seeds.shrinkSeed = requiredOnUse('./features/simulate/seeds', 'shrinkSeed');
+export const simulatedCode: typeof Seeds.simulatedCode = requiredOnUse('./features/simulate/seeds', 'simulatedCode');
+export const simulateSeed: typeof Seeds.simulateSeed = requiredOnUse('./features/simulate/seeds', 'simulateSeed');
+export const simulationCrypto: typeof Seeds.simulationCrypto = async (...args) =>
+  (await import('./features/simulate/seeds.ts')).simulationCrypto(...args);
+export const callMesh: typeof MeshControl.callMesh = async (...args) =>
+  (await import('./features/mesh/control.ts')).callMesh(...args);
+export const meshIsLive: typeof MeshControl.meshIsLive = requiredOnUse('./features/mesh/control', 'meshIsLive');
+export const serveMesh: typeof MeshControl.serveMesh = async (...args) =>
+  (await import('./features/mesh/control.ts')).serveMesh(...args);
+export const Desk: typeof MeshCommands.Desk = requiredOnUse('./features/mesh/commands', 'Desk');
+export type Desk = MeshCommands.Desk;
+export const programsFor: typeof MeshPrograms.programsFor = requiredOnUse('./features/mesh/programs', 'programsFor');
+export const restoreBackup: typeof MeshBackup.restoreBackup = async (...args) =>
+  (await import('./features/mesh/backup.ts')).restoreBackup(...args);
+export const forgetRuns: typeof RunMemory.forgetRuns = async (...args) =>
+  (await import('./features/run/run-memory.ts')).forgetRuns(...args);
+export const rememberRuns: typeof RunMemory.rememberRuns = async (...args) =>
+  (await import('./features/run/run-memory.ts')).rememberRuns(...args);
+
+/** A stand-in for a synchronous function or a class, which cannot wait for `import()`. `path` has no extension. */
+function requiredOnUse<T>(path: string, name: string): T {
+  type Target = () => unknown;
+  let loaded: Target | undefined;
+  const target = (): Target =>
+    (loaded ??= (createRequire(import.meta.url)(path + extname(import.meta.url)) as Record<string, Target>)[name]!);
+  // Not an arrow function, because a proxy can be constructed only if its target can.
+  return new Proxy(function () {}, {
+    apply: (_, self, args) => Reflect.apply(target(), self, args) as unknown,
+    construct: (_, args, subclass) => Reflect.construct(target(), args, subclass) as object,
+    get: (_, key) => Reflect.get(target(), key) as unknown,
+  }) as T;
+}

@@ -1,0 +1,25 @@
+/** The limits, fault classes and checkers of `skein simulate`, without loading the simulator. */
+import {
+  AGENTS_MAX,
+  drawFleet,
+  FAULT_CLASSES,
+  type FaultClass,
+  type FleetRequest,
+  HOSTS_MAX,
+} from '../../runtime/simulation/spine/options.ts';
+import { CHECKERS } from '../../runtime/simulation/spine/watch.ts';
+
+export const SIMULATION: {
+  readonly faultClasses: readonly FaultClass[];
+  readonly hostsMax: number;
+  readonly agentsMax: number;
+  readonly checkers: Readonly<Record<string, string>>;
+  /** How many incidents its seed draws. */
+  readonly incidents: (request: FleetRequest) => number;
+} = {
+  faultClasses: FAULT_CLASSES,
+  hostsMax: HOSTS_MAX,
+  agentsMax: AGENTS_MAX,
+  checkers: CHECKERS,
+  incidents: (request) => drawFleet(request).incidents.length,
+};

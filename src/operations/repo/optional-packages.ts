@@ -1,0 +1,21 @@
+/** The optional packages, by the capability that needs them. */
+export const EXTRAS: readonly { readonly gives: string; readonly packages: readonly string[] }[] = [
+  { gives: 'model: agents', packages: ['ai', '@ai-sdk/openai-compatible'] },
+  { gives: 'hosts on multiple machines', packages: ['@nats-io/jetstream', '@nats-io/transport-node'] },
+  { gives: 'fleets on PostgreSQL', packages: ['pg'] },
+  { gives: 'memory sync through Redis', packages: ['@redis/client'] },
+  { gives: 'skein mcp', packages: ['@modelcontextprotocol/server'] },
+  { gives: 'skein a2a', packages: ['@a2a-js/sdk', 'express'] },
+  { gives: 'OIDC sign-in', packages: ['openid-client'] },
+  { gives: 'passkeys', packages: ['@simplewebauthn/server'] },
+  {
+    gives: 'OpenTelemetry traces',
+    packages: ['api', 'context-async-hooks', 'core', 'exporter-trace-otlp-proto', 'resources', 'sdk-trace'].map(
+      (name) => `@opentelemetry/${name}`,
+    ),
+  },
+  { gives: '--goal codemod', packages: ['@ast-grep/napi'] },
+  { gives: 'the sandbox on macOS', packages: ['@anthropic-ai/sandbox-runtime'] },
+  { gives: 'faster semantic recall', packages: ['sqlite-vec'] },
+  { gives: 'faster signatures', packages: ['sodium-native'] },
+];

@@ -1,0 +1,59 @@
+import { execFileSync } from 'node:child_process';
+import { expect, it } from 'vitest';
+import * as lazy from '../../src/deprecated-lazy.ts';
+import { Desk } from '../../src/features/mesh/commands.ts';
+import * as skein from '../../src/index.ts';
+
+/** The most modules that each entry point may load, ours and those of dependencies, and the features among them. */
+const LIMITS = {
+  'skein/fleet': [490, 20, ['fleet', 'flow', 'memory']],
+  'skein/client': [290, 20, ['fleet', 'flow', 'mesh']],
+  'skein/memory': [550, 10, ['memory']],
+  'skein/mesh': [270, 20, ['fleet', 'flow', 'mesh']],
+  'skein/runs': [230, 10, ['run']],
+  'skein/testing': [470, 20, ['fleet', 'flow']],
+  skein: [770, 20, ['fleet', 'flow', 'memory', 'mesh', 'models', 'run', 'shards', 'simulate']],
+} as const;
+
+const PROGRAM = `import { registerHooks } from 'node:module';
+const urls = [];
+registerHooks({ load: (url, context, next) => (urls.push(url), next(url, context)) });
+const { defineContract, Type } = await import(process.argv[1]);
+const loaded = urls.filter((url) => url.startsWith('file:'));
+const Count = defineContract('count', Type.Integer());
+console.log(JSON.stringify({ loaded, checks: [Count.check(1), Count.check('1')] }));`;
+
+it.for(Object.entries(LIMITS))(
+  '%s loads only what it needs, and its contracts validate',
+  async ([name, limits], { annotate }) => {
+    await annotate('imports the source in a new process');
+    const args = ['--conditions=skein-source', '--input-type=module', '-e', PROGRAM, name];
+    const { loaded, checks } = JSON.parse(execFileSync(process.execPath, args, { cwd: import.meta.dirname, encoding: 'utf8' }));
+    const source = new URL('../../src/', import.meta.url).href;
+    const own = loaded.filter((url) => url.startsWith(source)).map((url) => url.slice(source.length));
+    const [ownMax, dependenciesMax, features] = limits;
+    expect(own).toContain('contracts-and-errors.ts');
+    expect(own.length).toBeLessThanOrEqual(ownMax);
+    expect(loaded.length - own.length).toBeLessThanOrEqual(dependenciesMax);
+    expect(features).toEqual(expect.arrayContaining(own.flatMap((path) => /^features\/(\w+)/.exec(path)?.[1] ?? [])));
+    expect(checks).toEqual([true, false]);
+  },
+);
+
+it('the root exports every name of every entry point, as the same value', async () => {
+  for (const name of ['fleet', 'client', 'memory', 'mesh', 'runs', 'testing']) {
+    const entries = Object.entries(await import(`../../src/${name}.ts`));
+    expect(entries.filter(([key, value]) => skein[key] !== value)).toEqual([]);
+  }
+});
+
+it('deprecated names that load on first use behave like the originals', async () => {
+  // Reading the name of a synchronous one loads it, so this also checks its path.
+  expect(Object.values(lazy).map(({ name }) => name)).toEqual(Object.keys(lazy));
+  expect(skein.missing('git', { what: 'no git', details: [], next: 'install it' })).toMatchObject({ state: 'missing' });
+  expect(await skein.simulationCrypto()).toHaveProperty('sign');
+  class Extended extends skein.Desk {}
+  const desk = new Extended({});
+  expect([Extended, skein.Desk, Desk].map((type) => desk instanceof type)).toEqual([true, true, true]);
+  expect(new skein.Desk({})).toBeInstanceOf(Desk);
+});
