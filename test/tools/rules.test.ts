@@ -137,6 +137,18 @@ const VIOLATIONS: readonly (readonly [rule: string, what: string, planted: Plant
   ],
   [
     'layers',
+    'the contracts of a feature import its core',
+    { 'src/features/models/contracts/a.ts': "import '../core/index.ts';" },
+    'features/models/contracts may not import features/models/core',
+  ],
+  [
+    'layers',
+    'a feature imports the contracts of another',
+    { 'src/features/flow/core/a.ts': "import '../../models/contracts/index.ts';" },
+    'features/flow/core may not import features/models/contracts',
+  ],
+  [
+    'layers',
     'the platform imports a feature',
     { 'src/platform/a.ts': "import '../features/flow/index.ts';" },
     'platform may not import features/flow',

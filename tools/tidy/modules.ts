@@ -10,7 +10,7 @@ const FEATURE_IMPORTS: Readonly<Record<string, readonly string[]>> = {
   fleet: ['flow', 'shards', 'memory', 'mesh'],
   run: ['memory'],
 };
-const FEATURE_PARTS = ['core', 'io', 'goals', 'adapters', 'trust'];
+const FEATURE_PARTS = ['contracts', 'core', 'io', 'goals', 'adapters', 'trust'];
 /** Parts that other features and the operations may import. They import no feature themselves. */
 const TRUST = 'features/memory/trust';
 const ADAPTERS = 'features/run/adapters';
@@ -26,7 +26,12 @@ export const PUBLIC_API = '.';
 
 /** Whether the module must behave the same everywhere: no clock, no machine randomness, nothing asynchronous. */
 export function isDeterministic(module: string): boolean {
-  return FOUNDATION.includes(module) || SERVICES.includes(module) || module === TRUST || /^features\/[^/]+\/core$/.test(module);
+  return (
+    FOUNDATION.includes(module) ||
+    SERVICES.includes(module) ||
+    module === TRUST ||
+    /^features\/[^/]+\/(?:contracts|core)$/.test(module)
+  );
 }
 
 /** `src/features/run/core/plan.ts` -> `features/run/core`, `src/runtime/embedded/x/y.ts` -> `runtime/embedded`; null outside `src`. */
@@ -56,7 +61,8 @@ export function mayImport(from: string, to: string): boolean {
     return to === 'platform' || ((toLayer === 'features' || toLayer === 'operations') && isApi);
   }
   if ((layer !== 'features' && layer !== 'operations') || from === TRUST) return false;
-  if (to === TRUST) return true;
+  if (part === 'contracts') return false;
+  if (to === TRUST || to === `${layer}/${name}/contracts`) return true;
   if (part === 'core') return to === 'core/budget';
   if (part === 'io' || part === 'adapters') return to === 'core/host' || toLayer === 'runtime' || to === ADAPTERS;
   if (isBelowPlatform || to === 'platform' || to === ADAPTERS) return true;

@@ -1,7 +1,6 @@
-/** The contracts of every room: pure data and types. */
+/** The contracts in the catalogue that every host announces, and the types that several layers share: pure data and types. */
 export * as fleet from './fleet.ts';
 export * as flow from './flow.ts';
-export * as inference from './inference.ts';
 export * as ledger from './ledger.ts';
 export * as marketdata from './marketdata.ts';
 export * as memory from './memory.ts';

@@ -1,5 +1,5 @@
 /** Several model servers behind one address: the room that decides, and the connections. */
-import type { inference } from '../../core/contracts/index.ts';
+import type { inference } from './contracts/index.ts';
 import { checkArgument, checkOptions, is, type OptionRules, TIMER_MS_MAX } from '../../core/kernel/index.ts';
 import { Metrics } from '../../runtime/embedded/index.ts';
 import type { KvOptions, ModelCall, ModelTally } from './io/index.ts';

@@ -2,7 +2,7 @@
  * Recorded conversations on simulated servers with a KV-cache budget, through the router that `skein models serve` runs. A request holds
  * its tokens until its last one is generated. The trace names no clients, so they are assigned here.
  */
-import type { inference } from '../../../src/core/contracts/index.ts';
+import type { inference } from '../../../src/features/models/contracts/index.ts';
 import { Router } from '../../../src/features/models/core/index.ts';
 import { type Conversation, Replica } from './replicas.ts';
 

@@ -1,5 +1,5 @@
 /** Rules by which requests are given to replicas: ours as it is shipped, and the usual ones beside it. */
-import type { inference } from '../../../src/core/contracts/index.ts';
+import type { inference } from '../../../src/features/models/contracts/index.ts';
 import { Router } from '../../../src/features/models/core/index.ts';
 import type { Conversation, Policy, Replica } from './replicas.ts';
 

@@ -2,7 +2,7 @@
  * Model servers in a storm, on virtual time: they die, hang, answer looks but no requests, refuse, fail, and come back; callers flood, and
  * go away. The router is the real one; what it says is done as the front does it. Checkers look at what a caller and a server see.
  */
-import type { inference } from '../../../src/core/contracts/index.ts';
+import type { inference } from '../../../src/features/models/contracts/index.ts';
 import { Router } from '../../../src/features/models/core/index.ts';
 import { type Random, seededRandom } from '../../../src/core/kernel/index.ts';
 

@@ -1,5 +1,5 @@
 /** The clients' budgets in the KV-cache market. A payment lowers a budget, which then refills at a constant rate. */
-import type { inference } from '../../../core/contracts/index.ts';
+import type { inference } from '../contracts/index.ts';
 
 type Client = Pick<inference.Ask, 'caller' | 'weight'>;
 

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import type { inference } from '../../../core/contracts/index.ts';
+import type { inference } from '../contracts/index.ts';
 import { seededRandom } from '../../../core/kernel/index.ts';
 import { secondPrice } from './auction.ts';
 import { Credits } from './credits.ts';

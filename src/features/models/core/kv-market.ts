@@ -2,7 +2,7 @@
  * Who gets the servers' KV cache when requests have to wait for it. A Fisher market gives each waiting client its share of the admitted
  * tokens, and a second-price auction lets a critical request go first. Both draw on the same credits.
  */
-import type { inference } from '../../../core/contracts/index.ts';
+import type { inference } from '../contracts/index.ts';
 import { secondPrice } from './auction.ts';
 import { Credits } from './credits.ts';
 import { clearMarket } from './fisher-market.ts';

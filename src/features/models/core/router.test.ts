@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import type { inference } from '../../../core/contracts/index.ts';
+import type { inference } from '../contracts/index.ts';
 import { blocksOf, Router, type RouterOptions } from './index.ts';
 
 const OPTIONS: RouterOptions = { servers: 3, atOnce: 4, cacheBlocks: 100, waitingMax: 10 };

@@ -11,7 +11,7 @@
  * nothing and has no clock; `next` gives what is to be done, until null. The same code runs on recorded traffic.
  * The rule is that of NVIDIA Dynamo's router; bench/routing.bench.ts has it beside others.
  */
-import type { inference } from '../../../core/contracts/index.ts';
+import type { inference } from '../contracts/index.ts';
 import type { Admission } from '../../../core/structures/index.ts';
 import { FairLine } from './fair-line.ts';
 import { KvMarket } from './kv-market.ts';

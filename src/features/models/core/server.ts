@@ -2,7 +2,7 @@
  * One model server as seen from outside: what is probably in its cache, how much it still has to read before the next request's turn,
  * how fast it reads, whether it answers. All of it is learned from requests; times are handed in.
  */
-import type { inference } from '../../../core/contracts/index.ts';
+import type { inference } from '../contracts/index.ts';
 import { type BreakerState, CircuitBreaker } from '../../../core/structures/index.ts';
 import { KvBudget } from './kv-budget.ts';
 import { PrefixIndex } from './prefix-index.ts';

@@ -6,7 +6,7 @@
  *   caller ──▶ body read ──▶ routing ──▶ server ──▶ first byte ──▶ caller        Whoever goes away takes the other side with him.
  */
 import type { IncomingMessage, ServerResponse } from 'node:http';
-import type { inference } from '../../../core/contracts/index.ts';
+import type { inference } from '../contracts/index.ts';
 import { answerHealth, type HealthServer, listen } from '../../../runtime/embedded/health-server.ts';
 import { createGuardedServer, type GuardOptions } from '../../../runtime/embedded/http-guard.ts';
 import { exposition, type Metrics } from '../../../runtime/embedded/metrics.ts';

@@ -1,5 +1,5 @@
 /** The I/O of KV-cache admission: keeps the servers' budgets current, and gives each request its size and its client's weight. */
-import type { inference } from '../../../core/contracts/index.ts';
+import type { inference } from '../contracts/index.ts';
 import { KvCapacity } from './kv-capacity.ts';
 import type { Prompt } from './prompt.ts';
 import { TokenCounter } from './token-counter.ts';

@@ -1,5 +1,5 @@
 /** The counters of one model server, and their metrics. */
-import type { inference } from '../../../core/contracts/index.ts';
+import type { inference } from '../contracts/index.ts';
 import type { UsageReader } from './usage.ts';
 
 /** Requests by how they ended at this server, and tokens as it counted them. */
