@@ -1,13 +1,8 @@
 /** Long histories of a register that is right by construction, and the same with one read that nobody can have written. */
 import { describe, expect, it } from 'vitest';
 import { type Random, seededRandom } from '../../src/core/kernel/index.ts';
-import {
-  casRegister,
-  checkLinearizability,
-  type Operation,
-  type RegisterInput,
-  type RegisterOutput,
-} from '../../src/core/structures/index.ts';
+import { checkLinearizability, type Operation } from '../../src/core/structures/index.ts';
+import { casRegister, type RegisterInput, type RegisterOutput } from '../core/structures/linearizability-models.ts';
 import { scaled } from '../seeds.ts';
 
 const HISTORIES = scaled(40, 2_000);

@@ -27,22 +27,12 @@ export {
 export { backoffMs, type FailedTry, fullJitter, nextRetry, type Retry, RetryBudget, type RetryPolicy } from './retry.ts';
 export {
   checkLinearizability,
-  explainViolation,
   type Linearizability,
   type Operation,
   type SequentialModel,
   STEPS_MAX,
   type Violation,
 } from './linearizability.ts';
-export {
-  casRegister,
-  keyValue,
-  type KvInput,
-  perKey,
-  type RegisterInput,
-  type RegisterOutput,
-  type RegisterValue,
-} from './linearizability-models.ts';
 export {
   type CanaryRules,
   type CanaryVerdict,

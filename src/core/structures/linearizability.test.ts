@@ -7,8 +7,9 @@ import {
   perKey,
   type RegisterInput,
   type RegisterOutput,
-} from './linearizability-models.ts';
-import { checkLinearizability, explainViolation, type Operation, type SequentialModel } from './linearizability.ts';
+} from '../../../test/core/structures/linearizability-models.ts';
+import { checkLinearizability, type Operation, type SequentialModel } from './linearizability.ts';
+import { explainViolation } from '../../../test/core/structures/linearizability-models.ts';
 
 type Register = Operation<RegisterInput, RegisterOutput>;
 

@@ -95,22 +95,6 @@ export function checkLinearizability<State, Input, Output>(
   return { verdict: 'ok', steps, orders };
 }
 
-/** For people: the end of the order that still worked, what could not follow it and why. */
-export function explainViolation<Input, Output>(violation: Violation<Input, Output>, linesMax = 12): string {
-  const line = ({ client, input, returned }: Operation<Input, Output>): string =>
-    `${client}: ${JSON.stringify(input)} -> ${returned === null ? 'no answer' : JSON.stringify(returned.output)}`;
-  const { part, prefix, blocked, explained, state, open } = violation;
-  const shown = explained.slice(-linesMax);
-  return [
-    `not linearizable${part === '' ? '' : ` at ${part}`}: ${prefix.length} operations, and no order explains`,
-    `  ${line(blocked)}`,
-    `one order that explains all that returned before (${explained.length} operations, the last ${shown.length}):`,
-    ...shown.map((operation) => `  ${line(operation)}`),
-    `leads to ${JSON.stringify(state)}; open at that time: ${open.length}`,
-    ...open.slice(0, linesMax).map((operation) => `  ${line(operation)}`),
-  ].join('\n');
-}
-
 /** The whole search got up to a return that no order reached; a beginning before it is explained. From there to the first that is not. */
 function shortest<State, Input, Output>(
   model: SequentialModel<State, Input, Output>,

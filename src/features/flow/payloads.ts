@@ -24,8 +24,6 @@ const INLINE_CHARS_MAX = 64 * 1024;
 const GATED_CHARS_MAX = 200_000;
 /** The small fields that stay beside a blob. */
 const KEPT_CHARS_MAX = 2048;
-/** All values of one `storePayloads` call that stay inline. An activity's result is limited to 1 MiB. */
-const BATCH_CHARS_MAX = 200_000;
 /** Below the limits of a message, with room for the envelope around the value. */
 const INLINE_DEPTH_MAX = 56;
 const INLINE_KEYS_MAX = 1000;
@@ -34,7 +32,7 @@ type Fields = Readonly<Record<string, Json>>;
 type KeyTerms = Pick<Contract, 'orderingKey' | 'idempotency' | 'risk'>;
 
 /** A value to store. With its contract, the fields that are its keys stay inline. */
-export interface Payload {
+interface Payload {
   readonly value: Json;
   readonly what: string;
   readonly contract?: KeyTerms | undefined;
@@ -64,21 +62,6 @@ export function staysInline(value: Json, contract?: KeyTerms): boolean {
  */
 export async function storePayload(blobs: Blobs, value: Json, what: string, contract?: KeyTerms): Promise<Json> {
   return staysInline(value, contract) ? value : moveToBlob(blobs, { value, what, contract });
-}
-
-/** The stored forms of values that are committed together. Also moves medium values once their sum is large. */
-export async function storePayloads(blobs: Blobs, payloads: readonly Payload[]): Promise<Json[]> {
-  const stored: Json[] = [];
-  let left = BATCH_CHARS_MAX;
-  for (const payload of payloads) {
-    const { value, contract } = payload;
-    const chars = !staysInline(value, contract) ? Infinity : payloads.length === 1 ? 0 : JSON.stringify(value).length;
-    const stays = chars <= Math.max(left, KEPT_CHARS_MAX);
-    if (stays) left -= chars;
-    // oxlint-disable-next-line no-await-in-loop -- one large buffer at a time
-    stored.push(stays ? value : await moveToBlob(blobs, payload));
-  }
-  return stored;
 }
 
 /**

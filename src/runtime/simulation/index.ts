@@ -13,7 +13,6 @@ export { simCrypto } from './crypto.ts';
 export { drawFaults, type Faults, NO_FAULTS } from './faults.ts';
 export { SimHost, type SimHostOptions, type SimPorts } from './host.ts';
 export {
-  describeRun,
   type Scenario,
   simulate,
   Simulation,
@@ -23,12 +22,8 @@ export {
 } from './simulation.ts';
 export { type CrashKind, SimDisk, SimStore, type SimStoreOptions } from './store.ts';
 export { type Scheduled, Timeline } from './timeline.ts';
-export { SimRegister, type SimRegisterOptions } from './register.ts';
-export { SimQuery } from './query.ts';
-export { simKeys, type SimKeysOptions } from './keys.ts';
 export { FROZEN, type Lost, type NetworkFaults, type Sealed, SimNetwork, type SimNetworkOptions, type Wire } from './network.ts';
 export { SimHalt, type SimHaltOptions, SimHaltRegister } from './halt.ts';
-export { SimJournal } from './journal.ts';
 export * as spine from './spine/index.ts';
 export { AGENTS_MAX, drawFleet, FAULT_CLASSES, type FaultClass, type FleetRequest, HOSTS_MAX } from './spine/options.ts';
 export { CHECKERS } from './spine/watch.ts';

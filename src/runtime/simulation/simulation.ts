@@ -5,7 +5,7 @@
  *
  *   storm (faults as the seed drew them) ──▶ quiet (none: everything pending must come to its end) ──▶ afterglow ──▶ checks
  */
-import { canonicalJson, type Millis, type Random, seededRandom } from '../../core/kernel/index.ts';
+import { type Millis, type Random, seededRandom } from '../../core/kernel/index.ts';
 import { withoutAmbient } from './ambient.ts';
 import { drawFaults, type Faults, NO_FAULTS } from './faults.ts';
 import { Timeline } from './timeline.ts';
@@ -278,15 +278,4 @@ function textOf(event: string, subject: string, first: number, second: number): 
   if (subject !== '') text += ` ${subject}`;
   if (first >= 0) text += ` ${first}`;
   return second >= 0 ? `${text} ${second}` : text;
-}
-
-/** Seed, options and violations as text: what a failing test prints. */
-export function describeRun(result: SimulationResult): string {
-  const violations = result.violations.map(({ checker, detail, at }) => `  ${at} ms  ${checker}: ${detail}`);
-  return [
-    `seed ${result.seed}${result.options.crashAtStep === null ? '' : `, crash at step ${result.options.crashAtStep}`}, hash ${result.hash}`,
-    `faults ${JSON.stringify(result.options.faults)}`,
-    `scenario ${canonicalJson(result.options.details)}`,
-    ...violations,
-  ].join('\n');
 }

@@ -10,13 +10,13 @@ import {
   SimClock,
   simCrypto,
   SimDisk,
-  simKeys,
-  SimJournal,
   SimHalt,
   SimHaltRegister,
   SimStore,
   Timeline,
 } from '../../../src/runtime/simulation/index.ts';
+import { simKeys } from '../../runtime/simulation/keys.ts';
+import { SimJournal } from '../../runtime/simulation/journal.ts';
 import { activitiesConformance } from './activities.ts';
 import { busConformance } from './bus.ts';
 import { clockConformance } from './clock.ts';

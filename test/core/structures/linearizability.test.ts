@@ -1,6 +1,7 @@
 /** The checker against verdicts that nobody here wrote. All 102 etcd runs and six files of kv take 0.8 s of CPU; the sample less. */
 import { describe, expect, it } from 'vitest';
-import { casRegister, checkLinearizability, explainViolation, keyValue } from '../../../src/core/structures/index.ts';
+import { checkLinearizability } from '../../../src/core/structures/index.ts';
+import { casRegister, explainViolation, keyValue } from './linearizability-models.ts';
 import { etcdHistory, etcdRuns, kvFiles, kvHistory, LINEARIZABLE, present } from './porcupine.ts';
 
 describe('the linearizability checker', () => {

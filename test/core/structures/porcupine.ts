@@ -1,7 +1,8 @@
 /** The recorded histories of Porcupine's repository: Jepsen runs against etcd, and a key-value service under 1 to 50 clients. */
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import type { KvInput, Operation, RegisterInput, RegisterOutput } from '../../../src/core/structures/index.ts';
+import type { Operation } from '../../../src/core/structures/index.ts';
+import type { KvInput, RegisterInput, RegisterOutput } from './linearizability-models.ts';
 
 const directory = join(process.env.SKEIN_VECTORS ?? '', 'porcupine');
 export const present = (process.env.SKEIN_VECTORS ?? '') !== '' && existsSync(directory);

@@ -7,7 +7,6 @@ import { type AgentPayload, type FlowAgent, FlowRoom, type Release, type Said } 
 import type { Outcome, Room } from '../../../src/core/ports/index.ts';
 import {
   type ActivityStep,
-  describeRun,
   type Scenario,
   type SimActivity,
   simulate,
@@ -15,6 +14,7 @@ import {
   type SimulationResult,
   SimNetwork,
 } from '../../../src/runtime/simulation/index.ts';
+import { describeRun } from '../../runtime/simulation/describe-run.ts';
 import { changed, type Data, of, Place, Till } from './simulated.ts';
 
 const SEEDS = Math.max(3, Math.ceil(Number(process.env['SKEIN_SEEDS'] ?? 300) / 100)); // one of each kind of storm

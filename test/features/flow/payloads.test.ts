@@ -3,14 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import fc from 'fast-check';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import {
-  acceptPayload,
-  blobOf,
-  loadPayload,
-  readPayloadSync,
-  storePayload,
-  storePayloads,
-} from '../../../src/features/flow/payloads.ts';
+import { acceptPayload, blobOf, loadPayload, readPayloadSync, storePayload } from '../../../src/features/flow/payloads.ts';
 import { canonicalJson, type Json, PAYLOAD_BYTES_MAX, PayloadTooLargeError } from '../../../src/core/kernel/index.ts';
 import { BLOB_FIELD, carryingBlobs, defineContract, Type } from '../../../src/core/protocol/index.ts';
 import { ANY_SHAPE } from '../../../src/core/protocol/wire.ts';
@@ -66,11 +59,6 @@ describe('the stored form of a payload', () => {
     expect([Page.check(first), carryingBlobs(Page).check(first), carryingBlobs(Page).check({})]).toEqual([false, true, false]);
     expect(carryingBlobs(Page).hash).toBe(Page.hash);
     await expect(storePayload(blobs, { site: LARGE }, 'the page', Page)).rejects.toThrow('key of the page exceeds the limit');
-  });
-
-  it('of many medium values stays below the limit of an activity result', async () => {
-    const payloads = Array.from({ length: 30 }, (_, n) => ({ value: { n, text: LARGE.slice(0, 60_000) }, what: 'it' }));
-    expect(JSON.stringify(await storePayloads(blobs, payloads)).length).toBeLessThan(210_000);
   });
 
   it('says that its blob is damaged or missing, and storing the value again repairs it', async () => {

@@ -8,7 +8,6 @@ import { type AgentPayload, type FlowAgent, FlowRoom, type Said } from '../../..
 import type { Outcome, Room } from '../../../src/core/ports/index.ts';
 import {
   type ActivityStep,
-  describeRun,
   type Scenario,
   type SimActivity,
   SimNetwork,
@@ -16,6 +15,7 @@ import {
   type Simulation,
   type SimulationResult,
 } from '../../../src/runtime/simulation/index.ts';
+import { describeRun } from '../../runtime/simulation/describe-run.ts';
 import { changed, type Data, of, Place, Till } from './simulated.ts';
 
 const SEEDS = Math.ceil(Number(process.env['SKEIN_SEEDS'] ?? 300) / 15);

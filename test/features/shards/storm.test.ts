@@ -1,6 +1,6 @@
 /** Six shards in seeded storms, and the same checkers on fleets that are wrong in one place. SKEIN_SEEDS=1000 goes further. */
 import { describe, expect, it } from 'vitest';
-import { describeRun } from '../../../src/runtime/simulation/index.ts';
+import { describeRun } from '../../runtime/simulation/describe-run.ts';
 import { PLANTED } from './planted.ts';
 import { runFleet } from './world.ts';
 

@@ -17,11 +17,11 @@ import {
   type SimActivity,
   SimHost,
   SimNetwork,
-  SimRegister,
   simulate,
   type Simulation,
   type SimulationResult,
 } from '../../../src/runtime/simulation/index.ts';
+import { SimRegister } from '../../runtime/simulation/register.ts';
 
 const REALM = 'fleet';
 const GROUP = `sk.${REALM}.g.shards`;

@@ -1,7 +1,8 @@
 /** What several processes saw of one register, put together and judged. */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
-import { checkLinearizability, explainViolation } from '../../../src/core/structures/index.ts';
+import { checkLinearizability } from '../../../src/core/structures/index.ts';
+import { explainViolation } from '../../core/structures/linearizability-models.ts';
 import { type RegisterInput, registerModel, type RegisterOperation, type RegisterOutput } from './register-model.ts';
 
 const CLIENT = fileURLToPath(new URL('./register-client.ts', import.meta.url));

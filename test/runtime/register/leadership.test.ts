@@ -3,7 +3,8 @@ import { describe, expect, it } from 'vitest';
 import { seededRandom } from '../../../src/core/kernel/index.ts';
 import { HeldLease } from '../../../src/core/host/index.ts';
 import { LeaseContender, type SharedLease } from '../../../src/core/structures/index.ts';
-import { SimRegister, Timeline } from '../../../src/runtime/simulation/index.ts';
+import { Timeline } from '../../../src/runtime/simulation/index.ts';
+import { SimRegister } from '../simulation/register.ts';
 
 const KEY = 'lease/lead';
 

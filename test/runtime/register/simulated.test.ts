@@ -2,8 +2,10 @@
 import { describe, expect, it } from 'vitest';
 import { type Random, seededRandom } from '../../../src/core/kernel/index.ts';
 import type { Register } from '../../../src/core/ports/index.ts';
-import { checkLinearizability, explainViolation } from '../../../src/core/structures/index.ts';
-import { SimRegister, Timeline } from '../../../src/runtime/simulation/index.ts';
+import { checkLinearizability } from '../../../src/core/structures/index.ts';
+import { explainViolation } from '../../core/structures/linearizability-models.ts';
+import { Timeline } from '../../../src/runtime/simulation/index.ts';
+import { SimRegister } from '../simulation/register.ts';
 import { type RegisterInput, registerModel, type RegisterOperation, type RegisterOutput } from './register-model.ts';
 
 const KEYS = ['lead', 'halt/all', 'lease/7'];

@@ -7,7 +7,7 @@ import {
   withCacheFields,
   withCacheOptions,
 } from '../../../../src/features/run/adapters/agents/model/prompt-cache.ts';
-import { readUsage } from '../../../../src/features/run/adapters/agents/usage.ts';
+import { readUsage } from '../read-usage.ts';
 import { COMPILED } from '../process.ts';
 import { calls, type Endpoint, endpoint, fails, says } from './endpoint.ts';
 

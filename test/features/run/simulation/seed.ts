@@ -1,5 +1,6 @@
 /** One seed with its whole trace: `node test/features/run/simulation/seed.ts <seed> [crash at step]`. */
-import { describeRun, simulate } from '../../../../src/runtime/simulation/index.ts';
+import { simulate } from '../../../../src/runtime/simulation/index.ts';
+import { describeRun } from '../../../runtime/simulation/describe-run.ts';
 import { drawPlan, WorkWorld } from './work-world.ts';
 
 await import('../../../../src/runtime/embedded/checking.ts'); // simulated messages are checked too

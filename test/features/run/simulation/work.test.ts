@@ -4,12 +4,12 @@
  */
 import { expect, it, describe } from 'vitest';
 import {
-  describeRun,
   type Faults,
   simulate,
   type SimulationOptions,
   type SimulationResult,
 } from '../../../../src/runtime/simulation/index.ts';
+import { describeRun } from '../../../runtime/simulation/describe-run.ts';
 import { agentSpec, BREAKS, CHECKERS, drawPlan, PLAN, type Plan, type Plant, taskSpec, WorkWorld } from './work-world.ts';
 import { FOUND, PLANTED } from './planted.ts';
 

@@ -7,7 +7,8 @@ import { fromUtf8 } from '../../../../src/core/kernel/index.ts';
 import type { LedgerEntry, Room } from '../../../../src/core/ports/index.ts';
 import { decodeLedgerHeader } from '../../../../src/core/protocol/index.ts';
 import { openCrypto } from '../../../../src/runtime/embedded/index.ts';
-import { describeRun, type SimulationResult, spine } from '../../../../src/runtime/simulation/index.ts';
+import { type SimulationResult, spine } from '../../../../src/runtime/simulation/index.ts';
+import { describeRun } from '../describe-run.ts';
 import { changed, PLANTED } from './planted.ts';
 
 const SEEDS = Math.max(40, Number(process.env['SKEIN_SEEDS'] ?? 0));

@@ -2,7 +2,7 @@ import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import type { TranscriptEntry } from './transcript/events.ts';
 import { jsonFormat } from './transcript/formats.ts';
-import { readUsage } from './usage.ts';
+import { readUsage } from '../../../../../test/features/run/read-usage.ts';
 
 test.each([
   ['copilot', 'copilot-jsonl', { tokens: null, cost: null }, { ok: false, text: "Tool 'Bash' does not exist." }],

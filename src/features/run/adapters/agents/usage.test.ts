@@ -1,7 +1,8 @@
 import { readFileSync } from 'node:fs';
 import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { journalReader, readUsage, usageReader } from './usage.ts';
+import { journalReader, usageReader } from './usage.ts';
+import { readUsage } from '../../../../../test/features/run/read-usage.ts';
 
 const recorded = (name: string): string => readFileSync(new URL(`./recordings/${name}`, import.meta.url), 'utf8');
 

@@ -50,13 +50,6 @@ export function usageReader(
   };
 }
 
-/** Reads a whole recorded stream. */
-export function readUsage(kind: work.AgentSpec['usage'], stream: string): Usage {
-  const reader = usageReader(kind);
-  for (const line of stream.split('\n')) reader.feed(line);
-  return reader.usage();
-}
-
 /** `since`: when the attempt began, as ISO 8601; a session that goes on holds what it used before. Null = it keeps no such file. */
 export function journalReader(kind: work.AgentSpec['usage'], since: string): (() => JournalReader) | null {
   if (kind === 'codex-jsonl') return () => codexJournal(since);

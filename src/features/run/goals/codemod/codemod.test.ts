@@ -1,7 +1,7 @@
 import { createRequire } from 'node:module';
 import { afterEach, describe, expect, it } from 'vitest';
 import { programArgv } from '../programs/entry.ts';
-import { type Fixture, fixture, type Heard } from '../programs/fixture.ts';
+import { type Fixture, fixture, type Heard } from '../../../../../test/features/run/goals/fixture.ts';
 import { astGrep, fixed, matchesOf, readRules } from './ast-grep.ts';
 
 const here = (name: string): string[] => programArgv(import.meta.url, name);

@@ -1,6 +1,6 @@
 import { afterEach, describe, expect, it } from 'vitest';
 import { programArgv } from '../programs/entry.ts';
-import { check, type Fixture, fixture } from '../programs/fixture.ts';
+import { check, type Fixture, fixture } from '../../../../../test/features/run/goals/fixture.ts';
 
 const here = (name: string): string[] => programArgv(import.meta.url, name);
 let made: Fixture | null = null;

@@ -3,7 +3,7 @@ import * as fc from 'fast-check';
 import ts from 'typescript-classic';
 import { afterEach, describe, expect, it } from 'vitest';
 import { programArgv } from '../programs/entry.ts';
-import { check, type Fixture, fixture } from '../programs/fixture.ts';
+import { check, type Fixture, fixture } from '../../../../../test/features/run/goals/fixture.ts';
 import { applied, mutantsOf, sedOf } from './operators.ts';
 import { interval, sampleOf } from './sample.ts';
 

@@ -2,7 +2,7 @@
  * The sequential objects that histories are judged against: a register, one with compare-and-set, and a map of texts by key.
  * Another object is another SequentialModel; nothing is registered anywhere.
  */
-import type { SequentialModel } from './linearizability.ts';
+import type { Operation, SequentialModel, Violation } from '../../../src/core/structures/linearizability.ts';
 
 export type RegisterValue = string | number | null;
 export type RegisterInput =
@@ -64,3 +64,19 @@ export const keyValue: SequentialModel<string, KvInput, string> = {
     }
   },
 };
+
+/** For people: the end of the order that still worked, what could not follow it and why. */
+export function explainViolation<Input, Output>(violation: Violation<Input, Output>, linesMax = 12): string {
+  const line = ({ client, input, returned }: Operation<Input, Output>): string =>
+    `${client}: ${JSON.stringify(input)} -> ${returned === null ? 'no answer' : JSON.stringify(returned.output)}`;
+  const { part, prefix, blocked, explained, state, open } = violation;
+  const shown = explained.slice(-linesMax);
+  return [
+    `not linearizable${part === '' ? '' : ` at ${part}`}: ${prefix.length} operations, and no order explains`,
+    `  ${line(blocked)}`,
+    `one order that explains all that returned before (${explained.length} operations, the last ${shown.length}):`,
+    ...shown.map((operation) => `  ${line(operation)}`),
+    `leads to ${JSON.stringify(state)}; open at that time: ${open.length}`,
+    ...open.slice(0, linesMax).map((operation) => `  ${line(operation)}`),
+  ].join('\n');
+}

@@ -1,5 +1,5 @@
 /** Finds records of a simulated host by looking at all of them: the plain meaning of the port, against which indexes are judged. */
-import type { Json } from '../../core/kernel/index.ts';
+import type { Json } from '../../../src/core/kernel/index.ts';
 import {
   type Query,
   type QueryAnswer,
@@ -7,8 +7,8 @@ import {
   type QueryFilter,
   type QueryRequest,
   type RecordWrite,
-} from '../../core/ports/index.ts';
-import type { Timeline } from './timeline.ts';
+} from '../../../src/core/ports/index.ts';
+import type { Timeline } from '../../../src/runtime/simulation/timeline.ts';
 
 interface Kept {
   readonly version: number;

@@ -2,7 +2,7 @@
  * The register of a simulated fleet: one authority, reached over a network that delays, and loses requests and answers. A swap
  * whose answer was lost took place, and its caller does not know.
  */
-import type { Millis, Random } from '../../core/kernel/index.ts';
+import type { Millis, Random } from '../../../src/core/kernel/index.ts';
 import {
   assertFits,
   type Register,
@@ -10,8 +10,8 @@ import {
   type Registered,
   RegisterError,
   type Swapped,
-} from '../../core/ports/index.ts';
-import type { Timeline } from './timeline.ts';
+} from '../../../src/core/ports/index.ts';
+import type { Timeline } from '../../../src/runtime/simulation/timeline.ts';
 
 export interface SimRegisterOptions {
   readonly timeline: Timeline;

@@ -4,7 +4,7 @@ import { mkdirSync, mkdtempSync, readdirSync, readFileSync, realpathSync, rmSync
 import { createRequire } from 'node:module';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
-import type { work } from '../../../../core/contracts/index.ts';
+import type { work } from '../../../../src/core/contracts/index.ts';
 
 export interface Fixture {
   readonly top: string;

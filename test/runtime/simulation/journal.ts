@@ -16,8 +16,8 @@ import type {
   StoreError,
   Survives,
   TableName,
-} from '../../core/ports/index.ts';
-import type { SimDisk } from './store.ts';
+} from '../../../src/core/ports/index.ts';
+import type { SimDisk } from '../../../src/runtime/simulation/store.ts';
 
 /** What was journaled on one disk: it outlives every store that opens it. */
 export class SimJournal {
