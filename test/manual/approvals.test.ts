@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { blockOf, blocksOf, scratchProject } from './examples.ts';
 
-const page = blocksOf('docs/guides/approvals.md');
+const page = blocksOf('docs/guides/policy.md#approvals');
 const program = blockOf(page, { file: 'refunds.ts' });
 
 it('holds the large refund until skein approve, outside git', async () => {
@@ -9,7 +9,7 @@ it('holds the large refund until skein approve, outside git', async () => {
   const running = project.start(program);
   await running.waitFor(/approval\/[0-9a-f]{16} waits: refunds above 50.00 need a person/);
   await running.waitFor(/paid 19.99/);
-  const decided = await project.run(blockOf(page, { heading: 'Quick start', language: 'sh' }));
+  const decided = await project.run(blockOf(page, { heading: 'Approvals', language: 'sh' }));
   expect(decided.code, decided.stdout + decided.stderr).toBe(0);
   expect(await running.ended).toMatchObject({ code: 0, stdout: expect.stringMatching(/paid 120.5\n$/) });
 }, 120_000);

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { blockOf, blocksOf, scratchProject } from './examples.ts';
 
-const page = blocksOf('docs/guides/dead-letters.md');
+const page = blocksOf('docs/guides/durable-execution.md#dead-letters');
 
 it('lists the dead letter of the guide, and retries it when the flow reopens', async () => {
   const project = scratchProject({ git: true, files: page });

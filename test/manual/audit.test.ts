@@ -10,7 +10,7 @@ it('verifies, explains, replays, proves and forks the run of the guide', async (
     expect(code, stdout + stderr).toBe(0);
     return stdout;
   };
-  expect(await succeeds('Audit a run')).toContain('attempt 1 landed as');
+  expect(await succeeds('Audit, backup and retention')).toContain('attempt 1 landed as');
   expect(JSON.parse(await succeeds('Keep a checkpoint elsewhere'))).toMatchObject({ sound: true });
 
   await succeeds('Prove one entry');

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { blockOf, blocksOf, scratchProject } from './examples.ts';
 
-const page = blocksOf('docs/guides/backup.md');
+const page = blocksOf('docs/guides/audit.md#back-up-and-restore');
 
 it('restores a run in a clone, with the original keys only if asked', async () => {
   const project = scratchProject({ git: true, files: { 'README.md': '# Project\n' } });

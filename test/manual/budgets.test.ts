@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { blockOf, blocksOf, scratchProject } from './examples.ts';
 
-const page = blocksOf('docs/guides/budgets.md');
+const page = blocksOf('docs/guides/policy.md#budgets');
 
 it('pauses the agent of the guide', async () => {
   const { code, stdout, stderr } = await scratchProject().run(blockOf(page, { file: 'budget.ts' }));

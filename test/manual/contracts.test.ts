@@ -21,7 +21,7 @@ it('defines a contract from a Zod schema, and prints what its comments say', asy
 });
 
 it('catches an error as the guide to errors shows', async () => {
-  const page = blocksOf('docs/guides/errors.md');
+  const page = blocksOf('docs/reference/errors.md');
   const { stdout, stderr } = await scratchProject().run(blockOf(page, { language: 'ts' }));
   expect(stdout, stderr).toBe(blockOf(page, { language: 'text' }).text);
 });

@@ -6,7 +6,7 @@ import { idle, PATIENT, SAFE, Switch } from '../features/fleet/mesh/meshes.ts';
 import { opened, up } from '../features/fleet/running-fleets.ts';
 import { blockOf, blocksOf, scratchProject } from './examples.ts';
 
-const page = blocksOf('docs/guides/coordinated-actions.md');
+const page = blocksOf('docs/guides/mesh.md');
 
 test('the quick start switches the agents of a fleet and a joined process', async ({ annotate }) => {
   await annotate('starts three processes, and waits for the target time');

@@ -2,10 +2,10 @@ import { expect, test } from 'vitest';
 import { documentOf, up } from '../features/fleet/running-fleets.ts';
 import { blockOf, blocksOf, scratchProject } from './examples.ts';
 
-const page = blocksOf('docs/guides/decide.md');
+const page = blocksOf('docs/guides/fleets.md#decision-blocks');
 
 test('the agent answers with one of its prompts', async () => {
-  const project = scratchProject({ files: page });
+  const project = scratchProject({ files: { 'fleet.ts': blockOf(page, { file: 'desk.ts' }).text } });
   const running = await up(project);
   const { result } = await documentOf(project, `skein send ask '{"text":"hello"}' --wait`);
   expect(result).toEqual({ arm: expect.stringMatching(/^(terse|detailed)$/), solved: true, alerts: [] });

@@ -35,6 +35,7 @@ import { dirname, join, resolve } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { type Node, Parser } from 'commonmark';
+import { anchorOf } from '../../tools/docs/check.ts';
 import { atFileEnd } from '../leavings.ts';
 
 const CHECKOUT = fileURLToPath(new URL('../..', import.meta.url));
@@ -50,16 +51,27 @@ export interface Block {
   readonly file: string | undefined;
 }
 
-/** The fenced blocks of a page, in order. `page` is relative to the root of the checkout. */
-export function blocksOf(page: string): Block[] {
+/**
+ * The fenced blocks of a page, in order. `address` is relative to the root of the checkout. With `#anchor`, only those of that section
+ * and its subsections, or of the text before the first section if the anchor is the title's. Throws if there is no such heading.
+ */
+export function blocksOf(address: string): Block[] {
+  const [page = '', anchor] = address.split('#');
   const blocks: Block[] = [];
   let heading = '';
+  let inside = anchor === undefined;
+  let level: number | undefined;
   for (const node of nodesOf(new Parser().parse(readFileSync(resolve(CHECKOUT, page), 'utf8')))) {
-    if (node.type === 'heading') heading = [...nodesOf(node)].map(({ literal }) => literal ?? '').join('');
-    if (node.type !== 'code_block' || node.info === null) continue;
+    if (node.type === 'heading') {
+      heading = [...nodesOf(node)].map(({ literal }) => literal ?? '').join('');
+      if (level !== undefined && node.level <= level) break;
+      if (anchorOf(heading) === anchor) [inside, level] = [true, Math.max(node.level, 2)];
+    }
+    if (!inside || node.type !== 'code_block' || node.info === null) continue;
     const file = (/\btitle="([^"]+)"/.exec(node.info) ?? /^\S+\s+([^\s=]+)$/.exec(node.info))?.[1];
     blocks.push({ language: node.info.split(/\s/)[0]!, text: node.literal ?? '', heading, file });
   }
+  if (!inside) throw new Error(`${page} has no heading #${anchor}`);
   return blocks;
 }
 

@@ -3,7 +3,7 @@ import { expect, it } from 'vitest';
 import { hasPython, PYTHON_EXAMPLE } from '../features/fleet/external/fleets.ts';
 import { blockOf, blocksOf, scratchProject } from './examples.ts';
 
-const page = blocksOf('docs/guides/external-agents.md');
+const page = blocksOf('docs/guides/fleets.md#agents-in-other-languages');
 
 it('calls the command of the guide', async () => {
   const { code, stdout, stderr } = await scratchProject({ files: page }).run(blockOf(page, { file: 'main.ts' }));

@@ -4,8 +4,8 @@ import { documentOf, up } from '../features/fleet/running-fleets.ts';
 import { blockOf, blocksOf, scratchProject } from './examples.ts';
 
 test('a flag that the CLI sets survives a kill, and the ledger has its changes and its use', async () => {
-  const page = blocksOf('docs/guides/feature-flags.md');
-  const project = scratchProject({ files: page });
+  const page = blocksOf('docs/guides/testing.md#feature-flags');
+  const project = scratchProject({ files: { 'fleet.ts': blockOf(page, { file: 'shop-fleet.ts' }).text } });
   const [set, send, reset] = blockOf(page, { language: 'sh' }).text.split('\n');
   const first = await up(project);
   expect((await documentOf(project, set)).flags).toMatchObject([{ name: 'discount', setting: { value: 15, percent: 100 } }]);

@@ -1,9 +1,16 @@
-/** The examples of docs/guides/flows.md, as a reader runs them. */
+/** The examples of the manual that use `openFlow`, as a reader runs them. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, it } from 'vitest';
 import { blockOf, blocksOf, scratchProject } from './examples.ts';
 
-const page = blocksOf('docs/guides/flows.md');
+const page = [
+  'fleets.md#pipelines-and-state',
+  'fleets.md#inspect-queues-and-latency',
+  'halt.md#halt-a-fleet-or-flow',
+  'durable-execution.md#handle-failures',
+  'testing.md#release-a-new-version-as-a-canary',
+  'testing.md#replay-and-fuzz',
+].flatMap((section) => blocksOf(`docs/guides/${section}`));
 const shop = blockOf(page, { file: 'shop.ts' });
 const shell = (containing) => blockOf(page, { language: 'sh', containing });
 
@@ -15,7 +22,7 @@ async function succeeds(project, example, options) {
 
 it('runs the quick start once, then inspects, replays and fuzzes it outside a repository', async () => {
   const project = scratchProject({ files: page });
-  expect(await succeeds(project, shop)).toBe(blockOf(page, { heading: 'Quick start', language: 'text' }).text);
+  expect(await succeeds(project, shop)).toBe(blockOf(page, { heading: 'Pipelines and state', language: 'text' }).text);
   expect(await succeeds(project, shop)).toBe('');
   expect(await succeeds(project, shell('skein flow show shop'))).toMatch(/"skein\.flows\.v1"[^]*"skein\.flow\.v1"[^]*"done": 2/);
   const replayed = await succeeds(project, shell('skein flow replay'));

@@ -5,8 +5,8 @@ const page = blocksOf('docs/guides/halt.md');
 
 it('halts the flow of the runbook, which continues after the resume', async () => {
   const project = scratchProject({ git: true, files: page });
-  const flow = project.start(blockOf(page, { file: 'mailer.ts' }));
-  await flow.waitFor(/sent to customer 1\n/);
+  const flow = project.start(blockOf(page, { file: 'ticker.ts' }));
+  await flow.waitFor(/tick 1\n/);
 
   const halted = await project.run(blockOf(page, { heading: 'Halt' }));
   expect(halted.code, halted.stdout + halted.stderr).toBe(0);
@@ -14,14 +14,14 @@ it('halts the flow of the runbook, which continues after the resume', async () =
     id: 'halt/1',
     level: 'HALTED',
     reason: 'unexpected spending',
-    answers: [{ who: 'host shop', acknowledged: true, left: [] }],
+    answers: [{ who: 'host ticker', acknowledged: true, left: [] }],
   });
-  const [mailer] = JSON.parse((await project.run('skein flow')).stdout).flows[0].agents;
-  expect(mailer).toMatchObject({ running: 0 });
+  const [count] = JSON.parse((await project.run('skein flow')).stdout).flows[0].agents;
+  expect(count).toMatchObject({ running: 0 });
 
   const resumed = await project.run(blockOf(page, { heading: 'Investigate and resume' }));
   expect(resumed.code, resumed.stdout + resumed.stderr).toBe(0);
-  await flow.waitFor(new RegExp(`sent to customer ${mailer.done + 2}\n`));
+  await flow.waitFor(new RegExp(`tick ${count.done + 2}\n`));
   await flow.stop();
   expect(JSON.parse((await project.run('skein halt --list')).stdout).halts).toEqual([]);
 }, 120_000);

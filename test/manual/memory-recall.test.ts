@@ -1,10 +1,10 @@
-/** The examples of docs/guides/memory-recall.md. */
+/** The examples of docs/guides/memory.md. */
 import { readFileSync } from 'node:fs';
 import { expect, it } from 'vitest';
 import { engram, searchIn } from '../features/memory/recall-index.ts';
 import { blockOf, blocksOf, scratchProject } from './examples.ts';
 
-const PAGE = 'docs/guides/memory-recall.md';
+const PAGE = 'docs/guides/memory.md';
 
 it('search.ts prints what its comments say', async () => {
   const { code, stdout, stderr } = await scratchProject().run(blockOf(blocksOf(PAGE), { file: 'search.ts' }));
@@ -18,7 +18,7 @@ it('search.ts prints what its comments say', async () => {
 });
 
 it('finds what the table of matches says', async () => {
-  const section = /## What matches[^]*?\n## /.exec(readFileSync(PAGE, 'utf8'))![0];
+  const section = /## What matches[^]*?\n##/.exec(readFileSync(PAGE, 'utf8'))![0];
   const rows = [...section.matchAll(/^\|[^|]+\| (`.*`) \| (.*) \|$/gm)];
   expect(rows).toHaveLength(10);
   for (const [, queries, cell] of rows) {

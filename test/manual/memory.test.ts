@@ -1,8 +1,13 @@
-/** The examples of docs/guides/memory.md, as a reader runs them. */
+/** The examples of the memory guides, as a reader runs them. */
 import { expect, it } from 'vitest';
 import { blockOf, blocksOf, scratchProject } from './examples.ts';
 
-const page = blocksOf('docs/guides/memory.md');
+const page = [
+  'memory.md',
+  'memory-sync.md#resolve-conflicts',
+  'memory-sync.md#share-with-other-agents',
+  'memory-privacy.md#encrypt',
+].flatMap((section) => blocksOf(`docs/guides/${section}`));
 const shell = (containing) => blockOf(page, { language: 'sh', containing });
 
 async function succeeds(project, example, options) {

@@ -3,7 +3,10 @@ import { expect, onTestFinished, test } from 'vitest';
 import { calls, endpoint } from '../features/run/model-agent/endpoint.ts';
 import { blockOf, blocksOf, scratchProject } from './examples.ts';
 
-const page = blocksOf('docs/guides/mesh-operations.md');
+const page = [
+  ...blocksOf('docs/guides/mesh.md#act-and-gather-from-the-command-line'),
+  ...blocksOf('docs/guides/numbered-mesh.md#sentences'),
+];
 
 function documentsOf(stdout) {
   return stdout.match(/^\{$[^]*?^\}$/gm).map((text) => JSON.parse(text));
@@ -18,7 +21,7 @@ const commandIn = (project) => async (line, options) => {
 test("a fleet's members are listed, act, answer and are healed", async () => {
   const project = scratchProject({ files: page });
   const run = commandIn(project);
-  const fleet = project.start('skein up fleet.ts');
+  const fleet = project.start('skein up members.ts');
   await fleet.waitFor(/"started"/);
   const example = await project.run(blockOf(page, { containing: 'mesh act' }));
   expect(example.code, example.stdout + example.stderr).toBe(0);

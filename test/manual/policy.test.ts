@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { blockOf, blocksOf, scratchProject } from './examples.ts';
 
-const page = blocksOf('docs/guides/policy.md');
+const page = blocksOf('docs/guides/policy.md#the-active-policy');
 
 it('checks, activates and explains the policy of the guide', async () => {
   const project = scratchProject({ git: true, files: page.filter(({ file }) => file !== 'policy/reviewers.json') });

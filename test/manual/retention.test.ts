@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { blockOf, blocksOf, scratchProject } from './examples.ts';
 
-const page = blocksOf('docs/guides/retention.md');
+const page = blocksOf('docs/guides/audit.md#limit-the-size-of-history');
 
 it('explains, backs up, prunes, verifies and restores a flow outside git', async () => {
   const project = scratchProject({ files: page });
@@ -15,7 +15,7 @@ it('explains, backs up, prunes, verifies and restores a flow outside git', async
   expect(await succeeds(blockOf(blocksOf('docs/guides/audit.md'), { heading: 'Explain a message', language: 'sh' }))).toContain(
     'agent pack completed',
   );
-  expect(await succeeds(blockOf(blocksOf('docs/guides/backup.md'), { heading: 'Outside git' }))).toMatch(
+  expect(await succeeds(blockOf(blocksOf('docs/guides/audit.md#back-up-and-restore'), { heading: 'Outside git' }))).toMatch(
     /"name": "host\/flow\/shop"/,
   );
 

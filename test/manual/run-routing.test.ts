@@ -16,11 +16,11 @@ interface Task {
 }
 
 test('tasks go to the agents that the guide names, and the run can be explained and replayed', async () => {
-  const page = blocksOf('docs/guides/routing.md');
+  const page = blocksOf('docs/guides/routing.md#route-tasks-to-several-agents');
   const project = scratchProject({ git: true, files: page });
   project.write({ '../bin/agent': AGENT });
   const options = { env: { SKEIN_MAX_AGENTS: '4' } };
-  const [plan, run, explain] = blockOf(page, { heading: 'Example', language: 'sh' }).text.split('\n');
+  const [plan, run, explain] = blockOf(page, { heading: 'Route tasks to several agents', language: 'sh' }).text.split('\n');
 
   const unmatched = await project.run('skein run tasks.md --agent small');
   expect([unmatched.code, unmatched.stdout]).toEqual([4, expect.stringContaining('task table requires the capability sql')]);

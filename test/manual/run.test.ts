@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import { type Block, blockOf, blocksOf, type Project } from './examples.ts';
 import { projectWithAgent } from './run-project.ts';
 
-const guide = (name: string): Block[] => blocksOf(`docs/guides/${name}.md`);
+const guide = (name: string, anchor = ''): Block[] => blocksOf(`docs/guides/${name}.md${anchor}`);
 const TASKS = '- [ ] Write the parser (id: parser)\n- [ ] Write the manual (id: docs)\n';
 const EDITS = '*"Write the parser"*) echo parser > parser.txt ;;\n*) echo manual > manual.txt ;;';
 
@@ -25,7 +25,7 @@ test('run: tasks are planned, run and landed, and the run is inspected and dropp
 test('logs and git: a transcript is printed, and one task lands before the other', async () => {
   const project = projectWithAgent(TASKS, EDITS);
   await output(project, 'skein run tasks.md --agent claude');
-  const logs = JSON.parse(await output(project, blockOf(guide('logs'), { language: 'sh' })));
+  const logs = JSON.parse(await output(project, blockOf(guide('run', '#see-what-an-agent-did'), { language: 'sh' })));
   expect(logs.attempts).toMatchObject([{ task: 'parser', agent: 'claude', outcome: 'landed' }]);
   await output(project, blockOf(guide('git'), { language: 'sh' }));
   expect(await output(project, 'git log --format=%s')).toBe('Write the parser\nWrite the manual\nInitial commit\n');

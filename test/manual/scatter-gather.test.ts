@@ -3,11 +3,11 @@ import { agent, defineContract, fleet, Type } from '../../src/index.ts';
 import { opened } from '../features/fleet/running-fleets.ts';
 import { blockOf, blocksOf, scratchProject } from './examples.ts';
 
-const page = blocksOf('docs/guides/scatter-gather.md');
+const page = blocksOf('docs/guides/mesh.md#scatter-gather');
 
 test.each([
-  ['Quick start', 'vote.ts'],
-  ['Members', 'search.ts'],
+  ['Scatter-gather', 'vote.ts'],
+  ['Who answers', 'search.ts'],
 ])('the example under "%s" prints what the page says', async (heading, file) => {
   const idle = agent('idle', { inputs: [defineContract('nothing', Type.Object({}))] }, () => {});
   const env = file === 'vote.ts' ? {} : { SKEIN_HOME: (await opened(fleet({ name: 'search', agents: [idle] }))).home };

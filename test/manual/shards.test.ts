@@ -32,7 +32,7 @@ it('the starter runs outside git, responds to an incident, and survives the kill
     expect(code, stdout + stderr).toBe(exitCode);
     return JSON.parse(stdout);
   };
-  const states = async () => (await run('skein fleet status')).shards.map(({ name, state }) => `${name} ${state}`);
+  const states = async () => (await run('skein shards status')).shards.map(({ name, state }) => `${name} ${state}`);
   const [init, spawn, spawnStandby, status, retire] = blockOf(page, { language: 'sh' }).text.trim().split('\n');
   await run(init);
   const spawned = (await run(spawn)).shards;

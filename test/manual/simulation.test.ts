@@ -2,14 +2,16 @@ import { expect, it } from 'vitest';
 import { blockOf, blocksOf, scratchProject } from './examples.ts';
 
 it('runs the simulations of the guide without a failure', async () => {
-  const { code, stdout, stderr } = await scratchProject().run(blockOf(blocksOf('docs/guides/simulation.md'), { language: 'sh' }));
+  const { code, stdout, stderr } = await scratchProject().run(
+    blockOf(blocksOf('docs/reference/simulation.md'), { language: 'sh' }),
+  );
   expect(code, stderr).toBe(0);
   const totals = [...stdout.matchAll(/"seeds": ?(\d+),\s*"failed": ?(\d+)/g)].map(([, seeds, failed]) => `${failed} of ${seeds}`);
   expect(totals).toEqual(['0 of 1', '0 of 5', '0 of 1']);
 });
 
 it('simulates a mesh, in which committing at T beats acting on receipt', async () => {
-  const block = blockOf(blocksOf('docs/guides/simulation.md'), { heading: 'Simulate a mesh' });
+  const block = blockOf(blocksOf('docs/reference/simulation.md'), { heading: 'Simulate a mesh' });
   const { code, stdout, stderr } = await scratchProject().run(block);
   expect(code, stderr).toBe(0);
   const result = JSON.parse(stdout);

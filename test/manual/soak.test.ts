@@ -4,7 +4,7 @@ import { documentOf, projectOfExample } from '../features/fleet/running-fleets.t
 import { blockOf, blocksOf } from './examples.ts';
 
 test('a short soak with a kill loses nothing, leaves nothing behind, and is not a pass', { timeout: 300_000 }, async () => {
-  const page = blocksOf('docs/guides/soak.md');
+  const page = blocksOf('docs/guides/testing.md#soak-testing');
   const project = projectOfExample('hello');
   project.write(page);
   const command = blockOf(page, { language: 'sh' })

@@ -44,10 +44,10 @@ describe('the task file reference', () => {
 
 describe('the task list guide', () => {
   it.each([
-    ['Task lists', ['names', 'document-what-the-parser-rejects']],
+    ['Write a task list', ['names', 'document-what-the-parser-rejects']],
     ['Give tasks without a file', ['parser', 'update-the-docs']],
   ])('plans the tasks under "%s" in order', async (heading, ids) => {
-    const page = blocksOf('docs/guides/task-lists.md');
+    const page = blocksOf('docs/guides/run.md#write-a-task-list');
     const project = scratchProject({ git: true, files: { 'fix.sh': '#!/bin/sh\n', 'skein.yaml': 'checks: ["true"]\n' } });
     project.write(page);
     project.commit();

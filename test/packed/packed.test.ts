@@ -146,7 +146,7 @@ it('lets a program define rooms and messages of its own, with their types, as th
 describe.skipIf(!hasNats)('hosts of two directories, as two machines (needs nats-server)', () => {
   it('say which packages they need, and then meet over a server as its page shows', async ({ annotate }) => {
     await annotate('starts a server and two programs on the package');
-    const page = readFileSync(new URL('../../docs/guides/multiple-machines.md', import.meta.url), 'utf8');
+    const page = readFileSync(new URL('../../docs/guides/hosts.md', import.meta.url), 'utf8');
     const [, source = ''] = /```ts shop\.ts\n([^]*?)```/.exec(page) ?? [];
     const [, install = ''] = /npm install (@nats-io\S+ @nats-io[^\s`]+)/.exec(page) ?? [];
     const server = await NatsServer.start();

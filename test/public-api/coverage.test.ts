@@ -14,6 +14,6 @@ it('every public function has a valid call in subjects.ts, from which hostile on
 });
 
 it('every public error class is in the guide to errors', () => {
-  const guide = readFileSync(new URL('../../docs/guides/errors.md', import.meta.url), 'utf8');
+  const guide = readFileSync(new URL('../../docs/reference/errors.md', import.meta.url), 'utf8');
   expect(functions.filter(([name, value]) => isErrorClass(value) && !guide.includes(`\`${name}\``))).toEqual([]);
 });

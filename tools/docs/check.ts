@@ -47,14 +47,18 @@ function anchorsOf(file: RepositoryFile): ReadonlySet<string> {
   const anchors = new Set<string>();
   for (const { text } of prose(file)) {
     const heading = /^#{1,6}\s+(.*)$/.exec(text)?.[1];
-    if (heading === undefined) continue;
-    const words = heading
-      .replaceAll(/`|\*|\[([^\]]*)\]\([^)]*\)/g, '$1')
-      .trim()
-      .toLowerCase();
-    anchors.add(words.replaceAll(/[^\p{L}\p{N}\s_-]/gu, '').replaceAll(/\s/g, '-'));
+    if (heading !== undefined) anchors.add(anchorOf(heading));
   }
   return anchors;
+}
+
+/** The anchor that GitHub gives a heading. */
+export function anchorOf(heading: string): string {
+  const words = heading
+    .replaceAll(/`|\*|\[([^\]]*)\]\([^)]*\)/g, '$1')
+    .trim()
+    .toLowerCase();
+  return words.replaceAll(/[^\p{L}\p{N}\s_-]/gu, '').replaceAll(/\s/g, '-');
 }
 
 function links(file: RepositoryFile, paths: ReadonlySet<string>, files: readonly RepositoryFile[]): readonly Finding[] {

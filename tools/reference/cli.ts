@@ -35,7 +35,7 @@ function commandSection(name: string, { usage, summary, description, subcommands
   const link = posix.relative('reference', guide);
   return [
     `### skein ${name}`,
-    `${summary}.${link === 'cli.md' ? '' : ` See [${posix.basename(guide)}](${link}).`}`,
+    `${summary}.${link === 'cli.md' ? '' : ` See [${posix.basename(guide).replace(/#.*/, '')}](${link}).`}`,
     fenced('text', `skein ${name} ${usage}`),
     ...description,
     ...(subcommands === undefined

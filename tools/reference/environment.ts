@@ -38,7 +38,7 @@ export const SECTIONS: readonly Section[] = [
   {
     title: 'Clusters',
     introduction:
-      'Read by the CLI only. See [cluster](../guides/cluster.md) and [cluster security](../guides/cluster-security.md).',
+      'Read by the CLI only. See [cluster](../guides/cluster.md) and [cluster security](../guides/operations.md#secure-the-cluster).',
     variables: [
       ['SKEIN_STORE', 'The PostgreSQL URL when there is no `--store`', 'embedded'],
       ['SKEIN_REGION_STORES', '`REGION=URL` for each region, separated by spaces, when there is no `--region-store`', 'none'],
@@ -108,7 +108,7 @@ export const SECTIONS: readonly Section[] = [
   },
   {
     title: 'Tracing',
-    introduction: '[Tracing](../guides/tracing.md#configuration) lists the other standard `OTEL_*` variables.',
+    introduction: '[Tracing](../guides/monitoring.md#configure-tracing) lists the other standard `OTEL_*` variables.',
     variables: [
       ['OTEL_EXPORTER_OTLP_ENDPOINT', 'The OTLP/HTTP endpoint to which `skein up`, `run` and `resume` export traces'],
       ['TRACEPARENT TRACESTATE', 'The W3C context that the trace of a run continues'],
@@ -158,7 +158,8 @@ export const SECTIONS: readonly Section[] = [
   },
   {
     title: 'Set for the command agents of a fleet',
-    introduction: "See [External agents](../guides/external-agents.md). `SKEIN_AGENT` is the agent's name there.",
+    introduction:
+      "See [External agents](../guides/fleets.md#agents-in-other-languages). `SKEIN_AGENT` is the agent's name there.",
     variables: [
       ['SKEIN_CONTRACT', "The type of the message's contract"],
       ['SKEIN_MESSAGE_ID', 'The id of the message'],

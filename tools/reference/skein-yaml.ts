@@ -98,7 +98,7 @@ export function skeinYamlPage(): string {
     'A name has up to 64 letters, digits, `-` and `_`, and starts with a letter. Each agent has exactly one of the keys `preset`, `command` and `model`. See [Agents](../guides/agents.md).',
     ...agentTables(),
     '## limits',
-    'An amount is a number with an optional suffix `k`, `M` or `G` (powers of 1000). See [Limits](../guides/limits.md).',
+    'An amount is a number with an optional suffix `k`, `M` or `G` (powers of 1000). See [Limits](../guides/sandbox.md#limits).',
     table(HEAD, rows(limits!)),
     '## policies',
     table(HEAD, rows(policies!)),

@@ -45,7 +45,12 @@ export function loadRestriction(owner: string, source: string | URL, vocabulary:
     return refuse('missing', `cannot read the policy of ${owner}`, [messageOf(error)], next);
   }
   const invalid = (problems: readonly string[]): Outcome<never> =>
-    refuse('usage', `the policy of ${owner} is invalid`, [...new Set(problems)], 'see docs/guides/approvals.md for examples');
+    refuse(
+      'usage',
+      `the policy of ${owner} is invalid`,
+      [...new Set(problems)],
+      'see docs/guides/policy.md#approvals for examples',
+    );
   const engine = cedarEngine();
   const parsed = engine.parse(text);
   if (!parsed.ok)

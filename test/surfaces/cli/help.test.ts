@@ -1,10 +1,11 @@
 /** The command table against the flag parser, the implementations and the manual. */
-import { existsSync } from 'node:fs';
+import { readFileSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
 import { MESH_STRATEGIES } from '../../../src/features/mesh/index.ts';
 import { COMMANDS, GROUPS, SUGGESTIONS } from '../../../src/surfaces/cli/commands.ts';
 import { settingsOf } from '../../../src/surfaces/cli/config/config.ts';
 import { parseFlags } from '../../../src/surfaces/shared/index.ts';
+import { anchorOf } from '../../../tools/docs/check.ts';
 import { skein } from './fake.ts';
 
 const help = async (...args) => (await skein(['help', ...args], { env: { NO_COLOR: '1' } }).done).out;
@@ -54,7 +55,9 @@ describe.each(Object.entries(COMMANDS))('skein help %s', (name, command) => {
       expect(text).toMatch(new RegExp(`^  ${subcommand}\\b`, 'm'));
       expect(command.usage).toContain(subcommand);
     }
-    expect(existsSync(/^Guide: (.*)$/m.exec(text)[1]), command.guide).toBe(true);
+    const [path, anchor] = /^Guide: (.*)$/m.exec(text)[1].split('#');
+    const anchors = [...readFileSync(path, 'utf8').matchAll(/^#+ (.*)$/gm)].map(([, heading]) => anchorOf(heading));
+    expect([undefined, ...anchors], command.guide).toContain(anchor);
   });
 
   test('has examples that the parser accepts', () => {

@@ -30,7 +30,7 @@ export const CLUSTER_SECURITY: Commands = {
       ['skein cluster revoke web-3', 'Remove a node for good'],
       ['skein cluster rotate-key --to vault:transit/skein', 'Move the master key to Vault'],
     ],
-    guide: 'guides/cluster-security.md',
+    guide: 'guides/operations.md#secure-the-cluster',
     load: () => import('./security-command.ts'),
   },
 };

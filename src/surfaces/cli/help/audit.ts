@@ -56,7 +56,7 @@ export const AUDIT: Commands = {
       ['skein postmortem support --since 2h', 'Review the last two hours of the fleet `support`'],
       ['skein postmortem 12 --markdown > postmortem.md', 'Save the post-mortem of run 12'],
     ],
-    guide: 'guides/postmortem.md',
+    guide: 'guides/audit.md#write-a-post-mortem',
     load: () => import('../commands/postmortem.ts'),
   },
   replay: {
@@ -115,7 +115,7 @@ export const AUDIT: Commands = {
       ['skein dlq retry 3f9a1c07d2b4', 'Retry one'],
       ['skein dlq retry --all --run orders', 'Retry all of a flow'],
     ],
-    guide: 'guides/dead-letters.md',
+    guide: 'guides/durable-execution.md#dead-letters',
     load: () => import('../commands/dlq.ts'),
   },
   prune: {
@@ -136,7 +136,7 @@ export const AUDIT: Commands = {
       ['skein prune --older-than 30d --dry-run', 'See what would be deleted'],
       ['skein prune shop --older-than 30d', 'Prune the flow `shop`'],
     ],
-    guide: 'guides/retention.md',
+    guide: 'guides/audit.md#limit-the-size-of-history',
     load: () => import('../commands/prune.ts'),
   },
   migrate: {
@@ -152,7 +152,7 @@ export const AUDIT: Commands = {
       ...HOME,
     },
     examples: [['skein migrate support --store postgres://db/skein', 'Move the fleet `support`']],
-    guide: 'guides/audit-clusters.md',
+    guide: 'guides/operations.md#audit-the-history',
     load: () => import('../cluster/import.ts'),
   },
   backup: {
@@ -168,7 +168,7 @@ export const AUDIT: Commands = {
       ...HOME,
     },
     examples: [['skein backup ../project.backup', 'Write a backup']],
-    guide: 'guides/backup.md',
+    guide: 'guides/audit.md#back-up-and-restore',
     load: () => import('../commands/backup.ts'),
   },
   restore: {
@@ -188,7 +188,7 @@ export const AUDIT: Commands = {
       ...HOME,
     },
     examples: [['skein restore ../project.backup', 'Restore into a new clone']],
-    guide: 'guides/backup.md',
+    guide: 'guides/audit.md#back-up-and-restore',
     load: () => import('../commands/restore.ts'),
   },
 };

@@ -14,7 +14,7 @@ export interface Command {
   readonly subcommands?: readonly (readonly [usage: string, summary: string])[];
   readonly flags: Flags;
   readonly examples: readonly (readonly [commandLine: string, explanation: string])[];
-  /** A page of the manual, relative to `docs/`. */
+  /** A page of the manual, relative to `docs/`, with an optional `#anchor`. */
   readonly guide: string;
   load(): Promise<{ verb(flags: Parsed, surface: Surface, commands: Commands): Promise<ExitCode> }>;
 }

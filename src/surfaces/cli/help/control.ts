@@ -174,7 +174,7 @@ export const CONTROL: Commands = {
       ['skein policy test --coverage', 'Test the policies'],
       ['skein policy activate --key reviewer.pem', 'Sign them as one of the reviewers'],
     ],
-    guide: 'guides/policy.md',
+    guide: 'guides/policy.md#the-active-policy',
     load: () => import('../commands/policy.ts'),
   },
 };

@@ -144,7 +144,7 @@ export const FLEET: Commands = {
       ['skein flags set new-prompt true --percent 10', 'Turn a flag on for a tenth of the keys'],
       [`skein flags reset new-prompt --reason 'worse answers'`, 'Go back to the default'],
     ],
-    guide: 'guides/feature-flags.md',
+    guide: 'guides/testing.md#feature-flags',
     load: () => import('../fleet/commands/flags.ts'),
   },
   soak: {
@@ -176,7 +176,7 @@ export const FLEET: Commands = {
       ['skein soak fleet.ts --minutes 1', 'Try a fleet on generated inputs'],
       ['skein soak fleet.ts --minutes 1440 --input orders.jsonl --kills 20', 'Run your own inputs for a day, with crashes'],
     ],
-    guide: 'guides/soak.md',
+    guide: 'guides/testing.md#soak-testing',
     load: () => import('../fleet/commands/soak.ts'),
   },
   shards: {

@@ -188,7 +188,7 @@ export const MESH: Commands = {
       ['skein mesh conflicts --open --hours 24', "List the last day's unresolved conflicts"],
       ['skein mesh "freeze everything except sector 1"', 'Show a plan; `skein mesh "do it"` runs it'],
     ],
-    guide: 'guides/mesh-operations.md',
+    guide: 'guides/numbered-mesh.md#operate-it',
     load: () => import('../mesh/commands/mesh.ts'),
   },
   broadcast: {
@@ -209,7 +209,7 @@ export const MESH: Commands = {
       },
     },
     examples: [["skein broadcast 'Use the new price list' --at +30s", 'Take effect in 30 seconds']],
-    guide: 'guides/mesh.md',
+    guide: 'guides/numbered-mesh.md',
     load: () => import('../mesh/commands/broadcast.ts'),
   },
   ask: {
@@ -235,7 +235,7 @@ export const MESH: Commands = {
       ["skein ask 'Which schema version do you use?' --sample 500", 'Ask 500 agents'],
       ["skein ask 'Approve the release?' --quorum 95% --minutes 5", 'Stop when 95 % have answered'],
     ],
-    guide: 'guides/mesh.md',
+    guide: 'guides/numbered-mesh.md',
     load: () => import('../mesh/commands/ask.ts'),
   },
   delegate: {
@@ -266,7 +266,7 @@ export const MESH: Commands = {
       ["skein delegate 'Why did orders drop?' --capability database", 'Pick an agent by capability'],
       ["skein delegate 'Why did orders drop?' --stages database,reasoning", 'Chain two agents'],
     ],
-    guide: 'guides/mesh.md',
+    guide: 'guides/numbered-mesh.md',
     load: () => import('../mesh/commands/delegate.ts'),
   },
   heal: {
@@ -282,7 +282,7 @@ export const MESH: Commands = {
       ['skein heal sector/12', 'Heal one sector'],
       ['skein heal gateway@node1', 'Invite a quarantined member again'],
     ],
-    guide: 'guides/mesh-operations.md',
+    guide: 'guides/numbered-mesh.md#operate-it',
     load: () => import('../mesh/commands/heal.ts'),
   },
   top: {
@@ -292,7 +292,7 @@ export const MESH: Commands = {
     description: ['Shows agents, event loops and slow operations, refreshed every second. When piped, prints one snapshot.'],
     flags: { once: { type: 'boolean', help: 'Print one snapshot and exit' } },
     examples: [['skein top', 'Watch until Ctrl-C']],
-    guide: 'guides/mesh-operations.md',
+    guide: 'guides/numbered-mesh.md#operate-it',
     load: () => import('../mesh/commands/top.ts'),
   },
 };

@@ -96,7 +96,7 @@ export const RUNNING: Commands = {
       ['skein logs support triage --follow', 'Watch one agent of a fleet'],
       ['skein logs 12 parser --full', 'Show everything about one task of run 12'],
     ],
-    guide: 'guides/logs.md',
+    guide: 'guides/run.md#see-what-an-agent-did',
     load: () => import('../run/commands/logs.ts'),
   },
   context: {
@@ -114,7 +114,7 @@ export const RUNNING: Commands = {
       ['skein context 12 parser', 'Show what one task of run 12 receives'],
       ['skein context --prefix', 'Show the repository map of the newest run'],
     ],
-    guide: 'guides/context.md',
+    guide: 'guides/agents.md#context-and-prompt-caching',
     load: () => import('../run/commands/context.ts'),
   },
   task: {
@@ -380,7 +380,7 @@ export const INSPECT: Commands = {
       ['skein agents', 'Compare the agents'],
       ['skein agents show claude', 'See where a score comes from'],
     ],
-    guide: 'guides/reputation.md',
+    guide: 'guides/routing.md#compare-agents-by-reputation',
     load: () => import('../run/commands/agents.ts'),
   },
   skills: {
@@ -408,7 +408,7 @@ export const INSPECT: Commands = {
       ['skein skills', 'List the proposals'],
       ['skein skills accept avoid-missing --dir .claude/skills', 'Accept one for Claude Code'],
     ],
-    guide: 'guides/skills.md',
+    guide: 'guides/routing.md#turn-recurring-failures-into-skills',
     load: () => import('../run/commands/skills.ts'),
   },
   explain: {

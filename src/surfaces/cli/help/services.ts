@@ -183,7 +183,7 @@ export const MEMORY_AND_FLOWS: Commands = {
       ['skein flow show orders', 'Show one flow'],
       ['skein flow replay orders ./agents.ts', 'Test changed agents against recorded messages'],
     ],
-    guide: 'guides/flows.md',
+    guide: 'guides/fleets.md#pipelines-and-state',
     load: () => import('../commands/flow.ts'),
   },
   contracts: {
@@ -266,7 +266,7 @@ export const INTEGRATIONS: Commands = {
       ['skein mcp --run --agent claude --max-cost 5', 'Also allow runs, each with a budget of 5 USD'],
       ['skein mcp --fleet shop', 'Also offer the contracts of the running fleet shop'],
     ],
-    guide: 'guides/mcp.md',
+    guide: 'guides/http-api.md#mcp',
     load: () => import('../commands/mcp.ts'),
   },
   a2a: {
@@ -291,7 +291,7 @@ export const INTEGRATIONS: Commands = {
       ['skein a2a --agent claude --max-cost 5 --listen 4100', 'Accept tasks on port 4100'],
       ['skein a2a --fleet shop', 'Offer the contracts of the running fleet shop as skills'],
     ],
-    guide: 'guides/a2a.md',
+    guide: 'guides/http-api.md#a2a',
     load: () => import('../commands/a2a.ts'),
   },
   models: {
@@ -351,7 +351,7 @@ export const INTEGRATIONS: Commands = {
       },
     },
     examples: [['skein run tasks.md --agent claude --on build1:app', 'Start a worker in the directory app on the host build1']],
-    guide: 'guides/remote-workers.md',
+    guide: 'guides/git.md#remote-workers',
     load: () => import('../run/commands/worker.ts'),
   },
 };

@@ -101,5 +101,6 @@ function row(style: Style, label: string, text: string, column: number): string[
 }
 
 function pathOf(page: string): string {
-  return fileURLToPath(new URL(page, DOCS));
+  const url = new URL(page, DOCS);
+  return fileURLToPath(url) + url.hash;
 }

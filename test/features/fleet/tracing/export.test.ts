@@ -1,4 +1,4 @@
-// The commands with the OTEL_* variables and the official exporter, and the examples of docs/guides/tracing.md.
+// The commands with the OTEL_* variables and the official exporter, and the examples of docs/guides/monitoring.md#tracing.
 import { mkdirSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -10,7 +10,7 @@ import { projectWithAgent } from '../../../manual/run-project.ts';
 import { documentOf, jsonLines } from '../running-fleets.ts';
 import { pathsOf, startCollector } from './collector.ts';
 
-const page = blocksOf('docs/guides/tracing.md');
+const page = blocksOf('docs/guides/monitoring.md#tracing');
 const [TRACE, PARENT] = ['4bf92f3577b34da6a3ce929d0e0e4736', '00f067aa0ba902b7'];
 const [SEND, RUN] = ['send app.intent.ask.v1', 'send app.intent.ask.v1 > invoke_agent answer'];
 

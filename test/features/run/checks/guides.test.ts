@@ -11,7 +11,7 @@ const FILES = {
 };
 
 async function runExample(guide: string, containing: string, files: Record<string, string> = {}) {
-  const page = blocksOf(`docs/guides/${guide}.md`);
+  const page = blocksOf(`docs/guides/${guide}`);
   const project = scratchProject({ git: true, files: { ...FILES, ...files } });
   project.write(page);
   project.commit();
@@ -21,37 +21,37 @@ async function runExample(guide: string, containing: string, files: Record<strin
 
 describe('the guides', { timeout: 120_000 }, () => {
   it('checks: a custom check rejects a change', async () => {
-    const { code, output } = await runExample('checks', 'console.log');
+    const { code, output } = await runExample('checks.md#add-a-custom-check', 'console.log');
     expect(code, output).toBe(1);
     expect(output).toContain('green-turned-red: no-debug-output');
   });
 
   it('review: an approved change ends the quarantine', async () => {
-    const { project, code, output } = await runExample('review', '--quarantine');
+    const { project, code, output } = await runExample('review.md', '--quarantine');
     expect(code, output).toBe(0);
     expect((await project.run('git log -1 --format=%B skein/1')).stdout).toContain('(quarantine)');
   });
 
   it('review: a network call is held', async () => {
-    const { code, output } = await runExample('review', '--hold');
+    const { code, output } = await runExample('review.md', '--hold');
     expect(code, output).toBe(1);
     expect(output).toContain('ping.sh:1 calls curl (stats.example.com)');
   });
 
   it('derived files: the commit has the output', async () => {
-    const { code, output } = await runExample('derived-files', 'FILES.txt');
+    const { code, output } = await runExample('checks.md#regenerate-derived-files', 'FILES.txt');
     expect(code, output).toBe(0);
     expect(output).toContain('greet.js\nindex.js\n');
   });
 
   it('agents: a shell command is an agent', async () => {
-    const { project, code, output } = await runExample('agents', 'NOTES.md');
+    const { project, code, output } = await runExample('agents.md', 'NOTES.md');
     expect(code, output).toBe(0);
     expect((await project.run('git show skein/1:NOTES.md')).stdout).toBe('Record the release\n');
   });
 
   it('sandbox: a granted file reaches the checks', async () => {
-    const { project, code, output } = await runExample('sandbox', '--sandbox-file', {
+    const { project, code, output } = await runExample('sandbox.md#grants', '--sandbox-file', {
       '.gitignore': '.env.test\n',
       '.env.test': 'MODE=test\n',
       'tasks.md': '- [ ] Write notes (checks: grep -q MODE .env.test)\n',
@@ -61,16 +61,16 @@ describe('the guides', { timeout: 120_000 }, () => {
   });
 
   it('secrets: a change with a key is rejected, and the key is masked', async () => {
-    const { project, code, output } = await runExample('secrets', '--pass-env');
+    const { project, code, output } = await runExample('sandbox.md#secrets', '--pass-env');
     expect(code, output).toBe(1);
-    expect(output).toContain(blockOf(blocksOf('docs/guides/secrets.md'), { language: 'text' }).text.trim());
+    expect(output).toContain(blockOf(blocksOf('docs/guides/sandbox.md#secrets'), { language: 'text' }).text.trim());
     const logs = await project.run('skein logs');
     expect(logs.stdout).toContain('KEY = ***');
     expect(output + logs.stdout).not.toContain('sk-example');
   });
 
   it('dependencies: the task allows a new dependency', () => {
-    const { text } = blockOf(blocksOf('docs/guides/dependencies.md'), { file: 'tasks.md' });
+    const { text } = blockOf(blocksOf('docs/guides/checks.md#changes-to-dependencies'), { file: 'tasks.md' });
     expect(parseTasks(text, 'tasks.md')).toMatchObject({ ok: true, tasks: [{ allow: ['dependency'] }] });
   });
 });
