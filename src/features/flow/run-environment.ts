@@ -1,6 +1,7 @@
 /** What the operations of a handler need from the run that is under way: its time limit, its abort signal and patient storage. */
 import { StorageError } from '../../core/kernel/index.ts';
 import type { Blobs } from '../../runtime/embedded/index.ts';
+import { backoffMs } from '../../core/structures/retry.ts';
 import type { FlowAgent } from './core/index.ts';
 import { offlineBlobs } from './offline.ts';
 import type { FlowServices, RunIo } from './run-services.ts';
@@ -77,7 +78,7 @@ export class RunEnvironment {
     isFailure: (error: unknown) => boolean = isPassingStorageError,
   ): Promise<T> {
     const { flow, io } = this;
-    for (let ms = STORAGE_WAIT_MS; ; ms = Math.min(2 * ms, STORAGE_WAIT_MS_MAX)) {
+    for (let failures = 0; ; failures++) {
       try {
         // oxlint-disable-next-line no-await-in-loop -- until it succeeds
         return await task();
@@ -86,7 +87,7 @@ export class RunEnvironment {
         flow.onStorageFailure(error as Error);
       }
       // oxlint-disable-next-line no-await-in-loop -- until it succeeds
-      await new Promise<void>((resolve) => void this.pause(ms, resolve));
+      await new Promise<void>((resolve) => void this.pause(backoffMs(failures, STORAGE_WAIT_MS, STORAGE_WAIT_MS_MAX), resolve));
       io.signal.throwIfAborted();
     }
   }

@@ -12,11 +12,12 @@ it.each([writeAtomic, writeAtomicSync])(
     const [path, temporary, taken] = [join(directory, 'file'), join(directory, 'file.new'), join(directory, 'taken')];
     writeFileSync(path, 'old');
     writeFileSync(temporary, 'left by a crash', { mode: 0o644 });
-    await write(path, 'new', { mode: 0o600, flush: true, temporary });
+    const replace = async (...args) => write(...args);
+    await replace(path, 'new', { mode: 0o600, flush: true, temporary });
     expect([readFileSync(path, 'utf8'), statSync(path).mode & 0o777]).toEqual(['new', 0o600]);
 
     mkdirSync(taken);
-    await expect(async () => write(taken, 'text')).rejects.toThrow('EISDIR');
+    await expect(replace(taken, 'text')).rejects.toThrow('EISDIR');
     expect(readdirSync(directory).toSorted()).toEqual(['file', 'taken']);
   },
 );
