@@ -12,7 +12,7 @@ export function formatEntry(kind: string, body: Body | null): string {
   if (kind === 'activity.intent') return `${String(body.key)} scheduled${body.attempt === 1 ? '' : ' again'}`;
   if (kind === 'activity.outcome') return String(body.status);
   if (typeof body.letter === 'string') {
-    const ofLetter = formatDeadLetter(kind, body.letter, body);
+    const ofLetter = formatLetterEntry(kind, body.letter, body);
     if (ofLetter !== null) return ofLetter;
   }
   const ofFlow = kind === 'decision' ? formatFlowDecision(body) : null;
@@ -24,7 +24,7 @@ export function formatEntry(kind: string, body: Body | null): string {
   return formatFields(Object.entries(body).filter(([name, value]) => !HIDDEN_FIELDS.has(name) && !isObject(value)));
 }
 
-function formatDeadLetter(kind: string, key: string, { type, reason, detail, done, by, from }: Body): string | null {
+function formatLetterEntry(kind: string, key: string, { type, reason, detail, done, by, from }: Body): string | null {
   if (kind === 'input.refused' && typeof detail === 'string')
     return `dead letter ${key}${typeof type === 'string' ? ` of ${type}` : ''}: ${detail} (${String(reason)})`;
   if (kind !== 'decision' || typeof done !== 'string') return null;
