@@ -1,8 +1,8 @@
 /**
- * Who and what comes in: every check of a message before it takes a place in the inbox, cheapest refusals first, and the checks
- * that are asked once more when its turn comes. A dead letter that is handed in again passes the same ones.
+ * The checks of a message before it enters the inbox, the cheapest first, and those that are repeated when its turn comes. A
+ * retried dead letter passes the same ones.
  *
- *   contract known · for me · signature · skew, ttl · schema, projected ──▶ inbox ──▶ still alive · halt · gate ──▶ room
+ *   contract known · audience · signature · skew, ttl · schema, projected ──▶ inbox ──▶ not expired · halt · gate ──▶ actor
  */
 import { HALT_MODES, type WorkPhase } from '../protocol/halt-levels.ts';
 import { fleet } from '../contracts/index.ts';
@@ -19,11 +19,11 @@ export interface Target {
   readonly room: string;
   /** Its `sender` has to be its source. */
   readonly namesSender: boolean;
-  /** Name of what is measured from a message's time until it is durable. */
+  /** The metric for the latency from a message's time until it is durable. */
   readonly durableMs: string;
 }
 
-/** `authentic` false: nobody knows who sent it, so nobody is answered. */
+/** If it is not `authentic`, the sender is unknown and gets no reply. */
 export type Admitted =
   | { readonly ok: true; readonly envelope: Envelope; readonly room: string }
   | { readonly ok: false; readonly refusal: Refusal; readonly authentic: boolean };
@@ -32,7 +32,7 @@ export type Gated =
   | { readonly ok: true; readonly envelope: Envelope; readonly decision: Decision | null }
   | { readonly ok: false; readonly refusal: Refusal; readonly decision: Decision | null };
 
-/** What of a contract a gate's answer depends on. */
+/** The parts of a contract that a gate's decision depends on. */
 export interface Terms {
   readonly risk: Contract['risk'];
   readonly check: (data: unknown) => boolean;
@@ -41,12 +41,12 @@ export interface Terms {
 export class Admission {
   readonly #options: HostOptions;
   readonly #targets = new Map<string, Target>();
-  /** The type that was asked for last, and its target: each message asks several times. */
-  #asked = '';
-  #found: Target | undefined = undefined;
+  /** The last lookup, cached because each message needs its target several times. */
+  #lastType = '';
+  #lastTarget: Target | undefined = undefined;
   readonly #own: string;
   readonly #within: string;
-  /** Of this host: what a halt may name to reach everything here. */
+  /** The halt scopes that cover this whole host. */
   readonly #scopes: readonly string[];
   readonly halts: HaltRecords;
   readonly agents: Agents = new Agents();
@@ -54,7 +54,7 @@ export class Admission {
   readonly startingWork: Set<string> = new Set();
   readonly #readAgain: () => void;
 
-  /** `readAgain`: a halt was missed, the record has to be read once more. */
+  /** `readAgain` is called when the host has missed a halt. */
   constructor(options: HostOptions, halts: HaltRecords, readAgain: () => void) {
     this.#options = options;
     this.#own = `host:${options.realm}/${options.host}`;
@@ -67,14 +67,14 @@ export class Admission {
   register(contract: Contract, room: string): void {
     const durableMs = `skein_host_durable_ms{contract="${contract.type}"}`;
     this.#targets.set(contract.type, { contract, room, durableMs, namesSender: fleet.NAMES_SENDER.has(contract.type) });
-    this.#asked = '';
-    this.#found = undefined;
+    this.#lastType = '';
+    this.#lastTarget = undefined;
   }
 
   target(type: string): Target | undefined {
-    if (type === this.#asked) return this.#found;
-    this.#asked = type;
-    return (this.#found = this.#targets.get(type));
+    if (type === this.#lastType) return this.#lastTarget;
+    this.#lastType = type;
+    return (this.#lastTarget = this.#targets.get(type));
   }
 
   hears(audience: string): boolean {
@@ -84,41 +84,44 @@ export class Admission {
     return hears === undefined ? !audience.startsWith('host:') : hears(audience);
   }
 
-  /** `signed`: what of it to verify; a retry changed the time, and what a room here said to another was never signed. */
+  /**
+   * `signed` is the envelope to verify, which differs after a retry has changed the time. It is null for a local message, which
+   * has no signature.
+   */
   admit(envelope: Envelope, now: Millis, signed: Envelope | null = envelope): Admitted {
     const verified = signed === null ? null : (this.#options.verify?.(signed, signed !== envelope) ?? null);
     if (verified !== null) return { ok: false, refusal: verified, authentic: false };
     const target = this.#targets.get(envelope.type);
-    if (target === undefined) return no('unknown-contract', `no actor on this host handles ${envelope.type}`);
-    // One that was here once is answered when its turn comes: what was handled before it left is a duplicate.
+    if (target === undefined) return rejected('unknown-contract', `no actor on this host handles ${envelope.type}`);
+    // A message for an agent that has left is judged in its turn, because it may be a duplicate of one that was handled here.
     if (envelope.place?.host !== this.#own && !this.hears(envelope.audience)) {
-      return no('not-for-me', `message ${envelope.id} is addressed to ${envelope.audience}, but this host is ${this.#own}`);
+      return rejected('not-for-me', `message ${envelope.id} is addressed to ${envelope.audience}, but this host is ${this.#own}`);
     }
     const late = outOfTime(envelope, now);
     if (late !== null) return { ok: false, refusal: late, authentic: true };
     const { contract, room, namesSender } = target;
     if (envelope.ttl < contract.ttlMin || envelope.ttl > contract.ttlMax) {
-      return no(
+      return rejected(
         'invalid',
         `the ttl of ${envelope.type} must be ${contract.ttlMin} to ${contract.ttlMax} ms, got ${envelope.ttl}`,
       );
     }
     if (envelope.dataschema !== contract.hash) {
       if (!/^[0-9a-f]{64}$/.test(envelope.dataschema))
-        return no('invalid', `dataschema "${envelope.dataschema.slice(0, 64)}" is not a contract hash`);
+        return rejected('invalid', `dataschema "${envelope.dataschema.slice(0, 64)}" is not a contract hash`);
       const projected = projectMessage(contract, envelope.data);
-      if (projected.ok) return said({ ...envelope, data: projected.value }, room, namesSender);
+      if (projected.ok) return checkSender({ ...envelope, data: projected.value }, room, namesSender);
       const under = envelope.dataschema.slice(0, 12);
-      return no(
+      return rejected(
         'invalid',
         `${envelope.type}, sent with contract hash ${under}, does not match its contract: ${projected.findings.join('; ')}`,
       );
     }
-    if (contract.check(envelope.data)) return said(envelope, room, namesSender);
-    return no('invalid', `${envelope.type} does not match its contract: ${contract.explain(envelope.data).join('; ')}`);
+    if (contract.check(envelope.data)) return checkSender(envelope, room, namesSender);
+    return rejected('invalid', `${envelope.type} does not match its contract: ${contract.explain(envelope.data).join('; ')}`);
   }
 
-  /** What is asked last of all, in the turn that hands the message to its room. */
+  /** The last check, in the turn that passes the message to its actor. */
   gate(envelope: Envelope, { risk, check }: Terms, now: Millis, retried: boolean): Gated {
     if (risk !== 'gated') return { ok: true, envelope, decision: null };
     const halted = this.haltRefusal([], 'continuing');
@@ -134,7 +137,7 @@ export class Admission {
     return this.#decided(envelope, check, messageAction(envelope, now, retried));
   }
 
-  /** Asks for the approval that a gated message needs where it arrives. */
+  /** Obtains the approval that the receiver of a gated message requires. */
   approve(envelope: Envelope, { risk, check }: Terms, now: Millis, retried: boolean): Gated {
     if (risk !== 'gated') return { ok: true, envelope, decision: null };
     if (this.#options.gate === undefined) {
@@ -146,7 +149,7 @@ export class Admission {
     return { ...asked, envelope: { ...asked.envelope, approvals: [...envelope.approvals, approvalText(asked.decision)] } };
   }
 
-  /** The gate's answer; an error of its own denies. */
+  /** The gate's decision. A gate that throws denies. */
   decide(action: Action): Decision | { readonly verdict: 'deny'; readonly id: ''; readonly policy: ''; readonly reason: string } {
     try {
       const { gate } = this.#options;
@@ -158,7 +161,7 @@ export class Admission {
     }
   }
 
-  /** null = effects in the scopes of this host and these ones may start now. */
+  /** Why an effect in these scopes of this host may not start now, or null. */
   haltRefusal(scopes: readonly string[], phase: WorkPhase): Refusal | null {
     const { halt, clock } = this.#options;
     if (halt === undefined) return null;
@@ -167,7 +170,7 @@ export class Admission {
     return this.halts.refusal(this.scopes(scopes), phase, lease, clock.monotonic());
   }
 
-  /** Why no new work is begun here; null = it may be. What was begun goes on, so only who begins something asks this. */
+  /** The refusal of new work during a freeze, or null. */
   frozen(): Refusal | null {
     if (this.#options.halt === undefined) return null;
     const { state, record } = this.halts.state(this.scopes([]));
@@ -175,7 +178,7 @@ export class Admission {
     return { reason: 'halted', detail: `${record.scope} is frozen by ${record.by}: no new work starts (${record.reason})` };
   }
 
-  /** Everything that a halt may name to reach these scopes of this host. */
+  /** All halt scopes that cover these scopes on this host. */
   scopes(more: readonly string[]): readonly string[] {
     return more.length === 0 ? this.#scopes : withAncestors([...this.#scopes, ...more]);
   }
@@ -191,16 +194,16 @@ export class Admission {
   }
 }
 
-function said(envelope: Envelope, room: string, namesSender: boolean): Admitted {
+function checkSender(envelope: Envelope, room: string, namesSender: boolean): Admitted {
   if (!namesSender) return { ok: true, envelope, room };
   const { sender } = envelope.data as { readonly sender: string };
   const { source, type } = envelope;
-  // `agent:<realm>/shard_abc123`, or in the words of the shards `shard_abc123`.
+  // `agent:<realm>/shard_abc123`, which shards shorten to `shard_abc123`.
   if (sender === source || sender === source.slice(source.indexOf('/') + 1)) return { ok: true, envelope, room };
-  return no('invalid', `${type} names ${sender} as its sender, but was sent by ${source}`);
+  return rejected('invalid', `${type} names ${sender} as its sender, but was sent by ${source}`);
 }
 
-function no(reason: Refusal['reason'], detail: string): Admitted {
+function rejected(reason: Refusal['reason'], detail: string): Admitted {
   return { ok: false, refusal: { reason, detail }, authentic: true };
 }
 
@@ -210,12 +213,12 @@ export function denied(
 ): Refusal {
   const why = policies.length === 0 ? reason : `${reason} by ${policies.join(', ')}`;
   const decision = id === '' ? '' : `, decision ${approvalText({ id, policy })}`;
-  const who = action.kind === 'effect' ? '' : ` by ${action.principal}`; // of an effect the decision's id names the room
+  const who = action.kind === 'effect' ? '' : ` by ${action.principal}`; // for an effect, the decision's id names the actor
   const hint = reason === 'needs-approval' ? '; only messages of a fleet or flow can wait for approval' : '';
   return { reason: 'denied', detail: `${why}: ${action.name} on ${action.resource}${who}${decision}${hint}` };
 }
 
-/** Whether a name speaks with a person's credential. */
+/** Whether the source is an operator. */
 export function isPerson(source: string): boolean {
   return /(?:^operator:|\/operator(?:\/|$))/.test(source);
 }
@@ -226,7 +229,7 @@ export function decisionText(action: string, { id, policy, verdict, reason }: De
   return `{"action":${text(action)},"decision":${text(id)},"policy":${text(policy)},"reason":${text(reason)},"verdict":"${verdict}"}`;
 }
 
-/** Not yet, or no longer, at this time of this host. */
+/** The refusal of a message that has expired or is dated in the future, or null. */
 export function outOfTime(envelope: Envelope, now: Millis): Refusal | null {
   if (envelope.time > now + SKEW) {
     const detail = `message ${envelope.id} is dated ${envelope.time - now} ms in the future: check the clocks of both hosts`;

@@ -2,7 +2,9 @@ import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { canonicalJson, type Id } from '../kernel/index.ts';
 import type { Envelope } from '../protocol/index.ts';
-import { Batch, canonicalMessage, canonicalRequest, Collector, Writes } from './batch.ts';
+import { Batch, Writes } from './batch.ts';
+import { canonicalMessage, canonicalRequest } from './canonical-text.ts';
+import { Collector } from './collector.ts';
 
 it('a request with its payload as text is the same canonical JSON as the request', () => {
   const text = fc.string({ unit: 'binary' });

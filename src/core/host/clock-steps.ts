@@ -1,6 +1,5 @@
 /**
- * Tells when the clock of a host was set and not steered, by host time against monotonic time between two looks. It changes
- * nothing: deadlines stay at the host time that they were armed for.
+ * Detects that the wall clock was stepped instead of slewed, by comparing it with the monotonic clock. Deadlines are not moved.
  */
 import type { Millis, MonotonicMillis } from '../kernel/index.ts';
 
@@ -12,8 +11,8 @@ export class ClockSteps {
   #now: Millis | null = null;
   #monotonic = 0;
 
-  /** By how much it was set since the last look; 0: not beyond what steering explains. */
-  look(now: Millis, monotonic: MonotonicMillis): Millis {
+  /** The size of the step since the last call, or 0 if slewing explains the difference. */
+  measure(now: Millis, monotonic: MonotonicMillis): Millis {
     const passed = monotonic - this.#monotonic;
     const by = this.#now === null ? 0 : Math.round(now - this.#now - passed);
     this.#now = now;

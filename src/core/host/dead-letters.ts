@@ -1,27 +1,27 @@
 /**
- * What this host gave up on, with the bytes as they came, the reason and the tries: a message that made its room fail, one that
- * its receiver never took or refused for good, a timer. Bounded; what has to make room is named in the ledger. Nothing here is
- * delivered: a retry goes back through the host's gates, and the letter stays until it has passed them.
+ * The messages and timers that this host has given up on, with their original bytes, the reason and the attempts. The number is
+ * bounded, and each eviction is recorded in the ledger. A retry passes the host's checks again, and the letter stays until it
+ * has.
  */
 import { host } from '../contracts/index.ts';
 import { canonicalJson, type Id, type Json, type Millis, sha256Hex, utf8 } from '../kernel/index.ts';
 import type { Refusal } from '../protocol/index.ts';
 import { type Batch, HOST_RECORD_VERSION } from './batch.ts';
 
-const LETTERS_MAX = 4096; // a person reads tens; a program that fills this needs another cure
-const CHARS_MAX = 64 * 1024 * 1024; // the same again for the memory they take
+const LETTERS_MAX = 4096; // far more than an operator can review
+const CHARS_MAX = 64 * 1024 * 1024; // bounds their memory
 const MESSAGE_CHARS_MAX = 20 * 1024 * 1024; // above the largest payload; escaped, it still fits in a record of the host
 const HISTORY_MAX = 16;
 const PAGE_MAX = 100;
 const PAGE_CHARS_MAX = 256 * 1024; // what one answer may hold
 const DETAIL_MAX = 4000;
 
-type Dying = Omit<host.DeadLetter, 'reason' | 'detail' | 'at' | 'history' | 'triesTotal' | 'retry' | 'retryFrom'>;
+type NewLetter = Omit<host.DeadLetter, 'reason' | 'detail' | 'at' | 'history' | 'triesTotal' | 'retry' | 'retryFrom'>;
 
 export class DeadLetters {
   readonly #letters = new Map<string, { readonly letter: host.DeadLetter; readonly chars: number }>();
-  /** Keys of those that were read from the store and nobody compared with the ledger. */
-  readonly #unproven = new Set<string>();
+  /** The keys of letters that were loaded from the store and not yet compared with the ledger. */
+  readonly #unverified = new Set<string>();
   #chars = 0;
 
   get size(): number {
@@ -34,36 +34,39 @@ export class DeadLetters {
 
   load(letter: host.DeadLetter, chars: number): void {
     this.#keep(letter, chars);
-    this.#unproven.add(letter.key);
+    this.#unverified.add(letter.key);
   }
 
-  /** Why it is not what was laid down, by the ledger; null: it is. */
-  changed(letter: host.DeadLetter, witnessed: (key: string) => Json | null): Refusal | null {
+  /** How the stored letter differs from its ledger entry, or null if it matches. */
+  findTampering(letter: host.DeadLetter, witnessed: (key: string) => Json | null): Refusal | null {
     const { key, kind } = letter;
-    if (!this.#unproven.has(key)) return null;
-    const said = witnessed(key) as Partial<Record<string, Json>> | null;
-    // An earlier version named fewer of them.
-    const differs = Object.entries(namesOf(letter)).filter(([name, value]) => said?.[name] !== undefined && said[name] !== value);
-    if (said?.['sha256'] !== undefined && differs.length === 0 && key.startsWith(`${kind}/`)) {
-      this.#unproven.delete(key);
+    if (!this.#unverified.has(key)) return null;
+    const entry = witnessed(key) as Partial<Record<string, Json>> | null;
+    // Entries of earlier versions have fewer fields.
+    const differs = Object.entries(attestedFields(letter)).filter(
+      ([name, value]) => entry?.[name] !== undefined && entry[name] !== value,
+    );
+    if (entry?.['sha256'] !== undefined && differs.length === 0 && key.startsWith(`${kind}/`)) {
+      this.#unverified.delete(key);
       return null;
     }
-    const what = said === null ? 'the ledger has no entry for it' : `the ledger records a different ${differs[0]?.[0] ?? 'kind'}`;
+    const what =
+      entry === null ? 'the ledger has no entry for it' : `the ledger records a different ${differs[0]?.[0] ?? 'kind'}`;
     return { reason: 'corrupt', detail: `dead letter ${key} was modified in the store (${what}) and cannot be retried: drop it` };
   }
 
-  /** Lays one down, or another try of it on top. `history`: what was tried before it came here. */
-  add(dying: Dying, refusal: Refusal, history: readonly host.DeadTry[], now: Millis, batch: Batch, id: () => Id): void {
-    const known = this.get(dying.key);
-    const chars = dying.bytes?.length ?? 0;
-    const bytes = chars > MESSAGE_CHARS_MAX ? null : dying.bytes;
+  /** Adds a letter, or another attempt to an existing one. `history`: the attempts before this one. */
+  add(newLetter: NewLetter, refusal: Refusal, history: readonly host.DeadTry[], now: Millis, batch: Batch, id: () => Id): void {
+    const known = this.get(newLetter.key);
+    const chars = newLetter.bytes?.length ?? 0;
+    const bytes = chars > MESSAGE_CHARS_MAX ? null : newLetter.bytes;
     const omitted =
       chars > MESSAGE_CHARS_MAX ? `the message was not kept (${chars} characters, the limit is ${MESSAGE_CHARS_MAX}): ` : '';
     const last: host.DeadTry = { at: now, reason: refusal.reason, detail: (omitted + refusal.detail).slice(0, DETAIL_MAX) };
     const all = [...(known?.history ?? []), ...history, last];
-    const { kind, room, type, source, audience, order, gated } = dying;
-    const { error = known?.error, resume = known?.resume } = dying;
-    const key = dying.key.replaceAll(/\p{Surrogate}/gu, '\ufffd'); // a timer's key need not be storable
+    const { kind, room, type, source, audience, order, gated } = newLetter;
+    const { error = known?.error, resume = known?.resume } = newLetter;
+    const key = newLetter.key.replaceAll(/\p{Surrogate}/gu, '\ufffd'); // a timer's key need not be storable
     const letter: host.DeadLetter = {
       key,
       kind,
@@ -84,7 +87,7 @@ export class DeadLetters {
     this.remove(key, batch);
     batch.putText(host.HOST_ROOM, HOST_RECORD_VERSION, host.DEAD_TABLE, letter.key, text);
     this.#keep(letter, text.length);
-    const body = { letter: key, ...namesOf(letter), reason: last.reason, detail: last.detail };
+    const body = { letter: key, ...attestedFields(letter), reason: last.reason, detail: last.detail };
     batch.audit({ kind: 'input.refused', body }, id(), host.messageIn(letter), now);
     batch.measures.push({ name: 'skein_host_dead_letters_total', value: 1 });
     for (const [oldest, { letter: old }] of this.#letters) {
@@ -108,13 +111,13 @@ export class DeadLetters {
   remove(key: string, batch: Batch): void {
     const held = this.#letters.get(key);
     if (held === undefined) return;
-    this.#unproven.delete(key);
+    this.#unverified.delete(key);
     this.#letters.delete(key);
     this.#chars -= held.chars;
     batch.put(host.HOST_ROOM, HOST_RECORD_VERSION, host.DEAD_TABLE, key, null);
   }
 
-  /** Messages that a room said and takes back. */
+  /** The keys of the outgoing letters that an actor revokes with this idempotency key. */
   revoked(room: string, idempotencyKey: string): readonly string[] {
     const named = `"idempotencyKey":${JSON.stringify(idempotencyKey)}`; // inside a string its quotes would be escaped
     const all = [...this.#letters.values()].map(({ letter }) => letter);
@@ -136,13 +139,13 @@ export class DeadLetters {
     return { kind: 'dead-letters', letters, total: this.#letters.size };
   }
 
-  /** Those that a person asked for while nobody was here to do it. */
-  asked(): host.DeadLetter[] {
+  /** The letters that an operator asked to retry while the host was closed. */
+  markedForRetry(): host.DeadLetter[] {
     return [...this.#letters.values()].map(({ letter }) => letter).filter(({ retry }) => retry === true);
   }
 }
 
-/** What must be the same when it is handed in again, as the ledger has it. */
-function namesOf({ type, room, gated, bytes }: host.DeadLetter): { readonly [name: string]: Json } {
+/** The fields that the ledger records, and that must be unchanged for a retry. */
+function attestedFields({ type, room, gated, bytes }: host.DeadLetter): { readonly [name: string]: Json } {
   return { type, room, gated, sha256: bytes === null ? null : sha256Hex(utf8(bytes)) };
 }

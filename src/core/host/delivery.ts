@@ -1,12 +1,13 @@
 /**
- * Where a message of a room goes: to another room of this host, to the outbox of a peer, or, when the gate says no, among the
- * dead letters. It writes what has to be durable and says what to send then; it sends nothing itself.
+ * Routes an actor's message to another actor of this host, to the outbox of a peer, or to the dead letters if the gate denies it.
+ * Nothing is transmitted before its batch is durable.
  */
 import { host } from '../contracts/index.ts';
 import { canonicalJson, getField, type Id, type Millis } from '../kernel/index.ts';
 import type { Envelope, Refusal } from '../protocol/index.ts';
 import { type Admission, decisionText, type Gated } from './admission.ts';
-import { type Batch, canonicalMessage, HOST_RECORD_VERSION, type Send } from './batch.ts';
+import { type Batch, HOST_RECORD_VERSION, type Send } from './batch.ts';
+import { canonicalMessage } from './canonical-text.ts';
 import type { DeadLetters } from './dead-letters.ts';
 import { Message } from './message.ts';
 import type { HostOptions } from './options.ts';
@@ -21,7 +22,7 @@ export class Delivery {
   readonly #letters: DeadLetters;
   readonly #peers: Peers;
   readonly #nextId: () => Id;
-  /** By room: how its messages are signed. */
+  /** By actor: the `source` of its messages. */
   readonly #sources = new Map<string, string>();
   #outboxNext = 0;
 
@@ -33,28 +34,28 @@ export class Delivery {
     this.#nextId = nextId;
   }
 
-  /** A message between two rooms that an earlier life did not get to. */
+  /** A message between two actors that an earlier incarnation did not handle. */
   load(key: string, envelope: Envelope): Message {
     this.#outboxNext = Math.max(this.#outboxNext, Number(key));
     return new Message({ ...envelope, dependsOn: 0 }, key, null, null);
   }
 
-  /** Sets where it goes. */
-  post(send: Send, now: Millis, sequence: number, batch: Batch): void {
-    send.posted = true;
+  /** Decides the destination, and writes what has to be durable. */
+  route(send: Send, now: Millis, sequence: number, batch: Batch): void {
+    send.isRouted = true;
     const { room, draft } = send;
     const { contract, revokes } = draft;
-    const said = this.#say(send, now, sequence);
-    if (revokes !== undefined) this.#revoke(room, revokes, said, now, batch);
+    const original = this.#makeEnvelope(send, now, sequence);
+    if (revokes !== undefined) this.#revoke(room, revokes, original, now, batch);
     const gated = contract.risk === 'gated';
-    let envelope = said;
+    let envelope = original;
     if (gated) {
-      const approved = this.#admission.approve(said, contract, now, false);
-      this.#decided(said.id, approved, now, batch);
+      const approved = this.#admission.approve(original, contract, now, false);
+      this.#decided(original.id, approved, now, batch);
       if (!approved.ok) {
-        const { id, type, source, audience } = said;
-        const bytes = JSON.stringify(said);
-        const dying = {
+        const { id, type, source, audience } = original;
+        const bytes = JSON.stringify(original);
+        const newLetter = {
           key: `out/${id}`,
           kind: 'out',
           room,
@@ -65,18 +66,18 @@ export class Delivery {
           order: orderOf(send),
           gated,
         } as const;
-        return this.#letters.add(dying, approved.refusal, [], now, batch, this.#nextId);
+        return this.#letters.add(newLetter, approved.refusal, [], now, batch, this.#nextId);
       }
       envelope = approved.envelope;
     }
     const local = this.#isLocal(envelope);
     if (send.data === null) {
       if (local) send.local = new Message(envelope, null, null, null);
-      else send.said = envelope;
+      else send.ephemeral = envelope;
       return;
     }
     const text = envelope.data === draft.data ? send.data : canonicalJson(envelope.data);
-    if (local) send.local = this.#toRoom(envelope, text, batch);
+    if (local) send.local = this.#toActor(envelope, text, batch);
     else send.pending = this.#dispatch(envelope, room, orderOf(send), gated, [], text, batch);
   }
 
@@ -88,27 +89,27 @@ export class Delivery {
     }
   }
 
-  /** What goes to a group leaves, also where a room here takes it: a bus brings it back if this host is a member. */
+  /** A message to a group always goes to the bus, which delivers it here too if this host is a member. */
   #isLocal({ type, audience }: Envelope): boolean {
     return !audience.startsWith('sk.') && this.#admission.target(type) !== undefined && this.#admission.hears(audience);
   }
 
-  /** Durable until the room of this host that it is for has handled it. */
-  #toRoom(envelope: Envelope, data: string, batch: Batch): Message {
+  /** The message stays in the table `outbox` until its actor has handled it. */
+  #toActor(envelope: Envelope, data: string, batch: Batch): Message {
     const outbox = String((this.#outboxNext += 1)).padStart(16, '0');
     batch.putText(host.HOST_ROOM, HOST_RECORD_VERSION, 'outbox', outbox, canonicalMessage(envelope, data));
     return new Message(envelope, outbox, null, null);
   }
 
-  /** The batch is durable. */
-  leave({ draft, said, pending }: Send): void {
+  /** Call once the batch is durable. */
+  transmit({ draft, ephemeral, pending }: Send): void {
     if (pending !== null) this.#peers.transmit(pending);
-    else if (said !== null && (draft.contract.risk !== 'gated' || this.#admission.haltRefusal([], 'continuing') === null))
-      this.#peers.send(said);
+    else if (ephemeral !== null && (draft.contract.risk !== 'gated' || this.#admission.haltRefusal([], 'continuing') === null))
+      this.#peers.send(ephemeral);
   }
 
   /** As `makeEnvelope` does, in one expression: every message of a host has the same hidden class. */
-  #say({ room, draft, causation }: Send, now: Millis, sequence: number): Envelope {
+  #makeEnvelope({ room, draft, causation }: Send, now: Millis, sequence: number): Envelope {
     const id = this.#nextId();
     let source = this.#sources.get(room);
     if (source === undefined) {
@@ -143,27 +144,27 @@ export class Delivery {
     };
   }
 
-  /** Once more, through the same gate as the first time: to another host, or by `handIn` to the room here that takes it by now. */
-  redeliver(letter: host.DeadLetter, now: Millis, batch: Batch, handIn: (message: Message) => void): Refusal | null {
-    const said = { ...(JSON.parse(letter.bytes!) as Envelope), time: now, approvals: [], dependsOn: 0 };
-    // What the gate leaves of it could not be checked: its contract is its receiver's.
+  /** Retries an outgoing dead letter through the gate. `enqueue` gets it if an actor of this host handles it by now. */
+  redeliver(letter: host.DeadLetter, now: Millis, batch: Batch, enqueue: (message: Message) => void): Refusal | null {
+    const original = { ...(JSON.parse(letter.bytes!) as Envelope), time: now, approvals: [], dependsOn: 0 };
+    // A trimmed message is denied, because only its receiver has the contract to check it.
     const risk = letter.gated ? 'gated' : 'open';
-    const approved = this.#admission.approve(said, { risk, check: () => false }, now, true);
-    this.#decided(said.id, approved, now, batch);
+    const approved = this.#admission.approve(original, { risk, check: () => false }, now, true);
+    this.#decided(original.id, approved, now, batch);
     if (!approved.ok) return approved.refusal;
     this.#letters.remove(letter.key, batch);
     const { room, order, gated, history } = letter;
     const { envelope } = approved;
     if (this.#isLocal(envelope)) {
-      handIn(this.#toRoom(envelope, canonicalJson(envelope.data), batch));
+      enqueue(this.#toActor(envelope, canonicalJson(envelope.data), batch));
       return null;
     }
-    const pending = this.#dispatch(envelope, room, order, gated, history, canonicalJson(said.data), batch);
-    if (pending !== null) batch.after.push({ leave: () => this.#peers.transmit(pending) });
+    const pending = this.#dispatch(envelope, room, order, gated, history, canonicalJson(original.data), batch);
+    if (pending !== null) batch.after.push({ run: () => this.#peers.transmit(pending) });
     return null;
   }
 
-  /** What may go when the batch is durable; null: it waits for the one before it. */
+  /** Returns the message if it may be sent once the batch is durable, or null if it waits for an earlier one. */
   #dispatch(
     envelope: Envelope,
     room: string,
@@ -173,8 +174,8 @@ export class Delivery {
     data: string,
     batch: Batch,
   ): Pending | null {
-    const { pending, goes } = this.#peers.outbox.take({ envelope, room, order, gated, history }, data, batch);
-    return goes ? pending : null;
+    const { pending, isFirst } = this.#peers.outbox.add({ envelope, room, order, gated, history }, data, batch);
+    return isFirst ? pending : null;
   }
 
   #decided(id: Id, { decision }: Gated, now: Millis, batch: Batch): void {
@@ -182,7 +183,7 @@ export class Delivery {
   }
 }
 
-/** Messages with the same one reach a peer in the order they were said. */
+/** Messages with the same value reach a peer in the order in which they were sent. */
 function orderOf({ draft: { contract, data } }: Send): string | null {
   const field = contract.orderingKey;
   const value = field === null || field === 'id' ? undefined : getField(data, field);

@@ -1,6 +1,6 @@
 /**
- * The directory over any register: an agent's placement is one key, its epoch the revision of the last move. Nothing is cached
- * here; who sends to agents keeps `Routes` and follows them when a host answers `moved`.
+ * The directory of agents, in a coordination store. An agent's placement is one key, and its epoch is the revision of its last
+ * move. Nothing is cached here: senders keep `Routes`, and update them when a host answers `moved`.
  */
 import { assert } from '../kernel/index.ts';
 import type { Directory, Placement, Register, Registered } from '../ports/index.ts';

@@ -1,7 +1,6 @@
 /**
- * The effect adapter: the one exit to the world for everything slow or outside. It holds what is in flight, asks the gate, the
- * halt record with its permission lease, and the runtime's permit, in that order, right before the start; and takes exactly one
- * outcome for each attempt. Intents are durable before they come here; this keeps no records and waits for nothing.
+ * Runs the activities of a host's actors. An activity starts only after its intent is durable, and after the policy gate, the
+ * halt record and the runtime's permit have allowed it, in that order. Each attempt has exactly one outcome.
  */
 import { HALT_MODES, type HaltMode } from '../protocol/halt-levels.ts';
 import { assert, canonicalJson, type Id, type Json, type Millis, PassingMap, sha256Hex } from '../kernel/index.ts';
@@ -9,7 +8,8 @@ import { host } from '../contracts/index.ts';
 import type { Refusal } from '../protocol/index.ts';
 import { type Action, type Activity, type ActivityRequest, approvalText, type Decision, type Outcome } from '../ports/index.ts';
 import { type Admission, denied } from './admission.ts';
-import { type ActivityOrder, type Batch, canonicalRequest, HOST_RECORD_VERSION } from './batch.ts';
+import { type ActivityOrder, type Batch, HOST_RECORD_VERSION } from './batch.ts';
+import { canonicalRequest } from './canonical-text.ts';
 import { flightKey, type InFlight } from './in-flight.ts';
 import type { HostOptions } from './options.ts';
 
@@ -35,9 +35,9 @@ export class EffectAdapter {
   readonly #admission: () => Admission;
   readonly #settled: (flight: InFlight, outcome: Outcome) => void;
   readonly #inFlight = new PassingMap<string, InFlight>();
-  /** What the runtime still owes an outcome for, by key and fence. It includes attempts that nobody waits for any more. */
+  /** The attempts that the runtime still runs, by key and fence, including those that no actor waits for any more. */
   readonly #running = new PassingMap<string, InFlight>();
-  /** What was in flight before a reload, until the records say which of it goes on. */
+  /** The activities that were in flight before a reload, until the records show which of them continue. */
   readonly #inherited = new Map<string, InFlight>();
 
   constructor(options: HostOptions, admission: () => Admission, settled: (flight: InFlight, outcome: Outcome) => void) {
@@ -68,7 +68,7 @@ export class EffectAdapter {
     this.#inFlight.clear();
   }
 
-  /** A room may ask only for what can be taken: an activity under the same key needs a higher fence. */
+  /** Throws unless an activity that replaces another under the same key has a higher fence. */
   check(order: ActivityOrder, batch: Batch): void {
     if (order.kind === 'cancel') return;
     const { at } = order;
@@ -82,8 +82,8 @@ export class EffectAdapter {
     batch.fences.set(at, fence);
   }
 
-  /** Writes the intents of a batch; answers what to do once they are durable. */
-  intend(batch: Batch, now: Millis, nextId: () => Id): (() => void)[] {
+  /** Writes the intents of a batch. Returns what to do once they are durable. */
+  writeIntents(batch: Batch, now: Millis, nextId: () => Id): (() => void)[] {
     const actions: (() => void)[] = [];
     for (const order of batch.orders) {
       const { at } = order;
@@ -99,7 +99,7 @@ export class EffectAdapter {
       }
       if (present !== undefined) actions.push(() => this.cancel(present));
       const flight = inFlight(at, this.#request(order.room, order.key, order.activity, order.causation));
-      this.#take(at, flight);
+      this.#track(at, flight);
       put(batch, at, canonicalRequest(flight.request, order.payload));
       if (order.activity.kind !== 'pure')
         batch.auditText('activity.intent', stateText(flight.request, 'intended', null, null), nextId(), order.causation, now);
@@ -108,7 +108,7 @@ export class EffectAdapter {
     return actions;
   }
 
-  /** Takes an outcome whose turn has come. False: it is of an attempt that nobody waits for any more. */
+  /** Records an outcome. Returns false if no actor waits for that attempt any more. */
   finish(flight: InFlight, outcome: Outcome, now: Millis, batch: Batch, nextId: () => Id): boolean {
     const { request, at } = flight;
     if (this.#inFlight.get(at) !== flight) return false;
@@ -116,7 +116,7 @@ export class EffectAdapter {
     batch.finished.push(flight);
     batch.put(host.HOST_ROOM, HOST_RECORD_VERSION, TABLE, at, null);
     if (request.kind === 'pure') return true;
-    // The journal has what it brought, and is not proven: so it is held to this.
+    // The journal is not signed, so the ledger records the hash of the outcome.
     const { journal } = this.#options;
     const text = journal === undefined ? null : canonicalJson(outcome);
     const digest = text === null ? null : (journal?.digest?.(text) ?? sha256Hex(text));
@@ -130,20 +130,20 @@ export class EffectAdapter {
     return true;
   }
 
-  /** An intent without an outcome: run it again where that is harmless, else tell the room that nobody knows. */
-  recover({ cancelled, ...stored }: Stored, givenUp: (flight: InFlight) => Refusal | null, batch: Batch): void {
+  /** For an intent without an outcome: runs the activity again if that is safe, and otherwise reports `unknown` to its actor. */
+  recover({ cancelled, ...stored }: Stored, findFailure: (flight: InFlight) => Refusal | null, batch: Batch): void {
     const at = flightKey(stored.room, stored.key);
     const inherited = this.#inherited.get(attemptKey(at, stored.fence));
-    if (inherited?.request.attempt === stored.attempt && givenUp(inherited) === null) {
+    if (inherited?.request.attempt === stored.attempt && findFailure(inherited) === null) {
       this.#inFlight.set(at, inherited);
       if (inherited.outcome !== null) return this.#settled(inherited, inherited.outcome);
       if (cancelled === true) this.cancel(inherited);
-      return void batch.after.push({ leave: () => this.#start(inherited) });
+      return void batch.after.push({ run: () => this.#start(inherited) });
     }
     const rerun = stored.kind !== 'once';
     const flight = inFlight(at, rerun ? { ...stored, attempt: stored.attempt + 1 } : stored);
-    this.#take(at, flight);
-    const refusal = givenUp(flight);
+    this.#track(at, flight);
+    const refusal = findFailure(flight);
     if (refusal !== null) return this.#settle(flight, { status: 'refused', refusal });
     if (!rerun) {
       this.#reportPosition(stored);
@@ -152,15 +152,15 @@ export class EffectAdapter {
     if (cancelled === true)
       return this.#settle(flight, { status: 'cancelled', detail: 'it was cancelled while the host was down' });
     put(batch, at, canonicalJson(flight.request));
-    batch.after.push({ leave: () => this.#start(flight) });
+    batch.after.push({ run: () => this.#start(flight) });
   }
 
-  #take(at: string, flight: InFlight): void {
+  #track(at: string, flight: InFlight): void {
     this.#inFlight.set(at, flight);
     if (this.#inFlight.size > ACTIVITIES_MAX) flight.prevented = ONE_TOO_MANY;
   }
 
-  /** What was done at a venue and has no outcome may have left a position there that nobody here knows of. */
+  /** An activity at a trading venue that has no outcome may have left an unknown position there. */
   #reportPosition(request: ActivityRequest): void {
     const { room, key } = request;
     const scopes = this.#admission().scopes(effectScopes(request));
@@ -181,7 +181,7 @@ export class EffectAdapter {
     for (const flight of [...this.#inherited.values(), ...this.#inFlight.values()]) this.cancel(flight);
   }
 
-  /** Names of what runs in this scope; null = of all that runs. */
+  /** The names of the running activities in a halt scope, or of all if it is null. */
   running(scope: string | null): string[] {
     const started = [...this.#inFlight].filter(([, { started: runs, outcome }]) => runs && outcome === null);
     const within = ({ request }: InFlight): boolean =>
@@ -189,7 +189,7 @@ export class EffectAdapter {
     return started.flatMap(([name, flight]) => (within(flight) ? [name] : []));
   }
 
-  /** A halt ends what it would not let start. */
+  /** Cancels the running activities that a halt aborts. */
   cancelHalted(): void {
     for (const flight of this.#inFlight.values()) {
       if (!flight.started || flight.outcome !== null) continue;
@@ -215,43 +215,45 @@ export class EffectAdapter {
     // A cancelled function may take a while to stop, and must never run twice at once.
     const predecessor = this.#running.get(attempt);
     if (predecessor !== undefined) return void (predecessor.successor = flight);
-    const asked = this.#ask(flight);
-    if ('reason' in asked) {
+    const allowed = this.#authorize(flight);
+    if ('reason' in allowed) {
       const { decision } = flight;
-      const isFrozen = asked.reason === 'halted' && this.#haltMode(flight.request)?.liftedBy === 'thaw';
+      const isFrozen = allowed.reason === 'halted' && this.#haltMode(flight.request)?.liftedBy === 'thaw';
       return this.#settle(flight, {
         status: 'refused',
-        refusal: asked,
+        refusal: allowed,
         ...(decision?.verdict === 'ask' ? { ask: decision.why } : {}),
         ...(isFrozen ? { isFrozen } : {}),
       });
     }
     flight.started = true;
     this.#running.set(attempt, flight);
-    this.#options.activities.start(asked, (outcome) => {
+    this.#options.activities.start(allowed, (outcome) => {
       if (this.#running.get(attempt) === flight) this.#running.delete(attempt);
       this.#settle(flight, outcome);
       if (flight.successor !== null) this.#start(flight.successor);
     });
   }
 
-  /** Everything that may say no, and the request as the gate left it. Nothing happens between the last answer and the start. */
-  #ask(flight: InFlight): ActivityRequest | Refusal {
+  /**
+   * Returns a refusal, or the request as the gate has trimmed it. The caller starts it at once, so that no halt comes in between.
+   */
+  #authorize(flight: InFlight): ActivityRequest | Refusal {
     const { request } = flight;
-    let asked = request;
+    let allowed = request;
     const { gate } = this.#options;
     if (gate !== undefined) {
       const action = this.#action(request);
       const decision = this.#admission().decide(action);
       if (decision.id !== '') flight.decision = decision;
       if (decision.verdict === 'deny' || decision.verdict === 'ask') return denied(action, decision);
-      // An approval counts for one decision under the policy in force: nothing starts on one that names no other or another.
+      // An approval is valid only if it names a decision under the active policy.
       if (decision.id === '' || decision.policy !== gate.policy)
         return denied(action, { ...decision, reason: `its approval was not issued under the active policy ${gate.policy}` });
-      if (decision.verdict === 'trim') asked = { ...request, payload: decision.input };
+      if (decision.verdict === 'trim') allowed = { ...request, payload: decision.input };
     }
     const phase = request.reduces === true ? 'reducing' : this.#admission().startingWork.has(request.room) ? 'new' : 'continuing';
-    return this.#admission().haltRefusal(effectScopes(request), phase) ?? this.#options.permit(asked) ?? asked;
+    return this.#admission().haltRefusal(effectScopes(request), phase) ?? this.#options.permit(allowed) ?? allowed;
   }
 
   #action(request: ActivityRequest): Action {

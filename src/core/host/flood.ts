@@ -1,22 +1,22 @@
 /**
- * A flood: more than ten times the messages that usually come in a second. What is least urgent is turned away first, before anybody
- * spends a signature check on it, so that control and replies get through; a sender that keeps its messages sends them again.
- * Soft: after a restart it learns anew.
+ * Sheds load when far more messages arrive than usual. The least urgent are rejected first, before their signatures are checked,
+ * so that control messages and replies get through. Senders of durable messages retry. The usual rate is learned again after a
+ * restart.
  */
 import type { Millis, Priority } from '../kernel/index.ts';
 
 export interface FloodRules {
-  /** Times the usual rate. */
+  /** The multiple of the usual rate that counts as a flood. */
   readonly times: number;
-  /** A second; below it nothing is a flood, whatever is usual. */
+  /** Messages per second that never count as a flood. */
   readonly messagesMin: number;
 }
 
-export const FLOOD: FloodRules = { times: 10, messagesMin: 20_000 }; // a host takes ten times that; 30,000 agents that greet at once are none
+export const FLOOD: FloodRules = { times: 10, messagesMin: 20_000 }; // above the rate at which 30,000 agents join
 
 const WINDOW_MS = 1_000;
-const LEARNING = 60; // what is usual follows within about a minute
-/** How many times the bound each lane may go; control always passes. */
+const LEARNING = 60; // the usual rate adapts within about a minute
+/** By priority: the multiple of the bound that is accepted. */
 const SHARE: readonly [number, number, number, number] = [Infinity, 4, 2, 1];
 
 export class FloodGuard {
@@ -31,7 +31,7 @@ export class FloodGuard {
     this.#bound = rules.messagesMin;
   }
 
-  /** Counts it; false: turn it away. */
+  /** Counts a message. Returns false if it has to be rejected. */
   admit(priority: Priority, now: Millis): boolean {
     const window = Math.floor(now / WINDOW_MS);
     if (window !== this.#window) this.#turn(window);
@@ -41,7 +41,7 @@ export class FloodGuard {
 
   #turn(window: number): void {
     const quiet = Math.min(LEARNING, window - this.#window - 1);
-    // A flood must not become usual: it teaches no more than what is allowed.
+    // Rejected messages do not count, so that a flood does not become the usual rate.
     this.#usual += (Math.min(this.#count, this.#bound) - this.#usual) / LEARNING;
     this.#usual *= 1 - quiet / LEARNING;
     this.#bound = Math.max(this.#rules.messagesMin, this.#rules.times * this.#usual);

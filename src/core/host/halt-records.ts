@@ -1,17 +1,17 @@
 /**
- * The halt record as one host knows it: a set of halts and of their ends that only grows, merged in any order to the same
- * state, and the answer whether an effect may start now. Halted until the record was read; halted again when the permission lease is over or its issuer
- * knows of a halt that this host has not heard of.
+ * One host's copy of the halt record: a grow-only set of halts and their ends, which merges to the same state in any order.
+ * Effects are refused until the record has been read, after the permission lease has expired, and while the lease names a halt
+ * that is missing here.
  */
 import { assert, type MonotonicMillis } from '../kernel/index.ts';
 import { HALT_MODES, haltId, type Refusal, type WorkPhase } from '../protocol/index.ts';
 import type { HaltRecord, HaltState, PermissionLease } from '../ports/index.ts';
 
-const HALTS_MAX = 100_000; // three for each of 30,000 agents; a record of more than that is no record of halts
+const HALTS_MAX = 100_000; // three for each of 30,000 agents
 
 interface Scope {
   readonly halts: Map<number, HaltRecord>;
-  /** Epochs of halts that are over, also of those that were not heard of yet. */
+  /** The epochs of the halts that have ended, including halts that have not arrived yet. */
   readonly ended: Set<number>;
   /** The most severe halt that holds. */
   worst: HaltRecord | null;
@@ -21,26 +21,26 @@ export class HaltRecords {
   readonly #byScope = new Map<string, Scope>();
   #read = false;
   #epoch = 0;
-  /** The highest that was heard, also beyond a gap. */
-  #heard = 0;
+  /** The highest epoch that has arrived, also beyond a gap. */
+  #highest = 0;
   #count = 0;
 
-  /** Every word up to this one is known here. */
+  /** Every record up to this epoch is known. */
   get epoch(): number {
     return this.#epoch;
   }
 
-  /** The whole record is here: from now on its silence means RUNNING. */
+  /** The whole record has been read. From now on a scope without a halt is RUNNING. */
   complete(): void {
     this.#read = true;
-    this.#epoch = this.#heard;
+    this.#epoch = this.#highest;
   }
 
-  /** Answers whether it was new. */
+  /** Returns whether the record was new. */
   merge(record: HaltRecord): boolean {
     // Beyond a gap nothing counts as known until the record was read again: what was missed may be a halt of another scope.
     if (record.epoch === this.#epoch + 1) this.#epoch = record.epoch;
-    this.#heard = Math.max(this.#heard, record.epoch);
+    this.#highest = Math.max(this.#highest, record.epoch);
     let scope = this.#byScope.get(record.scope);
     if (scope === undefined) this.#byScope.set(record.scope, (scope = { halts: new Map(), ended: new Set(), worst: null }));
     if (record.state === 'RUNNING') {
@@ -68,7 +68,7 @@ export class HaltRecords {
     return { state: worst?.state ?? 'RUNNING', record: worst };
   }
 
-  /** null = an effect in these scopes may start now. */
+  /** Why an effect in these scopes may not start now, or null. */
   refusal(
     scopes: readonly string[],
     phase: WorkPhase,
@@ -106,7 +106,7 @@ function worstOf({ halts, ended }: Scope): HaltRecord | null {
   return worst;
 }
 
-/** Two words about one halt: the more severe counts, then the larger text, so that every host keeps the same one. */
+/** Of two records for one halt the more severe wins, then the greater text, so that every host keeps the same one. */
 function replaces(known: HaltRecord, record: HaltRecord): boolean {
   if (known.state !== record.state) return severity(record) > severity(known);
   const [before, after] = [`${known.by}\0${known.reason}\0${known.at}`, `${record.by}\0${record.reason}\0${record.at}`];

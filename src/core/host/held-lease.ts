@@ -1,10 +1,10 @@
 /**
- * One lease in a register, wanted, held and given back: `LeaseContender` together with the port. It renews by itself, says at once when
- * it is not held any more, and looks again as soon as the holder gives it back. Time and timers are handed in; it keeps no record.
+ * Acquires, renews and releases one lease in a coordination store, with `LeaseContender`. It reports the loss of the lease at
+ * once, and competes again as soon as another holder releases it. The caller supplies the time and the timers.
  *
- *   read ──▶ free? write ──▶ held ──renew each third──▶ held ──release──▶ free at once
- *                 ▲            └── no renewal got through for a term ──▶ lost, whatever the register says by then
- *     somebody has it: wait until it changes, or its term and grace are over
+ *   read ──▶ free? write ──▶ held ──renew after a third of the term──▶ held ──release──▶ free at once
+ *                 ▲            └── no renewal succeeded for a term ──▶ lost, whatever the store says
+ *     held by another: wait until it changes, or its term and grace period have ended
  */
 import type { Millis } from '../kernel/index.ts';
 import type { Register, Registered } from '../ports/index.ts';
@@ -15,14 +15,14 @@ const RETRY_MS: Millis = 200; // after an error of the register
 export interface HeldLeaseOptions {
   readonly register: Register;
   readonly key: string;
-  /** Of this one attempt: whoever comes back under another name waits like everybody. */
+  /** Unique to this attempt. A process that restarts uses a new name, and waits like any other. */
   readonly who: string;
   readonly ttlMs: Millis;
-  /** What a holder that is told to stop may still need; at least what clocks differ in a term. */
+  /** The time that a holder may need to stop; at least the clock drift within one term. */
   readonly graceMs: Millis;
   /** Monotonic. */
   readonly now: () => number;
-  /** Calls back once, not before; the answer disarms. */
+  /** Calls back once, and never early. Returns a function that cancels the timer. */
   readonly after: (ms: Millis, run: () => void) => () => void;
   /** The token grows with every new holder. */
   readonly onHeld: (token: number) => void;
@@ -37,7 +37,7 @@ export class HeldLease {
   #busy = false;
   #dead = false;
   #held = false;
-  /** Nobody wants it any more; what is left to do is to give it back. */
+  /** Set once `release` was called. */
   #released: (() => void) | null = null;
   #wake = nothing;
   #end = nothing;
@@ -54,12 +54,12 @@ export class HeldLease {
     this.#read();
   }
 
-  /** While it is surely held. */
+  /** The fencing token while the lease is certainly held, or null. */
   get token(): number | null {
     return this.#contender.token(this.#options.now());
   }
 
-  /** Gives it back, or stops wanting it. `done`: others may have it, or will when its term is over. */
+  /** Releases the lease, or stops competing for it. After `done`, others get it at once or when its term has ended. */
   release(done: () => void = nothing): void {
     if (this.#released !== null) return done();
     this.#released = done;
@@ -69,7 +69,7 @@ export class HeldLease {
     if (!this.#busy) this.#giveBack();
   }
 
-  /** As a process that dies: others come when its term is over. */
+  /** Stops without releasing, as a crashed process does. */
   abandon(): void {
     this.#dead = true;
     this.#wake();
@@ -97,7 +97,7 @@ export class HeldLease {
     });
   }
 
-  /** An answer came. False: nobody waits for it. */
+  /** Call when the store has answered. Returns false if the answer is no longer wanted. */
   #free(): boolean {
     if (this.#dead) return false;
     this.#busy = false;

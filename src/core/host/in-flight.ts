@@ -6,13 +6,13 @@ export interface InFlight {
   /** Its `flightKey`, and the same with its fence. Made once, because a new string has to be hashed again. */
   readonly at: string;
   readonly attemptKey: string;
-  /** Set once: nothing of it may be accepted twice. */
+  /** Set once, so that no attempt has two outcomes. */
   outcome: Outcome | null;
   /** Given to the runtime, which owes an outcome for it. */
   started: boolean;
-  /** How it ends in place of its start. */
+  /** The outcome that it gets instead of being started. */
   prevented: Outcome | null;
-  /** What the gate said right before the start; the ledger has it with the outcome. */
+  /** The gate's decision just before the start. The ledger records it with the outcome. */
   decision: Decision | null;
   /** An attempt with the same key and fence that starts when this one has stopped. */
   successor: InFlight | null;

@@ -1,18 +1,19 @@
 /**
- * Messages that wait for a turn, a bounded queue of four lanes for each room. A room that fills a peer's outbox is held: its bulk
- * stays here, and when there is no place left here, with who sends it. Lane 0, control and replies, is fed whatever happens.
+ * The bounded queue of a host's inputs, with four priority lanes for each actor. An actor that has filled a peer's outbox is
+ * held: its inputs stay here, and with their senders once the inbox is full. Lane 0, for control messages and replies, is never
+ * held.
  */
 import { Lanes, type Priority } from '../kernel/index.ts';
 
 export const INBOX_MAX = 4096; // 1,024 messages each from four peers
-export const INBOX_RESERVE = 1024; // control and replies get in when bulk does not
+export const INBOX_RESERVE = 1024; // reserved for lane 0
 
 export class Inbox<T> {
   readonly #rooms: { readonly name: string; readonly lanes: Lanes<T> }[] = [];
-  /** By lane, over all rooms. */
+  /** By lane, over all actors. */
   readonly #waiting: [number, number, number, number] = [0, 0, 0, 0];
   #size = 0;
-  /** The room whose turn is next, so that no room starves another of the same lane. */
+  /** The actor whose turn is next, so that none starves another in the same lane. */
   #next = 0;
 
   get size(): number {
@@ -27,7 +28,7 @@ export class Inbox<T> {
     return true;
   }
 
-  /** The oldest item of the most urgent lane of a room that is not held. */
+  /** The oldest item in the most urgent lane of an actor that is not held. */
   shift(held: (room: string) => boolean): T | undefined {
     if (this.#size === 0) return undefined;
     for (let lane = 0 as Priority; lane <= 3; lane = (lane + 1) as Priority) {

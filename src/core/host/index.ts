@@ -1,4 +1,4 @@
-/** One host: checks, dedupes, feeds its rooms, commits, and only then lets effects out. */
+/** The host: it checks and deduplicates inputs, passes them to actors, commits their effects, and only then releases them. */
 export { Host } from './host.ts';
 export type { Acknowledge, Delivered, HostOptions, RefusedInput } from './options.ts';
 export type { Submission } from './message.ts';

@@ -1,5 +1,5 @@
-/** What a host handles one at a time, and the name by which it knows the same one again after a reload. */
-import { canonicalJson, type Id } from '../kernel/index.ts';
+/** The inputs of a host, and the names by which it recognises them after a reload. */
+import { canonicalJson, hex, type Id, sha256, utf8 } from '../kernel/index.ts';
 import type { Envelope, KeyFact, Refusal } from '../protocol/index.ts';
 import type { AuditEntry, HaltRecord, Outcome, StoredWrite } from '../ports/index.ts';
 import type { ReadOrder } from './batch.ts';
@@ -20,7 +20,7 @@ export type Input =
   | { readonly kind: 'key'; readonly fact: KeyFact }
   /** A message to another host that no bus can carry. */
   | { readonly kind: 'unsendable'; readonly id: Id; readonly refusal: Refusal }
-  /** Somebody set this host's clock by so many ms. */
+  /** The wall clock was stepped by this many milliseconds. */
   | { readonly kind: 'clock'; readonly by: number };
 
 export function inputName(input: Input): string {
@@ -52,7 +52,7 @@ export function inputName(input: Input): string {
   }
 }
 
-/** The message that it is, or that it goes back to; null: none. */
+/** The id of the message that the input is or stems from, or null. */
 export function causeOf(input: Input): Id | null {
   if (input.kind === 'message') return input.envelope.id;
   if (input.kind === 'records') return input.read.causation;
@@ -75,4 +75,8 @@ export function messageName({ id }: Pick<Envelope, 'id'>): string {
 
 export function submissionName({ room, number }: Submission): string {
   return `requests ${number} to ${room}`;
+}
+
+export function keyFactHash(fact: KeyFact): string {
+  return hex(sha256(utf8(canonicalJson(fact)))).slice(0, 32);
 }

@@ -1,13 +1,13 @@
 /**
- * A message's way into its room: admission and a place in the inbox when it comes, dedupe, life, halt and gate when its turn has
- * come, and word to whoever keeps it once the batch is durable. The only way in: what is handed in again takes it too.
+ * The only path of a message to its actor, also for a retried dead letter. On arrival it is admitted and queued. In its turn it
+ * is deduplicated and checked against its ttl, halts and the gate. Its sender is acknowledged once the batch is durable.
  */
 import { host } from '../contracts/index.ts';
 import { assert, type Id, type Json, type Millis, PassingMap } from '../kernel/index.ts';
 import type { Diagnosis, Tried } from '../ports/index.ts';
 import { deedOf, type Envelope, type Refusal } from '../protocol/index.ts';
 import { type Admission, decisionText, isPerson, outOfTime } from './admission.ts';
-import { type Batch, type Buried, HOST_RECORD_VERSION, type Leaving } from './batch.ts';
+import { type Batch, type Buried, HOST_RECORD_VERSION, type AfterCommit } from './batch.ts';
 import type { DeadLetters } from './dead-letters.ts';
 import type { Dedupe } from './dedupe.ts';
 import type { Lookup } from './key-lookup.ts';
@@ -15,19 +15,19 @@ import { FloodGuard } from './flood.ts';
 import { Inbox } from './inbox.ts';
 import { Message, type Submission, type Submitted } from './message.ts';
 import type { Acknowledge, Delivered, HostOptions } from './options.ts';
-import type { OwnRoom } from './own-room.ts';
+import type { HostActor } from './host-actor.ts';
 import type { Peers } from './peers.ts';
 
-const TAKEN: Delivered = Object.freeze({ ok: true });
+const ACCEPTED: Delivered = Object.freeze({ ok: true });
 
-export interface Behind {
+export interface IntakeParts {
   readonly admission: Admission;
   readonly letters: DeadLetters;
   readonly peers: Peers;
-  readonly own: OwnRoom;
+  readonly hostActor: HostActor;
   readonly dedupe: Dedupe;
-  /** The last error, if it made its room fail so often that it is not offered again. */
-  struckOut(envelope: Envelope): string | null;
+  /** The last error of a message that has made its actor throw too often, or null. */
+  findFailure(envelope: Envelope): string | null;
   feed(room: string, envelope: Envelope, now: Millis, batch: Batch): void;
   readonly nextId: () => Id;
 }
@@ -37,32 +37,32 @@ export class Intake {
   /** Messages whose turn has come, in order, behind one whose key is still being looked up. */
   readonly #parked: Message[] = [];
   readonly #options: HostOptions;
-  readonly #behind: Behind;
+  readonly #parts: IntakeParts;
   readonly #flood: FloodGuard | null;
-  /** Messages whose senders still wait; a sender may hand in the same function for all of them. */
+  /** By input, because a sender may pass the same callback for all of them. */
   readonly #unacknowledged = new PassingMap<Message | Submitted, Acknowledge>();
 
-  constructor(options: HostOptions, behind: Behind) {
+  constructor(options: HostOptions, parts: IntakeParts) {
     this.#options = options;
-    this.#behind = behind;
+    this.#parts = parts;
     this.#flood = options.flood === undefined ? null : new FloodGuard(options.flood);
   }
 
-  take(envelope: Envelope, acknowledge: Acknowledge | null, now: Millis): Delivered {
+  accept(envelope: Envelope, acknowledge: Acknowledge | null, now: Millis): Delivered {
     if (this.#flood?.admit(envelope.priority, now) === false) {
       this.#options.telemetry.measure('skein_host_shed_messages_total', 1);
       return refused('overloaded', 'the message rate is far above normal, so low-priority messages are shed: try again later');
     }
-    const admitted = this.#behind.admission.admit(envelope, now);
+    const admitted = this.#parts.admission.admit(envelope, now);
     const delivered: Delivered = admitted.ok
-      ? this.#place(admitted.envelope, admitted.room, acknowledge, envelope, now)
+      ? this.#enqueue(admitted.envelope, admitted.room, acknowledge, envelope, now)
       : { ok: false, refusal: admitted.refusal };
     if (delivered.ok) return delivered;
-    // What claims no key is a caller's mistake or a stranger at the door: refused, and no more.
+    // A message without a key is a caller's mistake or comes from an unknown sender, which is no breach.
     if (delivered.refusal.reason === 'bad-signature' && envelope.keyId !== '')
       this.#breach('bad-signature', envelope.source, delivered.refusal.detail);
     this.#options.telemetry.measure('skein_host_refused_messages_total', 1);
-    if (admitted.ok || admitted.authentic) this.#tell(envelope, delivered.refusal, delivered.result ?? null);
+    if (admitted.ok || admitted.authentic) this.#notifyPeer(envelope, delivered.refusal, delivered.result ?? null);
     return delivered;
   }
 
@@ -71,16 +71,16 @@ export class Intake {
     const input: Submitted = { kind: 'local', number, room, requests };
     if (!this.inbox.push(room, input, 0)) return this.#inboxFull();
     this.#unacknowledged.set(input, acknowledge);
-    return TAKEN;
+    return ACCEPTED;
   }
 
   /** Acknowledges a submission once the batch is durable. */
   acknowledgeAfter(input: Submitted, batch: Batch): void {
-    const leave = (): void => {
+    const run = (): void => {
       const acknowledge = this.#unacknowledged.get(input);
       if (this.#unacknowledged.delete(input)) acknowledge!(null);
     };
-    batch.after.push({ leave });
+    batch.after.push({ run });
   }
 
   #inboxFull(): Delivered {
@@ -90,8 +90,8 @@ export class Intake {
     );
   }
 
-  /** Tells everybody who still waits for an acknowledgement that there will be none. */
-  disown(refusal: Refusal): void {
+  /** Refuses every input whose sender still waits for an acknowledgement. */
+  refuseAll(refusal: Refusal): void {
     const waiting = [...this.#unacknowledged.values()];
     this.#unacknowledged.clear();
     for (const acknowledge of waiting) acknowledge(refusal);
@@ -122,22 +122,22 @@ export class Intake {
 
   /** Null if the message needs no key. */
   #lookUp(envelope: Envelope, isLocal: boolean, now: Millis): Lookup | null {
-    const contract = this.#behind.admission.target(envelope.type)?.contract;
+    const contract = this.#parts.admission.target(envelope.type)?.contract;
     if (contract?.durability !== 'durable') return null;
     // Its outbox record is deleted in the transaction that handles it, and no other message has its id.
     if (isLocal && contract.idempotency === 'id' && envelope.idempotencyKey === envelope.id) return null;
-    return this.#behind.dedupe.lookUp(deedOf(contract, envelope), envelope.idempotencyKey, now);
+    return this.#parts.dedupe.lookUp(deedOf(contract, envelope), envelope.idempotencyKey, now);
   }
 
   handle(input: Message, now: Millis, batch: Batch): void {
     if (this.#park(input, now)) return;
-    const { admission, letters, own, nextId } = this.#behind;
+    const { admission, letters, hostActor, nextId } = this.#parts;
     const { envelope, outbox, letter, lookup } = input;
     const target = admission.target(envelope.type);
     if (target === undefined) assert(false, `no actor handles ${envelope.type}`);
     const { contract, room } = target;
     if (outbox !== null) batch.put(host.HOST_ROOM, HOST_RECORD_VERSION, 'outbox', outbox, null);
-    // Its actor took the message up again, or a person dropped it, while this retry was on its way.
+    // Its actor has resumed the message, or an operator has dropped it, while this retry was queued.
     if (letter !== null && outbox === null && letters.get(letter) === null) return this.#settle(input, null, null, false, batch);
     const earlier = lookup?.earlier(now) ?? null;
     if (earlier !== null) {
@@ -151,7 +151,7 @@ export class Intake {
     if (late !== null) return this.#refuse(input, late, now, batch);
     if (contract.kind === 'intent' && isPerson(envelope.source)) {
       this.#options.observe?.({ kind: 'command', by: envelope.source, name: envelope.type, from: null, home: null });
-      // New work comes from people; agents finish theirs, and control gets through.
+      // A freeze refuses new work from operators. Messages of agents and control messages pass.
       const frozen = envelope.priority === 0 || room === host.HOST_ROOM ? null : admission.frozen();
       if (frozen !== null) return this.#refuse(input, frozen, now, batch);
     }
@@ -161,7 +161,7 @@ export class Intake {
       if (gated.decision !== null)
         batch.auditText('decision', decisionText(envelope.id, gated.decision), nextId(), envelope.id, now);
       if (!gated.ok) {
-        // Another host that asked its own gate names the decision; one under another policy is late, one without any went around it.
+        // An approval under another policy is only outdated. A host that sends none has bypassed its own gate.
         const remote = envelope.source.startsWith('host:') && !admission.hears(envelope.source);
         if (remote && envelope.approvals.length === 0) this.#breach('gate-bypass', envelope.source, gated.refusal.detail);
         return this.#refuse(input, gated.refusal, now, batch);
@@ -170,13 +170,13 @@ export class Intake {
     }
     batch.answer = null;
     if (room === host.HOST_ROOM) {
-      const refusal = own.handle(passed, now, batch);
+      const refusal = hostActor.handle(passed, now, batch);
       if (refusal !== null) return this.#refuse(input, refusal, now, batch);
-    } else this.#behind.feed(room, passed, now, batch);
+    } else this.#parts.feed(room, passed, now, batch);
     const result = batch.answer as string | null;
     if (lookup !== null) {
       const agent = admission.agents.has(envelope.audience) ? envelope.audience : null;
-      this.#behind.dedupe.take(lookup, envelope.ttl, result, agent, now, batch);
+      this.#parts.dedupe.take(lookup, envelope.ttl, result, agent, now, batch);
     }
     if (letter !== null) letters.remove(letter, batch);
     this.#settle(input, null, result === null ? null : (JSON.parse(result) as Json), lookup !== null, batch);
@@ -186,20 +186,20 @@ export class Intake {
     this.#options.observe?.({ kind: 'breach', breach, scope: null, source, detail });
   }
 
-  /** Among the dead letters, with the bytes as they came. */
+  /** Makes a dead letter of a message, with its original bytes. */
   bury({ envelope, outbox, letter, received }: Message, refusal: Refusal, now: Millis, batch: Batch): void {
     const kind = outbox !== null || letter?.startsWith('own/') === true ? 'own' : 'in';
-    // A retry changed its time, and only that: the letter keeps what its sender signed.
-    const bytes = (letter === null ? null : this.#behind.letters.get(letter)?.bytes) ?? JSON.stringify(received);
-    this.#layDown(kind, envelope, bytes, refusal, [], now, batch);
+    // A retry has changed the time, so the letter keeps the bytes that the sender signed.
+    const bytes = (letter === null ? null : this.#parts.letters.get(letter)?.bytes) ?? JSON.stringify(received);
+    this.#addLetter(kind, envelope, bytes, refusal, [], now, batch);
   }
 
-  /** The same for what a room had taken, and gave up. */
+  /** Makes a dead letter of a message that an actor accepted and later gave up on. */
   buryOwn({ envelope, refusal, tries, diagnosis }: Buried, now: Millis, batch: Batch): void {
-    this.#layDown('own', envelope, JSON.stringify(envelope), refusal, tries, now, batch, diagnosis);
+    this.#addLetter('own', envelope, JSON.stringify(envelope), refusal, tries, now, batch, diagnosis);
   }
 
-  #layDown(
+  #addLetter(
     kind: 'in' | 'own',
     { id, type, source, audience }: Envelope,
     bytes: string,
@@ -209,11 +209,11 @@ export class Intake {
     batch: Batch,
     diagnosis?: Diagnosis,
   ): void {
-    const { admission, letters, nextId } = this.#behind;
+    const { admission, letters, nextId } = this.#parts;
     const target = admission.target(type);
     const gated = target?.contract.risk === 'gated';
     const key = `${kind}/${id}`;
-    const dying = {
+    const newLetter = {
       key,
       kind,
       room: target?.room ?? '',
@@ -225,13 +225,13 @@ export class Intake {
       gated,
       ...diagnosis,
     } as const;
-    letters.add(dying, refusal, tries, now, batch, nextId);
+    letters.add(newLetter, refusal, tries, now, batch, nextId);
   }
 
-  #place(envelope: Envelope, room: string, acknowledge: Acknowledge | null, received: Envelope, now: Millis): Delivered {
+  #enqueue(envelope: Envelope, room: string, acknowledge: Acknowledge | null, received: Envelope, now: Millis): Delivered {
     const { id, priority } = envelope;
-    const { dedupe } = this.#behind;
-    const failure = this.#behind.struckOut(envelope);
+    const { dedupe } = this.#parts;
+    const failure = this.#parts.findFailure(envelope);
     if (failure !== null) return refused('corrupt', `message ${id} made its actor fail and is now a dead letter: ${failure}`);
     const lookup = this.#lookUp(envelope, false, now);
     const earlier = lookup?.earlier(now) ?? null;
@@ -246,68 +246,68 @@ export class Intake {
       return this.#inboxFull();
     }
     if (acknowledge !== null) this.#unacknowledged.set(message, acknowledge);
-    return TAKEN;
+    return ACCEPTED;
   }
 
-  /** Tells whoever keeps the message, once the batch is durable. `taken`: the batch has its idempotency key. */
-  #settle(input: Message, refusal: Refusal | null, result: Json, taken: boolean, batch: Batch): void {
-    if (!taken && input.lookup !== null) this.#behind.dedupe.release(input.lookup, false);
+  /** Acknowledges the message once the batch is durable. `hasKey`: the batch stores its idempotency key. */
+  #settle(input: Message, refusal: Refusal | null, result: Json, hasKey: boolean, batch: Batch): void {
+    if (!hasKey && input.lookup !== null) this.#parts.dedupe.release(input.lookup, false);
     const isLocal = input.outbox !== null; // its latency is measured too
-    if (!taken && !isLocal && input.acknowledge === null && this.#keeper(input.envelope, refusal) === null) return;
-    batch.after.push(new Settled(this, input, refusal, result, taken));
+    if (!hasKey && !isLocal && input.acknowledge === null && this.#waitingPeer(input.envelope, refusal) === null) return;
+    batch.after.push(new Settled(this, input, refusal, result, hasKey));
   }
 
-  /** Of `Settled` alone. */
-  settled(input: Message, refusal: Refusal | null, result: Json, taken: boolean): void {
-    if (taken) this.#behind.dedupe.release(input.lookup!, true);
+  /** Called only by `Settled`. */
+  settled(input: Message, refusal: Refusal | null, result: Json, hasKey: boolean): void {
+    if (hasKey) this.#parts.dedupe.release(input.lookup!, true);
     const { envelope, acknowledge } = input;
-    const target = refusal === null ? this.#behind.admission.target(envelope.type) : undefined;
+    const target = refusal === null ? this.#parts.admission.target(envelope.type) : undefined;
     if (target !== undefined) this.#options.telemetry.measure(target.durableMs, this.#options.clock.now() - envelope.time);
     if (acknowledge !== null && this.#unacknowledged.delete(input)) acknowledge(refusal, result);
-    this.#tell(envelope, refusal, result);
+    this.#notifyPeer(envelope, refusal, result);
   }
 
-  /** It does not get into its room. Who sent it hears why; where nobody else keeps it, it stays here as a dead letter. */
+  /** Tells the sender why. A message that no sender keeps becomes a dead letter here. */
   #refuse(input: Message, refusal: Refusal, now: Millis, batch: Batch): void {
     batch.measures.push({ name: 'skein_host_refused_messages_total', value: 1 });
     if (input.outbox !== null || input.letter !== null) this.bury(input, refusal, now, batch);
     this.#settle(input, refusal, null, false, batch);
   }
 
-  /** A host that has it in its outbox hears by a message of ours. */
-  #tell(envelope: Envelope, refusal: Refusal | null, result: Json): void {
-    const keeper = this.#keeper(envelope, refusal);
-    if (keeper !== null) this.#behind.peers.acknowledge(keeper, envelope, refusal, result);
+  /** Sends an acknowledgement to the host that waits for one. */
+  #notifyPeer(envelope: Envelope, refusal: Refusal | null, result: Json): void {
+    const peer = this.#waitingPeer(envelope, refusal);
+    if (peer !== null) this.#parts.peers.acknowledge(peer, envelope, refusal, result);
   }
 
-  /** The host that waits for word of it: it has it in its outbox, or has to learn where its agent is. */
-  #keeper(envelope: Envelope, refusal: Refusal | null): string | null {
-    const { admission, peers } = this.#behind;
+  /** The host that has the message in its outbox, or has to learn that the agent has moved. Null if there is none. */
+  #waitingPeer(envelope: Envelope, refusal: Refusal | null): string | null {
+    const { admission, peers } = this.#parts;
     const ephemeral = admission.target(envelope.type)?.contract.durability === 'ephemeral';
     return ephemeral && refusal?.reason !== 'moved' ? null : peers.sender(envelope);
   }
 }
 
-class Settled implements Leaving {
+class Settled implements AfterCommit {
   readonly #intake: Intake;
   readonly #input: Message;
   readonly #refusal: Refusal | null;
   readonly #result: Json;
-  readonly #taken: boolean;
+  readonly #hasKey: boolean;
 
-  constructor(intake: Intake, input: Message, refusal: Refusal | null, result: Json, taken: boolean) {
+  constructor(intake: Intake, input: Message, refusal: Refusal | null, result: Json, hasKey: boolean) {
     this.#intake = intake;
     this.#input = input;
     this.#refusal = refusal;
     this.#result = result;
-    this.#taken = taken;
+    this.#hasKey = hasKey;
   }
 
-  leave(): void {
-    this.#intake.settled(this.#input, this.#refusal, this.#result, this.#taken);
+  run(): void {
+    this.#intake.settled(this.#input, this.#refusal, this.#result, this.#hasKey);
   }
 }
 
-function refused(reason: Refusal['reason'], detail: string): Delivered {
+export function refused(reason: Refusal['reason'], detail: string): Delivered {
   return { ok: false, refusal: { reason, detail } };
 }

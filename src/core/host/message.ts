@@ -7,12 +7,12 @@ import type { Acknowledge } from './options.ts';
 export class Message {
   readonly kind = 'message';
   readonly envelope: Envelope;
-  /** Its record, when it is from one room of this host to another. */
+  /** The key of its outbox record, if another actor of this host sent it. */
   readonly outbox: string | null;
   readonly acknowledge: Acknowledge | null;
-  /** The dead letter that it was until a person asked for it again. */
+  /** The key of its dead letter, if this is a retry. */
   readonly letter: string | null;
-  /** As it came, with what another version of its contract adds: a dead letter keeps that until this host knows it. */
+  /** As it arrived, with the fields of other versions of its contract. A dead letter keeps this form. */
   readonly received: Envelope;
   /** Its idempotency key, once the lookup has started. */
   lookup: Lookup | null;

@@ -1,4 +1,4 @@
-/** What a host is given by the runtime, and what those who deliver messages to it hear. */
+/** What the runtime gives a host, and what a host answers to senders. */
 import type { Json } from '../kernel/index.ts';
 import type { Envelope, Refusal } from '../protocol/index.ts';
 import type {
@@ -24,33 +24,33 @@ export interface HostOptions {
   readonly realm: string;
   /** 12 hexadecimal digits. */
   readonly host: string;
-  /** Made anew at every (re)load. */
+  /** Called at every load. */
   readonly rooms: readonly (() => Room)[];
   readonly store: Store;
   readonly clock: Clock;
   readonly bus: Bus;
   readonly activities: Activities;
-  /** Where agents are. With it, what is for an agent comes in at the host that adopted it; without, wherever a room takes it. */
+  /** With it, a host accepts only the messages of agents that it has adopted. Without it, any that an actor handles. */
   readonly directory?: Directory;
   readonly telemetry: Telemetry;
-  /** What rooms are given goes there, so that a run can be replayed; the store that `store` names keeps it. */
+  /** Records the actors' inputs for replay, in the transactions of `store`. */
   readonly journal?: Journal;
-  /** Asked in the effect adapter for what gate and halt let pass. */
+  /** The last check before an activity starts, after the gate and the halt record. */
   readonly permit: Permit;
-  /** Without one nothing under a contract of risk `gated` comes in or goes out, and `permit` alone grants effects. */
+  /** Without it, no message of risk `gated` is sent or accepted, and only `permit` decides about activities. */
   readonly gate?: Gate;
-  /** With one nothing risky happens before its record was read, after a halt, or without a permission lease. */
+  /** With it, activities and gated messages need the halt record to have been read, no halt, and a permission lease. */
   readonly halt?: Halt;
-  /** Hears of every person's command and of every breach, as it is handled. */
+  /** Called for each command of an operator and each breach. */
   readonly observe?: (seen: Observed) => void;
-  /** Of the halt record, whatever this host does is in these, besides `global` and `host/<host>`. */
+  /** The halt scopes that cover this host, besides `global` and `host/<host>`. */
   readonly scopes?: readonly string[];
   /**
-   * Signature, key and replay window of a message that came from outside. `again`: a dead letter that is handed in once more, so
-   * its place in the replay window is taken by itself.
+   * Checks the signature, key and replay window of a message from outside. `again`: it is a retried dead letter, so the replay
+   * window already has it.
    */
   readonly verify?: (envelope: Envelope, again: boolean) => Refusal | null;
-  /** Whether a name is answered for here. Default: this host's own name, and every name that is no host's. */
+  /** Whether this host accepts messages for an audience. Default: its own address, and any that is not a host's. */
   readonly hears?: (audience: string) => boolean;
   /** Idempotency keys that are cached in memory; the default and the most is 16,384. The others are looked up in the store. */
   readonly idempotencyKeysMax?: number;
@@ -59,11 +59,11 @@ export interface HostOptions {
   /** On a full disk the host rejects messages and keeps trying to reopen its store, instead of stopping. */
   readonly waitsForSpace?: boolean;
   /**
-   * What the ledger said when a dead letter was laid down, the last time; null: nothing. Asked before a letter that was read from the
-   * store is handed in again: who can write to the store could change what its author said. Without it letters are believed.
+   * The body of the latest ledger entry for a dead letter, or null. A letter that was loaded from the store is compared with it
+   * before a retry, because anyone who can write to the store could change the letter. Without it, letters are trusted.
    */
   readonly witnessed?: (letter: string) => Json | null;
-  /** Turns bulk away when far more comes in than is usual; without it only a full inbox does. */
+  /** Sheds low-priority messages when far more arrive than usual. Without it, only a full inbox rejects them. */
   readonly flood?: FloodRules;
   readonly seed: string;
   /** Runs `turn` soon, once per call, never from inside another call into the host. */
@@ -72,7 +72,7 @@ export interface HostOptions {
   onCommitted(writes: readonly RecordWrite[], loaded: boolean): void;
   /** A commit has failed, and the host continues. `refused` is the input whose effects the store has refused, if that is known. */
   readonly onStoreFailed?: (error: StoreError, refused: RefusedInput | null) => void;
-  /** A reload that could not be done: the host is stopped. */
+  /** The host could not reload and has stopped. */
   onFailed(error: Error): void;
 }
 

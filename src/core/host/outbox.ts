@@ -1,26 +1,26 @@
 /**
- * Durable messages to other hosts, from the commit that caused them until the durable acknowledgement of whoever they are for.
- * Sent again with exponential backoff and full jitter, five times; then, or when their time is over, they are dead letters.
- * Messages of one ordering key to one peer go one at a time, so that a redelivery never overtakes. It sends nothing itself:
- * it says what is to be sent once the batch is durable. Idea: transactional outbox; jitter as in structures.
+ * Keeps durable messages to other hosts from their commit until they are acknowledged (the transactional outbox pattern). They
+ * are redelivered five times with exponential backoff and full jitter, and then, or when they expire, become dead letters.
+ * Messages with one ordering key go to a peer one at a time, so that a redelivery never overtakes. `Peers` does the sending.
  *
- *   take ──▶ durable ──▶ send ──▶ ack ──▶ gone            refused for good, 5 redeliveries without ack, ttl over ──▶ dead letter
- *                          ▲──wait, tries + 1 durable──┘
+ *   add ──▶ durable ──▶ send ──▶ ack ──▶ deleted          final refusal, 5 redeliveries, or expiry ──▶ dead letter
+ *                         ▲──wait, attempt is stored──┘
  */
 import { host } from '../contracts/index.ts';
 import { canonicalJson, type Json, type Millis, PassingMap } from '../kernel/index.ts';
 import { isRetryable, type Refusal } from '../protocol/index.ts';
 import { fullJitter } from '../structures/index.ts';
-import { type Batch, canonicalMessage, HOST_RECORD_VERSION } from './batch.ts';
+import { type Batch, HOST_RECORD_VERSION } from './batch.ts';
+import { canonicalMessage } from './canonical-text.ts';
 import { SKEW } from './dedupe.ts';
 import type { Pending } from './pending.ts';
 
 export const REDELIVERIES_MAX = 5;
-export const PEER_PENDING_MAX = 1024; // with the bytes: what one peer may owe before the rooms that fill it wait
+export const PEER_PENDING_MAX = 1024; // unacknowledged messages, and their bytes, above which the sending actors are held
 export const PEER_BYTES_MAX: number = 4 * 1024 * 1024;
 /**
- * The first is for a commit and a way there and back, on a busy machine. It doubles with every redelivery: a peer that restarts has
- * half a minute for it, whatever the jitter draws.
+ * Covers a commit and a round trip on a busy machine. It doubles with every redelivery, which gives a restarting peer half a
+ * minute whatever the jitter.
  */
 const ACK_WAIT: Millis = 1000;
 const WAIT_BASE: Millis = 1000;
@@ -30,8 +30,8 @@ const TRIES_TABLE = 'peer-tries'; // beside the message, so that a redelivery do
 
 const NO_ROOMS: ReadonlySet<string> = new Set();
 
-/** What of it is not in its record. */
-type Soft = 'bytes' | 'redeliveries' | 'timer' | 'withheld';
+/** The fields that its record does not have. */
+type Transient = 'bytes' | 'redeliveries' | 'timer' | 'withheld';
 
 interface Peer {
   pending: number;
@@ -41,7 +41,7 @@ interface Peer {
   readonly lines: Map<string, Pending[]>;
 }
 
-/** What happened to a message that is no longer here. */
+/** A message that has left the outbox. */
 export interface Ended {
   readonly pending: Pending;
   /** null: it was acknowledged. */
@@ -69,8 +69,11 @@ export class Outbox {
     return this.#pending.get(id);
   }
 
-  /** `goes`: it may be sent when the batch is durable; else it waits for the one before it. `data`: its data as canonical JSON. */
-  take(message: Omit<Pending, Soft>, data: string, batch: Batch): { readonly pending: Pending; readonly goes: boolean } {
+  /**
+   * `isFirst`: it may be sent once the batch is durable, because no earlier message has its ordering key. `data` is canonical
+   * JSON.
+   */
+  add(message: Omit<Pending, Transient>, data: string, batch: Batch): { readonly pending: Pending; readonly isFirst: boolean } {
     const { envelope, room, order, gated, history } = message;
     const text = canonicalMessage(envelope, data);
     const tries = history.length === 0 ? '[]' : canonicalJson(history, 1);
@@ -87,13 +90,13 @@ export class Outbox {
       timer: null,
       withheld: null,
     };
-    return { pending, goes: this.#add(pending) };
+    return { pending, isFirst: this.#add(pending) };
   }
 
   load(table: string, key: string, value: Json, chars: number): void {
     if (table === TABLE) {
-      const stored = value as unknown as Omit<Pending, Soft>;
-      // What an earlier life had to wait for is durable, or this record would not be here.
+      const stored = value as unknown as Omit<Pending, Transient>;
+      // The commit that it depended on is durable, or this record would not exist.
       this.#add({
         ...stored,
         envelope: { ...stored.envelope, dependsOn: 0 },
@@ -108,7 +111,7 @@ export class Outbox {
     }
   }
 
-  /** Those that a new life sends at once: an unheard acknowledgement is no reason to wait, nor a redelivery. */
+  /** The messages that a new incarnation sends at once. That does not count as a redelivery. */
   heads(): Pending[] {
     return [...this.#pending.values()].filter((pending) => this.#isHead(pending));
   }
@@ -119,34 +122,37 @@ export class Outbox {
     return ACK_WAIT * (1 << redeliveries) + fullJitter(redeliveries, WAIT_BASE, WAIT_MAX, this.#unit());
   }
 
-  /** The wait is over. null: send it again when the batch is durable. `isAway`: nothing went anywhere meanwhile, so it was no try. */
+  /**
+   * No acknowledgement came in time. Returns null if the message is to be sent again. `isAway`: the bus was down, so no attempt
+   * is spent.
+   */
   due(pending: Pending, now: Millis, batch: Batch, isAway: boolean): Ended | null {
     const { envelope, withheld } = pending;
     if (withheld !== null) remember(pending, withheld, now);
     pending.withheld = null;
-    const heard = pending.history.at(-1);
-    const unheard =
-      heard === undefined ? `no acknowledgement from ${envelope.audience}` : `last error was ${heard.reason}: ${heard.detail}`;
+    const last = pending.history.at(-1);
+    const cause =
+      last === undefined ? `no acknowledgement from ${envelope.audience}` : `last error was ${last.reason}: ${last.detail}`;
     if (envelope.time + envelope.ttl + SKEW < now) {
-      const detail = `message ${envelope.id} expired after ${envelope.ttl} ms: ${unheard}`;
+      const detail = `message ${envelope.id} expired after ${envelope.ttl} ms: ${cause}`;
       return this.#end(pending, { reason: 'timed-out', detail }, batch);
     }
     if (isAway) return null;
     if (pending.redeliveries >= REDELIVERIES_MAX) {
-      const detail = `message ${envelope.id} was not delivered after ${REDELIVERIES_MAX + 1} attempts: ${unheard}`;
-      return this.#end(pending, { reason: heard?.reason ?? 'timed-out', detail }, batch);
+      const detail = `message ${envelope.id} was not delivered after ${REDELIVERIES_MAX + 1} attempts: ${cause}`;
+      return this.#end(pending, { reason: last?.reason ?? 'timed-out', detail }, batch);
     }
     pending.redeliveries += 1;
     this.#keepTries(pending, batch);
     return null;
   }
 
-  /** null: nobody waits for it, or the answer leaves it waiting. */
+  /** Returns null if the message is unknown or stays in the outbox. */
   acknowledged(id: string, from: string, refusal: Refusal | null, now: Millis, batch: Batch): Ended | null {
     const pending = this.#pending.get(id);
     if (pending === undefined) return null;
     const { audience } = pending.envelope;
-    // What is for one host is acknowledged by that host; any other name is answered for by whoever hears it.
+    // Only its addressee may acknowledge a message to a host. Any host may acknowledge other audiences.
     if (audience.startsWith('host:') && audience !== from && !audience.startsWith(`${from}/`)) return null;
     if (refusal === null || refusal.reason === 'duplicate') return this.#end(pending, null, batch);
     if (!isRetryable(refusal.reason)) return this.#end(pending, refusal, batch);
@@ -155,13 +161,13 @@ export class Outbox {
     return null;
   }
 
-  /** null: nobody waits for it. */
+  /** Returns null if the message is unknown. */
   refused(id: string, refusal: Refusal, batch: Batch): Ended | null {
     const pending = this.#pending.get(id);
     return pending === undefined ? null : this.#end(pending, refusal, batch);
   }
 
-  /** What a room takes back of what it said and nobody took yet. O(pending). */
+  /** Removes an actor's unacknowledged messages with this idempotency key. It scans the whole outbox. */
   revoke(room: string, idempotencyKey: string, batch: Batch): readonly Ended[] {
     const all = [...this.#pending.values()].filter(
       (each) => each.room === room && each.envelope.idempotencyKey === idempotencyKey,
@@ -169,14 +175,14 @@ export class Outbox {
     return all.map((each) => this.#end(each, null, batch));
   }
 
-  /** True while a peer that this room fills is at its high water. */
+  /** Whether the actor has messages for a peer that has reached its limit. */
   holds(room: string): boolean {
     if (this.#overfull === 0) return false;
     for (const peer of this.#peers.values()) if (isOverfull(peer) && peer.byRoom.has(room)) return true;
     return false;
   }
 
-  /** Rooms with messages to a peer of which this is true. */
+  /** The actors that have messages for a matching peer. */
   roomsOf(peers: (audience: string) => boolean): ReadonlySet<string> {
     if (this.#peers.size === 0) return NO_ROOMS;
     const rooms = new Set<string>();

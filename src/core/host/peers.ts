@@ -1,8 +1,7 @@
 /**
- * What this host owes other hosts and they owe it: sends what the outbox holds, again and again until it is acknowledged, and
- * acknowledges what became durable here, many at a time. It decides nothing about a message; what ends badly it gives back.
- * What is for an agent goes to the host that the directory names; when that one answers `moved`, it goes on to the next place as
- * soon as the directory names one.
+ * The traffic with other hosts: sends the messages of the outbox until they are acknowledged, and acknowledges in batches what
+ * has become durable here. A message for an agent goes to the host that the directory names. If that host answers `moved`, it
+ * goes to the next one as soon as the directory names it.
  */
 import { host } from '../contracts/index.ts';
 import { type Id, type Json, type Millis, PassingMap } from '../kernel/index.ts';
@@ -15,12 +14,12 @@ import type { Pending } from './pending.ts';
 
 const DETAIL_MAX = 4000;
 const SEND = `${host.HOST_ROOM}\u0000send/`;
-const BROUGHT_MAX = 4096; // messages to agents that may still be answered `moved`; an older one waits for its redelivery
-const ASKED_MAX = 1024; // agents that are waited for; messages of more wait for their redelivery as well
-const SENDERS_MAX = 1024; // names whose host is known without looking: rooms of the peers; agents may be many more
+const ROUTED_MAX = 4096; // messages to agents that may still be answered `moved`; an older one waits for its redelivery
+const LOOKUPS_MAX = 1024; // agents that are waited for; messages of more wait for their redelivery as well
+const SENDERS_MAX = 1024; // cached sources; enough for the actors of all peers, though not for all agents
 
-/** Messages that go as soon as their agent is somewhere. */
-interface Asked {
+/** The messages that wait until the directory has placed their agent. */
+interface DirectoryLookup {
   readonly waiting: Map<string, Envelope>;
   readonly end: () => void;
 }
@@ -33,15 +32,15 @@ export class Peers {
   readonly #acks = new PassingMap<string, host.Acknowledgement[]>();
   readonly #hostName: RegExp;
   readonly #own: string;
-  /** By source: the name of the host it stands for, null where there is none. */
+  /** By source: the address of its host, or null. */
   readonly #senders = new Map<string, string | null>();
   readonly #routes = new Routes();
-  /** What was sent to where its agent was known to be, by id, the oldest first. */
-  readonly #brought = new Map<string, { readonly envelope: Envelope; readonly epoch: number }>();
+  /** By id, the oldest first: the messages that were sent to an agent's known host. */
+  readonly #routed = new Map<string, { readonly envelope: Envelope; readonly epoch: number }>();
   /** By agent. */
-  readonly #asked = new Map<string, Asked>();
+  readonly #lookups = new Map<string, DirectoryLookup>();
 
-  /** `arm` sets a timer by its key, that of the host among all; `due` is called when it fires. */
+  /** `arm` sets one of the host's timers. Call `due` when it fires. */
   constructor(options: HostOptions, admission: Admission, outbox: Outbox, arm: (timer: string, at: Millis | null) => void) {
     this.#options = options;
     this.#admission = admission;
@@ -51,10 +50,10 @@ export class Peers {
     this.#hostName = new RegExp(`^host:${options.realm.replace(/[^\w-]/g, '\\$&')}/[0-9a-f]{12}(?=/|$)`);
   }
 
-  /** The other host that keeps a message until it hears of it; null: who sent it is here, or hears by a callback. */
+  /** The host that keeps this message until it is acknowledged, or null if the sender is local or uses a callback. */
   sender({ source, place }: Envelope): string | null {
     const peer = this.#hostOf(source);
-    // What this host said to an agent went out, and came back because the agent had come here.
+    // A message with a place went over the bus even if this host sent it, because the agent has moved here.
     return peer === this.#own && place === null ? null : peer;
   }
 
@@ -68,22 +67,22 @@ export class Peers {
     return peer;
   }
 
-  /** Whether the way to this audience is full. */
+  /** Whether the bus has backpressure towards this audience. */
   pressured(audience: string): boolean {
     return this.#options.bus.pressured(this.#routes.to(audience)?.host ?? audience);
   }
 
-  /** Sends it now, an agent's by way of the host that has it. */
+  /** Sends a message now. One for an agent goes to the agent's host. */
   send(envelope: Envelope): void {
     const { directory, bus } = this.#options;
     const { audience } = envelope;
     if (directory === undefined || !audience.startsWith('agent:')) return bus.send(envelope);
     const known = this.#routes.to(audience);
-    if (known === null) this.#ask(envelope, 0);
-    else this.#bring(envelope, known);
+    if (known === null) this.#lookUp(envelope, 0);
+    else this.#sendTo(envelope, known);
   }
 
-  /** Sends now what is durable and unacknowledged. While halted a risky message stays here; its time and its tries run on. */
+  /** Sends a message of the outbox. A halt withholds a gated message, whose ttl and attempts still run out. */
   transmit(pending: Pending): void {
     const { envelope, gated } = pending;
     if (this.outbox.get(envelope.id) !== pending) return;
@@ -94,18 +93,18 @@ export class Peers {
     if (pending.withheld === null) this.send(envelope);
   }
 
-  /** The message of a timer that fired. */
+  /** Handles the redelivery timer of a message. */
   due(timer: string, now: Millis, batch: Batch): Ended | null {
     const pending = this.outbox.get(timer.slice(SEND.length));
     if (pending === undefined) return null;
     const ended = this.outbox.due(pending, now, batch, this.#options.bus.isAway === true);
-    if (ended === null) batch.after.push({ leave: () => this.transmit(pending) });
+    if (ended === null) batch.after.push({ run: () => this.transmit(pending) });
     else this.#settled(pending.envelope);
     return ended;
   }
 
-  /** What an acknowledgement ends. */
-  heard(envelope: Envelope, now: Millis, batch: Batch): Ended[] {
+  /** Returns the messages that these acknowledgements remove from the outbox. */
+  acknowledged(envelope: Envelope, now: Millis, batch: Batch): Ended[] {
     const from = this.#hostOf(envelope.source);
     if (from === null) return [];
     const { acks } = envelope.data as { readonly acks: readonly host.Acknowledgement[] };
@@ -113,80 +112,80 @@ export class Peers {
       if (refusal?.reason === 'moved') this.#moved(id, epoch, batch);
       return this.outbox.acknowledged(id, from, refusal, now, batch) ?? [];
     });
-    this.#forgotten(ended);
+    this.#clear(ended);
     return ended;
   }
 
-  /** It cannot be sent at all. */
+  /** Removes a message that can never be sent. */
   refused(id: Id, refusal: Refusal, batch: Batch): Ended | null {
     const ended = this.outbox.refused(id, refusal, batch);
-    if (ended !== null) this.#forgotten([ended]);
+    if (ended !== null) this.#clear([ended]);
     return ended;
   }
 
-  /** What a room takes back. */
+  /** Removes the messages that an actor revokes. */
   revoke(room: string, idempotencyKey: string, batch: Batch): void {
     const ended = this.outbox.revoke(room, idempotencyKey, batch);
-    this.#forgotten(ended);
-    for (const { next } of ended) if (next !== null) batch.after.push({ leave: () => this.transmit(next) });
+    this.#clear(ended);
+    for (const { next } of ended) if (next !== null) batch.after.push({ run: () => this.transmit(next) });
   }
 
-  #forgotten(ended: readonly Ended[]): void {
+  #clear(ended: readonly Ended[]): void {
     for (const { pending } of ended) {
       if (pending.timer !== null) this.#arm(pending.timer, null);
       this.#settled(pending.envelope);
     }
   }
 
-  #bring(envelope: Envelope, place: Place): void {
-    this.#brought.set(envelope.id, { envelope, epoch: place.epoch });
-    if (this.#brought.size > BROUGHT_MAX) this.#brought.delete(this.#brought.keys().next().value!);
+  #sendTo(envelope: Envelope, place: Place): void {
+    this.#routed.set(envelope.id, { envelope, epoch: place.epoch });
+    if (this.#routed.size > ROUTED_MAX) this.#routed.delete(this.#routed.keys().next().value!);
     this.#options.bus.send({ ...envelope, place });
   }
 
-  /** It goes when the directory names a later place than the one of that epoch. */
-  #ask(envelope: Envelope, epoch: number): void {
+  /** The message is sent once the directory has a placement after this epoch. */
+  #lookUp(envelope: Envelope, epoch: number): void {
     const { audience, id } = envelope;
-    const asked = this.#asked.get(audience);
-    if (asked !== undefined) return void asked.waiting.set(id, envelope);
+    const lookup = this.#lookups.get(audience);
+    if (lookup !== undefined) return void lookup.waiting.set(id, envelope);
     const waiting = new Map([[id, envelope]]);
     const end = this.#options.directory!.follow(audience, epoch, (found) => {
-      this.#asked.delete(audience);
+      this.#lookups.delete(audience);
       this.#routes.learn(audience, { host: found.host, epoch: found.epoch });
-      for (const one of waiting.values()) this.#again(one);
+      for (const one of waiting.values()) this.#resend(one);
     });
-    this.#asked.set(audience, { waiting, end });
-    if (this.#asked.size > ASKED_MAX) this.#forget(this.#asked.keys().next().value!);
+    this.#lookups.set(audience, { waiting, end });
+    if (this.#lookups.size > LOOKUPS_MAX) this.#forget(this.#lookups.keys().next().value!);
   }
 
-  #again(envelope: Envelope): void {
+  #resend(envelope: Envelope): void {
     const pending = this.outbox.get(envelope.id);
     if (pending === undefined) this.send(envelope);
     else this.transmit(pending);
   }
 
   #moved(id: string, epoch: number | undefined, batch: Batch): void {
-    const brought = this.#brought.get(id);
-    // Of an earlier copy, or so long ago that its redelivery looks the place up.
-    if (brought === undefined || brought.epoch !== epoch) return;
-    const { envelope } = brought;
+    const routed = this.#routed.get(id);
+    // The answer is about an earlier copy, or so old that the redelivery looks the host up.
+    if (routed === undefined || routed.epoch !== epoch) return;
+    const { envelope } = routed;
     const knowsBetter = this.#routes.moved(envelope.audience, epoch);
-    batch.after.push({ leave: () => (knowsBetter ? this.#again(envelope) : this.#ask(envelope, epoch)) });
+    batch.after.push({ run: () => (knowsBetter ? this.#resend(envelope) : this.#lookUp(envelope, epoch)) });
   }
 
-  /** Nobody waits for its answer any more. */
+  /** Forgets a message that has left the outbox. */
   #settled({ id, audience }: Envelope): void {
-    this.#brought.delete(id);
-    const asked = this.#asked.get(audience);
-    if (asked?.waiting.delete(id) === true && asked.waiting.size === 0) this.#forget(audience);
+    this.#routed.delete(id);
+    const lookup = this.#lookups.get(audience);
+    if (lookup?.waiting.delete(id) === true && lookup.waiting.size === 0) this.#forget(audience);
   }
 
   #forget(agent: string): void {
-    this.#asked.get(agent)?.end();
-    this.#asked.delete(agent);
+    this.#lookups.get(agent)?.end();
+    this.#lookups.delete(agent);
   }
 
-  /** To be called when it is durable; `flush` sends it. */
+  /** Call once the result is durable. `flush` sends the acknowledgement. */
   acknowledge(peer: string, { id, place }: Envelope, refusal: Refusal | null, result: Json): void {
     const acks = this.#acks.get(peer) ?? [];
     if (acks.length === 0) this.#acks.set(peer, acks);

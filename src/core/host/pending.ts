@@ -14,6 +14,6 @@ export interface Pending {
   history: readonly host.DeadTry[];
   /** Key of the timer that waits for its acknowledgement, once there is one. */
   timer: string | null;
-  /** The halt that kept its last try from leaving. */
+  /** The halt that withheld its last attempt. */
   withheld: Refusal | null;
 }

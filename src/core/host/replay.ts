@@ -1,8 +1,7 @@
 /**
- * One life of a host again, from its journal, through rooms of this build: each input with the time, the ids and the random
- * numbers of then. What the rooms cause is compared with what was committed: records, activities, durable messages, ledger entries.
- * Nothing leaves: messages between rooms come from the journal like every other input. Messages that are not durable left no trace
- * to be compared with.
+ * Replays one incarnation of a host from its journal through the actors of this build, with the original times, ids and random
+ * numbers. It compares their records, activities, durable messages and ledger entries with what was committed. Nothing is sent:
+ * messages between actors come from the journal like any other input. Ephemeral messages cannot be compared.
  */
 import { canonicalJson, fromUtf8, type Id, type Json, type Random, seededRandom } from '../kernel/index.ts';
 import type {
@@ -16,9 +15,10 @@ import type {
   StoredRecord,
 } from '../ports/index.ts';
 import { decodeLedgerHeader, type Envelope, type LedgerHeader } from '../protocol/index.ts';
-import { Batch, Collector } from './batch.ts';
+import { Batch } from './batch.ts';
+import { Collector } from './collector.ts';
 
-/** The same numbers in a replay as in the life itself. */
+/** Gives a replay the same numbers as the original incarnation. */
 export function roomRandom(seed: string, host: string, room: string, incarnation: number): Random {
   return seededRandom(`${seed}/${host}/${room}/${incarnation}`);
 }
@@ -49,7 +49,7 @@ export type Replayed =
   | { readonly kind: 'refused'; readonly gaps: readonly string[] };
 
 const HOST = 'host';
-const NOT_DRAWN = 'f'.repeat(32) as Id; // asked for more ids than then: what carries it differs
+const NOT_DRAWN = 'f'.repeat(32) as Id; // for an actor that draws more ids than it did, so that the comparison fails
 
 interface Slot {
   readonly room: Room;
@@ -79,9 +79,9 @@ export function replay({ rooms, seed, host, life, entries }: ReplayOptions): Rep
   for (const commit of commits) {
     const written = ledger.get(commit.sequence) ?? [];
     entry = written[0]?.header.index ?? entry;
-    if (commit.inputs.length === 0) continue; // the host's own doing, or records that a fork began with
+    if (commit.inputs.length === 0) continue; // written by the host itself, or the initial records of a fork
     const batch = new Batch();
-    const found = fed(commit, slots, { host, incarnation, records }, batch) ?? compareWrites(commit, batch);
+    const found = feedAll(commit, slots, { host, incarnation, records }, batch) ?? compareWrites(commit, batch);
     if (found !== null) return diverged({ entry, commit: commit.sequence, ...found });
     const drawn = new Set(commit.inputs.flatMap(({ ids }) => ids as readonly string[]));
     const own = written.filter(({ header }) => drawn.has(header.id));
@@ -99,8 +99,8 @@ function diverged(divergence: Divergence): Replayed {
 
 type Difference = Pick<Divergence, 'what' | 'expected' | 'actual'>;
 
-/** Hands the inputs of a commit to their rooms; a room that throws or is missing is a difference. */
-function fed(
+/** Passes the inputs of a commit to their actors. An actor that throws or is missing is a difference. */
+function feedAll(
   commit: JournaledCommit,
   slots: ReadonlyMap<string, Slot>,
   life: { readonly host: string; readonly incarnation: number; readonly records: NonNullable<JournaledLife['records']> },
@@ -138,7 +138,7 @@ function* storedOf(records: NonNullable<JournaledLife['records']>, { name, coldT
     if (room === name && coldTables?.includes(table) !== true) yield { table, key, version, value: JSON.parse(value) as Json };
 }
 
-/** The journal is no part of any proof: what was changed in it may be no record at all, and that is a difference too. */
+/** The journal is not signed and may have been modified, so a malformed record is a difference too. */
 function compareWrites(commit: JournaledCommit, batch: Batch): Difference | null {
   try {
     return compareRecords(commit, batch) ?? compareIntents(commit, batch) ?? compareMessages(commit, batch);
@@ -163,7 +163,7 @@ function compareRecords(commit: JournaledCommit, batch: Batch): Difference | nul
   return null;
 }
 
-/** The last order under a key is what is left of it in its commit. Cancelled intents and outcomes are the host's own affair. */
+/** A commit keeps only the last order for each key. Cancellations and outcomes are written by the host, and are not compared. */
 function compareIntents(commit: JournaledCommit, batch: Batch): Difference | null {
   const intents = new Map<string, string>();
   for (const { room, table, key, value } of commit.writes) {
@@ -180,14 +180,14 @@ function compareIntents(commit: JournaledCommit, batch: Batch): Difference | nul
     if (then !== now) return { what: `activity ${at}`, ...aroundDifference(then, now) };
     intents.delete(at);
   }
-  // The opening re-runs what was in flight; that is the host's doing.
+  // After a load, the host itself restarts the activities that were in flight.
   const [at] = commit.inputs.some(({ input }) => input.kind === 'load') ? [] : intents.keys();
   return at === undefined ? null : { what: `activity ${at}`, expected: clipped(intents.get(at)!), actual: 'not intended' };
 }
 
-/** Between rooms, or in the account of a peer; one with a history was sent again by the host. The gate may trim or deny its own. */
+/** Compares local and outgoing messages, except those that the host retried. The gate may have trimmed or denied a gated one. */
 function compareMessages(commit: JournaledCommit, batch: Batch): Difference | null {
-  const said = commit.writes.flatMap(({ room, table, value }): { readonly what: string; readonly text: string }[] => {
+  const stored = commit.writes.flatMap(({ room, table, value }): { readonly what: string; readonly text: string }[] => {
     if (room !== HOST || value === null || (table !== 'outbox' && table !== 'peer-outbox')) return [];
     const record = JSON.parse(value) as { readonly envelope?: Envelope; readonly history?: readonly unknown[] };
     if ((record.history?.length ?? 0) > 0) return [];
@@ -205,14 +205,14 @@ function compareMessages(commit: JournaledCommit, batch: Batch): Difference | nu
       { ...draft, causation: draft.causation === undefined ? causation : draft.causation },
       data ?? canonicalJson(draft.data),
     );
-    const same = said.findIndex(({ what, text }) => (risk === 'gated' ? what === now.what : text === now.text));
-    if (same >= 0) said.splice(same, 1);
+    const same = stored.findIndex(({ what, text }) => (risk === 'gated' ? what === now.what : text === now.text));
+    if (same >= 0) stored.splice(same, 1);
     else if (risk !== 'gated' && !revoked.has(draft.idempotencyKey ?? '')) {
-      const then = said.find(({ what }) => what === now.what)?.text ?? 'not sent';
+      const then = stored.find(({ what }) => what === now.what)?.text ?? 'not sent';
       return { what: now.what, ...aroundDifference(then, now.text) };
     }
   }
-  const [left] = said;
+  const [left] = stored;
   return left === undefined ? null : { what: left.what, expected: clipped(left.text), actual: 'not sent' };
 }
 

@@ -1,9 +1,9 @@
 /**
- * Whether a resume may take its next stage: what ended at this one decides. As many activities as it has places have to end
- * well, their 95th percentile within the objective where there is one; an error rate of 1 % or more halts again.
- * Pure; which stage it is stands in the halt record.
+ * Decides whether a staged resume may continue. As many activities as the stage allows at once must succeed, with their 95th
+ * percentile within the objective if there is one. An error rate of 1 % or more halts again. The halt record stores the current
+ * stage.
  */
-const ERRORS_OF = 100; // one error in so many is too much
+const ERRORS_OF = 100; // one error in this many halts again
 
 export type StageAnswer = 'stay' | 'next' | 'halt';
 
@@ -23,7 +23,7 @@ export class ResumeStage {
     this.#options = options;
   }
 
-  /** Takes the end of one activity that began at this stage. */
+  /** Records the end of an activity that began in this stage. */
   ended(well: boolean, durationMs: number): StageAnswer {
     const { places, p95MsMax } = this.#options;
     if (!well) this.#errors += 1;
@@ -36,7 +36,7 @@ export class ResumeStage {
   }
 }
 
-/** How many of `full` may go at once; at least one, or no stage would ever end. */
+/** The number of activities for a share of `full`, in percent. At least one, or the stage would never end. */
 export function placesAt(share: number, full: number): number {
   return Math.max(1, Math.floor((full * share) / 100));
 }

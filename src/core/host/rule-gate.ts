@@ -1,11 +1,11 @@
 /**
- * A gate of plain rules: the first that fits decides, and what no rule fits is denied. For a runtime that grants its own work,
- * and for tests; a policy engine takes its place where people write policies. The same rules are the same policy everywhere.
+ * A gate of plain rules: the first match decides, and an action without a match is denied. It serves a runtime that allows its
+ * own work, and tests. Equal rules have the same policy hash on every host.
  */
 import { assert, canonicalJson, sha256Hex } from '../kernel/index.ts';
 import type { Action, Decision, Gate } from '../ports/index.ts';
 
-/** Names and principals end in `*` where only their beginning counts. */
+/** A name or principal that ends in `*` matches by prefix. */
 export interface GateRule {
   readonly kind: Action['kind'];
   readonly name: string;

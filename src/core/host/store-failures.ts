@@ -5,7 +5,7 @@
 import type { Millis } from '../kernel/index.ts';
 import type { StoreError } from '../ports/index.ts';
 import { type Input, inputName } from './inputs.ts';
-import { Strikes } from './strikes.ts';
+import { FailureCounts } from './failure-counts.ts';
 
 const WAIT_MS = 250; // doubles while commits keep failing
 const WAIT_MS_MAX = 4000;
@@ -14,7 +14,7 @@ const ISOLATING_MS = 10_000;
 export class StoreFailures {
   /** While `isIsolating`: the input of the commit that is in flight. */
   input: Input | null = null;
-  readonly #refused = new Strikes();
+  readonly #refused = new FailureCounts();
   #wait = { ms: 0, until: -Infinity };
   #isolatesUntil: Millis = 0;
 
@@ -36,6 +36,6 @@ export class StoreFailures {
 
   /** The store's error if it has refused this input repeatedly, or null. */
   whyRefused(name: () => string): string | null {
-    return this.#refused.isEmpty ? null : this.#refused.whyOut(name());
+    return this.#refused.isEmpty ? null : this.#refused.whyExhausted(name());
   }
 }

@@ -1,17 +1,17 @@
 /** Armed deadlines of one host: a binary heap with lazy deletion, first armed first fired among equals. */
 import { type Millis, PassingMap } from '../kernel/index.ts';
 
-const STALE_MAX = 1024; // beyond as many as are armed: a deadline a day ahead that moves with each message would fill the memory
+const STALE_MAX = 1024; // stale entries beyond the armed ones; a distant deadline that moves with each message would otherwise fill the memory
 
 interface Entry {
   readonly at: Millis;
   readonly order: number;
   readonly key: string;
-  /** Fired, disarmed or moved; it lies in the heap until it is at its top, or there are too many. */
+  /** Fired, disarmed or moved. It stays in the heap until it reaches the top or the heap is compacted. */
   stale: boolean;
 }
 
-/** A host arms each timer under the name of its room, a zero, and the room's own key. */
+/** A timer's name is its actor's name, a NUL character, and the actor's key. */
 export function splitTimer(timer: string): readonly [room: string, key: string] {
   const zero = timer.indexOf('\u0000');
   return [timer.slice(0, zero), timer.slice(zero + 1)];

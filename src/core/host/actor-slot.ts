@@ -1,20 +1,21 @@
 /**
- * A room of one life of a host with what it is given: the context and the effects are made once and set anew for each input, so
- * they are good for that input alone. It hands inputs in and keeps nothing of them.
+ * One actor within one incarnation of a host. Its context and effects objects are created once and reset for each input, so they
+ * are valid only while that input is handled.
  */
 import type { Id, Millis, Random } from '../kernel/index.ts';
 import type { ColdRoomInput, Context, LocalInput, Room, StoredRecord } from '../ports/index.ts';
-import { type Batch, Collector } from './batch.ts';
+import type { Batch } from './batch.ts';
+import { Collector } from './collector.ts';
 
-export class RoomSlot {
+export class ActorSlot {
   readonly room: Room<ColdRoomInput | LocalInput>;
   readonly #context: { -readonly [K in keyof Context]: Context[K] };
   readonly #collector: Collector;
   readonly #journaled: boolean;
-  /** Drawn for the input at hand. */
+  /** The ids that the current input has drawn. */
   #ids: Id[] = [];
 
-  /** `journaled`: the ids that an input draws are wanted. */
+  /** `journaled`: the journal needs the ids that each input draws. */
   constructor(
     room: Room,
     of: { readonly random: Random; readonly host: string; readonly incarnation: number },
@@ -38,7 +39,7 @@ export class RoomSlot {
     this.#collector.end();
   }
 
-  /** Answers the ids it drew, null when nobody wants them. Throws when the room does. */
+  /** Returns the ids that the actor drew, or null without a journal. Throws if the actor does. */
   handle(input: ColdRoomInput | LocalInput, causation: Id | null, now: Millis, batch: Batch): readonly Id[] | null {
     if (this.#journaled) this.#ids = [];
     this.#context.now = now;

@@ -1,0 +1,88 @@
+/** The `Effects` object that an actor is given. It checks each effect and adds it to the batch of the current input. */
+import { host } from '../contracts/index.ts';
+import { assert, assertCanonical, canonicalJson, type Id, type Millis } from '../kernel/index.ts';
+import { queryProblem } from '../ports/cold-records.ts';
+import type { ColdEffects } from '../ports/index.ts';
+import type { Batch } from './batch.ts';
+import { flightKey } from './in-flight.ts';
+
+const SCOPES_MAX = 16;
+
+export class Collector {
+  readonly effects: ColdEffects;
+  readonly #room: string;
+  #batch: Batch | null = null;
+  #causation: Id | null = null;
+  #now: Millis = 0;
+  /** Forbids what `load` may not do. */
+  #loading = false;
+
+  constructor(room: string, version: number, nextId: () => Id) {
+    this.#room = room;
+    // Own enumerable functions, because wrappers of an actor spread this object.
+    this.effects = {
+      put: (table, key, value) => this.#current().put(room, version, table, key, value),
+      read: (key, query) => {
+        const problem = queryProblem(query);
+        if (problem !== null) assert(false, `read ${key} of actor ${room}: ${problem}`);
+        const copy = 'keys' in query ? { room, table: query.table, keys: [...query.keys] } : { ...query, room };
+        this.#current().reads.push({ key, query: copy, causation: this.#causation });
+      },
+      send: (draft) => {
+        const { sends } = this.#unlessLoading('send');
+        // What cannot be written fails here, where the input that caused it is known; so does a payload.
+        let data: string | null = null;
+        if (draft.contract.durability === 'durable') data = canonicalJson(draft.data);
+        else assertCanonical(draft.data);
+        const causation = this.#causation;
+        sends.push({ room, draft, data, causation, isRouted: false, local: null, ephemeral: null, pending: null });
+      },
+      timer: (key, when) => void this.#current().timers.push({ key: `${room}\u0000${key}`, at: when }),
+      perform: (key, activity) => {
+        const { orders } = this.#unlessLoading('perform');
+        assert((activity.scopes?.length ?? 0) <= SCOPES_MAX, `activity ${room}/${key} names more than ${SCOPES_MAX} scopes`);
+        const payload = canonicalJson(activity.payload);
+        const { causation = this.#causation } = activity;
+        orders.push({ kind: 'perform', room, key, at: flightKey(room, key), activity, payload, causation });
+      },
+      cancel: (key) => void this.#unlessLoading('cancel').orders.push({ kind: 'cancel', room, key, at: flightKey(room, key) }),
+      answer: (value) => {
+        const batch = this.#unlessLoading('answer');
+        const text = canonicalJson(value);
+        assert(
+          text.length <= host.RESULT_CHARS_MAX,
+          `the answer of actor ${room} has ${text.length} characters, the limit is ${host.RESULT_CHARS_MAX}: answer with a reference instead`,
+        );
+        batch.answer = text;
+      },
+      audit: (entry) => this.#unlessLoading('audit').audit(entry, nextId(), this.#causation, this.#now),
+      bury: (envelope, refusal, tries, diagnosis) =>
+        void this.#unlessLoading('bury').buried.push({ room, envelope, refusal, tries, diagnosis }),
+      settleLetter: (key) => void (this.#unlessLoading('settleLetter').settledLetters ??= []).push(key),
+      measure: (name, value) => void this.#current().measures.push({ name, value }),
+    };
+  }
+
+  begin(batch: Batch, causation: Id | null, now: Millis, loading: boolean): ColdEffects {
+    this.#batch = batch;
+    this.#causation = causation;
+    this.#now = now;
+    this.#loading = loading;
+    return this.effects;
+  }
+
+  end(): void {
+    this.#batch = null;
+  }
+
+  #current(): Batch {
+    if (this.#batch === null) assert(false, `actor ${this.#room} used its Effects object after the handler returned`);
+    return this.#batch;
+  }
+
+  #unlessLoading(what: string): Batch {
+    if (this.#loading)
+      assert(false, `actor ${this.#room} called ${what} while loading; only timer, put, read and measure are allowed there`);
+    return this.#current();
+  }
+}

@@ -1,0 +1,273 @@
+/**
+ * Everything that a host holds in memory from one load of its store to the next: its actors, and the parts that serve them. A crash,
+ * a failed commit or an actor that throws ends an incarnation, and the next one is built from the records alone.
+ *
+ * The host's own tables, under the actor name `host`:
+ *
+ *   activity                  intents without an outcome
+ *   outbox                    messages between its actors that are not handled yet
+ *   peer-outbox, peer-tries   messages to other hosts that are not acknowledged yet
+ *   seen, seen-state          idempotency keys with their results
+ *   dead                      dead letters
+ *   key                       the facts about signing keys that the ledger has
+ *   agent                     the agents that this host has adopted
+ */
+import { host as own } from '../contracts/index.ts';
+import { assert, type Id, type IdSource, idSource, type Json, type Millis, type Random, seededRandom } from '../kernel/index.ts';
+import type { ColdRoomInput, Commit, LocalInput, Room, StoredWrite, StoreError, TableName } from '../ports/index.ts';
+import type { Envelope, Refusal } from '../protocol/index.ts';
+import { ActorSlot } from './actor-slot.ts';
+import { Admission } from './admission.ts';
+import { Batch, HOST_RECORD_VERSION, type ReadOrder } from './batch.ts';
+import { ColdReads } from './cold-reads.ts';
+import type { Commits } from './commits.ts';
+import { DeadLetters } from './dead-letters.ts';
+import { Dedupe, KEYS_STATE_TABLE, KEYS_TABLE, LEGACY_KEYS_TABLE, type OnRecords } from './dedupe.ts';
+import { Delivery } from './delivery.ts';
+import type { EffectAdapter } from './effects.ts';
+import { type FailureCounts, FAILURES_MAX } from './failure-counts.ts';
+import type { HaltReader } from './halt-reader.ts';
+import { HostActor } from './host-actor.ts';
+import type { InFlight } from './in-flight.ts';
+import { type Input, inputName, messageName } from './inputs.ts';
+import { Intake } from './intake.ts';
+import type { HostOptions } from './options.ts';
+import { Outbox } from './outbox.ts';
+import { Peers } from './peers.ts';
+import { checkVersion, parseRecord, parseRecords } from './records.ts';
+import { roomRandom } from './replay.ts';
+import { Timers } from './timers.ts';
+
+const HOST = own.HOST_ROOM;
+
+/** What outlasts a reload. */
+export interface HostParts {
+  readonly options: HostOptions;
+  readonly commits: Commits;
+  readonly effects: EffectAdapter;
+  readonly failures: FailureCounts;
+  readonly halts: HaltReader;
+  /** Ledger entries that nobody would ask for again. They are kept until they are durable. */
+  readonly unwritten: Set<Input>;
+}
+
+/** Never called after the incarnation has ended. */
+export interface IncarnationEvents {
+  onTimerChanged(): void;
+  /** A read of cold records may be ready, or has failed. */
+  onRead(error: StoreError | null): void;
+  onCommitted(error: StoreError | null, commit: Commit): void;
+}
+
+export class Incarnation {
+  readonly actors: Map<string, ActorSlot> = new Map();
+  /** The tables that the store does not list when it opens. */
+  readonly coldTables: readonly TableName[];
+  readonly cold: ColdReads<ReadOrder | OnRecords>;
+  readonly admission: Admission;
+  readonly intake: Intake;
+  readonly dedupe: Dedupe;
+  readonly letters: DeadLetters = new DeadLetters();
+  readonly peers: Peers;
+  readonly hostActor: HostActor;
+  readonly timers: Timers = new Timers();
+  /** The hashes of the facts about keys that the ledger has. */
+  readonly keyFacts: Set<string> = new Set();
+  /** The inputs that go before the inbox: outcomes, messages between actors, and ledger entries. */
+  urgent: Input[] = [];
+  /** Once it is set, the store's callbacks are ignored. */
+  hasEnded = false;
+  readonly #parts: HostParts;
+  readonly #events: IncarnationEvents;
+  readonly #rooms: readonly Room[];
+  readonly #delivery: Delivery;
+  #ids: IdSource | null = null;
+  #jitter: Random | null = null;
+
+  readonly nextId = (): Id => this.#ids!.next();
+
+  constructor(parts: HostParts, rooms: readonly Room[], events: IncarnationEvents) {
+    const { options, failures, halts } = parts;
+    const { letters, nextId } = this;
+    this.#parts = parts;
+    this.#events = events;
+    this.#rooms = rooms;
+    const ofActors = rooms.flatMap(({ name, coldTables = [] }) => coldTables.map((table) => [name, table] as const));
+    this.coldTables = [[HOST, KEYS_TABLE], ...ofActors];
+    this.cold = new ColdReads(options.store, this.coldTables, (error) => this.hasEnded || events.onRead(error));
+    const admission = (this.admission = new Admission(options, halts.records, () => halts.reread()));
+    const dedupe = (this.dedupe = new Dedupe({
+      read: (query, onRecords) => this.cold.request(query, onRecords),
+      secret: () => options.secret ?? options.seed,
+      cacheMax: options.idempotencyKeysMax,
+    }));
+    const peers = (this.peers = new Peers(options, admission, new Outbox(() => this.#jitter!.unit()), (timer, at) => {
+      this.timers.arm(timer, at);
+      if (!this.hasEnded) events.onTimerChanged();
+    }));
+    this.#delivery = new Delivery(options, admission, letters, peers, nextId);
+    const shared = { admission, letters, peers, dedupe, nextId };
+    this.hostActor = new HostActor({
+      ...shared,
+      delivery: this.#delivery,
+      observe: options.observe,
+      witnessed: options.witnessed,
+      enqueue: (message) => {
+        failures.allowOneMore(messageName(message.envelope), options.clock.now());
+        this.urgent.push(message);
+      },
+      readmit: (key, now) => failures.allowOneMore(`timer ${key}`, now),
+      fire: (key, now) => this.timers.arm(key.replace('/', '\u0000'), now),
+    });
+    this.intake = new Intake(options, {
+      ...shared,
+      hostActor: this.hostActor,
+      findFailure: (envelope) => (failures.isEmpty ? null : failures.whyExhausted(messageName(envelope))),
+      feed: (room, envelope, now, batch) => this.feed(room, { kind: 'message', envelope }, envelope.id, now, batch),
+    });
+  }
+
+  /** The first half of loading. Returns the first batch, which `recover` completes. Throws if an actor does. */
+  loadActors(incarnation: number, records: readonly StoredWrite[], now: Millis): Batch {
+    const { host, seed, journal } = this.#parts.options;
+    this.#ids = idSource(host, incarnation);
+    this.#jitter = seededRandom(`${seed}/${host}/${HOST}/${incarnation}`);
+    const batch = new Batch(this.cold);
+    batch.audit({ kind: 'host.started', body: { host, incarnation, records: records.length } }, this.nextId(), null, now);
+    for (const room of this.#rooms) {
+      assert(!this.actors.has(room.name) && room.name !== HOST, `two actors are named ${room.name}: give each a unique name`);
+      const random = roomRandom(seed, host, room.name, incarnation);
+      const slot = new ActorSlot(room, { random, host, incarnation }, this.nextId, journal !== undefined);
+      this.actors.set(room.name, slot);
+      if (room.startsWork === true) this.admission.startingWork.add(room.name);
+      for (const contract of room.contracts) this.admission.register(contract, room.name);
+      const stored = records.filter((record) => record.room === room.name && !this.cold.isCold(room.name, record.table));
+      for (const record of stored) checkVersion(record, room.recordVersion);
+      slot.load(parseRecords(stored), now, batch);
+      this.#requestReads(batch);
+      journal?.record({ room: room.name, input: { kind: 'load' }, at: now, causation: null, ids: [] }, 'full');
+    }
+    for (const record of records) if (record.room === HOST) checkVersion(record, HOST_RECORD_VERSION);
+    return batch;
+  }
+
+  /** The second half, once the host is open: continues the activities, messages and retries that were unfinished. */
+  recover(records: readonly StoredWrite[], now: Millis, batch: Batch): void {
+    const ownRecords = records.filter((record) => record.room === HOST);
+    const keysState = ownRecords.find(({ table }) => table === KEYS_STATE_TABLE);
+    if (keysState !== undefined) this.dedupe.loadState(parseRecord(keysState).value);
+    for (const record of ownRecords) this.#loadOwn(record, now, batch);
+    this.#parts.effects.resume();
+    for (const pending of this.peers.outbox.heads()) batch.after.push({ run: () => this.peers.transmit(pending) });
+    for (const letter of this.letters.markedForRetry()) this.hostActor.retry(letter, letter.retryFrom, now, batch);
+  }
+
+  /** Passes one input to an actor, collects its effects in the batch, and journals it. Throws if the actor does. */
+  feed(room: string, input: ColdRoomInput | LocalInput, causation: Id | null, now: Millis, batch: Batch): void {
+    const { options, effects, commits } = this.#parts;
+    const slot = this.actors.get(room);
+    if (slot === undefined) assert(false, `host ${options.host} has no actor named ${room}`);
+    const orders = batch.orders.length;
+    const sends = batch.sends.length;
+    const buried = batch.buried.length;
+    const ids = slot.handle(input, causation, now, batch);
+    // At once, so that a later input of this turn does not meet a timer that this one has moved or disarmed.
+    this.#armTimers(batch);
+    this.#requestReads(batch);
+    // What cannot be committed has to fail here, where the input that caused it is known.
+    for (let i = orders; i < batch.orders.length; i++) effects.check(batch.orders[i]!, batch);
+    // A durable message counts towards its peer's backpressure before the next input is chosen.
+    for (let i = sends; i < batch.sends.length; i++) {
+      const send = batch.sends[i]!;
+      if (send.data !== null) this.#delivery.route(send, now, commits.issued + 1, batch);
+    }
+    for (let i = buried; i < batch.buried.length; i++) this.intake.buryOwn(batch.buried[i]!, now, batch);
+    for (const key of batch.settledLetters?.splice(0) ?? []) this.hostActor.settleLetter(key, room, now, batch);
+    if (ids === null) return;
+    const keep = input.kind === 'message' ? this.admission.target(input.envelope.type)?.contract.journal : 'full';
+    options.journal?.record({ room, input, at: now, causation, ids }, keep ?? 'full');
+  }
+
+  /** Gives a batch to the store as one transaction, or throws. Returns what releases its effects once it is durable. */
+  issue(batch: Batch): () => void {
+    const { options, effects, commits } = this.#parts;
+    const now = options.clock.now();
+    const sequence = willWrite(batch) ? commits.issued + 1 : commits.issued;
+    for (const send of batch.sends) if (!send.isRouted) this.#delivery.route(send, now, sequence, batch);
+    const actions = effects.writeIntents(batch, now, this.nextId);
+    this.#armTimers(batch);
+    for (const { name, value } of batch.measures) options.telemetry.measure(name, value);
+    this.dedupe.flush();
+    this.cold.flush();
+    if (batch.writes.list.length > 0 || batch.entries.length > 0) {
+      commits.issued = sequence;
+      const commit: Commit = { sequence, writes: batch.writes.list, entries: batch.entries };
+      options.store.commit(commit, (error) => {
+        if (!this.hasEnded) this.#events.onCommitted(error, commit);
+      });
+    }
+    // A local message need not wait for the commit, because the effects of its receiver wait for a later one.
+    for (const { local } of batch.sends) if (local !== null) this.urgent.push(local);
+    return () => {
+      for (const send of batch.sends) this.#delivery.transmit(send);
+      for (const action of actions) action();
+      for (const task of batch.after) task.run();
+      this.peers.flush(this.nextId);
+    };
+  }
+
+  #loadOwn({ table, key, value: text }: StoredWrite, now: Millis, batch: Batch): void {
+    const value = JSON.parse(text) as Json;
+    switch (table) {
+      case 'key':
+        return void this.keyFacts.add(key);
+      case 'agent':
+        return this.admission.agents.set(key, value as number);
+      case LEGACY_KEYS_TABLE:
+        return this.dedupe.loadLegacy(key, value, now, batch);
+      case 'outbox':
+        return void this.urgent.push(this.#delivery.load(key, value as unknown as Envelope));
+      case own.DEAD_TABLE:
+        return this.letters.load(value as unknown as own.DeadLetter, text.length);
+      case 'activity':
+        return this.#parts.effects.recover(value as never, (flight) => this.#findOutcomeFailure(flight), batch);
+      default:
+        this.peers.outbox.load(table, key, value, text.length);
+    }
+  }
+
+  /** If an activity's outcome keeps making its actor throw, the actor gets this refusal instead. */
+  #findOutcomeFailure(flight: InFlight): Refusal | null {
+    const { room, key } = flight.request;
+    const name = inputName({ kind: 'outcome', flight, outcome: { status: 'unknown', detail: '' } });
+    if (!this.#parts.failures.isExhausted(name)) return null;
+    return {
+      reason: 'corrupt',
+      detail: `actor ${room} failed ${FAILURES_MAX} times while handling the outcome of ${room}/${key}`,
+    };
+  }
+
+  #requestReads(batch: Batch): void {
+    if (batch.reads.length === 0) return;
+    for (const read of batch.reads) {
+      const { room, table } = read.query;
+      if (!this.cold.isCold(room, table)) assert(false, `actor ${room} read the table ${table}: add it to its coldTables`);
+      this.cold.request(read.query, read);
+    }
+    batch.reads.length = 0;
+  }
+
+  #armTimers(batch: Batch): void {
+    if (batch.timers.length === 0) return;
+    for (const { key, at } of batch.timers) this.timers.arm(key, at);
+    batch.timers.length = 0;
+  }
+}
+
+/** Whether the batch needs a commit, before its messages are routed and its intents are written. */
+function willWrite({ writes, entries, orders, sends }: Batch): boolean {
+  if (writes.list.length > 0 || entries.length > 0 || orders.length > 0) return true;
+  return sends.some(
+    ({ draft: { contract, revokes } }) => contract.durability === 'durable' || contract.risk === 'gated' || revokes !== undefined,
+  );
+}

@@ -1,0 +1,97 @@
+/**
+ * The queries and record reads that a host has not answered yet. An answer waits until the state behind it is durable, and a query
+ * that a reload interrupts is asked again.
+ */
+import { host as own } from '../contracts/index.ts';
+import { assert, ClosedError } from '../kernel/index.ts';
+import type { StoredWrite, StoreQuery } from '../ports/index.ts';
+import type { Commits } from './commits.ts';
+import { handledIn } from './dedupe.ts';
+import type { Incarnation } from './incarnation.ts';
+import type { HostOptions } from './options.ts';
+import { parseRecord } from './records.ts';
+
+export interface Query {
+  readonly room: string;
+  readonly asked: unknown;
+  /** Set if the store answers instead of the actor. */
+  readonly read: StoreQuery | null;
+  /** It waits for the store, which does not answer after it is closed. */
+  isReading?: true;
+  readonly done: (answer: unknown) => void;
+  readonly failed: (error: unknown) => void;
+}
+
+export class Queries {
+  readonly #options: HostOptions;
+  readonly #commits: Commits;
+  readonly #phase: () => string;
+  readonly #open = new Set<Query>();
+
+  constructor(options: HostOptions, commits: Commits, phase: () => string) {
+    this.#options = options;
+    this.#commits = commits;
+    this.#phase = phase;
+  }
+
+  /** Without an incarnation the query waits for `answerAll` or `failAll`. */
+  add(query: Query, loaded: Incarnation | null): void {
+    this.#open.add(query);
+    if (loaded !== null) this.#answer(query, loaded);
+  }
+
+  answerAll(loaded: Incarnation): void {
+    for (const query of this.#open) this.#answer(query, loaded);
+  }
+
+  /** Without a cause, the error says that the host is not open. */
+  failAll(cause: Error | null): void {
+    for (const query of this.#open)
+      this.#fail(
+        query,
+        cause ?? new ClosedError(`host ${this.#options.host} is ${this.#phase()}: reopen it to query ${query.room}`),
+      );
+  }
+
+  /** Fails the queries that wait for a store that is being closed. */
+  failReads(): void {
+    for (const query of this.#open)
+      if (query.isReading === true)
+        this.#fail(query, new ClosedError(`host ${this.#options.host} was closed before ${query.room} answered`));
+  }
+
+  #answer(query: Query, loaded: Incarnation): void {
+    const { room, asked, read } = query;
+    const slot = loaded.actors.get(room);
+    let answer: unknown;
+    try {
+      assert(slot !== undefined || room === own.HOST_ROOM, `host ${this.#options.host} has no actor named ${room}`);
+      if (read !== null) return this.#read(query, loaded, read, (records) => records.map(parseRecord));
+      const question = asked as own.HostQuestion;
+      if (slot !== undefined) answer = slot.room.query(asked);
+      else if (question.kind !== 'handled') answer = loaded.hostActor.answer(question);
+      else {
+        const keys = loaded.dedupe.handledQuery(question.agent, question.after);
+        return this.#read(query, loaded, keys, (records) => ({ kind: 'handled', handled: handledIn(records) }));
+      }
+    } catch (error) {
+      return this.#fail(query, error);
+    }
+    this.#commits.whenDurable(() => this.#open.delete(query) && query.done(answer));
+  }
+
+  #read(query: Query, loaded: Incarnation, read: StoreQuery, decode: (records: readonly StoredWrite[]) => unknown): void {
+    if (this.#phase() !== 'open')
+      throw new ClosedError(`host ${this.#options.host} is ${this.#phase()}: reopen it to read ${read.room}`);
+    query.isReading = true;
+    this.#options.store.readRecords([read], (error, [records]) => {
+      if (loaded.hasEnded) return; // it is asked again after a reload
+      if (error !== null) return this.#fail(query, error);
+      this.#commits.whenDurable(() => this.#open.delete(query) && query.done(decode(records!)));
+    });
+  }
+
+  #fail(query: Query, error: unknown): void {
+    if (this.#open.delete(query)) query.failed(error);
+  }
+}
