@@ -42,7 +42,7 @@ export default async function clusterBench(): Promise<readonly Measurement[]> {
     { ...beside('Throughput of one node', 'items/s', 'itemsPerSecond'), better: 'higher', target: { ratio: 3 } },
     beside('Latency (p50)', 'ms', 'latencyMs'),
     beside('CPU time per item, with the server', 'ms', 'cpuMs'),
-    beside('Disk per item', 'kB', 'diskKb'),
+    { ...beside('Disk per item', 'kB', 'diskKb'), target: { ratio: 2 } },
     { ...beside('Memory of that node', 'MB', 'ownMemoryMb'), target: { value: 300 } },
     {
       name: 'Throughput of three nodes that wait for I/O',

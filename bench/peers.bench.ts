@@ -7,10 +7,12 @@ import { compiled } from '../tools/bench/command.ts';
 import { median } from '../tools/bench/figures.ts';
 import type { Measurement } from '../tools/bench/measurement.ts';
 import { measure, requirePeers, type Round, type System } from './peers/round.ts';
-import { startPostgres, startRedis, startRestate } from './peers/servers.ts';
+import { startPostgres, startRedis, startRestate, startSkein } from './peers/servers.ts';
+import { LARGE } from './peers/workload.ts';
 
 const ROUNDS = 3;
 
+const OVER_HTTP: System = { name: 'Skein over HTTP', module: 'skein-http', startServer: startSkein };
 const SYSTEMS: readonly System[] = [
   { name: 'Skein', module: 'skein' },
   { name: 'Restate', module: 'restate', startServer: startRestate, notCounted: ['*.log', 'LOG*', 'MANIFEST*', 'OPTIONS*'] },
@@ -19,38 +21,55 @@ const SYSTEMS: readonly System[] = [
   { name: 'DBOS', module: 'dbos', startServer: startPostgres, notCounted: ['pg_wal'] },
 ];
 
-const METRICS: readonly (Omit<Measurement, 'samples'> & { readonly key: keyof Round })[] = [
-  { key: 'itemsPerSecond', name: 'Throughput', unit: 'items/s', better: 'higher', target: { ratio: 4 } },
+type Metric = Omit<Measurement, 'samples'> & { readonly key: keyof Round };
+type Results = readonly { readonly system: System; readonly rounds: Round[] }[];
+
+const METRICS: readonly Metric[] = [
+  { key: 'itemsPerSecond', name: 'Throughput', unit: 'items/s', better: 'higher', target: { ratio: 5 } },
   { key: 'cpuMs', name: 'CPU time per item', unit: 'ms' },
   { key: 'latencyMs', name: 'Latency (p50)', unit: 'ms', target: { ratio: 1 } },
   { key: 'diskKb', name: 'Disk per item', unit: 'kB' },
-  { key: 'memoryMb', name: 'Memory', unit: 'MB' },
+  { key: 'memoryMb', name: 'Memory', unit: 'MB', target: { value: 200 } },
+];
+
+const HTTP_METRICS: readonly Metric[] = [
+  { key: 'itemsPerSecond', name: 'Throughput over HTTP', unit: 'items/s', better: 'higher' },
+  { key: 'latencyMs', name: 'Latency over HTTP (p50)', unit: 'ms' },
+];
+const LARGE_METRICS: readonly Metric[] = [
+  { key: 'itemsPerSecond', name: 'Throughput with 20 kB payloads', unit: 'items/s', better: 'higher' },
+  { key: 'diskKb', name: 'Disk per item with 20 kB payloads', unit: 'kB' },
 ];
 
 export default async function peersBench(): Promise<readonly Measurement[]> {
   requirePeers();
   compiled();
   const wanted = process.env.SYSTEMS?.split(',');
-  const results = SYSTEMS.filter(({ name }) => name === 'Skein' || (wanted?.includes(name) ?? true)).map((system) => ({
-    system,
-    rounds: [] as Round[],
-  }));
+  const systems = SYSTEMS.filter(({ name }) => name === 'Skein' || (wanted?.includes(name) ?? true));
+  const small: Results = systems.map((system) => ({ system, rounds: [] }));
+  const large: Results = systems.map((system) => ({ system, rounds: [] }));
+  const overHttp: Round[] = [];
   for (let round = 1; round <= ROUNDS; round++) {
-    for (const { system, rounds } of results) {
-      console.error(`round ${round} of ${ROUNDS}: ${system.name}`);
-      rounds.push(await measure(system));
-    }
+    console.error(`round ${round} of ${ROUNDS}`);
+    for (const { system, rounds } of small) rounds.push(await measure(system));
+    overHttp.push(await measure(OVER_HTTP));
+    for (const { system, rounds } of large) rounds.push(await measure(system, LARGE));
   }
-  return METRICS.flatMap(({ key, name, target, ...metric }) => {
-    const [skein, ...peers] = results.map(({ system, rounds }) => ({
-      name: system.name,
-      samples: rounds.map((one) => one[key]),
-    }));
-    const ranked = peers.toSorted((a, b) => (median(a.samples) - median(b.samples)) * (metric.better === 'higher' ? -1 : 1));
-    const comparison = ranked[0] === undefined ? {} : { baseline: ranked[0], ...(target === undefined ? {} : { target }) };
-    return [
-      { ...metric, ...comparison, name: `**${name}: Skein**`, samples: skein!.samples },
-      ...ranked.map((peer) => ({ ...metric, name: `${name}: ${peer.name}`, samples: peer.samples })),
-    ];
-  });
+  const http = [{ system: OVER_HTTP, rounds: overHttp }, ...small.filter(({ system }) => system.name === 'Restate')];
+  return [
+    ...METRICS.flatMap((metric) => compare(metric, small)),
+    ...HTTP_METRICS.map((metric) => compare(metric, http)[0]!),
+    ...LARGE_METRICS.map((metric) => compare(metric, large)[0]!),
+  ];
+}
+
+/** Skein's row, with the best peer as its baseline, and then the row of each peer. Skein is the first of `results`. */
+function compare({ key, name, target, ...metric }: Metric, results: Results): Measurement[] {
+  const [skein, ...peers] = results.map(({ system, rounds }) => ({ name: system.name, samples: rounds.map((one) => one[key]) }));
+  const ranked = peers.toSorted((a, b) => (median(a.samples) - median(b.samples)) * (metric.better === 'higher' ? -1 : 1));
+  const comparison = ranked[0] === undefined ? {} : { baseline: ranked[0], ...(target === undefined ? {} : { target }) };
+  return [
+    { ...metric, ...comparison, name: `**${name}: Skein**`, samples: skein!.samples },
+    ...ranked.map((peer) => ({ ...metric, name: `${name}: ${peer.name}`, samples: peer.samples })),
+  ];
 }

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { diskBytes } from './resources.ts';
 import type { Server } from './servers.ts';
-import type { WorkerResult } from './workload.ts';
+import { SMALL, type WorkerResult, type Workload } from './workload.ts';
 
 export interface System {
   readonly name: string;
@@ -25,7 +25,10 @@ export function requirePeers(): void {
     throw new Error('install the peers first: npm ci --ignore-scripts --prefix bench/peers');
 }
 
-export async function measure({ name, module, startServer, notCounted = [] }: System): Promise<Round> {
+export async function measure(
+  { name, module, startServer, notCounted = [] }: System,
+  workload: Workload = SMALL,
+): Promise<Round> {
   // Not the temporary directory, which may be in memory, where fsync costs nothing.
   const top = mkdtempSync(join(process.env.BENCH_DIRECTORY ?? '/var/tmp', 'skein-peers-'));
   const directory = join(top, 'data');
@@ -41,7 +44,7 @@ export async function measure({ name, module, startServer, notCounted = [] }: Sy
       RESTATE_LOGGING: 'ERROR',
       LANGSMITH_TRACING: 'false',
     };
-    const args = [join(HERE, 'worker.ts'), module, directory, ...(server?.ports ?? []).map(String)];
+    const args = [join(HERE, 'worker.ts'), module, directory, JSON.stringify(workload), ...(server?.ports ?? []).map(String)];
     const worker = spawn(process.execPath, args, { env, cwd: top, stdio: ['ignore', 'pipe', 'inherit'], timeout: TIMEOUT_MS });
     const printed = /^RESULT (.*)/m.exec(await text(worker.stdout))?.[1];
     await server?.stop();

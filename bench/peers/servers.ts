@@ -39,6 +39,23 @@ export async function startPostgres(directory: string): Promise<Server> {
   return start(join(bin, 'postgres'), args, ports, directory, account, 'ready to accept');
 }
 
+/** The pipeline's fleet in `skein up`, with its HTTP API. */
+export async function startSkein(directory: string): Promise<Server> {
+  const ports = await freePorts(1);
+  const [bin, module] = [join(import.meta.dirname, '../../dist/surfaces/cli/bin.js'), join(import.meta.dirname, 'fleet.ts')];
+  const args = [bin, 'up', module, '--home', directory, '--listen', String(ports[0])];
+  const server = await start(process.execPath, args, ports, directory);
+  const deadline = performance.now() + START_MS_MAX;
+  while (!(await fetch(`http://${HOST}:${ports[0]}/readyz`)).ok) {
+    if (performance.now() > deadline) {
+      await server.stop();
+      throw new Error('skein up did not become ready');
+    }
+    await sleep(25);
+  }
+  return server;
+}
+
 /** Its ports are the ingress and the admin API. */
 export async function startRestate(directory: string): Promise<Server> {
   const [ingress, admin, node] = (await freePorts(3)) as [number, number, number];

@@ -1,13 +1,11 @@
 /** One round of one system: a warm-up, a concurrent batch, then items one at a time. Every result and the step count are checked. */
 import { median } from '../../tools/bench/figures.ts';
 import { cpuSecondsBelow, megabytesBelow } from './resources.ts';
-import { CONCURRENCY, createItem, executed, type Pipeline, STEPS, type WorkerResult } from './workload.ts';
+import { CONCURRENCY, createItem, executed, type Pipeline, STEPS, type WorkerResult, type Workload } from './workload.ts';
 
-const WARM_UP = 200;
-const BATCH = 2000;
-const SERIAL = 200;
-
-const [module, directory, ...ports] = process.argv.slice(2) as [string, string, ...string[]];
+const [module, directory, workload, ...ports] = process.argv.slice(2) as [string, string, string, ...string[]];
+const { items: batch, textChars } = JSON.parse(workload) as Workload;
+const few = Math.min(200, Math.ceil(batch / 10));
 const { open } = (await import(`./systems/${module}.ts`)) as {
   open: (directory: string, ports: readonly number[]) => Promise<Pipeline>;
 };
@@ -20,7 +18,7 @@ async function runItems(width: number, count: number): Promise<number[]> {
   const latencies: number[] = [];
   const lane = async (): Promise<void> => {
     while (items < end) {
-      const [item, start] = [createItem(items++), performance.now()];
+      const [item, start] = [createItem(items++, textChars), performance.now()];
       const result = await pipeline.run(item);
       if (result.id !== item.id || result.n !== STEPS.length) throw new Error(`wrong result: ${JSON.stringify(result)}`);
       latencies.push(performance.now() - start);
@@ -30,16 +28,17 @@ async function runItems(width: number, count: number): Promise<number[]> {
   return latencies;
 }
 
-await runItems(CONCURRENCY, WARM_UP);
+await runItems(CONCURRENCY, few);
 // The parent's descendants are this process and the server.
 const [cpuBefore, start] = [cpuSecondsBelow(process.ppid), performance.now()];
-await runItems(CONCURRENCY, BATCH);
-const itemsPerSecond = (BATCH * 1000) / (performance.now() - start);
-const cpuMs = ((cpuSecondsBelow(process.ppid) - cpuBefore) * 1000) / BATCH;
+await runItems(CONCURRENCY, batch);
+const itemsPerSecond = (batch * 1000) / (performance.now() - start);
+const cpuMs = ((cpuSecondsBelow(process.ppid) - cpuBefore) * 1000) / batch;
 const memoryMb = megabytesBelow(process.ppid);
 const ownMemoryMb = process.memoryUsage.rss() / 1e6;
-const latencyMs = median(await runItems(1, SERIAL));
-if (executed.steps !== items * STEPS.length) throw new Error(`${executed.steps} steps ran for ${items} items`);
+const latencyMs = median(await runItems(1, few));
+const steps = (await pipeline.countSteps?.()) ?? executed.steps;
+if (steps !== items * STEPS.length) throw new Error(`${steps} steps ran for ${items} items`);
 await pipeline.close();
 const result: WorkerResult = { itemsPerSecond, cpuMs, latencyMs, memoryMb, ownMemoryMb, items };
 process.stdout.write(`RESULT ${JSON.stringify(result)}\n`, () => process.exit(0));

@@ -1,4 +1,5 @@
-/** The pipeline that every system runs: three asynchronous steps over an item of about 135 bytes, each item with its own key. */
+/** The pipeline that every system runs: three asynchronous steps over an item, each item with its own key. */
+import { randomBytes } from 'node:crypto';
 
 export interface Item {
   readonly id: string;
@@ -10,7 +11,15 @@ export interface Item {
 export interface Pipeline {
   /** Resolves when the item has durably passed all three steps. */
   run(item: Item): Promise<Item>;
+  /** For a system whose steps run in another process. */
+  countSteps?(): Promise<number>;
   close(): unknown;
+}
+
+export interface Workload {
+  /** The size of the concurrent batch. The warm-up and the serial part have a tenth of it, and at most 200. */
+  readonly items: number;
+  readonly textChars: number;
 }
 
 export interface WorkerResult {
@@ -23,13 +32,18 @@ export interface WorkerResult {
   readonly items: number;
 }
 
+/** Items of about 135 bytes. */
+export const SMALL: Workload = { items: 2000, textChars: 100 };
+export const LARGE: Workload = { items: 1000, textChars: 20_000 };
 export const STEPS: readonly string[] = ['one', 'two', 'three'];
 /** Items in flight, and the concurrency of every system that has such a setting. */
 export const CONCURRENCY = 64;
 export const executed = { steps: 0 };
 
-export function createItem(id: number): Item {
-  return { id: `item-${id}`, n: 0, text: `order ${id} `.padEnd(100, 'of some ordinary words ') };
+/** A long text is random, because a repeated phrase would compress to nothing. */
+export function createItem(id: number, textChars: number): Item {
+  const filler = textChars > SMALL.textChars ? randomBytes(textChars).toString('base64') : 'of some ordinary words ';
+  return { id: `item-${id}`, n: 0, text: `order ${id} `.padEnd(textChars, filler) };
 }
 
 export async function step({ id, n, text }: Item): Promise<Item> {

@@ -1,13 +1,10 @@
 /** One service handler with three journaled steps, called through the ingress with an idempotency key. */
 import { once } from 'node:events';
-import { Agent, request } from 'node:http';
 import { createServer } from 'node:http2';
 import type { AddressInfo } from 'node:net';
-import { json } from 'node:stream/consumers';
 import { type Context, createEndpointHandler, service } from '@restatedev/restate-sdk';
+import { post } from '../http.ts';
 import { type Item, type Pipeline, step, STEPS } from '../workload.ts';
-
-const agent = new Agent({ keepAlive: true });
 
 export async function open(_directory: string, [ingress, admin]: readonly number[]): Promise<Pipeline> {
   const run = async (ctx: Context, item: Item): Promise<Item> => {
@@ -21,20 +18,4 @@ export async function open(_directory: string, [ingress, admin]: readonly number
     run: async (item) => (await post(ingress!, '/pipeline/run', item, { 'idempotency-key': item.id })) as Item,
     close: () => void server.close(),
   };
-}
-
-function post(port: number, path: string, body: unknown, headers: Readonly<Record<string, string>> = {}): Promise<unknown> {
-  const options = {
-    host: '127.0.0.1',
-    port,
-    path,
-    method: 'POST',
-    agent,
-    headers: { 'content-type': 'application/json', ...headers },
-  };
-  return new Promise((resolve, reject) => {
-    request(options, (response) => resolve(json(response)))
-      .on('error', reject)
-      .end(JSON.stringify(body));
-  });
 }
