@@ -1,11 +1,36 @@
 import { describe, expect, it } from 'vitest';
-import { asyncApiOf, compareEditions, type Contract } from '../protocol/index.ts';
+import { asyncApiOf, compareEditions, type Contract, defineContract } from '../protocol/index.ts';
 import { catalogue, CATALOGUE } from './catalogue.ts';
 import * as fleet from './fleet.ts';
+import * as all from './index.ts';
 import * as mesh from './mesh.ts';
 import * as system from './system.ts';
 
 const contracts = catalogue().list();
+
+it('every built-in contract passes the checks of defineContract', () => {
+  const exported = Object.values(all).flatMap((module) => Object.values(module));
+  const builtIn = new Set([...contracts, ...exported.filter((value) => typeof value?.explain === 'function')]);
+  for (const {
+    type,
+    schema,
+    hash,
+    minor,
+    durability,
+    journal,
+    signing,
+    risk,
+    orderingKey,
+    idempotency,
+    ttlMin,
+    ttlMax,
+    p50,
+    p95,
+  } of builtIn) {
+    const terms = { minor, durability, journal, signing, risk, orderingKey, idempotency, ttlMin, ttlMax, p50, p95 };
+    expect(defineContract(type, schema, terms).hash).toBe(hash);
+  }
+});
 
 /** Grows; a line is never changed. */
 const NUMBERS = [

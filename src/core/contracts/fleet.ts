@@ -4,7 +4,7 @@
  */
 import type { Static } from 'typebox';
 import type { Json } from '../kernel/index.ts';
-import { type Contract, defineContract, Type } from '../protocol/index.ts';
+import { type Contract, builtInContract, Type } from '../protocol/index.ts';
 import { closed, Count, Document, Key, Ratio, recordOf, Span, Time, Who, Word } from './words.ts';
 
 export const FLEET_ROOM = 'fleet';
@@ -215,31 +215,31 @@ const SetMode = Type.Object({ mode: Type.Unsafe<Mode>(Type.Enum(['active', 'halt
 /** Without `fence`: from a program to its own shard. With it: from that shard to the one that holds the request. */
 const Cancel = Type.Object({ request_id: Key, fence: Type.Optional(Count) }, closed);
 
-export const OfferEvent: Contract<Static<typeof Offer>> = defineContract('fleet.event.offer.v1', Offer, {
+export const OfferEvent: Contract<Static<typeof Offer>> = builtInContract('fleet.event.offer.v1', Offer, {
   durability: 'ephemeral',
   journal: 'window',
   ttlMax: 60_000,
 });
-export const NeedIntent: Contract<Static<typeof Need>> = defineContract('fleet.intent.need.v1', Need, {
+export const NeedIntent: Contract<Static<typeof Need>> = builtInContract('fleet.intent.need.v1', Need, {
   idempotency: 'need_id',
   durability: 'ephemeral', // it goes to everybody: who does not hear it offers nothing
   ttlMax: 600_000,
 });
-export const RequestIntent: Contract<Static<typeof Request>> = defineContract('fleet.intent.request.v1', Request, {
+export const RequestIntent: Contract<Static<typeof Request>> = builtInContract('fleet.intent.request.v1', Request, {
   minor: 1,
   idempotency: 'request_id',
   signing: 'each',
 });
-export const StateDelta: Contract<Static<typeof Delta>> = defineContract('fleet.state.delta.v1', Delta, {
+export const StateDelta: Contract<Static<typeof Delta>> = builtInContract('fleet.state.delta.v1', Delta, {
   orderingKey: 'entity_id',
 });
-export const HandoffIntent: Contract<Static<typeof Handoff>> = defineContract('fleet.intent.handoff.v1', Handoff, {
+export const HandoffIntent: Contract<Static<typeof Handoff>> = builtInContract('fleet.intent.handoff.v1', Handoff, {
   orderingKey: 'task_id',
   signing: 'each',
 });
 
 export type ShardView = Static<typeof Shard>;
-export const ShardState: Contract<ShardView> = defineContract('fleet.state.shard.v1', Shard, {
+export const ShardState: Contract<ShardView> = builtInContract('fleet.state.shard.v1', Shard, {
   minor: 1,
   durability: 'ephemeral',
   journal: 'none',
@@ -251,29 +251,29 @@ export type Needed = Static<typeof Need>;
 export type Requested = Static<typeof Request>;
 export type Handed = Static<typeof Handoff>;
 export type WorkOutcome = Static<typeof Outcome>;
-export const OutcomeEvent: Contract<WorkOutcome> = defineContract('fleet.event.outcome.v1', Outcome, {
+export const OutcomeEvent: Contract<WorkOutcome> = builtInContract('fleet.event.outcome.v1', Outcome, {
   minor: 1,
   orderingKey: 'request_id',
 });
 export type Asked = Static<typeof Ask>;
-export const AskIntent: Contract<Asked> = defineContract('fleet.intent.ask.v1', Ask, { minor: 1 });
+export const AskIntent: Contract<Asked> = builtInContract('fleet.intent.ask.v1', Ask, { minor: 1 });
 export type Shared = Static<typeof Share>;
-export const ShareIntent: Contract<Shared> = defineContract('fleet.intent.share.v1', Share);
-export const RetireIntent: Contract<Static<typeof Retire>> = defineContract('fleet.intent.retire.v1', Retire);
+export const ShareIntent: Contract<Shared> = builtInContract('fleet.intent.share.v1', Share);
+export const RetireIntent: Contract<Static<typeof Retire>> = builtInContract('fleet.intent.retire.v1', Retire);
 
 export type Steered = Static<typeof Steer>;
-export const SteerIntent: Contract<Steered> = defineContract('fleet.intent.steer.v1', Steer, {
+export const SteerIntent: Contract<Steered> = builtInContract('fleet.intent.steer.v1', Steer, {
   durability: 'ephemeral', // what is still right is said again
   signing: 'each',
   ttlMax: 60_000,
 });
 export type Led = Static<typeof Lead>;
-export const LeadIntent: Contract<Led> = defineContract('fleet.intent.lead.v1', Lead, { durability: 'ephemeral' });
+export const LeadIntent: Contract<Led> = builtInContract('fleet.intent.lead.v1', Lead, { durability: 'ephemeral' });
 
 export type ModeSet = Static<typeof SetMode>;
-export const ModeIntent: Contract<ModeSet> = defineContract('fleet.intent.mode.v1', SetMode, { durability: 'ephemeral' });
+export const ModeIntent: Contract<ModeSet> = builtInContract('fleet.intent.mode.v1', SetMode, { durability: 'ephemeral' });
 export type Cancelled = Static<typeof Cancel>;
-export const CancelIntent: Contract<Cancelled> = defineContract('fleet.intent.cancel.v1', Cancel, {
+export const CancelIntent: Contract<Cancelled> = builtInContract('fleet.intent.cancel.v1', Cancel, {
   durability: 'ephemeral', // repeated while the holder's heartbeat names the request
 });
 

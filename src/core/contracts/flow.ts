@@ -1,16 +1,16 @@
 /** How the world speaks to a flow of agents. What its agents say to each other are contracts of their own. */
 import type { Static } from 'typebox';
-import { type Contract, defineContract, Type } from '../protocol/index.ts';
+import { type Contract, builtInContract, Type } from '../protocol/index.ts';
 import { closed, Document, Sha256, Time, Word } from './words.ts';
 
 const Take = Type.Object({ type: Word, data: Document }, closed);
 export type Take = Static<typeof Take>;
 /** A message that its own contract would let get lost: from here on it is handled once, like all others. */
-export const TakeIntent: Contract<Take> = defineContract('flow.intent.take.v1', Take);
+export const TakeIntent: Contract<Take> = builtInContract('flow.intent.take.v1', Take);
 
 const Look = Type.Object({}, closed);
 /** What is open? Asked as a message, so that it comes after everything that agents had said by then. */
-export const LookIntent: Contract<Static<typeof Look>> = defineContract('flow.intent.look.v1', Look, {
+export const LookIntent: Contract<Static<typeof Look>> = builtInContract('flow.intent.look.v1', Look, {
   durability: 'ephemeral',
   journal: 'none',
   ttlMax: 60_000,
@@ -22,42 +22,44 @@ const Decide = Type.Object(
 );
 export type Decide = Static<typeof Decide>;
 /** A person decides about the next edition of an agent, whatever the numbers say; it names the one that was looked at. */
-export const DecideIntent: Contract<Decide> = defineContract('flow.intent.decide.v1', Decide);
+export const DecideIntent: Contract<Decide> = builtInContract('flow.intent.decide.v1', Decide);
 
 const TakeAny = Type.Object({ type: Word, data: Type.Unknown() }, closed);
 /** `TakeIntent` for data of any JSON type. */
-export const TakeAnyIntent: Contract<Static<typeof TakeAny>> = defineContract('flow.intent.take.v2', TakeAny);
+export const TakeAnyIntent: Contract<Static<typeof TakeAny>> = builtInContract('flow.intent.take.v2', TakeAny);
 
 const Report = Type.Object({ requests: Type.Array(Document) }, closed);
 /** Requests of running handlers, as the journals of earlier releases have them. Handlers now send a local input. */
-export const ReportIntent: Contract<Static<typeof Report>> = defineContract('flow.intent.report.v1', Report, {
+export const ReportIntent: Contract<Static<typeof Report>> = builtInContract('flow.intent.report.v1', Report, {
   durability: 'ephemeral',
 });
 
 const Signal = Type.Object({ id: Word, name: Word, data: Type.Unknown() }, closed);
 export type Signal = Static<typeof Signal>;
 /** A signal for a handler of the message `id`, or of a message that it caused. */
-export const SignalIntent: Contract<Signal> = defineContract('flow.intent.signal.v1', Signal);
+export const SignalIntent: Contract<Signal> = builtInContract('flow.intent.signal.v1', Signal);
 
 const Cancel = Type.Object({ id: Word }, closed);
 export type Cancel = Static<typeof Cancel>;
 /** Cancels the message `id` and the unfinished work that it caused. */
-export const CancelIntent: Contract<Cancel> = defineContract('flow.intent.cancel.v1', Cancel);
+export const CancelIntent: Contract<Cancel> = builtInContract('flow.intent.cancel.v1', Cancel);
 
 /** The process is about to close the flow: no handler starts any more, and those that it interrupts did not crash it. */
-export const StopIntent: Contract<Static<typeof Look>> = defineContract('flow.intent.stop.v1', Look, { durability: 'ephemeral' });
+export const StopIntent: Contract<Static<typeof Look>> = builtInContract('flow.intent.stop.v1', Look, {
+  durability: 'ephemeral',
+});
 
 const Count = Type.Integer({ minimum: 0 });
 const Transfers = Type.Object({ from: Count, first: Count, transfers: Type.Array(Document) }, closed);
 /** What another partition of the fleet has sent. The actor deduplicates by number, so no key is kept. */
-export const TransferIntent: Contract<Static<typeof Transfers>> = defineContract('flow.intent.transfer.v1', Transfers, {
+export const TransferIntent: Contract<Static<typeof Transfers>> = builtInContract('flow.intent.transfer.v1', Transfers, {
   durability: 'ephemeral',
 });
 
 const Transferred = Type.Object({ to: Count, upTo: Count, congested: Type.Array(Word) }, closed);
 export type Transferred = Static<typeof Transferred>;
 /** Another partition has committed the transfers up to this number. */
-export const TransferredIntent: Contract<Transferred> = defineContract('flow.intent.transferred.v1', Transferred, {
+export const TransferredIntent: Contract<Transferred> = builtInContract('flow.intent.transferred.v1', Transferred, {
   durability: 'ephemeral',
 });
 
@@ -75,4 +77,4 @@ const Approve = Type.Object(
   closed,
 );
 /** An operator's signed decision about a message that waits for approval. */
-export const ApproveIntent: Contract<Static<typeof Approve>> = defineContract('flow.intent.approve.v1', Approve);
+export const ApproveIntent: Contract<Static<typeof Approve>> = builtInContract('flow.intent.approve.v1', Approve);

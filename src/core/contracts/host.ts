@@ -6,7 +6,7 @@ import type { Static } from 'typebox';
 import type { Id } from '../kernel/index.ts';
 import type { Diagnosis } from '../ports/index.ts';
 import type { Contract, Envelope, RefusalReason } from '../protocol/index.ts';
-import { defineContract } from '../protocol/contract.ts';
+import { builtInContract } from '../protocol/contract.ts';
 import { DEED_CHARS_MAX } from '../protocol/envelope.ts';
 import { REFUSALS } from '../protocol/refusal.ts';
 import { Type } from '../protocol/schema.ts';
@@ -35,7 +35,7 @@ export type Acknowledgement = Static<typeof Acknowledgement>;
 
 const AckData = Type.Object({ acks: Type.Array(Acknowledgement, { minItems: 1, maxItems: ACKS_MAX }) }, closed);
 /** Of durable messages between hosts. Ephemeral itself: when it is lost, the message comes again and is answered again. */
-export const Ack: Contract<Static<typeof AckData>> = defineContract('host.event.ack.v1', AckData, {
+export const Ack: Contract<Static<typeof AckData>> = builtInContract('host.event.ack.v1', AckData, {
   durability: 'ephemeral',
   journal: 'window',
   ttlMax: 60_000,
@@ -43,10 +43,10 @@ export const Ack: Contract<Static<typeof AckData>> = defineContract('host.event.
 
 const LetterKey = Type.Object({ key: Type.String({ minLength: 1, maxLength: 1024 }) }, closed);
 /** Hands a dead letter in again, through the same gates as the first time. Its ttl counts anew: a person decided. */
-export const RetryDead: Contract<Static<typeof LetterKey>> = defineContract('host.intent.retry-dead-letter.v1', LetterKey);
+export const RetryDead: Contract<Static<typeof LetterKey>> = builtInContract('host.intent.retry-dead-letter.v1', LetterKey);
 const Restart = Type.Object({ ...LetterKey.properties, from: Type.String({ maxLength: 200 }) }, closed);
 /** Like `RetryDead`, but repeats work: from the step of this name, or from the start if it is empty. */
-export const RestartDead: Contract<Static<typeof Restart>> = defineContract('host.intent.restart-dead-letter.v1', Restart);
+export const RestartDead: Contract<Static<typeof Restart>> = builtInContract('host.intent.restart-dead-letter.v1', Restart);
 
 /** The `from` of `RestartDead` reaches the actor in the envelope's `session`, after this prefix. */
 export const RESTART_PREFIX = 'from:';
@@ -55,7 +55,7 @@ export function retriedFrom({ session }: Envelope): string | undefined {
   return session.startsWith(RESTART_PREFIX) ? session.slice(RESTART_PREFIX.length) : undefined;
 }
 /** Gives a dead letter up for good; the ledger says so. */
-export const DropDead: Contract<Static<typeof LetterKey>> = defineContract('host.intent.drop-dead-letter.v1', LetterKey);
+export const DropDead: Contract<Static<typeof LetterKey>> = builtInContract('host.intent.drop-dead-letter.v1', LetterKey);
 
 const AgentName = Type.String({ pattern: '^agent:[!-~]+$', maxLength: 255 });
 /** A message that was handled, by the name of its deed: whoever brings it again has had it. */
@@ -84,10 +84,10 @@ const AdoptData = Type.Object(
 );
 export type Adopt = Static<typeof AdoptData>;
 /** An agent lives here from now on. */
-export const AdoptAgent: Contract<Adopt> = defineContract('host.intent.adopt-agent.v1', AdoptData);
+export const AdoptAgent: Contract<Adopt> = builtInContract('host.intent.adopt-agent.v1', AdoptData);
 const ReleaseData = Type.Object({ agent: AgentName }, closed);
 /** An agent lives here no more: what is sent to it is answered `moved`. */
-export const ReleaseAgent: Contract<Static<typeof ReleaseData>> = defineContract('host.intent.release-agent.v1', ReleaseData);
+export const ReleaseAgent: Contract<Static<typeof ReleaseData>> = builtInContract('host.intent.release-agent.v1', ReleaseData);
 
 const BreachData = Type.Object(
   {
@@ -101,7 +101,7 @@ const BreachData = Type.Object(
 );
 export type Breach = Static<typeof BreachData>;
 /** Something is not as it must be. One report halts for some breaches, for others it takes more, from different sources. */
-export const Breach: Contract<Breach> = defineContract('host.event.breach.v1', BreachData, { ttlMax: 60_000 });
+export const Breach: Contract<Breach> = builtInContract('host.event.breach.v1', BreachData, { ttlMax: 60_000 });
 
 /** Name under which a host keeps its own records, and the room that `query` answers for. */
 export const HOST_ROOM = 'host';

@@ -3,7 +3,7 @@
  * found by others. No host sends these messages; they keep their numbers in the released catalogue.
  */
 import type { Static } from 'typebox';
-import { defineContract, type Contract, Type } from '../protocol/index.ts';
+import { builtInContract, type Contract, Type } from '../protocol/index.ts';
 import { closed, Count, Text, Who } from './words.ts';
 
 /** A checkpoint with a hundred witnesses. */
@@ -38,17 +38,17 @@ export type Countersigned = Static<typeof Countersigned>;
 const Split = Type.Object({ origin: Who, first: Note, second: Note, detail: Text }, closed);
 
 /** Every ten seconds, to each witness. The next one says all of it again. */
-export const Checkpoint: Contract<Stated> = defineContract('ledger.event.checkpoint.v1', Stated, {
+export const Checkpoint: Contract<Stated> = builtInContract('ledger.event.checkpoint.v1', Stated, {
   durability: 'ephemeral',
   journal: 'window',
   ttlMax: 60_000,
 });
-export const CountersignedEvent: Contract<Countersigned> = defineContract('ledger.event.countersigned.v1', Countersigned, {
+export const CountersignedEvent: Contract<Countersigned> = builtInContract('ledger.event.countersigned.v1', Countersigned, {
   durability: 'ephemeral',
   journal: 'window',
   ttlMax: 60_000,
 });
 /** Two signed texts that no honest log could both have signed. */
-export const SplitViewEvent: Contract<Static<typeof Split>> = defineContract('ledger.event.split-view.v1', Split, {
+export const SplitViewEvent: Contract<Static<typeof Split>> = builtInContract('ledger.event.split-view.v1', Split, {
   orderingKey: 'origin',
 });

@@ -1,6 +1,6 @@
 /** Market data: ticks and bars, the first link of the trading chain. Prices and sizes are decimal text, times host ms. */
 import type { Static } from 'typebox';
-import { type Contract, defineContract, Type } from '../protocol/index.ts';
+import { type Contract, builtInContract, Type } from '../protocol/index.ts';
 import { Amount, closed, Count, Decimal, Key, Time, Word } from './words.ts';
 
 /** `XAUUSD`, `BTC/USDT`, `BTC/USDT:USDT-260327`: the unified form of exchanges. */
@@ -47,11 +47,11 @@ const Bar = Type.Object(
 
 const terms = { durability: 'ephemeral', journal: 'window', orderingKey: 'symbol', ttlMax: 10_000, p50: 40, p95: 75 } as const;
 
-export const TickEvent: Contract<Static<typeof Tick>> = defineContract('marketdata.event.tick.v1', Tick, {
+export const TickEvent: Contract<Static<typeof Tick>> = builtInContract('marketdata.event.tick.v1', Tick, {
   ...terms,
   idempotency: 'tick_id',
 });
-export const BarEvent: Contract<Static<typeof Bar>> = defineContract('marketdata.event.bar.v1', Bar, {
+export const BarEvent: Contract<Static<typeof Bar>> = builtInContract('marketdata.event.bar.v1', Bar, {
   ...terms,
   idempotency: 'bar_id',
 });

@@ -1,6 +1,6 @@
 /** What the members of a consensus group send each other. Members are numbered in the order of their keys. */
 import type { Static, TSchema } from 'typebox';
-import { type Contract, defineContract, Type } from '../protocol/index.ts';
+import { type Contract, builtInContract, Type } from '../protocol/index.ts';
 import { closed, Sha256, Signature } from './words.ts';
 
 /** A new-view message grows with the square of this. */
@@ -51,7 +51,7 @@ const Consensus = Type.Object({ group: Sha256, slot: Sha256, paxos: Type.Optiona
 export type ConsensusMessage = Static<typeof Consensus>;
 
 /** The protocols retransmit, so a message need not wait long for a member that is down. */
-export const ConsensusEvent: Contract<ConsensusMessage> = defineContract('memory.event.consensus.v1', Consensus, {
+export const ConsensusEvent: Contract<ConsensusMessage> = builtInContract('memory.event.consensus.v1', Consensus, {
   durability: 'ephemeral',
   journal: 'none',
   ttlMax: 10_000,

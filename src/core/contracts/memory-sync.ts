@@ -1,6 +1,6 @@
 /** How replicas of a scope become equal, as hosts say it to each other. What the bytes mean is written in `src/features/memory/core/session.ts`. */
 import type { Static } from 'typebox';
-import { type Contract, defineContract, Type } from '../protocol/index.ts';
+import { type Contract, builtInContract, Type } from '../protocol/index.ts';
 import { ScopeName } from './memory.ts';
 import { closed, Count, Span, Text, Who } from './words.ts';
 
@@ -41,13 +41,13 @@ const Synced = Type.Object(
 );
 export type Synced = Static<typeof Synced>;
 
-export const SessionEvent: Contract<Static<typeof Session>> = defineContract('memory.event.session.v1', Session, {
+export const SessionEvent: Contract<Static<typeof Session>> = builtInContract('memory.event.session.v1', Session, {
   durability: 'ephemeral',
   journal: 'none',
   signing: 'session',
 });
-export const SyncIntent: Contract<Static<typeof Sync>> = defineContract('memory.intent.sync.v1', Sync);
-export const SyncedEvent: Contract<Synced> = defineContract('memory.event.synced.v1', Synced, {
+export const SyncIntent: Contract<Static<typeof Sync>> = builtInContract('memory.intent.sync.v1', Sync);
+export const SyncedEvent: Contract<Synced> = builtInContract('memory.event.synced.v1', Synced, {
   durability: 'ephemeral',
   journal: 'window',
 });

@@ -3,7 +3,7 @@
  * Confidence, authority and trust are in thousandths; times in ms. Who speaks is the source of the envelope, never a field.
  */
 import type { Static, TSchema } from 'typebox';
-import { type Contract, defineContract, Type } from '../protocol/index.ts';
+import { type Contract, builtInContract, Type } from '../protocol/index.ts';
 import { closed, Count, Key, Permille, recordOf, Span, Time, Who, Word } from './words.ts';
 
 export const MEMORY_ROOM = 'memory';
@@ -180,7 +180,7 @@ export type MemoryAnswer =
 export type MemoryRefusal = 'denied' | 'not-found' | 'invalid' | 'region' | 'over-quota' | 'frozen' | 'unavailable';
 
 export type LearnRequest = Static<typeof Learn>;
-export const LearnIntent: Contract<LearnRequest> = defineContract('memory.intent.learn.v1', Learn);
+export const LearnIntent: Contract<LearnRequest> = builtInContract('memory.intent.learn.v1', Learn);
 const Import = Type.Object(
   {
     ...Learn.properties,
@@ -206,18 +206,18 @@ const Import = Type.Object(
 );
 export type ImportRequest = Static<typeof Import>;
 /** Stores an entry of a file with its original time and state. Policies see it as a `learn`. */
-export const ImportIntent: Contract<ImportRequest> = defineContract('memory.intent.import.v1', Import);
-export const ExperienceIntent: Contract<Static<typeof Experience>> = defineContract('memory.intent.experience.v1', Experience);
-export const AttendIntent: Contract<Static<typeof Attend>> = defineContract('memory.intent.attend.v1', Attend);
-export const ReviseIntent: Contract<Static<typeof Revise>> = defineContract('memory.intent.revise.v1', Revise);
-export const RetractIntent: Contract<Static<typeof One>> = defineContract('memory.intent.retract.v1', One);
-export const ArchiveIntent: Contract<Static<typeof Archive>> = defineContract('memory.intent.archive.v1', Archive);
+export const ImportIntent: Contract<ImportRequest> = builtInContract('memory.intent.import.v1', Import);
+export const ExperienceIntent: Contract<Static<typeof Experience>> = builtInContract('memory.intent.experience.v1', Experience);
+export const AttendIntent: Contract<Static<typeof Attend>> = builtInContract('memory.intent.attend.v1', Attend);
+export const ReviseIntent: Contract<Static<typeof Revise>> = builtInContract('memory.intent.revise.v1', Revise);
+export const RetractIntent: Contract<Static<typeof One>> = builtInContract('memory.intent.retract.v1', One);
+export const ArchiveIntent: Contract<Static<typeof Archive>> = builtInContract('memory.intent.archive.v1', Archive);
 /** Its words are gone on every replica, with its copies and what it was consolidated from; that there was something stays provable. */
-export const EraseIntent: Contract<Static<typeof Erase>> = defineContract('memory.intent.erase.v1', Erase, { minor: 1 });
+export const EraseIntent: Contract<Static<typeof Erase>> = builtInContract('memory.intent.erase.v1', Erase, { minor: 1 });
 /** Copies it into a wider scope, with its origin. */
-export const PromoteIntent: Contract<Static<typeof Promote>> = defineContract('memory.intent.promote.v1', Promote, { minor: 1 });
-export const RefineIntent: Contract<Static<typeof Refine>> = defineContract('memory.intent.refine.v1', Refine);
-export const TriedIntent: Contract<Static<typeof Tried>> = defineContract('memory.intent.tried.v1', Tried);
+export const PromoteIntent: Contract<Static<typeof Promote>> = builtInContract('memory.intent.promote.v1', Promote, { minor: 1 });
+export const RefineIntent: Contract<Static<typeof Refine>> = builtInContract('memory.intent.refine.v1', Refine);
+export const TriedIntent: Contract<Static<typeof Tried>> = builtInContract('memory.intent.tried.v1', Tried);
 
 const Recall = Type.Object(
   {
@@ -291,12 +291,12 @@ const Recalled = Type.Object(
   closed,
 );
 export type Recalled = Static<typeof Recalled>;
-export const RecallIntent: Contract<Static<typeof Recall>> = defineContract('memory.intent.recall.v1', Recall, {
+export const RecallIntent: Contract<Static<typeof Recall>> = builtInContract('memory.intent.recall.v1', Recall, {
   minor: 1,
   durability: 'ephemeral',
   journal: 'window',
 });
-export const RecalledEvent: Contract<Recalled> = defineContract('memory.event.recalled.v1', Recalled, {
+export const RecalledEvent: Contract<Recalled> = builtInContract('memory.event.recalled.v1', Recalled, {
   durability: 'ephemeral',
   journal: 'window',
 });
@@ -323,19 +323,19 @@ const BuiltContext = Type.Object(
   closed,
 );
 export type BuiltContext = Static<typeof BuiltContext>;
-export const ContextIntent: Contract<Static<typeof Context>> = defineContract('memory.intent.context.v1', Context, {
+export const ContextIntent: Contract<Static<typeof Context>> = builtInContract('memory.intent.context.v1', Context, {
   minor: 1,
   durability: 'ephemeral',
   journal: 'window',
 });
-export const ContextEvent: Contract<BuiltContext> = defineContract('memory.event.context.v1', BuiltContext, {
+export const ContextEvent: Contract<BuiltContext> = builtInContract('memory.event.context.v1', BuiltContext, {
   minor: 1,
   durability: 'ephemeral',
   journal: 'window',
 });
 const Consolidate = Type.Object({ instance, scope: Type.Optional(ScopeName) }, closed);
 /** Makes of what was said often one memory with all of them as sources, and archives those. */
-export const ConsolidateIntent: Contract<Static<typeof Consolidate>> = defineContract(
+export const ConsolidateIntent: Contract<Static<typeof Consolidate>> = builtInContract(
   'memory.intent.consolidate.v1',
   Consolidate,
 );
@@ -396,13 +396,13 @@ const Verdict = Type.Union([
 export type Verdict = Static<typeof Verdict>;
 const Resolve = Type.Object({ conflict: Key, verdict: Verdict }, closed);
 const Resolved = Type.Object({ conflict: Key, scope: ScopeName, by: Who, how: Word }, closed);
-export const ConflictEvent: Contract<Conflict> = defineContract('memory.event.conflict.v1', Conflict, notice);
-export const ResolveIntent: Contract<Static<typeof Resolve>> = defineContract('memory.intent.resolve.v1', Resolve);
-export const ResolvedEvent: Contract<Static<typeof Resolved>> = defineContract('memory.event.resolved.v1', Resolved, notice);
+export const ConflictEvent: Contract<Conflict> = builtInContract('memory.event.conflict.v1', Conflict, notice);
+export const ResolveIntent: Contract<Static<typeof Resolve>> = builtInContract('memory.intent.resolve.v1', Resolve);
+export const ResolvedEvent: Contract<Static<typeof Resolved>> = builtInContract('memory.event.resolved.v1', Resolved, notice);
 export type Resolved = Static<typeof Resolved>;
 
 /** Who answers for a host says who speaks at another one. */
-export const MeetIntent: Contract<{ agent: string; host: string }> = defineContract(
+export const MeetIntent: Contract<{ agent: string; host: string }> = builtInContract(
   'memory.intent.meet.v1',
   Type.Object({ agent: Who, host: Who }, closed),
 );
@@ -454,12 +454,12 @@ const Offered = Type.Object(
   closed,
 );
 const AcceptShare = Type.Object({ share: Key, from: Who, trust: Permille, scope: Type.Optional(ScopeName), instance }, closed);
-export const ShareIntent: Contract<Static<typeof Share>> = defineContract('memory.intent.share.v1', Share);
+export const ShareIntent: Contract<Static<typeof Share>> = builtInContract('memory.intent.share.v1', Share);
 /** From the host of who shares to the host of who may accept. */
-export const SharedEvent: Contract<Static<typeof Offered>> = defineContract('memory.event.shared.v1', Offered, {
+export const SharedEvent: Contract<Static<typeof Offered>> = builtInContract('memory.event.shared.v1', Offered, {
   orderingKey: 'share',
 });
-export const AcceptShareIntent: Contract<Static<typeof AcceptShare>> = defineContract(
+export const AcceptShareIntent: Contract<Static<typeof AcceptShare>> = builtInContract(
   'memory.intent.accept-share.v1',
   AcceptShare,
 );
@@ -471,18 +471,18 @@ const Told = Type.Object(
   closed,
 );
 const Broadcast = Type.Object({ federation: Key, text: Text }, closed);
-export const TellIntent: Contract<Static<typeof Tell>> = defineContract('memory.intent.tell.v1', Tell);
-export const AskIntent: Contract<Static<typeof Ask>> = defineContract('memory.intent.ask.v1', Ask);
-export const BroadcastIntent: Contract<Static<typeof Broadcast>> = defineContract('memory.intent.broadcast.v1', Broadcast);
+export const TellIntent: Contract<Static<typeof Tell>> = builtInContract('memory.intent.tell.v1', Tell);
+export const AskIntent: Contract<Static<typeof Ask>> = builtInContract('memory.intent.ask.v1', Ask);
+export const BroadcastIntent: Contract<Static<typeof Broadcast>> = builtInContract('memory.intent.broadcast.v1', Broadcast);
 /** From host to host: a fact, a question with a time by which it wants its answer, or that answer. */
-export const ToldEvent: Contract<Static<typeof Told>> = defineContract('memory.event.told.v1', Told);
+export const ToldEvent: Contract<Static<typeof Told>> = builtInContract('memory.event.told.v1', Told);
 const Heard = Type.Object(
   { from: Who, /** null: nobody answered in time. */ text: or(Text), question: or(Key), until: or(Time) },
   closed,
 );
 export type Heard = Static<typeof Heard>;
 /** To the agent itself, once its host has it. */
-export const HeardEvent: Contract<Heard> = defineContract('memory.event.heard.v1', Heard, notice);
+export const HeardEvent: Contract<Heard> = builtInContract('memory.event.heard.v1', Heard, notice);
 
 /** relay: its host holds the scope and passes it on; of a sealed one it reads nothing. */
 export const ROLES = ['leader', 'member', 'observer', 'relay'] as const;
@@ -539,7 +539,7 @@ const Replicate = Type.Object(
   closed,
 );
 export type Replicate = Static<typeof Replicate>;
-export const ReplicateIntent: Contract<Replicate> = defineContract('memory.intent.replicate.v1', Replicate);
+export const ReplicateIntent: Contract<Replicate> = builtInContract('memory.intent.replicate.v1', Replicate);
 
 /** Trust in what others say; numbers are thousandths, times ms. */
 const TrustRules = Type.Union([
@@ -599,34 +599,34 @@ const Govern = Type.Object(
   },
   closed,
 );
-export const FederateIntent: Contract<Static<typeof Federate>> = defineContract('memory.intent.federate.v1', Federate);
-export const JoinIntent: Contract<Static<typeof Join>> = defineContract('memory.intent.join.v1', Join);
-export const ApplyIntent: Contract<Static<typeof Application>> = defineContract('memory.intent.apply.v1', Application);
+export const FederateIntent: Contract<Static<typeof Federate>> = builtInContract('memory.intent.federate.v1', Federate);
+export const JoinIntent: Contract<Static<typeof Join>> = builtInContract('memory.intent.join.v1', Join);
+export const ApplyIntent: Contract<Static<typeof Application>> = builtInContract('memory.intent.apply.v1', Application);
 /** From the host where it is led to that of who wants to join. */
-export const JoinedEvent: Contract<Joined> = defineContract('memory.event.joined.v1', Joined);
+export const JoinedEvent: Contract<Joined> = builtInContract('memory.event.joined.v1', Joined);
 /** The same to the agent itself, and to who listens. */
-export const AdmittedEvent: Contract<Joined> = defineContract('memory.event.admitted.v1', Joined, notice);
-export const LeaveIntent: Contract<Static<typeof Leave>> = defineContract('memory.intent.leave.v1', Leave);
-export const GovernIntent: Contract<Static<typeof Govern>> = defineContract('memory.intent.govern.v1', Govern);
+export const AdmittedEvent: Contract<Joined> = builtInContract('memory.event.admitted.v1', Joined, notice);
+export const LeaveIntent: Contract<Static<typeof Leave>> = builtInContract('memory.intent.leave.v1', Leave);
+export const GovernIntent: Contract<Static<typeof Govern>> = builtInContract('memory.intent.govern.v1', Govern);
 
 const Verify = Type.Object(
   { id: EngramId, instance, holds: Type.Boolean(), /** What was checked, and how: a command, a source. */ check: Text },
   closed,
 );
 /** Evidence about who said it: by somebody else than the author, once for each claim. */
-export const VerifyIntent: Contract<Static<typeof Verify>> = defineContract('memory.intent.verify.v1', Verify);
+export const VerifyIntent: Contract<Static<typeof Verify>> = builtInContract('memory.intent.verify.v1', Verify);
 
 const soft = { durability: 'ephemeral', journal: 'none' } as const;
 
 /** Logs that a replica knows of and how long they are: what somebody withholds is known of all the same. */
 const Heads = Type.Object({ scope: ScopeName, heads: Bytes(65_536) }, closed);
-export const HeadsState: Contract<Static<typeof Heads>> = defineContract('memory.state.heads.v1', Heads, soft);
+export const HeadsState: Contract<Static<typeof Heads>> = builtInContract('memory.state.heads.v1', Heads, soft);
 
 const Snapshot = Type.Object({ scope: ScopeName, part: Count }, closed);
 const SnapshotPart = Type.Object({ scope: ScopeName, part: Count, of: Count, bytes: Bytes(262_144) }, closed);
 /** Asked by who lacks operations that were cut everywhere else: one part after the other. */
-export const SnapshotIntent: Contract<Static<typeof Snapshot>> = defineContract('memory.intent.snapshot.v1', Snapshot, soft);
-export const SnapshotEvent: Contract<Static<typeof SnapshotPart>> = defineContract(
+export const SnapshotIntent: Contract<Static<typeof Snapshot>> = builtInContract('memory.intent.snapshot.v1', Snapshot, soft);
+export const SnapshotEvent: Contract<Static<typeof SnapshotPart>> = builtInContract(
   'memory.event.snapshot.v1',
   SnapshotPart,
   soft,
@@ -642,5 +642,5 @@ const Await = Type.Object(
 const Reached = Type.Object({ token: EngramId, reached: Type.Boolean(), held: Count, of: Count }, closed);
 export type Reached = Static<typeof Reached>;
 /** Tells when what was learned is held by so many hosts, or that time ran out before. */
-export const AwaitIntent: Contract<Static<typeof Await>> = defineContract('memory.intent.await.v1', Await, soft);
-export const ReachedEvent: Contract<Static<typeof Reached>> = defineContract('memory.event.reached.v1', Reached, soft);
+export const AwaitIntent: Contract<Static<typeof Await>> = builtInContract('memory.intent.await.v1', Await, soft);
+export const ReachedEvent: Contract<Static<typeof Reached>> = builtInContract('memory.event.reached.v1', Reached, soft);

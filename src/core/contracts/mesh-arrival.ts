@@ -7,7 +7,7 @@
  *   asker ◀result─ orchestrator ◀─────tally────── coordinators ◀prepared, committed─ hosts
  */
 import type { Static } from 'typebox';
-import { type Contract, defineContract, Type } from '../protocol/index.ts';
+import { type Contract, builtInContract, Type } from '../protocol/index.ts';
 import { closed, Count, Key, Permille, Span, Text, Time, Who, Word } from './words.ts';
 
 /** Rows of one message: 30,000 agents of a host in one tick are eight messages, and none is handled for longer than a millisecond. */
@@ -314,16 +314,16 @@ export type Result = Static<typeof Result>;
 const light = { durability: 'ephemeral', journal: 'none', signing: 'session', ttlMax: 30_000 } as const;
 
 /** Whoever asks again for the same operation gets its result again, from the room: no deed that a host may keep from it. */
-export const BeginIntent: Contract<Begin> = defineContract('mesh.intent.begin.v1', Begin);
-export const InstructIntent: Contract<Instruct> = defineContract('mesh.intent.instruct.v1', Instruct, {
+export const BeginIntent: Contract<Begin> = builtInContract('mesh.intent.begin.v1', Begin);
+export const InstructIntent: Contract<Instruct> = builtInContract('mesh.intent.instruct.v1', Instruct, {
   ...light,
   journal: 'window',
 });
-export const PrepareIntent: Contract<Prepare> = defineContract('mesh.intent.prepare.v1', Prepare, light);
-export const PreparedEvent: Contract<Prepared> = defineContract('mesh.event.prepared.v1', Prepared, light);
-export const CommittedEvent: Contract<Committed> = defineContract('mesh.event.committed.v1', Committed, light);
-export const RecountIntent: Contract<Recount> = defineContract('mesh.intent.recount.v1', Recount, light);
-export const TurnIntent: Contract<Turn> = defineContract('mesh.intent.turn.v1', Turn, { ...light, journal: 'window' });
-export const RetimeIntent: Contract<Retime> = defineContract('mesh.intent.retime.v1', Retime, light);
-export const TallyEvent: Contract<Tally> = defineContract('mesh.event.tally.v1', Tally, light);
-export const ResultEvent: Contract<Result> = defineContract('mesh.event.result.v1', Result);
+export const PrepareIntent: Contract<Prepare> = builtInContract('mesh.intent.prepare.v1', Prepare, light);
+export const PreparedEvent: Contract<Prepared> = builtInContract('mesh.event.prepared.v1', Prepared, light);
+export const CommittedEvent: Contract<Committed> = builtInContract('mesh.event.committed.v1', Committed, light);
+export const RecountIntent: Contract<Recount> = builtInContract('mesh.intent.recount.v1', Recount, light);
+export const TurnIntent: Contract<Turn> = builtInContract('mesh.intent.turn.v1', Turn, { ...light, journal: 'window' });
+export const RetimeIntent: Contract<Retime> = builtInContract('mesh.intent.retime.v1', Retime, light);
+export const TallyEvent: Contract<Tally> = builtInContract('mesh.event.tally.v1', Tally, light);
+export const ResultEvent: Contract<Result> = builtInContract('mesh.event.result.v1', Result);

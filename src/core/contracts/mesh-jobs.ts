@@ -3,7 +3,7 @@
  * it takes; never part of an operation of milliseconds. People are named, and seats of class F are theirs.
  */
 import type { Static } from 'typebox';
-import { type Contract, defineContract, Type } from '../protocol/index.ts';
+import { type Contract, builtInContract, Type } from '../protocol/index.ts';
 import { Agent } from './mesh-arrival.ts';
 import { closed, Count, Key, Text, Time, Who, Word } from './words.ts';
 
@@ -53,7 +53,7 @@ const Answer = Type.Object({ job: Count, answer: Text, by: Word }, closed);
 export type Answer = Static<typeof Answer>;
 const Cancel = Type.Object({ job: Count }, closed);
 
-export const OnCallIntent: Contract<OnCall> = defineContract('mesh.intent.on-call.v1', OnCall);
-export const AssignIntent: Contract<Assign> = defineContract('mesh.intent.assign.v1', Assign);
-export const AnswerIntent: Contract<Answer> = defineContract('mesh.intent.answer.v1', Answer);
-export const CancelIntent: Contract<Static<typeof Cancel>> = defineContract('mesh.intent.cancel.v1', Cancel);
+export const OnCallIntent: Contract<OnCall> = builtInContract('mesh.intent.on-call.v1', OnCall);
+export const AssignIntent: Contract<Assign> = builtInContract('mesh.intent.assign.v1', Assign);
+export const AnswerIntent: Contract<Answer> = builtInContract('mesh.intent.answer.v1', Answer);
+export const CancelIntent: Contract<Static<typeof Cancel>> = builtInContract('mesh.intent.cancel.v1', Cancel);

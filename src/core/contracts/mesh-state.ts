@@ -3,7 +3,7 @@
  * and what an operator says. Agents are dense numbers in columns; instants are host ms.
  */
 import type { Static } from 'typebox';
-import { type Contract, defineContract, Type } from '../protocol/index.ts';
+import { type Contract, builtInContract, Type } from '../protocol/index.ts';
 import { Agent, Agents, ROWS_MAX } from './mesh-arrival.ts';
 import { closed, Count, Key, Text, Time, Who, Word } from './words.ts';
 
@@ -218,21 +218,21 @@ export type Operate = Static<typeof Operate>;
 
 const light = { durability: 'ephemeral', journal: 'none', signing: 'session', ttlMax: 30_000 } as const;
 
-export const PulseState: Contract<Pulse> = defineContract('mesh.state.pulse.v1', Pulse, light);
-export const BeatState: Contract<Beat> = defineContract('mesh.state.beat.v1', Beat, light);
-export const GrowIntent: Contract<Grow> = defineContract('mesh.intent.grow.v1', Grow, { idempotency: 'number' });
+export const PulseState: Contract<Pulse> = builtInContract('mesh.state.pulse.v1', Pulse, light);
+export const BeatState: Contract<Beat> = builtInContract('mesh.state.beat.v1', Beat, light);
+export const GrowIntent: Contract<Grow> = builtInContract('mesh.intent.grow.v1', Grow, { idempotency: 'number' });
 /** Each replaces the one before; two of one millisecond have the same number. */
-export const AdoptIntent: Contract<Adopt> = defineContract('mesh.intent.adopt.v1', Adopt);
-export const MovedEvent: Contract<Moved> = defineContract('mesh.event.moved.v1', Moved, { idempotency: 'number' });
-export const HostStateReport: Contract<HostState> = defineContract('mesh.state.host.v1', HostState, light);
-export const HostEndedEvent: Contract<HostEnded> = defineContract('mesh.event.host-ended.v1', HostEnded, light);
-export const BackedUpEvent: Contract<BackedUp> = defineContract('mesh.event.backed-up.v1', BackedUp);
-export const RegionStateReport: Contract<RegionState> = defineContract('mesh.state.region.v1', RegionState, light);
-export const ConflictEvent: Contract<Conflicts> = defineContract('mesh.event.conflict.v1', Conflicts);
-export const EscalatedEvent: Contract<Escalated> = defineContract('mesh.event.escalated.v1', Escalated);
-export const RestoreIntent: Contract<Restore> = defineContract('mesh.intent.restore.v1', Restore, {
+export const AdoptIntent: Contract<Adopt> = builtInContract('mesh.intent.adopt.v1', Adopt);
+export const MovedEvent: Contract<Moved> = builtInContract('mesh.event.moved.v1', Moved, { idempotency: 'number' });
+export const HostStateReport: Contract<HostState> = builtInContract('mesh.state.host.v1', HostState, light);
+export const HostEndedEvent: Contract<HostEnded> = builtInContract('mesh.event.host-ended.v1', HostEnded, light);
+export const BackedUpEvent: Contract<BackedUp> = builtInContract('mesh.event.backed-up.v1', BackedUp);
+export const RegionStateReport: Contract<RegionState> = builtInContract('mesh.state.region.v1', RegionState, light);
+export const ConflictEvent: Contract<Conflicts> = builtInContract('mesh.event.conflict.v1', Conflicts);
+export const EscalatedEvent: Contract<Escalated> = builtInContract('mesh.event.escalated.v1', Escalated);
+export const RestoreIntent: Contract<Restore> = builtInContract('mesh.intent.restore.v1', Restore, {
   idempotency: 'id',
 });
-export const RestoredEvent: Contract<Restored> = defineContract('mesh.event.restored.v1', Restored);
+export const RestoredEvent: Contract<Restored> = builtInContract('mesh.event.restored.v1', Restored);
 /** Said to the orchestrator, which tells the coordinators. */
-export const OperateIntent: Contract<Operate> = defineContract('mesh.intent.operate.v1', Operate, { signing: 'each' });
+export const OperateIntent: Contract<Operate> = builtInContract('mesh.intent.operate.v1', Operate, { signing: 'each' });

@@ -1,6 +1,6 @@
 /** What coordinators, clusters and agents of a mesh say: heartbeat, coordinate, acknowledge, circuit, freeze. Times are host ms. */
 import type { Static } from 'typebox';
-import { type Contract, defineContract, Type } from '../protocol/index.ts';
+import { type Contract, builtInContract, Type } from '../protocol/index.ts';
 import { closed, Count, Key, Permille, Sha256, Span, Text, Time, Who, Word } from './words.ts';
 
 export * from './mesh-arrival.ts';
@@ -93,22 +93,24 @@ const Freeze = Type.Object(
 
 const light = { durability: 'ephemeral', journal: 'none', signing: 'session', ttlMax: 30_000 } as const;
 
-export const HeartbeatState: Contract<Heartbeat> = defineContract('mesh.state.heartbeat.v1', Heartbeat, {
+export const HeartbeatState: Contract<Heartbeat> = builtInContract('mesh.state.heartbeat.v1', Heartbeat, {
   ...light,
   orderingKey: 'agent_id',
 });
-export const CoordinateIntent: Contract<Static<typeof Coordinate>> = defineContract('mesh.intent.coordinate.v1', Coordinate, {
+export const CoordinateIntent: Contract<Static<typeof Coordinate>> = builtInContract('mesh.intent.coordinate.v1', Coordinate, {
   durability: 'ephemeral',
   journal: 'window',
   ttlMax: 60_000,
   idempotency: 'message_id',
 });
-export const AcknowledgeEvent: Contract<Acknowledge> = defineContract('mesh.event.ack.v1', Acknowledge, light);
-export const CircuitEvent: Contract<Static<typeof Circuit>> = defineContract('mesh.event.circuit.v1', Circuit, {
+export const AcknowledgeEvent: Contract<Acknowledge> = builtInContract('mesh.event.ack.v1', Acknowledge, light);
+export const CircuitEvent: Contract<Static<typeof Circuit>> = builtInContract('mesh.event.circuit.v1', Circuit, {
   orderingKey: 'target_id',
 });
 /** No new work; work in hand finishes, state is kept, the same operator thaws. */
-export const FreezeIntent: Contract<Static<typeof Freeze>> = defineContract('mesh.intent.freeze.v1', Freeze, { signing: 'each' });
+export const FreezeIntent: Contract<Static<typeof Freeze>> = builtInContract('mesh.intent.freeze.v1', Freeze, {
+  signing: 'each',
+});
 
 /** What a live host says of all its agents once a second. Data without a wire form: agents are numbered by the order in which the
  *  host announced them. */

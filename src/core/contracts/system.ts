@@ -1,6 +1,6 @@
 /** Of the whole system: halt and resume, the audit trail and the dead letters of an agent. Whom they bind is governance's and the host's. */
 import type { Static } from 'typebox';
-import { type Contract, defineContract, type RefusalReason, REFUSALS, Type } from '../protocol/index.ts';
+import { type Contract, builtInContract, type RefusalReason, REFUSALS, Type } from '../protocol/index.ts';
 import { closed, Count, Key, Sha256, Signature, Span, Text, Time, Who, Word } from './words.ts';
 
 const Scope = Type.Object(
@@ -88,23 +88,23 @@ const Alert = Type.Object(
 );
 export type Alert = Static<typeof Alert>;
 /** Something that somebody has to know began or ended. */
-export const AlertEvent: Contract<Alert> = defineContract('system.event.alert.v1', Alert);
+export const AlertEvent: Contract<Alert> = builtInContract('system.event.alert.v1', Alert);
 
 export type HaltAsked = Static<typeof Halt>;
 /** Any authorised signer halts, and each time anew: one too many does less harm than one that is taken for an old one. */
-export const HaltIntent: Contract<Static<typeof Halt>> = defineContract('system.intent.halt.v1', Halt, { signing: 'each' });
+export const HaltIntent: Contract<Static<typeof Halt>> = builtInContract('system.intent.halt.v1', Halt, { signing: 'each' });
 /** Resuming takes several. It never widens a scope. */
-export const ResumeIntent: Contract<Static<typeof Resume>> = defineContract('system.intent.resume.v1', Resume, {
+export const ResumeIntent: Contract<Static<typeof Resume>> = builtInContract('system.intent.resume.v1', Resume, {
   signing: 'each',
   risk: 'gated',
   ttlMax: 3_600_000,
 });
 /** Append-only for ever. Topic `audit.event.<agent>` of the seeds. */
-export const AuditEntry: Contract<Static<typeof Entry>> = defineContract('system.audit.entry.v1', Entry, {
+export const AuditEntry: Contract<Static<typeof Entry>> = builtInContract('system.audit.entry.v1', Entry, {
   orderingKey: 'agent',
 });
 /** Topic `dlq.<agent>` of the seeds. */
-export const DeadLetterNotice: Contract<Static<typeof Letter>> = defineContract('system.dlq.letter.v1', Letter, {
+export const DeadLetterNotice: Contract<Static<typeof Letter>> = builtInContract('system.dlq.letter.v1', Letter, {
   orderingKey: 'agent',
 });
 

@@ -3,7 +3,7 @@
  * catalogue because they were released. Skein neither sends nor converts them; new code uses version 2, in `trading.ts`.
  */
 import type { Static, TSchema } from 'typebox';
-import { type Contract, type ContractTerms, defineContract, Type } from '../protocol/index.ts';
+import { type Contract, type ContractTerms, builtInContract, Type } from '../protocol/index.ts';
 import { closed, recordOf } from './words.ts';
 
 const symbol = Type.String({ pattern: '^[A-Z0-9_.-]{1,20}$' });
@@ -170,7 +170,7 @@ export interface LegacyDocument<P> {
 const terms: Partial<ContractTerms> = { signing: 'each', ttlMax: 600_000 };
 
 function legacy<P extends TSchema>(type: string, payload: P): Contract<LegacyDocument<Static<P>>> {
-  return defineContract(type, document(payload), terms) as unknown as Contract<LegacyDocument<Static<P>>>;
+  return builtInContract(type, document(payload), terms) as unknown as Contract<LegacyDocument<Static<P>>>;
 }
 
 export type LegacyOpportunity = Static<typeof Opportunity>;

@@ -3,7 +3,7 @@
  * that every message has; amounts as decimal text; one key for one deed. Each thing that v1 could not say is a field here.
  */
 import type { Static } from 'typebox';
-import { type Contract, defineContract, Type } from '../protocol/index.ts';
+import { type Contract, builtInContract, Type } from '../protocol/index.ts';
 import { Symbol } from './marketdata.ts';
 import { Amount, closed, Decimal, Key, Positive, Ratio, recordOf, Sha256, Signature, Span, Text, Time, Word } from './words.ts';
 
@@ -165,14 +165,14 @@ export type Snapshot = Static<typeof Snapshot>;
 
 const minutes = 60_000;
 
-export const OpportunityEvent: Contract<Opportunity> = defineContract('signal.event.opportunity.v2', Opportunity, {
+export const OpportunityEvent: Contract<Opportunity> = builtInContract('signal.event.opportunity.v2', Opportunity, {
   idempotency: 'signal_id',
   orderingKey: 'symbol',
   ttlMax: 10 * minutes,
   p50: 70,
   p95: 120,
 });
-export const AllocateIntent: Contract<Allocate> = defineContract('portfolio.intent.allocate.v2', Allocate, {
+export const AllocateIntent: Contract<Allocate> = builtInContract('portfolio.intent.allocate.v2', Allocate, {
   idempotency: 'allocation_id',
   orderingKey: 'symbol',
   ttlMin: 1000,
@@ -180,14 +180,14 @@ export const AllocateIntent: Contract<Allocate> = defineContract('portfolio.inte
   p50: 60,
   p95: 140,
 });
-export const RiskContextState: Contract<RiskContext> = defineContract('risk.state.context.v2', RiskContext, {
+export const RiskContextState: Contract<RiskContext> = builtInContract('risk.state.context.v2', RiskContext, {
   idempotency: 'context_id',
   ttlMax: 10 * minutes,
   p50: 70,
   p95: 110,
 });
 /** Refused without its approval: whoever routes an order shows that the gate ran. */
-export const RouteIntent: Contract<Route> = defineContract('order.intent.route.v2', Route, {
+export const RouteIntent: Contract<Route> = builtInContract('order.intent.route.v2', Route, {
   idempotency: 'order_id',
   orderingKey: 'symbol',
   signing: 'each',
@@ -196,18 +196,18 @@ export const RouteIntent: Contract<Route> = defineContract('order.intent.route.v
   p50: 60,
   p95: 120,
 });
-export const FillEvent: Contract<Fill> = defineContract('execution.event.fill.v2', Fill, {
+export const FillEvent: Contract<Fill> = builtInContract('execution.event.fill.v2', Fill, {
   idempotency: 'fill_id',
   orderingKey: 'symbol',
   p50: 80,
   p95: 150,
 });
-export const AlertEvent: Contract<Alert> = defineContract('compliance.event.alert.v2', Alert, {
+export const AlertEvent: Contract<Alert> = builtInContract('compliance.event.alert.v2', Alert, {
   idempotency: 'alert_id',
   orderingKey: 'symbol',
   p95: 60_000,
 });
-export const SnapshotEvent: Contract<Snapshot> = defineContract('reporter.event.snapshot.v2', Snapshot, {
+export const SnapshotEvent: Contract<Snapshot> = builtInContract('reporter.event.snapshot.v2', Snapshot, {
   idempotency: 'snapshot_id',
   ttlMax: 10 * minutes,
   p95: 120,

@@ -156,6 +156,15 @@ export function defineContract<S extends TSchema | StandardSchema, R extends TSc
   );
 }
 
+/** One of Skein's own contracts. A test of the catalogue looks for mistakes in their schemas, so that not every process has to. */
+export function builtInContract<S extends TSchema>(
+  type: string,
+  schema: S,
+  terms: Partial<ContractTerms> = {},
+): Contract<OutputOf<S>, OutputOf<undefined>, InputOf<S>> {
+  return assemble(type, jsonSchemaValidator<OutputOf<S>, InputOf<S>>(type, schema), null, terms);
+}
+
 /** A contract from a stored document. Its schema is taken as it is, because it was accepted when the document was written. */
 export function restoreContract(type: string, schema: TSchema, terms: Partial<ContractTerms> = {}): Contract {
   checkArgument('contract', 'type', type, is.matching(NAME, 'domain.kind.name.vN'));

@@ -23,6 +23,7 @@ export {
   type ContractOptions,
   type ContractTerms,
   type DataOf,
+  builtInContract,
   defineContract,
   isContract,
   restoreContract,

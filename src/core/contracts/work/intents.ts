@@ -1,7 +1,7 @@
 /** The messages that start and control a run. */
 import type { Static } from 'typebox';
 import type { Contract } from '../../protocol/index.ts';
-import { defineContract } from '../../protocol/contract.ts';
+import { builtInContract } from '../../protocol/contract.ts';
 import { Type } from '../../protocol/schema.ts';
 import { closed, Count, Name, Policy, Sha } from './fields.ts';
 import { Standings } from './reputation.ts';
@@ -16,21 +16,21 @@ const Resume = Type.Object(
 );
 export type Resume = Static<typeof Resume>;
 
-export const RunIntent: Contract<RunSpec> = defineContract('work.intent.run.v1', RunSpec, {
+export const RunIntent: Contract<RunSpec> = builtInContract('work.intent.run.v1', RunSpec, {
   idempotency: 'run',
   orderingKey: 'run',
   minor: 1,
 });
 /** Running work finishes and lands; nothing new starts. */
-export const DrainIntent: Contract<Static<typeof Control>> = defineContract('work.intent.drain.v1', Control);
+export const DrainIntent: Contract<Static<typeof Control>> = builtInContract('work.intent.drain.v1', Control);
 /** Everything in flight is cancelled; the run can be resumed. */
-export const KillIntent: Contract<Static<typeof Control>> = defineContract('work.intent.kill.v1', Control);
+export const KillIntent: Contract<Static<typeof Control>> = builtInContract('work.intent.kill.v1', Control);
 /** Starts a new session with a fresh time limit. Interrupted tasks continue. */
-export const ResumeIntent: Contract<Static<typeof Resume>> = defineContract('work.intent.resume.v1', Resume, { minor: 1 });
+export const ResumeIntent: Contract<Static<typeof Resume>> = builtInContract('work.intent.resume.v1', Resume, { minor: 1 });
 
 const Hold = Type.Object({ run: Name, scopes: Type.Array(Type.String({ maxLength: 256 }), { maxItems: 1024 }) }, closed);
 /** The parts of a run that are halted now, all of them: agents in these scopes start nothing, the others continue. */
-export const HoldIntent: Contract<Static<typeof Hold>> = defineContract('work.intent.hold.v1', Hold);
+export const HoldIntent: Contract<Static<typeof Hold>> = builtInContract('work.intent.hold.v1', Hold);
 
 const Wait = Type.Object(
   { run: Name, task: Name, fence: Type.Integer({ minimum: 1 }), why: Type.String({ maxLength: 500 }) },
@@ -38,7 +38,7 @@ const Wait = Type.Object(
 );
 export type Wait = Static<typeof Wait>;
 /** An attempt's agent waits for a slot, or starts now if `why` is ''. It costs nothing while it waits. */
-export const WaitIntent: Contract<Wait> = defineContract('work.intent.wait.v1', Wait);
+export const WaitIntent: Contract<Wait> = builtInContract('work.intent.wait.v1', Wait);
 
 const Unknown = Type.Union([Count, Type.Null()]);
 const Usage = Type.Object(
@@ -56,7 +56,7 @@ const Usage = Type.Object(
 );
 export type Usage = Static<typeof Usage>;
 /** What the running agent of an attempt, or its reviewer, has used so far. It is charged if the program is interrupted. */
-export const UsageIntent: Contract<Usage> = defineContract('work.intent.usage.v1', Usage);
+export const UsageIntent: Contract<Usage> = builtInContract('work.intent.usage.v1', Usage);
 
 const Review = Type.Object(
   {
@@ -77,7 +77,7 @@ const Review = Type.Object(
 );
 export type Review = Static<typeof Review>;
 /** A person's decision about a held change. On a run that has ended it lands the change and starts no agent. */
-export const ReviewIntent: Contract<Review> = defineContract('work.intent.review.v1', Review);
+export const ReviewIntent: Contract<Review> = builtInContract('work.intent.review.v1', Review);
 
 const { title, text, needs, claims, capabilities } = TaskSpec.properties;
 const added = { task: Name, title, text, needs, claims, capabilities };
@@ -95,12 +95,12 @@ const AddTask = Type.Object(
 );
 export type AddTask = Static<typeof AddTask>;
 /** A person adds a task to a live run. It cannot name an agent, a check or a limit. */
-export const AddTaskIntent: Contract<AddTask> = defineContract('work.intent.add-task.v1', AddTask, { minor: 1 });
+export const AddTaskIntent: Contract<AddTask> = builtInContract('work.intent.add-task.v1', AddTask, { minor: 1 });
 
 const CancelTask = Type.Object({ run: Name, task: Name, by: Name }, closed);
 export type CancelTask = Static<typeof CancelTask>;
 /** A person ends one task of a live run for good. */
-export const CancelTaskIntent: Contract<CancelTask> = defineContract('work.intent.cancel-task.v1', CancelTask);
+export const CancelTaskIntent: Contract<CancelTask> = builtInContract('work.intent.cancel-task.v1', CancelTask);
 
 const Delivery = Type.Object(
   { run: Name, by: Name, branch: Type.String({ minLength: 1, maxLength: 1024 }), from: Sha, to: Sha },
@@ -108,7 +108,7 @@ const Delivery = Type.Object(
 );
 export type Delivery = Static<typeof Delivery>;
 /** A person has landed the run's commits on a branch of the repository. It is only recorded. */
-export const DeliveryIntent: Contract<Delivery> = defineContract('work.intent.delivery.v1', Delivery);
+export const DeliveryIntent: Contract<Delivery> = builtInContract('work.intent.delivery.v1', Delivery);
 
 /** A task that a probe found. It is validated first, because a probe may be a third-party program. */
-export const TaskFound: Contract<TaskSpec> = defineContract('work.event.task-found.v1', TaskSpec, { minor: 1 });
+export const TaskFound: Contract<TaskSpec> = builtInContract('work.event.task-found.v1', TaskSpec, { minor: 1 });
