@@ -3,7 +3,7 @@ import { afterEach, expect, it, vi } from 'vitest';
 import { AgentCircuit } from '../../../src/features/flow/core/breaker.ts';
 import { Budgets } from '../../../src/features/flow/core/budgets.ts';
 import { Recovery } from '../../../src/features/flow/core/recovery.ts';
-import { SignalPromise } from '../../../src/features/flow/wait-promise.ts';
+import { Execution } from '../../../src/features/flow/execution.ts';
 import { agent, defineContract, fleet, simulateFleet, Type } from '../../../src/index.ts';
 import { seededRandom } from '../../../src/core/kernel/index.ts';
 import { scaled } from '../../seeds.ts';
@@ -150,7 +150,7 @@ it('repeats no stored step, loses no signal, keeps its budget and finishes healt
 
 it.for([
   ['a stored step ran again', () => vi.spyOn(Recovery.prototype, 'retry').mockImplementation(retryFromStart)],
-  ['a signal was lost', () => vi.spyOn(SignalPromise.prototype, 'offer').mockReturnValue(true)],
+  ['a signal was lost', () => vi.spyOn(Execution.prototype, 'isBehindLog', 'get').mockReturnValue(true)],
   ['a budget was overspent', () => vi.spyOn(Budgets.prototype, 'admit').mockReturnValue(true)],
   ['a healthy key did not finish', () => vi.spyOn(AgentCircuit.prototype, 'admit').mockImplementation(admitAsRetry)],
 ])('finds the planted bug by which %s', async ([violation, plant], { annotate }) => {
