@@ -1,5 +1,6 @@
 /** The names that every entry point exports. */
-import './runtime/embedded/checking.ts'; // registers the schema validator that contracts use
+// oxlint-disable-next-line import/no-unassigned-import -- it registers the schema validator that contracts use
+import './runtime/embedded/checking.ts';
 
 // # Contracts
 export {

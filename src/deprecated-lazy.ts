@@ -50,6 +50,7 @@ export const rememberRuns: typeof RunMemory.rememberRuns = async (...args) =>
   (await import('./features/run/run-memory.ts')).rememberRuns(...args);
 
 /** A stand-in for a synchronous function or a class, which cannot wait for `import()`. `path` has no extension. */
+// oxlint-disable-next-line typescript/no-unnecessary-type-parameters -- the caller states the type of what is loaded
 function requiredOnUse<T>(path: string, name: string): T {
   type Target = () => unknown;
   let loaded: Target | undefined;

@@ -43,7 +43,7 @@ it.for(Object.entries(LIMITS))(
 it('the root exports every name of every entry point, as the same value', async () => {
   for (const name of ['fleet', 'client', 'memory', 'mesh', 'runs', 'testing']) {
     const entries = Object.entries(await import(`../../src/${name}.ts`));
-    expect(entries.filter(([key, value]) => skein[key] !== value)).toEqual([]);
+    expect(entries.filter(([key, value]) => Reflect.get(skein, key) !== value)).toEqual([]);
   }
 });
 
