@@ -45,7 +45,7 @@ export { changedAllowances, NOTHING_SAID, raisedLimits, usualAllowances } from '
 export { deadLettersOf, settleLetter } from './dead-letters.ts';
 export { storePath, storeDirectory } from './mesh-store-path.ts';
 export { POLICY_LEDGER, policyStore, appendPolicy, policyVersion } from './policy/ledger.ts';
-export { refuse } from './problem.ts';
+export { failure, ProblemError, refuse, unwrap } from './problem.ts';
 export { forgetLedger } from './witness.ts';
 export { commitOnce } from './new-store.ts';
 export { StagedAgents, watchRun } from './halt/halt-watch.ts';

@@ -1,5 +1,5 @@
 /** The one form in which something expected to go wrong reaches a surface. */
-import type { Problem } from './types.ts';
+import type { Outcome, Problem } from './types.ts';
 
 export function refuse(
   kind: Problem['kind'],
@@ -8,4 +8,25 @@ export function refuse(
   next: string,
 ): { readonly ok: false; readonly problem: Problem } {
   return { ok: false, problem: { kind, what, details, next } };
+}
+
+/** A problem that ends an operation. The CLI prints it, the HTTP API answers with it, and an MCP tool returns it. */
+export class ProblemError extends Error {
+  override readonly name: string = 'ProblemError';
+  readonly problem: Problem;
+
+  constructor(problem: Problem) {
+    super(problem.what);
+    this.problem = problem;
+  }
+}
+
+export function failure(kind: Problem['kind'], what: string, next: string, details: readonly string[] = []): ProblemError {
+  return new ProblemError({ kind, what, details, next });
+}
+
+/** The value, or throws the problem. */
+export function unwrap<T>(outcome: Outcome<T>): T {
+  if (outcome.ok) return outcome.value;
+  throw new ProblemError(outcome.problem);
 }

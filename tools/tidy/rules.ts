@@ -472,7 +472,7 @@ const OWNERS: readonly { readonly mechanism: string; readonly owner: readonly st
 const MODULE_OWNERS: readonly { readonly module: string; readonly owner: RegExp }[] = [
   { module: 'node:sqlite', owner: /^runtime\/|\/(io|adapters)$/ },
   { module: 'node:child_process', owner: /^(runtime|surfaces)\/|\/(io|goals|adapters)$/ },
-  { module: 'node:worker_threads', owner: /^(runtime|features)\/|^platform$/ },
+  { module: 'node:worker_threads', owner: /^(runtime|features)\/|^(platform|operations)$/ },
 ];
 
 const owners: Rule = {

@@ -50,6 +50,6 @@ export { type Id, type IdSource, idSource, isId } from './id.ts';
 export { Lanes, type Priority } from './lanes.ts';
 export { PassingMap } from './passing-map.ts';
 export { formatDuration, formatTimeLimit, NO_TIME_LIMIT_MS } from './duration.ts';
-export { editDistance } from './edit-distance.ts';
+export { editDistance, hint } from './edit-distance.ts';
 export { shellWord, singleQuoted } from './shell-quote.ts';
 export { estimateIn } from './cost-estimate.ts';

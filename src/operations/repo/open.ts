@@ -75,6 +75,14 @@ async function openRepository(cwd: string): Promise<Outcome<Fleet>> {
   return { ok: true, value: fleetAt({ io, repository: top, hasGit: true, places, halts: new Halts(places) }) };
 }
 
+const sites = new WeakMap<Fleet, Site>();
+
+/** The same directory, whose halt orders name the person for whom a server signs. */
+export function actingFor(fleet: Fleet, person: string): Fleet {
+  const site = sites.get(fleet);
+  return site === undefined ? fleet : fleetAt({ ...site, halts: new Halts(site.places, person) });
+}
+
 function fleetAt(site: Site): Fleet {
   const { repository, places, halts } = site;
   // Loaded on demand, because `status`, `verify` and `halt` must start quickly.
@@ -82,7 +90,7 @@ function fleetAt(site: Site): Fleet {
   const editing = () => import('../../features/run/delivery/edit-tasks.ts');
   const retention = () => import('./retention.ts');
   const reputation = () => import('../../features/run/reputation/reputation.ts');
-  return withCheckedArguments({
+  const fleet = withCheckedArguments({
     repository,
     home: places.home,
 
@@ -129,4 +137,6 @@ function fleetAt(site: Site): Fleet {
     deadLetters: (run) => readLetters(site, run),
     settleDeadLetter: (run, key, action) => decideLetter(site, run, key, action),
   });
+  sites.set(fleet, site);
+  return fleet;
 }

@@ -6,8 +6,7 @@ import { refuse } from '../../platform/problem.ts';
 import { type ApiServer, openAccess, serveApi, type ServeOptions } from '../http/index.ts';
 import { type Parsed, usage } from '../shared/flags.ts';
 import type { Surface } from '../shared/surface.ts';
-import { givenAddress, regionStoresOf } from './cluster/address.ts';
-import { securityOf } from './cluster/security-variables.ts';
+import { clusterSettings } from './deployment.ts';
 
 export async function startApiServer(
   command: 'console' | 'up',
@@ -16,10 +15,7 @@ export async function startApiServer(
   options: Pick<ServeOptions, 'home' | 'host' | 'port' | 'probes' | 'mounts'>,
 ): Promise<Outcome<ApiServer>> {
   const { home, host } = options;
-  const [given, regions] = [givenAddress(flags, surface), regionStoresOf(flags, surface)];
-  if (!given.ok) return given;
-  if (!regions.ok) return regions;
-  const cluster = given.value ?? { security: securityOf(surface) ?? {}, regionStores: regions.value ?? {} };
+  const cluster = clusterSettings(flags, surface);
   // The runs and the mesh are those beside a `.skein` that was named.
   const hasRuns = flags.text('home') === null || basename(home) === '.skein';
   const cwd = flags.text('home') !== null && hasRuns ? dirname(home) : surface.cwd;

@@ -1,16 +1,13 @@
 /** Connects `skein mcp` and `skein a2a` to the running fleet that `--fleet` names. */
-import { connectInHome } from '../../features/fleet/connection.ts';
 import { MessageClient } from '../../features/fleet/message-client.ts';
 import { SkeinError } from '../../core/kernel/index.ts';
+import { connectToFleet } from '../../operations/running-fleet.ts';
 import type { Outcome } from '../../platform/index.ts';
 import { refuse } from '../../platform/problem.ts';
 import { type Parsed, usage } from '../shared/flags.ts';
 import { homeOf, isHomeNamed } from '../shared/home.ts';
 import type { Surface } from '../shared/surface.ts';
 import { givenAddress } from './cluster/address.ts';
-
-const START_MS = 3_000; // `skein up &` may be the command before this one
-const RECONNECT_MS = 30_000;
 
 export interface ExposedFleet {
   readonly client: MessageClient;
@@ -36,13 +33,8 @@ export async function exposedFleet(command: string, flags: Parsed, surface: Surf
     ...(address?.nats === undefined ? {} : { SKEIN_NATS: address.nats }),
   };
   try {
-    const nodes = address && (await import('../../features/fleet/cluster/fleet-connection.ts'));
-    const remote = await nodes?.connectToNodes({ ...address!, fleet, home: home.value }, START_MS, RECONNECT_MS);
-    const connection = remote?.connection ?? (await connectInHome(home.value, fleet, START_MS, RECONNECT_MS));
-    return {
-      ok: true,
-      value: { client: await MessageClient.open(connection, command), env, close: async () => remote?.close() },
-    };
+    const link = await connectToFleet(home.value, address ?? {}, fleet);
+    return { ok: true, value: { client: await MessageClient.open(link.connection, command), env, close: () => link.close() } };
   } catch (error) {
     if (!(error instanceof SkeinError)) throw error;
     return refuse('missing', error.message, [], error.code === 'not-running' ? 'skein up' : `skein help ${command}`);

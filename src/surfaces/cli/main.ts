@@ -1,10 +1,9 @@
 /** One invocation of `skein`: finds the command, validates its flags, and only then loads and runs it. */
 import { parseFlags } from '../shared/flags.ts';
 import { hint } from '../shared/nearest.ts';
-import { type ExitCode, fail, styleOf, type Surface, wantsJson } from '../shared/surface.ts';
+import { conclude, type ExitCode, fail, styleOf, type Surface, wantsJson } from '../shared/surface.ts';
 import type { Problem } from '../../platform/index.ts';
 import { COMMANDS, DEPRECATED_NAMES, EVERYDAY, GROUPS, SUGGESTIONS } from './commands.ts';
-import { ON_CLUSTER } from './help/cluster-flags.ts';
 
 export async function main(args: readonly string[], surface: Surface): Promise<ExitCode> {
   const [word = 'help', ...rest] = args;
@@ -28,9 +27,9 @@ export async function main(args: readonly string[], surface: Surface): Promise<E
   if (!flags.ok) return fail(surface, json, flags.problem);
   if (flags.value.on('help')) return help(name, surface);
   try {
-    const cluster = command.flags['local'] === ON_CLUSTER['local'] ? await import('./home/cluster-commands.ts') : null;
-    const done = await cluster?.runInCluster(name, flags.value, surface);
-    return done ?? (await (await command.load()).verb(flags.value, surface, COMMANDS));
+    const { verb } = await command.load();
+    const ending = Promise.resolve().then(() => verb(flags.value, surface, COMMANDS));
+    return await conclude(surface, wantsJson(surface, flags.value.on('json')), ending);
   } catch (error) {
     const problem = newerFormatProblem(error as Error) ?? fileSystemProblem(error as NodeJS.ErrnoException);
     if (problem === null) throw error;

@@ -2,13 +2,14 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { callMesh, type DeskAnswer } from '../../features/mesh/index.ts';
 import type { RunRow } from '../../features/run/index.ts';
-import { meshPlace, type Outcome } from '../../platform/index.ts';
+import { haltScope, haltTarget, orderHalt, withDeployment } from '../../operations/index.ts';
+import { meshPlace, type Outcome, ProblemError } from '../../platform/index.ts';
 import { Type } from '../../core/protocol/index.ts';
 import { readRun } from '../shared/reading.ts';
+import { hideLogins } from '../shared/surface.ts';
 import type { Person } from './person.ts';
 import type { MountPoint } from './app.ts';
 import type { ApiContext } from './context.ts';
-import { ApiError } from './errors.ts';
 import { streamOf } from './events.ts';
 import { readJson } from './request.ts';
 import { liveMesh } from './routes/mesh.ts';
@@ -73,21 +74,25 @@ async function act(
   if (verb === 'heal' || verb === 'freeze') return answerOf(await callMesh(place, { verb, target: word, plan }));
   if ((verb !== 'halt' && verb !== 'reduce') || !/^(all|run\/\d+)$/.test(word))
     return { ok: false, says: [`the console does not support "${verb}"`], next: 'skein help' };
-  type Halted = { readonly id: string; readonly level: string; readonly everybody: boolean; readonly acknowledgedMs?: number };
+  const request = {
+    scope: haltScope(word),
+    level: verb === 'halt' ? 'HALTED' : 'REDUCING',
+    reason: 'by the console',
+    key: null,
+  } as const;
   try {
-    const {
-      id,
-      level,
-      everybody,
-      acknowledgedMs = 0,
-    } = await context.command<Halted>(person, [verb, '--reason=by the console', '--', word]);
+    const { id, level, everybody, acknowledgedMs } = await withDeployment(
+      context.deployments.location,
+      haltTarget(request.scope),
+      (one) => orderHalt(one, request, person.name),
+    );
     const heard = everybody
-      ? `acknowledged by every process within ${Math.round(acknowledgedMs)} ms`
+      ? `acknowledged by every process within ${acknowledgedMs ?? 0} ms`
       : 'not yet acknowledged by every process; see: skein halt --list';
     return { ok: true, says: [`${word} is ${level}: ${heard}`], next: `skein resume ${id}` };
   } catch (error) {
-    if (!(error instanceof ApiError)) throw error;
-    return { ok: false, says: [error.problem.detail], next: error.problem.next };
+    if (!(error instanceof ProblemError)) throw error;
+    return { ok: false, says: [hideLogins(error.message)], next: error.problem.next };
   }
 }
 

@@ -1,13 +1,12 @@
 /** What a route's handler can reach: one state directory, its repository, its fleets and its cluster. */
-import type { ClusterClient, FleetConnection } from '../../features/fleet/index.ts';
+import type { FleetConnection } from '../../features/fleet/index.ts';
+import { type ClusterSettings, Deployments, Resources } from '../../operations/index.ts';
 import type { Fleet } from '../../operations/repo/index.ts';
 import type { Problem } from '../../platform/index.ts';
 import { Calls, parsed } from '../shared/calls.ts';
 import type { Surface } from '../shared/surface.ts';
 import type { Person } from './person.ts';
 import { ApiError, errorOfProblem, unwrap } from './errors.ts';
-import { type ClusterSettings, FleetLinks } from './fleet-links.ts';
-import { Resources } from './resources.ts';
 
 const COMMANDS_MAX = 16;
 const GIT_RETRY_MS = 5_000; // each look for a repository starts git
@@ -25,18 +24,14 @@ export interface ContextOptions {
 export interface ApiContext {
   readonly surface: Surface;
   readonly home: string;
-  /** The halts, ledgers and dead letters of the state directory, with or without git. */
-  state(): Promise<Fleet>;
+  /** The state directory and its cluster, for the functions of `operations/`. */
+  readonly deployments: Deployments;
   /** The runs. Null outside a git repository. */
   repository(): Promise<Fleet | null>;
-  /** The fleets of the database that `--store` names, or else those that have a node in this home. */
-  clusterFleets(): Promise<readonly string[]>;
-  /** The link to a fleet of the cluster, or without a name to any. Null if there is none. It is shared: do not close it. */
-  cluster(fleet?: string): Promise<ClusterClient | null>;
   /** A running fleet, embedded or in the cluster. Throws 404 for an unknown fleet and 503 for a stopped one. */
   fleet(name: string): Promise<FleetConnection>;
   /**
-   * Runs `skein` on this state directory and cluster, with the person's name in `SKEIN_ON_BEHALF_OF`. Returns its JSON document, or throws
+   * For landing and approving changes: runs `skein` on this state directory, with the person's name in `SKEIN_ON_BEHALF_OF`. Returns its JSON document, or throws
    * its problem. Pass a client's text only as `--flag=value`, after `--`, or as `stdin`.
    */
   command<T = unknown>(person: Person, args: readonly string[], stdin?: string): Promise<T>;
@@ -51,21 +46,21 @@ export function openContext({
   hasRuns = true,
 }: ContextOptions): ApiContext & { close(): Promise<void> } {
   const resources = new Resources();
-  const links = new FleetLinks(home, cluster, resources);
+  const { cwd, openFleet: openRepository } = surface;
+  const deployments = new Deployments({ cwd, env: surface.env, home, create: true, hasRuns, cluster, openRepository });
   const calls = new Calls(surface.cwd);
   const env = {
     ...surface.env,
     SKEIN_API_TOKEN: undefined,
     SKEIN_OIDC_CLIENT_SECRET: undefined,
     SKEIN_HOME: home,
-    ...clusterVariables(cluster),
   };
   let commands = 0;
   let noRepositoryUntil = 0;
   return {
     surface,
     home,
-    state: () => resources.get('state', async () => unwrap(await surface.openFleet(surface.cwd, { home }))),
+    deployments,
     async repository() {
       if (!hasRuns || performance.now() < noRepositoryUntil) return null;
       try {
@@ -76,9 +71,7 @@ export function openContext({
         return null;
       }
     },
-    clusterFleets: () => links.clusterFleets(),
-    cluster: (fleet) => links.cluster(fleet),
-    fleet: (name) => links.fleet(name),
+    fleet: (name) => deployments.running(name),
     async command<T>(person: Person, args: readonly string[], stdin = '') {
       if (args.some((arg) => arg.includes('\0') || arg.length > 30_000))
         throw new ApiError(422, 'invalid-request', 'a value contains a NUL character or is longer than 30,000 characters');
@@ -95,16 +88,6 @@ export function openContext({
       }
     },
     shared: (key, create) => resources.get(`shared ${key}`, create),
-    close: async () => void (await Promise.all([calls.end(), resources.close()])),
-  };
-}
-
-/** Variables and not flags, because a URL may hold a password. */
-function clusterVariables({ store, nats, regionStores = {} }: ClusterSettings): Record<string, string> {
-  const regions = Object.entries(regionStores).map((pair) => pair.join('='));
-  return {
-    ...(store === undefined ? {} : { SKEIN_STORE: store }),
-    ...(typeof nats === 'string' ? { SKEIN_NATS: nats } : {}),
-    ...(regions.length === 0 ? {} : { SKEIN_REGION_STORES: regions.join(' ') }),
+    close: async () => void (await Promise.all([calls.end(), resources.close(), deployments.close()])),
   };
 }

@@ -4,6 +4,7 @@ import type { Static } from 'typebox';
 import { SkeinError } from '../../core/kernel/index.ts';
 import type { Outcome, Problem } from '../../platform/index.ts';
 import { Type } from '../../core/protocol/index.ts';
+import { ProblemError } from '../../platform/problem.ts';
 import { hideLogins } from '../shared/surface.ts';
 
 export const ProblemDetails = Type.Object({
@@ -62,6 +63,7 @@ const STATUS_OF_CODE: ReadonlyMap<string, number> = new Map(
 /** `report` receives an error that is not meant for the client. */
 export function problemOf(error: unknown, report: (error: unknown) => void): ProblemDetails {
   if (error instanceof ApiError) return error.problem;
+  if (error instanceof ProblemError) return errorOfProblem(error.problem).problem;
   if (error instanceof SkeinError)
     return new ApiError(STATUS_OF_CODE.get(error.code) ?? (error.retryable ? 503 : 409), error.code, error.message).problem;
   report(error);

@@ -1,10 +1,12 @@
-/** The MCP server, on standard input and output. A call runs one `skein` command in a process of its own, or goes to a fleet. */
+/** The MCP server, on standard input and output. A call is an operation, goes to a fleet, or starts a run in a process of its own. */
 import type { CallToolResult, ServerContext } from '@modelcontextprotocol/server';
 import type { MessageClient } from '../../features/fleet/index.ts';
 import type { Outcome } from '../../platform/index.ts';
+import { ProblemError } from '../../platform/problem.ts';
 import { Calls, parsed, tasksOf } from '../shared/calls.ts';
+import { problemDocument } from '../shared/surface.ts';
 import { registerFleetTools } from './fleet-tools.ts';
-import { RUN_TOOL, type Tool, TOOLS } from './tools.ts';
+import { RUN_TOOL, type Tool, TOOLS, type ToolContext } from './tools.ts';
 
 const WAIT_S = 50; // many clients time out after a minute
 const TEXT_MAX = 200_000;
@@ -12,9 +14,7 @@ const TEXT_MAX = 200_000;
 const INSTRUCTIONS =
   'Skein runs agents on this repository and records what happened. Call recall before you start work here, and learn to store what the next agent should know. A task that landed passed the checks of this repository; explain shows why a task did not land. A task in the state held needs review: tell the user, who decides with skein approve or skein reject. Do not run these commands yourself.';
 
-export interface McpOptions {
-  readonly cwd: string;
-  readonly version: string;
+export interface McpOptions extends ToolContext {
   /** The flags of every run that the client starts; null if it may start none. */
   readonly runFlags: readonly string[] | null;
   /** The fleet whose contracts become tools. */
@@ -24,18 +24,21 @@ export interface McpOptions {
 }
 
 /** Starts serving. `close` also stops the commands that are still running. */
-export async function serveMcp({ cwd, version, runFlags, fleet, env }: McpOptions): Promise<Outcome<{ close(): Promise<void> }>> {
+export async function serveMcp(options: McpOptions): Promise<Outcome<{ close(): Promise<void> }>> {
+  const { surface, runFlags, fleet, env } = options;
   const sdk = await load();
   if (sdk === null) {
     const what = 'skein mcp needs the package @modelcontextprotocol/server, which is not installed';
     return { ok: false, problem: { kind: 'missing', what, details: [], next: 'npm install @modelcontextprotocol/server@2' } };
   }
   const { McpServer, fromJsonSchema, serveStdio } = sdk;
-  const calls = new Calls(cwd);
+  const calls = new Calls(surface.cwd);
+  // One at a time, because each may open the same memory.
+  let last: Promise<unknown> = Promise.resolve();
+  const shared: ToolContext = { ...options, call: (args) => (last = last.catch(() => {}).then(() => options.call(args))) };
   const server = serveStdio(() => {
-    const mcp = new McpServer({ name: 'skein', version }, { instructions: INSTRUCTIONS });
+    const mcp = new McpServer({ name: 'skein', version: surface.versions.skein }, { instructions: INSTRUCTIONS });
     for (const tool of runFlags === null ? TOOLS : [...TOOLS, RUN_TOOL]) {
-      const flags = tool === RUN_TOOL || tool.name === 'plan' ? (runFlags ?? []) : [];
       mcp.registerTool(
         tool.name,
         {
@@ -43,14 +46,17 @@ export async function serveMcp({ cwd, version, runFlags, fleet, env }: McpOption
           inputSchema: fromJsonSchema(tool.takes as unknown as Parameters<typeof fromJsonSchema>[0]),
           annotations: { readOnlyHint: tool.reads, destructiveHint: tool.name === 'halt', openWorldHint: tool === RUN_TOOL },
         },
-        (input, context) => callTool(tool, input, flags, context, calls, env),
+        (input, context) =>
+          tool.answer === null
+            ? startRun(tool, input, runFlags ?? [], context, calls, env)
+            : answerWith(tool.answer(input, shared)),
       );
     }
     if (fleet !== undefined) registerFleetTools(mcp, sdk, fleet);
     return mcp;
   });
   const close = async (): Promise<void> => {
-    await calls.end();
+    await Promise.allSettled([calls.end(), last]);
     await server.close();
   };
   return { ok: true, value: { close } };
@@ -71,8 +77,16 @@ async function load(): Promise<
   }
 }
 
+async function answerWith(pending: Promise<unknown>): Promise<CallToolResult> {
+  const document = await pending.catch((error: unknown) => {
+    if (!(error instanceof ProblemError)) throw error;
+    return problemDocument(error.problem);
+  });
+  return resultOf(document, '');
+}
+
 /** Resolves when the command exits. A run that outlasts `wait_s` continues in the background. */
-async function callTool(
+async function startRun(
   tool: Tool,
   input: unknown,
   more: readonly string[],
@@ -80,7 +94,6 @@ async function callTool(
   calls: Calls,
   env: NodeJS.ProcessEnv | undefined,
 ): Promise<CallToolResult> {
-  const [name, ...words] = tool.args(input);
   const { tasks = [] } = input as { readonly tasks?: readonly string[] };
   const { progressToken } = _meta ?? {};
   let progress = 0;
@@ -90,7 +103,7 @@ async function callTool(
       () => {},
     );
   };
-  const call = calls.start([name!, ...more, ...words, ...(tasks.length > 0 ? ['-'] : [])], onLine, tasksOf(tasks), env);
+  const call = calls.start([tool.name, ...more, ...(tasks.length > 0 ? ['-'] : [])], onLine, tasksOf(tasks), env);
   signal.addEventListener('abort', call.stop, { once: true });
   if (tool !== RUN_TOOL) return answer(await call.document);
   const wait = (input as { readonly wait_s?: number }).wait_s ?? WAIT_S;
@@ -102,9 +115,13 @@ async function callTool(
   return answer(await Promise.race([run, call.document])); // a run that fails to start never gets a number
 }
 
-/** Removes the indentation, because the client pays for every token. */
 function answer(text: string): CallToolResult {
-  const document = parsed(text) as { readonly schema?: string } | null;
+  return resultOf(parsed(text), text);
+}
+
+/** Without indentation, because the client pays for every token. `text` stands in for a document that is null. */
+function resultOf(found: unknown, text: string): CallToolResult {
+  const document = found as { readonly schema?: string } | null;
   const compact = document === null ? text : JSON.stringify(document);
   const cut =
     compact.length > TEXT_MAX ? `${compact.slice(0, TEXT_MAX)}\n(${compact.length - TEXT_MAX} more characters)` : compact;

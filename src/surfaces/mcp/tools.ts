@@ -1,5 +1,23 @@
-/** What an agent may call from its own program: each tool is one call of `skein`, and its answer the document that a pipe gets. */
+/** The tools that an agent may call. Each answers with the JSON document of the command of the same name. */
+import { resolve } from 'node:path';
 import { type Static, type TObject, Type } from 'typebox';
+import { isApprovalId } from '../../operations/approvals.ts';
+import { withDeployment } from '../../operations/deployments.ts';
+import { haltScope, orderHalt } from '../../operations/halts.ts';
+import type { Deployment, Location, Target } from '../../operations/index.ts';
+import { explainTarget, haltTarget, hostTarget, ledgerTarget } from '../../operations/targets.ts';
+import { unwrap } from '../../platform/problem.ts';
+import { explanationDocument, haltDocument, runsDocument, verificationDocument } from '../shared/documents.ts';
+import { readReview, reviewDocument } from '../shared/review.ts';
+import { statusDocument } from '../shared/status-document.ts';
+import type { Surface } from '../shared/surface.ts';
+
+export interface ToolContext {
+  readonly surface: Surface;
+  readonly location: Location;
+  /** For memories and meshes, which are no part of a deployment: runs that command in this process, and returns its document. */
+  readonly call: (args: readonly string[]) => Promise<unknown>;
+}
 
 export interface Tool {
   readonly name: string;
@@ -7,8 +25,8 @@ export interface Tool {
   readonly takes: TObject;
   /** It changes nothing. */
   readonly reads: boolean;
-  /** Without `tasks`: these are piped in. */
-  args(input: unknown): readonly string[];
+  /** Null if it starts a run, or plans to. That is the command of this name in a process of its own, which is piped the `tasks`. */
+  readonly answer: ((input: unknown, context: ToolContext) => Promise<unknown>) | null;
 }
 
 function tool<T extends TObject>(
@@ -16,9 +34,13 @@ function tool<T extends TObject>(
   reads: boolean,
   does: string,
   takes: T,
-  args: (input: Static<T>) => readonly string[],
+  answer: ((input: Static<T>, context: ToolContext) => Promise<unknown>) | null,
 ): Tool {
-  return { name, reads, does, takes, args: (input) => args(input as Static<T>) };
+  return { name, reads, does, takes, answer: answer && ((input, context) => answer(input as Static<T>, context)) };
+}
+
+function operate<T>({ location }: ToolContext, target: Target, use: (deployment: Deployment) => Promise<T>): Promise<T> {
+  return withDeployment(location, target, use);
 }
 
 const text = (description: string): ReturnType<typeof Type.String> =>
@@ -40,40 +62,53 @@ export const TOOLS: readonly Tool[] = [
       { of: Type.Optional(text('A run number such as 12, or mesh, sector/3 or agent/812 (default: the newest run)')) },
       closed,
     ),
-    ({ of }) => ['status', ...(of === undefined ? [] : ['--', of])],
+    async ({ of = null }, context) =>
+      /^(?:mesh$|sector|cluster|agent)/.test(of ?? '')
+        ? context.call(['status', '--', of!])
+        : statusDocument(await operate(context, hostTarget(of), (one) => one.status(of)), context.surface),
   ),
-  tool('runs', true, 'Lists the runs of this repository, newest first.', Type.Object({}, closed), () => ['runs']),
+  tool('runs', true, 'Lists the runs of this repository, newest first.', Type.Object({}, closed), async (_, { surface }) =>
+    runsDocument(await unwrap(await surface.openFleet(surface.cwd)).list()),
+  ),
   tool(
     'plan',
     true,
     'Shows what a run of these tasks would do: order, critical path, limits and every command. Starts nothing.',
     Type.Object({ tasks: Type.Array(text('A task in plain language'), { minItems: 1, maxItems: 100 }) }, closed),
-    () => ['plan'],
+    null,
   ),
   tool(
     'explain',
     true,
     'Lists every recorded step of a task or message and who decided it. Use it to find out why a task landed, was rejected or is still open.',
     Type.Object({ what: text('Id of a task or a message'), run }, closed),
-    ({ what, run: of }) => ['explain', ...flag('run', of), '--', what],
+    async ({ what, run: of = null }, context) =>
+      explanationDocument(what, await operate(context, explainTarget(what, of), (one) => one.explain(what, of))),
   ),
   tool(
     'review',
     true,
     'Lists the changes of a run that need review, with their reasons and diffs. Show them to the user: only a person may approve or reject them.',
     Type.Object({ run }, closed),
-    ({ run: of }) => ['review', ...(of === undefined ? [] : ['--', of])],
+    async ({ run: of = null }, context) => {
+      const target = { reach: of === null || isApprovalId(of) ? 'fleet' : 'directory', subject: of } as const;
+      return reviewDocument(await operate(context, target, (one) => readReview(one, of === null ? [] : [of], [])));
+    },
   ),
-  tool('verify', true, "Checks that a run's signed ledger has not been altered.", Type.Object({ run }, closed), ({ run: of }) => [
+  tool(
     'verify',
-    ...(of === undefined ? [] : ['--', of]),
-  ]),
+    true,
+    "Checks that a run's signed ledger has not been altered.",
+    Type.Object({ run }, closed),
+    async ({ run: ledger = null }, context) =>
+      verificationDocument(await operate(context, ledgerTarget(ledger), (one) => one.verify({ ledger }))),
+  ),
   tool(
     'recall',
     true,
     'Searches what agents and people have learned about this repository. Returns each memory with its confidence and why it matched, and reports gaps.',
     Type.Object({ question: text('Search terms'), limit: Type.Optional(Type.Integer({ minimum: 1, maximum: 100 })) }, closed),
-    ({ question, limit }) => ['memory', ...flag('limit', limit), '--', 'recall', question],
+    ({ question, limit }, { call }) => call(['memory', ...flag('limit', limit), '--', 'recall', question]),
   ),
   tool(
     'learn',
@@ -90,15 +125,8 @@ export const TOOLS: readonly Tool[] = [
       },
       closed,
     ),
-    ({ text: said, fact, confidence, tags }) => [
-      'memory',
-      ...flag('fact', fact),
-      ...flag('confidence', confidence),
-      ...flags('tag', tags),
-      '--',
-      'learn',
-      said,
-    ],
+    ({ text: said, fact, confidence, tags }, { call }) =>
+      call(['memory', ...flag('fact', fact), ...flag('confidence', confidence), ...flags('tag', tags), '--', 'learn', said]),
   ),
   tool(
     'halt',
@@ -108,7 +136,12 @@ export const TOOLS: readonly Tool[] = [
       { what: Type.Optional(text('run/12 or agent/NAME (default: everything)')), reason: text('Reason for the halt') },
       closed,
     ),
-    ({ what, reason }) => ['halt', ...flag('reason', reason), ...(what === undefined ? [] : ['--', what])],
+    async ({ what, reason }, context) => {
+      const { cwd, env } = context.surface;
+      const key = env['SKEIN_OPERATOR_KEY'] === undefined ? null : resolve(cwd, env['SKEIN_OPERATOR_KEY']);
+      const request = { scope: haltScope(what), level: 'HALTED', reason, key } as const;
+      return haltDocument(await operate(context, haltTarget(request.scope), (one) => orderHalt(one, request)));
+    },
   ),
 ];
 
@@ -128,5 +161,5 @@ export const RUN_TOOL: Tool = tool(
     },
     closed,
   ),
-  () => ['run'],
+  null,
 );

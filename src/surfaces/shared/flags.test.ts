@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { parseFlags, RUN } from './flags.ts';
-import { nearest } from './nearest.ts';
+import { hint } from './nearest.ts';
 
 const problem = (...args: string[]): string => {
   const parsed = parseFlags('run', args, RUN, 1);
@@ -42,8 +42,8 @@ describe('flags', () => {
   });
 
   test('the nearest word is offered only when it is near', () => {
-    expect(nearest('stauts', ['status', 'resume'])).toBe('status');
-    expect(nearest('pla', ['plan', 'pr'])).toBe('plan');
-    expect(nearest('destroy', ['status', 'resume', 'run'])).toBeNull();
+    expect(hint('stauts', ['status', 'resume'])).toBe('; did you mean status?');
+    expect(hint('pla', ['plan', 'pr'])).toBe('; did you mean plan?');
+    expect(hint('destroy', ['status', 'resume', 'run'])).toBe('');
   });
 });

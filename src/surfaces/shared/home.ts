@@ -1,4 +1,5 @@
 /** The state directory of an operating command, from `--home`, `SKEIN_HOME` or the working directory. */
+import { type Location, namesRun, openDirectory } from '../../operations/location.ts';
 import type { Fleet } from '../../operations/repo/index.ts';
 import { locateHome } from '../../platform/home-location.ts';
 import type { Outcome } from '../../platform/index.ts';
@@ -11,21 +12,13 @@ export function homeOf(flags: Parsed, surface: Surface, { create = false } = {})
 }
 
 /** The halts, ledgers and runs of the state directory, which may be outside any git repository. */
-export async function openState(
-  flags: Parsed,
-  surface: Surface,
-  { create = false, isForRun = false } = {},
-): Promise<Outcome<Fleet>> {
-  const namesRun = isForRun || /^(?:run\/|skein\/)?[1-9]\d{0,8}$/.test(flags.text('run') ?? flags.words[0] ?? '');
-  if (flags.text('home') === null && namesRun) {
-    const repository = await surface.openFleet(surface.cwd); // a run is in its repository, whatever `.skein` is nearer
-    if (repository.ok) return repository;
-  }
-  const home = homeOf(flags, surface, { create });
-  if (home.ok) return surface.openFleet(surface.cwd, { home: home.value });
-  if (isHomeNamed(flags, surface)) return home;
-  const repository = await surface.openFleet(surface.cwd); // GIT_DIR can name a repository without a .git above us
-  return repository.ok ? repository : home;
+export function openState(flags: Parsed, surface: Surface, { create = false, isForRun = false } = {}): Promise<Outcome<Fleet>> {
+  return openDirectory({ ...locationOf(flags, surface), create }, isForRun || namesRun(flags.text('run') ?? flags.words[0]));
+}
+
+/** Without its cluster. */
+export function locationOf(flags: Parsed, { cwd, env, openFleet }: Surface): Location {
+  return { cwd, env, home: flags.text('home'), hasRuns: flags.text('home') === null, openRepository: openFleet };
 }
 
 export function isHomeNamed(flags: Parsed, surface: Surface): boolean {

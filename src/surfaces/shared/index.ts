@@ -20,10 +20,11 @@ export {
   EXIT,
   hideLogins,
   wantsJson,
-  chosenRun,
+  conclude,
+  problemDocument,
+  type Reply,
   skeinFile,
   styleOf,
-  runNumber,
 } from './surface.ts';
 export { type Call, Calls, parsed, tasksOf, flagsOfRun } from './calls.ts';
 export {
@@ -63,7 +64,7 @@ export {
   costAmount,
 } from './terminal.ts';
 export { authorityOf, hasToken } from './token.ts';
-export { homeOf, openState, isHomeNamed } from './home.ts';
+export { homeOf, locationOf, openState, isHomeNamed } from './home.ts';
 export { parseExactJson } from './exact-json.ts';
 export { nameOf, typeNamed } from './contract-names.ts';
 export { hint } from './nearest.ts';
@@ -97,15 +98,11 @@ export {
   checkStatusText,
 } from './summary-text.ts';
 export { titleBeside } from './titles.ts';
-export {
-  type Attention,
-  attentionOfHost,
-  attentionOfNode,
-  attentionOfPartitions,
-  healthOfNode,
-  type HostState,
-  type NodeHealth,
-  stateOfHost,
-} from './attention.ts';
 export { changeNotes } from './change-notes.ts';
 export { errorLines } from './error-text.ts';
+export { type Activity, activityText, ActivityWatch, type AgentStep } from './agent-activity.ts';
+export { heldTasks } from './held-tasks.ts';
+export { stateText } from './summary-text.ts';
+export { explanationDocument, haltDocument, runsDocument, verificationDocument } from './documents.ts';
+export { flowDocument, runStatusDocument, statusDocument } from './status-document.ts';
+export { readReview, type Review, reviewDocument, waitingMessages } from './review.ts';

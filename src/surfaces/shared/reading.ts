@@ -13,7 +13,7 @@ export interface Read {
   readonly halts: readonly HaltRow[];
 }
 
-export async function readRun(fleet: Fleet, run: string, surface: Surface): Promise<Outcome<Read>> {
+export async function readRun(fleet: Fleet, run: string, surface: Pick<Surface, 'now' | 'versions'>): Promise<Outcome<Read>> {
   const found = await fleet.read(run);
   if (!found.ok) return found;
   const reading = found.value;

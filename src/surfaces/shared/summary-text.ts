@@ -1,4 +1,5 @@
 /** Phrases about a run summary that the terminal and the HTML report share. */
+import type { work } from '../../core/contracts/index.ts';
 import type { RunSummary } from './schema.ts';
 import { costAmount, money, plural } from './terminal.ts';
 
@@ -71,4 +72,17 @@ export function costText(cost: RunSummary['cost']): string {
   const cap = cost.cap === null ? '' : ` of ${money(cost.cap)}`;
   if (cost.total !== 'unknown') return `${costAmount(cost.total, cost)}${cap}`;
   return `unknown${cap}: ${plural(cost.unknownAttempts, 'attempt')} reported no cost (known: ${costAmount(cost.spent, cost)})`;
+}
+
+const STATE_LABELS: Partial<Record<work.TaskState, string>> = {
+  held: 'needs review',
+  open: 'not done',
+  taking: 'collecting',
+  vetting: 'evaluating',
+};
+
+/** A task's state as people read it. */
+export function stateText({ state, reviewer = null, cancelledBy }: work.TaskRecord): string {
+  if (cancelledBy !== undefined) return state === 'failed' ? 'cancelled' : 'cancelling';
+  return state === 'vetting' && reviewer !== null ? 'reviewing' : (STATE_LABELS[state] ?? state);
 }

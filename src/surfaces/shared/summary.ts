@@ -1,5 +1,6 @@
 /** From the committed records of a run to the document about it, and to the exit code. Pure; nothing is rounded or guessed. */
 import { shellWord } from '../../core/kernel/shell-quote.ts';
+import { endOf, haltWords } from '../../operations/halt-text.ts';
 import type { HaltRow } from '../../platform/index.ts';
 import type { Prepared, RunView, SwarmView } from '../../features/run/index.ts';
 import type { work } from '../../core/contracts/index.ts';
@@ -9,6 +10,8 @@ import { nextStep } from './next-steps.ts';
 import { stopReasonText } from './summary-text.ts';
 import { formatDuration } from '../../core/kernel/duration.ts';
 import type { PlanDocument, RunSummary } from './schema.ts';
+
+export { endOf, haltWords, wholeOf } from '../../operations/halt-text.ts';
 
 const FAILURE_MAX = 1000; // enough for a last line or two; the whole output is kept with the run
 
@@ -259,22 +262,6 @@ function haltsOf({ run, tasks }: RunView, halts: readonly HaltRow[]): RunSummary
       const { id, scope, level, by, reason } = row;
       return { id, scope, level, by, reason, ends: endOf(row) };
     });
-}
-
-export function haltWords({ id, scope, level, by, reason }: Omit<RunSummary['halts'][number], 'ends'>): string {
-  return `${id}: ${wholeOf(scope)} is ${level} by ${by}${reason === '' ? '' : `: ${reason}`}`;
-}
-
-export function wholeOf(scope: string): string {
-  return scope === 'global' ? 'everything' : scope;
-}
-
-/** The command that ends a halt; '' = nothing does. */
-export function endOf({ id, scope, level, there }: Pick<HaltRow, 'id' | 'scope' | 'level' | 'there'>): string {
-  if (level === 'KILLED') return '';
-  if (!id.startsWith('halt/')) return 'skein lease follow PLACE'; // no order, but no lease
-  const ends = level === 'FROZEN' ? `skein thaw ${scope === 'global' ? 'all' : scope}` : `skein resume ${there ?? id}`;
-  return there === undefined ? ends : `${ends}, on the machine whose halts this one follows`;
 }
 
 /** Who used how much. One attempt that nobody knows the cost of makes the sum unknown; so do tokens that nobody reported. */

@@ -4,9 +4,9 @@
  */
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import type { Fleet, OpenFleet } from '../../operations/repo/index.ts';
+import type { OpenFleet } from '../../operations/repo/index.ts';
 import type { GoalPack } from '../../features/run/index.ts';
-import type { Outcome, Problem } from '../../platform/index.ts';
+import type { Outcome, Problem, ProblemError } from '../../platform/index.ts';
 import type { ProblemDocument, RunSummary } from './schema.ts';
 import type { SkeinFile } from './skein-file.ts';
 import { clean, type Style, styleFor } from './terminal.ts';
@@ -30,6 +30,8 @@ export interface Surface {
   readonly openFleet: OpenFleet;
   /** What `--goal` may name. */
   readonly packs: () => Promise<readonly GoalPack[]>;
+  /** Takes the JSON document in place of `stdout`, for a caller in this process. */
+  readonly receive?: (document: unknown) => void;
   now(): number;
   /** One line of whoever sits at the terminal; null = nobody does. */
   ask(question: string): Promise<string | null>;
@@ -51,10 +53,15 @@ export function styleOf(surface: Surface, stream: Terminal): Style {
 
 /** The result of a verb. With JSON on stdout a person at stderr still gets the text. */
 export function emit(surface: Surface, json: boolean, document: unknown, lines: (style: Style) => readonly string[]): void {
-  if (json) surface.stdout.write(`${JSON.stringify(document, null, 2)}\n`);
+  if (json) writeDocument(surface, document);
   const stream = json ? surface.stderr : surface.stdout;
   // Both on one screen would be the same thing twice.
   if (!json || (stream.isTTY && !surface.stdout.isTTY)) stream.write(`${lines(styleOf(surface, stream)).join('\n')}\n`);
+}
+
+function writeDocument(surface: Surface, document: unknown): void {
+  if (surface.receive === undefined) surface.stdout.write(`${JSON.stringify(document, null, 2)}\n`);
+  else surface.receive(document);
 }
 
 /** The address of a server may be quoted as a misplaced argument or a missing file. */
@@ -62,20 +69,34 @@ export function hideLogins(text: string): string {
   return text.replaceAll(/\b((?:postgres(?:ql)?|nats|tls):\/\/?)(?!user:password@)\S+@/g, '$1***@');
 }
 
+/** What a command returns, for `main` to print: its JSON document, the same as text, and an exit code other than 0. */
+export interface Reply {
+  readonly document: object;
+  readonly text: (style: Style) => readonly string[];
+  readonly exit?: ExitCode;
+}
+
+/** Prints the reply or the `ProblemError` that a command ends with. An exit code means that the command has printed for itself. */
+export async function conclude(surface: Surface, json: boolean, ending: Promise<ExitCode | Reply>): Promise<ExitCode> {
+  try {
+    const reply = await ending;
+    if (typeof reply === 'number') return reply;
+    emit(surface, json, reply.document, reply.text);
+    return reply.exit ?? 0;
+  } catch (error) {
+    if ((error as Error | null)?.name !== 'ProblemError') throw error; // by name, to keep its file out of every start
+    return fail(surface, json, (error as ProblemError).problem);
+  }
+}
+
+export function problemDocument({ kind, what, details, next }: Problem): ProblemDocument {
+  return { schema: 'skein.problem.v1', exit: EXIT[kind], kind, what: hideLogins(what), details: details.map(hideLogins), next };
+}
+
 /** `more` goes into the document only. */
 export function fail(surface: Surface, json: boolean, given: Problem, more: Pick<ProblemDocument, 'rehearsal'> = {}): ExitCode {
-  const problem = { ...given, what: hideLogins(given.what), details: given.details.map(hideLogins) };
-  const exit = EXIT[problem.kind];
-  const document: ProblemDocument = {
-    schema: 'skein.problem.v1',
-    exit,
-    kind: problem.kind,
-    what: problem.what,
-    details: [...problem.details],
-    next: problem.next,
-    ...more,
-  };
-  if (json) surface.stdout.write(`${JSON.stringify(document, null, 2)}\n`);
+  const problem = { ...problemDocument(given), ...more };
+  if (json) writeDocument(surface, problem);
   if (!json || (surface.stderr.isTTY && !surface.stdout.isTTY)) {
     const style = styleOf(surface, surface.stderr);
     const lines = [
@@ -85,7 +106,7 @@ export function fail(surface: Surface, json: boolean, given: Problem, more: Pick
     if (problem.next !== '') lines.push(`${style.paint('dim', 'next:')}  ${clean(problem.next)}`);
     surface.stderr.write(`${lines.join('\n')}\n`);
   }
-  return exit;
+  return EXIT[given.kind];
 }
 
 /** What the repository says of itself, empty where there is none. Only who needs it asks: a halt or `status` does not depend on it. */
@@ -99,22 +120,4 @@ export async function skeinFile(repository: string): Promise<Outcome<SkeinFile>>
     return { ok: false, problem: { kind: 'missing', what, details: [], next: 'make the file readable, or remove it' } };
   }
   return (await import('./skein-file.ts')).parseSkeinFile(text);
-}
-
-/** `12`, `run/12` and `skein/12` are the same run. */
-export function runNumber(word: string): Outcome<string> {
-  const number = /^(?:run\/|skein\/|refs\/heads\/skein\/)?([1-9][0-9]{0,8})$/.exec(word)?.[1];
-  if (number !== undefined) return { ok: true, value: number };
-  return {
-    ok: false,
-    problem: { kind: 'usage', what: `"${word}" is not a run number, such as 12`, details: [], next: 'skein runs' },
-  };
-}
-
-/** The run that was named, else the newest. */
-export async function chosenRun(fleet: Fleet, word: string | undefined): Promise<Outcome<string>> {
-  if (word !== undefined) return runNumber(word);
-  const newest = (await fleet.list())[0];
-  if (newest !== undefined) return { ok: true, value: newest.run };
-  return { ok: false, problem: { kind: 'missing', what: 'this repository has no run yet', details: [], next: 'skein run' } };
 }

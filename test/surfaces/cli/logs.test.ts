@@ -8,7 +8,7 @@ import type { work } from '../../../src/core/contracts/index.ts';
 import { type TranscriptEntry, transcriptPath } from '../../../src/features/run/adapters/agents/transcript/events.ts';
 import { TranscriptWriter } from '../../../src/features/run/adapters/agents/transcript/writer.ts';
 import { placesOf } from '../../../src/runtime/embedded/places.ts';
-import { ActivityWatch } from '../../../src/surfaces/cli/run/agent-activity.ts';
+import { ActivityWatch } from '../../../src/surfaces/shared/agent-activity.ts';
 import { eventsBetween, withSteps } from '../../../src/surfaces/cli/run/events.ts';
 import { frame, newsBetween } from '../../../src/surfaces/cli/run/progress.ts';
 import { styleFor } from '../../../src/surfaces/shared/terminal.ts';

@@ -135,8 +135,7 @@ describe('what loosens asks again', () => {
       halts: async () => ({ ok: true, value: [{ ...row, level }] }),
       explain: async () => ({ ok: true, value: { subject: 'halt/5', lines: [said], left: 0 } }),
       raised: async () => ({ ok: true, value: [{ what: 'costMax', from: 20_000_000, to: 50_000_000 }] }),
-      resumeHalt: async () => (done.push('resumed'), { ok: true, value: over }),
-      thaw: async () => (done.push('thawed'), { ok: true, value: [over] }),
+      resumeHalt: async (_, reason) => (done.push(reason === 'thaw' ? 'thawed' : 'resumed'), { ok: true, value: over }),
       resume: async () => (
         done.push('raised'),
         { ok: false, problem: { kind: 'refused', what: 'enough', details: [], next: '' } }

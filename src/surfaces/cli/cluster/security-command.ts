@@ -4,16 +4,16 @@ import { createToken, listMembers, revokeNode, unlockFleet } from '../../../feat
 import type { ClusterLink } from '../../../features/fleet/cluster/types.ts';
 import { type Parsed, usage } from '../../shared/flags.ts';
 import { hint } from '../../shared/nearest.ts';
-import { emit, type ExitCode, fail, type Surface, wantsJson } from '../../shared/surface.ts';
+import { type ExitCode, fail, type Surface, wantsJson, type Reply } from '../../shared/surface.ts';
 import { clean } from '../../shared/terminal.ts';
-import { clusterAddress, withCluster } from './link.ts';
+import { operateOnHistory, clusterAddress } from '../deployment.ts';
 
 const ACTIONS = ['members', 'token', 'revoke', 'unlock', 'rotate-key'];
 const TTL_SECONDS_MAX = 30 * 24 * 3600;
 
 type Report = readonly [document: object, lines: readonly string[]];
 
-export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
+export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode | Reply> {
   const refuse = (what: string, next = 'skein help cluster'): ExitCode =>
     fail(surface, wantsJson(surface, flags.on('json')), usage(what, next).problem);
   const [action = 'members', node] = flags.words;
@@ -33,12 +33,21 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
     if (action === 'rotate-key') return rotate(link, keySource, to ?? undefined);
     return action === 'unlock' ? unlock(link) : members(link);
   };
-  const code = await withCluster(flags, surface, async (link, json) => {
-    const [document, lines] = await run(link);
-    emit(surface, json, { schema: `skein.cluster-${action}.v1`, fleet: link.fleet.name, ...document }, () => lines.map(clean));
-    return 0;
-  });
-  return code ?? refuse('skein cluster needs a cluster', "pass --store postgres://..., or run it in a node's home");
+  return operateOnHistory(
+    flags,
+    surface,
+    { reach: 'fleet', subject: null, withoutRuns: true, create: true },
+    async (deployment) => {
+      if (deployment.kind === 'directory')
+        return refuse('skein cluster needs a cluster', "pass --store postgres://..., or run it in a node's home");
+      const link = await deployment.link();
+      const [document, lines] = await run(link);
+      return {
+        document: { schema: `skein.cluster-${action}.v1`, fleet: link.fleet.name, ...document },
+        text: () => lines.map(clean),
+      };
+    },
+  );
 }
 
 async function members({ database, fleet }: ClusterLink): Promise<Report> {

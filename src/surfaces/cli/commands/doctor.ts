@@ -5,7 +5,7 @@ import type { Fleet, Finding } from '../../../operations/repo/index.ts';
 import { listHosts } from '../../../platform/home-hosts.ts';
 import type { HaltRow } from '../../../platform/index.ts';
 import { homeOf, isHomeNamed } from '../../shared/home.ts';
-import { clusterAddress } from '../cluster/link.ts';
+import { clusterAddress } from '../deployment.ts';
 import { requestOf, settingsOf } from '../config/config.ts';
 import { isOutsideGit } from '../git-directory.ts';
 import { type Parsed, usage } from '../../shared/flags.ts';
@@ -78,7 +78,7 @@ function nodeVersion({ versions }: Surface): Finding {
 async function examineHosts(home: string): Promise<Finding[]> {
   const { hosts } = listHosts(home);
   if (hosts.length === 0) return [];
-  const { attention } = await (await import('../home/overview.ts')).overviewOf(home, hosts, []);
+  const { attention } = await (await import('../../../operations/directory/hosts.ts')).inspectHosts(home, hosts);
   const running = hosts.filter(({ pid }) => pid !== null).length;
   return [
     ...attention.flatMap(({ kind, subject, what, next }): Finding[] =>

@@ -2,17 +2,21 @@
 import { resolve } from 'node:path';
 import type { Agent } from '../../../features/flow/open.ts';
 import type { Fuzzed } from '../../../features/flow/fuzz.ts';
-import { decideEdition, type FlowReading, readFlows } from '../../../features/flow/inspect.ts';
-import { homeOf } from '../../shared/home.ts';
-import { attentionOfFlow } from '../home/overview.ts';
+import type { FlowReading } from '../../../features/flow/inspect.ts';
+import { attentionOfFlow } from '../../../operations/attention.ts';
+import type { Deployment } from '../../../operations/index.ts';
+import { hostTarget } from '../../../operations/targets.ts';
+import { failure } from '../../../platform/problem.ts';
 import type { Outcome } from '../../../platform/index.ts';
 import { type Parsed, usage } from '../../shared/flags.ts';
+import { flowDocument } from '../../shared/status-document.ts';
 import { refusalToLoosen } from '../confirmation.ts';
 import { hint } from '../../shared/nearest.ts';
 import { iso } from '../../shared/summary.ts';
 import { emit, type ExitCode, fail, type Surface, wantsJson } from '../../shared/surface.ts';
 import { type Cell, clean, plural, type Style, symbol, table } from '../../shared/terminal.ts';
 import { formatDuration } from '../../../core/kernel/duration.ts';
+import { operate } from '../deployment.ts';
 
 type AgentStatus = FlowReading['status']['agents'][number];
 type Release = AgentStatus['release'] & {};
@@ -20,46 +24,32 @@ type Release = AgentStatus['release'] & {};
 /** A clustered fleet has no process. It runs on `nodes`. */
 type Reading = FlowReading & { readonly nodes?: readonly string[] };
 
-/** The flows of a state directory or of a cluster. */
-export interface Flows {
-  /** Null for a cluster. */
-  readonly home: string | null;
-  readonly flows: readonly Reading[];
-  readonly unreadable: readonly string[];
-  decide(
-    name: string,
-    canary: { agent: string; edition: string },
-    to: 'promoted' | 'rolled-back',
-    by: string,
-  ): ReturnType<typeof decideEdition>;
-}
-
 const DATA_SHOWN_MAX = 300;
 const ACTIONS = ['list', 'show', 'replay', 'fuzz', 'promote', 'rollback'];
 
-export function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
-  return flowCommand(flags, surface, async () => {
-    // A directory without state has no flows, and the answer names the directory.
-    const found = homeOf(flags, surface, { create: true });
-    if (!found.ok) return found;
-    const home = found.value;
-    return { ok: true, value: { home, ...readFlows(home), decide: (...what) => decideEdition(home, ...what) } };
-  });
+export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
+  const json = wantsJson(surface, flags.on('json'));
+  const [action = 'list', name = null] = flags.words;
+  if (!ACTIONS.includes(action))
+    throw failure(
+      'usage',
+      `unknown flow command "${action}"${hint(action, ACTIONS)}`,
+      `skein flow [${ACTIONS.join('|')}] [flow]`,
+    );
+  if (action === 'fuzz') return fuzz(name ?? undefined, flags, surface, json);
+  // A directory without state has no flows, and the answer names the directory.
+  const target = { ...hostTarget(name), withoutRuns: true, create: true };
+  return operate(flags, surface, target, (deployment) => act(deployment, flags, surface, json));
 }
 
-export async function flowCommand(flags: Parsed, surface: Surface, read: () => Promise<Outcome<Flows>>): Promise<ExitCode> {
-  const json = wantsJson(surface, flags.on('json'));
+async function act(deployment: Deployment, flags: Parsed, surface: Surface, json: boolean): Promise<ExitCode> {
   const [action = 'list', name, word] = flags.words;
   const wrong = (what: string, next: string): ExitCode => fail(surface, json, usage(what, next).problem);
-  if (!ACTIONS.includes(action))
-    return wrong(`unknown flow command "${action}"${hint(action, ACTIONS)}`, `skein flow [${ACTIONS.join('|')}] [flow]`);
-  if (action === 'fuzz') return fuzz(name, flags, surface, json);
-  const found = await read();
-  if (!found.ok) return fail(surface, json, found.problem);
-  const { home, flows, unreadable } = found.value;
+  const found = await deployment.flows();
+  const [{ flows, unreadable }, home] = [found, deployment.kind === 'directory' ? deployment.home : null];
   const place = home ?? 'the cluster';
   if (action === 'list') {
-    const document = { schema: 'skein.flows.v1', home, flows: flows.map(documentOf), unreadable };
+    const document = { schema: 'skein.flows.v1', home, flows: flows.map(flowDocument), unreadable };
     emit(surface, json, document, (style) => listText(flows, unreadable, place, style));
     return 0;
   }
@@ -73,7 +63,7 @@ export async function flowCommand(flags: Parsed, surface: Surface, read: () => P
     );
   }
   if (action === 'show') {
-    emit(surface, json, { schema: 'skein.flow.v1', home, ...documentOf(flow) }, (style) => flowText(flow, style));
+    emit(surface, json, { schema: 'skein.flow.v1', home, ...flowDocument(flow) }, (style) => flowText(flow, style));
     return 0;
   }
   if (action === 'replay')
@@ -94,7 +84,7 @@ export async function flowCommand(flags: Parsed, surface: Surface, read: () => P
     if (refused !== null) return fail(surface, json, refused);
   }
   const by = surface.env['USER'] ?? 'operator';
-  const decided = await found.value.decide(name, { agent: agent.name, edition: release.edition }, to, by);
+  const decided = await found.decide(name, { agent: agent.name, edition: release.edition }, to, by);
   if (!decided.ok) return fail(surface, json, decided.problem);
   const document = {
     schema: 'skein.flow-decided.v1',
@@ -209,21 +199,6 @@ async function replay(
   return again.differing === 0 ? 0 : 1;
 }
 
-export function documentOf(flow: Reading): object {
-  const { name, pid, nodes, halt, asOf, status, letters } = flow;
-  const agents = status.agents.map((agent) => ({ ...agent, dead_letters: letters[agent.name] ?? 0 }));
-  return {
-    name,
-    state: runsOn(flow) === null ? 'stored' : 'live',
-    pid,
-    ...(nodes && { nodes }),
-    halt,
-    as_of: iso(asOf),
-    ...status,
-    agents,
-  };
-}
-
 /** Null if it is not running. */
 function runsOn({ pid, nodes = [] }: Reading): string | null {
   return pid !== null ? `process ${pid}` : nodes.length > 0 ? plural(nodes.length, 'node') : null;
@@ -286,7 +261,8 @@ function listText(flows: readonly FlowReading[], unreadable: readonly string[], 
   return [...lines, ...flowTable(flows, style), '', `${style.paint('dim', 'next:')}  skein flow show ${flows[0]!.name}`];
 }
 
-export function flowTable(flows: readonly FlowReading[], style: Style): string[] {
+/** `fleets` names the flows that are fleets. */
+export function flowTable(flows: readonly FlowReading[], style: Style, fleets: readonly string[] = []): string[] {
   const rows = flows.map((flow): Cell[] => {
     const { agents, whole } = flow.status;
     const dead = Object.values(flow.letters).reduce((all, one) => all + one, 0);
@@ -300,7 +276,12 @@ export function flowTable(flows: readonly FlowReading[], style: Style): string[]
       { text: clean(editions.join(', ')), tone: 'conflict' },
     ];
   });
-  const head = [{ text: plural(flows.length, 'flow'), tone: 'dim' } as const, ...HEAD, { text: '' }, { text: '' }];
+  const kinds = [
+    [fleets.length, 'fleet'],
+    [flows.length - fleets.length, 'flow'],
+  ] as const;
+  const title = kinds.flatMap(([number, kind]) => (number === 0 ? [] : [plural(number, kind)])).join(', ');
+  const head = [{ text: title, tone: 'dim' } as const, ...HEAD, { text: '' }, { text: '' }];
   return table(style, numbers([head, ...rows], 1, 6), [7], 0);
 }
 

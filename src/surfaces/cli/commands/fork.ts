@@ -1,6 +1,7 @@
 /** `skein fork`: a new run from the state of another at one of its ledger entries. The other one is only read. */
+import { chosenRun } from '../../../operations/run-names.ts';
 import { type Parsed, usage } from '../../shared/flags.ts';
-import { chosenRun, emit, type ExitCode, fail, type Surface, wantsJson } from '../../shared/surface.ts';
+import { emit, type ExitCode, fail, type Surface, wantsJson } from '../../shared/surface.ts';
 import { plural } from '../../shared/terminal.ts';
 
 export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {

@@ -3,7 +3,9 @@
  * is in force stands in `.skein/policy` and changes by two reviewers only.
  */
 import { readFile } from 'node:fs/promises';
-import { join, resolve } from 'node:path';
+import { dirname, join, resolve } from 'node:path';
+import type { StoredPolicy } from '../../../operations/index.ts';
+import { meshPlace } from '../../../platform/home-location.ts';
 import type {
   ActivationReport,
   CapabilityFile,
@@ -12,20 +14,18 @@ import type {
   PolicyCase,
   Problem,
 } from '../../../platform/index.ts';
-import { NewerPolicyFormatError, PolicyFiles } from '../../../platform/policy/state.ts';
+import { NewerPolicyFormatError } from '../../../platform/policy/state.ts';
 import type { Parsed } from '../../shared/flags.ts';
-import { openState } from '../../shared/home.ts';
+import { isHomeNamed } from '../../shared/home.ts';
 import { hint } from '../../shared/nearest.ts';
 import { iso } from '../../shared/summary.ts';
 import { emit, type ExitCode, fail, type Surface, wantsJson } from '../../shared/surface.ts';
 import { clean, plural, type Style } from '../../shared/terminal.ts';
+import { operate } from '../deployment.ts';
 
 const SUBVERBS = ['check', 'test', 'shadow', 'activate', 'rollback', 'explain', 'grant', 'accept'];
 
-interface Here {
-  readonly files: PolicyFiles;
-  /** Stores what was written to `files` in the cluster. Null if that worked, or if there is no cluster. */
-  readonly share: () => Promise<Problem | null>;
+interface Here extends StoredPolicy {
   readonly folder: string;
   readonly json: boolean;
   readonly flags: Parsed;
@@ -42,20 +42,30 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
     const what = `unknown policy command "${subverb}"${hint(subverb, SUBVERBS)}`;
     return fail(surface, json, { kind: 'usage', what, details: [], next: 'skein policy --help' });
   }
-  const opened = await openState(flags, surface, { create: ['check', 'test', 'activate'].includes(subverb) });
-  if (!opened.ok) return fail(surface, json, opened.problem);
-  const { repository, home } = opened.value;
-  const folder = resolve(surface.cwd, subverb === 'explain' || word === undefined ? join(repository, 'policy') : word);
-  const here: Here = { files: new PolicyFiles(home), share: async () => null, folder, json, flags, surface };
+  // Checking and testing need no state. Recorded decisions stay on the node that made them, so what reads those runs there.
+  const isLocal =
+    ['check', 'test', 'shadow'].includes(subverb) || (subverb === 'explain' && /^(?:effect|message)\//.test(word ?? ''));
+  const create = ['check', 'test', 'activate'].includes(subverb);
   try {
-    return await run(here, subverb, word);
+    return await operate(
+      flags,
+      surface,
+      { reach: isLocal ? 'directory' : 'database', subject: null, create },
+      async (deployment) => {
+        const { home } = deployment;
+        const ofCluster = home !== null && isHomeNamed(flags, surface) ? dirname(home) : meshPlace(surface.cwd);
+        const project = deployment.kind === 'directory' ? (await deployment.runs()).repository : ofCluster;
+        const folder = resolve(surface.cwd, subverb === 'explain' || word === undefined ? join(project, 'policy') : word);
+        return deployment.withPolicy((stored) => run({ ...stored, folder, json, flags, surface }, subverb, word), create);
+      },
+    );
   } catch (error) {
     if (!(error instanceof NewerPolicyFormatError)) throw error;
     return fail(surface, json, { kind: 'policy', what: error.message, details: [], next: 'upgrade Skein' });
   }
 }
 
-export function run(here: Here, subverb: string, word: string | undefined): Promise<ExitCode> {
+function run(here: Here, subverb: string, word: string | undefined): Promise<ExitCode> {
   if (subverb === 'check') return check(here);
   if (subverb === 'test') return test(here);
   if (subverb === 'shadow') return shadow(here);

@@ -1,6 +1,7 @@
 /** `skein replay`: a run's inputs again, through the rooms of this build. Starts nothing and changes nothing. */
+import { chosenRun } from '../../../operations/run-names.ts';
 import type { Parsed } from '../../shared/flags.ts';
-import { chosenRun, emit, type ExitCode, fail, type Surface, wantsJson } from '../../shared/surface.ts';
+import { emit, type ExitCode, fail, type Surface, wantsJson } from '../../shared/surface.ts';
 import { clean, plural } from '../../shared/terminal.ts';
 
 export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {

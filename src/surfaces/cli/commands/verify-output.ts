@@ -1,56 +1,52 @@
 /** The files that `skein verify` reads, and the documents that it prints for others. */
 import { readFile } from 'node:fs/promises';
 import { resolve } from 'node:path';
+import type { LedgerReport } from '../../../features/run/index.ts';
+import type { Verification } from '../../../operations/index.ts';
 import type { EntryProofReport } from '../../../operations/ledger/index.ts';
-import type { Outcome } from '../../../platform/index.ts';
-import { usage } from '../../shared/flags.ts';
-import { type ExitCode, fail, type Surface } from '../../shared/surface.ts';
+import { failure } from '../../../platform/problem.ts';
+import type { Parsed } from '../../shared/flags.ts';
+import type { ExitCode, Surface } from '../../shared/surface.ts';
+
+/** The ledger itself, whatever is wrong with the records and files that it covers. */
+export function isLedgerSound({ findings }: LedgerReport): boolean {
+  return findings.every(({ problem }) => problem === 'record' || problem === 'blob');
+}
 
 /** The note itself is what somebody else keeps, so it stands alone on stdout. */
-export function printCheckpoint(
-  run: string,
-  { sound, checkpoint }: { readonly sound: boolean; readonly checkpoint: string | null },
-  json: boolean,
-  surface: Surface,
-): ExitCode {
+export function printCheckpoint(verified: Verification, flags: Parsed, surface: Surface): ExitCode {
+  const [away] = verified.of === 'cluster' ? verified.report.unreached : [];
+  if (away !== undefined) throw failure('missing', away.problem, 'skein doctor');
+  const [run, sound] = 'name' in verified ? [verified.name, isLedgerSound(verified.report)] : ['--all', verified.report.sound];
+  const { checkpoint } = verified.report;
   if (!sound || checkpoint === null) {
     const what = sound
       ? `${run === '--all' ? 'no ledger' : `no entry of run ${run}`} is signed yet`
       : `${run === '--all' ? 'a ledger' : `the ledger of run ${run}`} failed verification, so no checkpoint is printed`;
-    return fail(surface, json, { kind: sound ? 'missing' : 'refused', what, details: [], next: `skein verify ${run}` });
+    throw failure(sound ? 'missing' : 'refused', what, `skein verify ${run}`);
   }
-  surface.stdout.write(
-    json && surface.stdout.isTTY ? `${JSON.stringify({ schema: 'skein.checkpoint.v1', run, checkpoint })}\n` : checkpoint,
-  );
+  const json = flags.on('json') && surface.stdout.isTTY;
+  surface.stdout.write(json ? `${JSON.stringify({ schema: 'skein.checkpoint.v1', run, checkpoint })}\n` : checkpoint);
   return 0;
 }
 
 export async function printProof(
-  run: string,
+  ledger: string | null,
   entry: string,
-  prove: (index: number) => Promise<Outcome<EntryProofReport>>,
-  json: boolean,
+  prove: (index: number) => Promise<EntryProofReport>,
   surface: Surface,
 ): Promise<ExitCode> {
-  if (!/^\d{1,15}$/.test(entry))
-    return fail(
-      surface,
-      json,
-      usage(`--proof takes the number of a ledger entry, not "${entry}"`, `skein verify ${run} --proof 12`).problem,
-    );
-  const proven = await prove(Number(entry));
-  if (!proven.ok) return fail(surface, json, proven.problem);
+  const example = `skein verify ${ledger === null ? '' : `${ledger} `}--proof 12`;
+  if (!/^\d{1,15}$/.test(entry)) throw failure('usage', `--proof takes the number of a ledger entry, not "${entry}"`, example);
   // A document for somebody else: on a terminal too.
-  surface.stdout.write(`${JSON.stringify({ schema: 'skein.proof.v1', ...proven.value }, null, 2)}\n`);
+  surface.stdout.write(`${JSON.stringify({ schema: 'skein.proof.v1', ...(await prove(Number(entry))) }, null, 2)}\n`);
   return 0;
 }
 
-export async function textOf(surface: Surface, file: string | null): Promise<Outcome<string | null>> {
-  if (file === null) return { ok: true, value: null };
+export async function textOf(surface: Surface, file: string | null): Promise<string | null> {
   try {
-    return { ok: true, value: await readFile(resolve(surface.cwd, file), 'utf8') };
+    return file === null ? null : await readFile(resolve(surface.cwd, file), 'utf8');
   } catch (error) {
-    const what = `${file} cannot be read: ${(error as Error).message}`;
-    return { ok: false, problem: { kind: 'missing', what, details: [], next: 'check the path and its permissions' } };
+    throw failure('missing', `${file} cannot be read: ${(error as Error).message}`, 'check the path and its permissions');
   }
 }

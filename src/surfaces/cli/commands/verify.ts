@@ -1,74 +1,48 @@
 /** `skein verify`: recomputes a run's ledger from its file alone and says where it was changed; or proves one entry to others. */
-import { existsSync } from 'node:fs';
-import { join } from 'node:path';
-import type { Fleet } from '../../../operations/repo/index.ts';
-import { type Parsed, usage } from '../../shared/flags.ts';
-import { openState } from '../../shared/home.ts';
-import { chosenRun, emit, type ExitCode, fail, type Surface, wantsJson } from '../../shared/surface.ts';
-import { clean, plural } from '../../shared/terminal.ts';
-import { withCluster } from '../cluster/link.ts';
-import { printCheckpoint, printProof, textOf } from './verify-output.ts';
+import type { LedgerReport } from '../../../features/run/index.ts';
+import type { ClusterLedgers, FleetLedgers } from '../../../operations/ledger/index.ts';
+import { ledgerTarget } from '../../../operations/targets.ts';
+import { verificationDocument } from '../../shared/documents.ts';
+import type { Parsed } from '../../shared/flags.ts';
+import type { ExitCode, Surface, Reply } from '../../shared/surface.ts';
+import { clean, plural, type Style } from '../../shared/terminal.ts';
+import { operateOnHistory } from '../deployment.ts';
+import { printCheckpoint, printProof, textOf, isLedgerSound } from './verify-output.ts';
 
-export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
-  const json = wantsJson(surface, flags.on('json'));
-  // Runs, meshes, policies and hosts other than flows are never in a cluster.
-  if (!flags.on('local') && !/^(?:\d+$|policy$|mesh\/|host\/(?!flow\/))/.test(flags.words[0] ?? '')) {
-    const code = await withCluster(flags, surface, async (link) =>
-      (await import('../cluster/verify.ts')).verifyOn(link, flags, json, surface),
-    );
-    if (code !== null) return code;
-  }
-  const here = await openState(flags, surface);
-  if (!here.ok) return fail(surface, json, here.problem);
-  const [word] = flags.words;
-  const hasNoRun = word === undefined && flags.text('proof') === null && (await here.value.list()).length === 0;
-  if (flags.on('all') || (hasNoRun && existsSync(join(here.value.home, 'hosts'))))
-    return verifyAll(here.value, flags, json, surface);
-  // Not every ledger is that of a run; `--all` names those of other hosts.
-  const isRun = word === undefined || !/^(?:policy$|host\/|mesh\/)/.test(word);
-  const run = isRun ? await chosenRun(here.value, word) : ({ ok: true, value: word } as const);
-  if (!run.ok) return fail(surface, json, run.problem);
-  const entry = flags.text('proof');
-  if (entry !== null) return printProof(run.value, entry, (index) => here.value.prove(run.value, index), json, surface);
-  const against = await textOf(surface, flags.text('against'));
-  if (!against.ok) return fail(surface, json, against.problem);
-  const keys = await textOf(surface, flags.text('keys'));
-  if (!keys.ok) return fail(surface, json, keys.problem);
-  const verified = await here.value.verify(run.value, { ...named('against', against.value), ...named('keys', keys.value) });
-  if (!verified.ok) return fail(surface, json, verified.problem);
-  const { sound, entries, erased, erasures, pruned = 0, root, signed, witnessed, checkpoint, findings } = verified.value;
-  const proven = findings.every(({ problem }) => problem === 'record' || problem === 'blob'); // the ledger itself is sound
+export function verb(flags: Parsed, surface: Surface): Promise<ExitCode | Reply> {
+  const [ledger, all, entry] = [flags.words[0] ?? null, flags.on('all'), flags.text('proof')];
+  return operateOnHistory(flags, surface, ledgerTarget(ledger), async (deployment) => {
+    if (entry !== null && !(all && deployment.kind === 'directory'))
+      return printProof(ledger, entry, (index) => deployment.prove(all ? null : ledger, index), surface);
+    const [against, keys] = [await textOf(surface, flags.text('against')), await textOf(surface, flags.text('keys'))];
+    const verified = await deployment.verify({ ledger, all, against, keys });
+    if (flags.on('checkpoint')) return printCheckpoint(verified, flags, surface);
+    const text: Reply['text'] = (style) => {
+      if (verified.of === 'cluster') return clusterText(verified.fleet, verified.report, style);
+      if (verified.of === 'directory') return directoryText(verified.report, style);
+      const { of, name, report } = verified;
+      return ledgerText(of === 'run' ? `run ${name}` : name === 'policy' ? 'policy ledger' : name, report, style);
+    };
+    return { document: verificationDocument(verified), text, exit: verified.report.sound ? 0 : 1 };
+  });
+}
+
+function ledgerText(name: string, report: LedgerReport, style: Style): string[] {
+  const { sound, entries, erased, erasures, pruned = 0, root, signed, witnessed, keys, findings } = report;
   const wrong = findings.some(({ problem }) => problem === 'record')
     ? 'the stored records do not match the ledger'
     : 'stored files were changed or are missing';
-  if (flags.on('checkpoint')) return printCheckpoint(run.value, { sound: proven, checkpoint }, json, surface);
-  const document = {
-    schema: 'skein.verify.v1',
-    run: run.value,
-    sound,
-    entries,
-    erased,
-    erasures,
-    pruned,
-    root,
-    signed,
-    witnessed,
-    keys: verified.value.keys,
-    checkpoint,
-    findings,
-  };
-  const name = isRun ? `run ${run.value}` : word === 'policy' ? 'policy ledger' : word;
-  emit(surface, json, document, (style) => [
+  return [
     sound
       ? `${style.paint('strong', name)}  ${plural(entries, 'ledger entry', 'ledger entries')}, none changed, dropped or reordered`
-      : style.paint('alarm', `${name}: ${proven ? wrong : 'the ledger was changed'}`),
+      : style.paint('alarm', `${name}: ${isLedgerSound(report) ? wrong : 'the ledger was changed'}`),
     ...findings.map(({ problem, detail }) => `  ${style.paint('alarm', problem)}  ${clean(detail)}`),
     `root  ${style.paint('dim', root)}`,
     signed === 0 ? 'no entries are signed yet' : `signed up to entry ${signed - 1}`,
     ...(witnessed === null
       ? []
       : [`countersigned up to entry ${witnessed.size - 1} by ${clean(witnessed.by)} at ${day(witnessed.at)}`]),
-    ...verified.value.keys.map(
+    ...keys.map(
       ({ member, id, from, until, revokedFrom }) =>
         `key ${id.slice(0, 8)} of ${clean(member)}  from ${day(from)}${until === null ? '' : ` until ${day(until)}`}` +
         (revokedFrom === null ? '' : style.paint('alarm', `, revoked as of ${day(revokedFrom)}`)),
@@ -81,24 +55,11 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
       'dim',
       'Verification detects changes made after an entry was written; it does not prove that the entry was true.',
     ),
-  ]);
-  return sound ? 0 : 1;
+  ];
 }
 
-async function verifyAll(fleet: Fleet, flags: Parsed, json: boolean, surface: Surface): Promise<ExitCode> {
-  if (flags.text('keys') !== null)
-    return fail(
-      surface,
-      json,
-      usage('--keys applies to one ledger and cannot be combined with --all', 'skein verify RUN --keys FILE').problem,
-    );
-  const against = await textOf(surface, flags.text('against'));
-  if (!against.ok) return fail(surface, json, against.problem);
-  const verified = await fleet.verifyAll(against.value);
-  if (!verified.ok) return fail(surface, json, verified.problem);
-  const { sound, root, ledgers, findings, checkpoint } = verified.value;
-  if (flags.on('checkpoint')) return printCheckpoint('--all', verified.value, json, surface);
-  emit(surface, json, { schema: 'skein.verify-all.v1', sound, root, ledgers, findings, checkpoint }, (style) => [
+function directoryText({ sound, root, ledgers, findings }: FleetLedgers, style: Style): string[] {
+  return [
     sound && ledgers.length === 0
       ? 'there are no ledgers yet: skein run creates the first'
       : sound
@@ -110,14 +71,38 @@ async function verifyAll(fleet: Fleet, flags: Parsed, json: boolean, surface: Su
     }),
     ...findings.map((finding) => `  ${style.paint('alarm', clean(finding))}`),
     ...(root === null ? [] : [`combined root  ${style.paint('dim', root)}`]),
-  ]);
-  return sound ? 0 : 1;
+  ];
+}
+
+function clusterText(
+  fleet: string,
+  { sound, ledgers, findings, blobs, uncheckedBlobs, witnesses, unreached }: ClusterLedgers,
+  style: Style,
+): readonly string[] {
+  const compared = witnesses.filter(({ problem }) => problem === null).map(({ name }) => clean(name));
+  const failure =
+    findings.length === 0 && ledgers.every((one) => one.sound)
+      ? 'is incomplete'
+      : 'failed: a ledger or blob was changed or is missing';
+  return [
+    sound
+      ? `${style.paint('strong', `fleet ${fleet}`)}  ${plural(ledgers.length, 'ledger')} and ${plural(blobs, 'blob')}, none changed, truncated or missing`
+      : style.paint('alarm', `verification of the fleet ${fleet} ${failure}`),
+    ...ledgers.map(({ name, entries, signed, witnessed, pruned, finding }) => {
+      const state = `${signed} signed, ${witnessed} countersigned${pruned > 0 ? `, ${pruned} pruned` : ''}`;
+      return `  ${clean(name)}  ${plural(entries, 'entry', 'entries')}, ${finding === null ? state : style.paint('alarm', clean(finding))}`;
+    }),
+    ...[...findings, ...unreached.map(({ problem }) => problem)].map((finding) => `  ${style.paint('alarm', clean(finding))}`),
+    ...(uncheckedBlobs > 0 ? [`not checked without the fleet's key: ${plural(uncheckedBlobs, 'encrypted blob')}`] : []),
+    ...witnesses.flatMap(({ name, problem }) =>
+      problem === null ? [] : [`not compared with ${clean(name)}: ${clean(problem)}`],
+    ),
+    compared.length > 0
+      ? `compared with the witnesses of ${compared.join(', ')}`
+      : 'no witness was reached: without --against, a ledger that was rewritten in the database is not detected',
+  ];
 }
 
 function day(ms: number): string {
   return ms === 0 ? 'the beginning' : new Date(ms).toISOString().slice(0, 16).replace('T', ' ');
-}
-
-function named(name: string, value: string | null): Record<string, string> {
-  return value === null ? {} : { [name]: value };
 }

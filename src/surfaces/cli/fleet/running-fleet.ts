@@ -1,8 +1,9 @@
 /** What the commands that talk to a running fleet share: finding it, reading their arguments, and reporting its errors. */
 import { isUtf8 } from 'node:buffer';
 import { buffer as readAll } from 'node:stream/consumers';
-import { connectInHome, type FleetConnection } from '../../../features/fleet/connection.ts';
+import type { FleetConnection } from '../../../features/fleet/connection.ts';
 import { copyJson, messageOf, SkeinError } from '../../../core/kernel/index.ts';
+import { connectToFleet, type RunningFleetLink } from '../../../operations/running-fleet.ts';
 import type { Outcome, Problem } from '../../../platform/index.ts';
 import { parseExactJson } from '../../shared/exact-json.ts';
 import { type Parsed, usage } from '../../shared/flags.ts';
@@ -12,8 +13,6 @@ import { givenAddress } from '../cluster/address.ts';
 
 export { nameOf, typeNamed } from '../../shared/contract-names.ts';
 
-const START_MS = 3_000; // `skein up &` may be the command before this one
-const RECONNECT_MS = 30_000;
 const USAGE_CODES: ReadonlySet<string> = new Set(['invalid-option', 'invalid-data', 'payload-too-large']);
 
 /** Runs `action` on the fleet that the flags select. A `Problem` or a `SkeinError` becomes the command's failure. */
@@ -30,15 +29,11 @@ export async function withFleet(
   if (!given.ok) return fail(surface, json, given.problem);
   const fleet = flags.text('fleet') ?? undefined;
   let next = given.value === null ? `skein ${command} --fleet NAME` : `skein help ${command}`;
-  let remote: { readonly connection: FleetConnection; close(): Promise<void> } | null = null;
+  let link: RunningFleetLink | null = null;
   try {
-    if (given.value !== null) {
-      const { connectToNodes } = await import('../../../features/fleet/cluster/fleet-connection.ts');
-      remote = await connectToNodes({ ...given.value, fleet, home: home.value }, START_MS, RECONNECT_MS);
-    }
-    const connection = remote?.connection ?? (await connectInHome(home.value, fleet, START_MS, RECONNECT_MS));
+    link = await connectToFleet(home.value, given.value ?? {}, fleet);
     next = `skein help ${command}`;
-    const done = await action(connection, json);
+    const done = await action(link.connection, json);
     return typeof done === 'number' ? done : fail(surface, json, done);
   } catch (error) {
     if (!(error instanceof SkeinError)) throw error;
@@ -49,7 +44,7 @@ export async function withFleet(
       code === 'outputs-expired' ? flags.commandLine('--from', 'earliest') : code === 'message-failed' ? 'skein dlq' : '';
     return fail(surface, json, { kind: isAway ? 'missing' : 'refused', what, details: [], next: isAway ? 'skein up' : advice });
   } finally {
-    await remote?.close();
+    await link?.close();
   }
 }
 

@@ -1,38 +1,21 @@
 /** `skein halt`, `reduce`, `freeze` and `thaw`: one order each, and what everybody with programs said to it. */
-import { existsSync, realpathSync } from 'node:fs';
-import { dirname, join, resolve } from 'node:path';
-import type { Fleet } from '../../../operations/repo/index.ts';
-import type { HaltReport, HaltRow, Outcome, ResumeReport } from '../../../platform/index.ts';
-import { hostId } from '../../../platform/host-address.ts';
-import { HALT_SCOPES, isHaltScope } from '../../../core/protocol/index.ts';
-import { type Parsed, usage } from '../../shared/flags.ts';
+import { resolve } from 'node:path';
+import { participantName } from '../../../operations/halt-text.ts';
+import { haltScope, type OrderedHalt, orderHalt } from '../../../operations/halts.ts';
+import type { Deployment } from '../../../operations/index.ts';
+import { haltTarget } from '../../../operations/targets.ts';
+import type { HaltReport, HaltRow } from '../../../platform/index.ts';
+import { haltDocument } from '../../shared/documents.ts';
+import type { Parsed } from '../../shared/flags.ts';
 import { hint } from '../../shared/nearest.ts';
-import { participantName } from './participant-name.ts';
-import { endOf, haltWords, iso, wholeOf } from '../../shared/summary.ts';
-import { openState } from '../../shared/home.ts';
-import { emit, type ExitCode, fail, type Surface, wantsJson } from '../../shared/surface.ts';
+import { endOf, iso, wholeOf } from '../../shared/summary.ts';
+import type { Surface, Reply } from '../../shared/surface.ts';
 import { clean, plural, type Style } from '../../shared/terminal.ts';
+import { operate } from '../deployment.ts';
 
 const NAMES_MAX = 20; // a line that can be read; the document has all
 
 export type Level = HaltReport['level'];
-
-/** What a word names: a run by its number, anything by its kind, all of it when nothing is named: a stop that asks is too slow. */
-export function scopeOf(word: string | undefined): Outcome<string> {
-  if (word === undefined || word === 'all') return { ok: true, value: 'global' };
-  const scope = word
-    .replace(/^(?=[1-9]\d{0,8}$)/, 'run/')
-    .replace(/^(?:fleet|flow)\//, 'host/flow/')
-    .replace(/^agent:([^/]+)\//, 'agent/$1:') // not agent/<fleet>/<name>, which a halt of an agent called <fleet> would cover
-    .replace(/^host:/, 'host/');
-  if (isHaltScope(scope)) return { ok: true, value: scope };
-  const [, realm, name] = /^host\/([\w-]+)\/(.+)$/s.exec(scope) ?? [];
-  if (realm !== undefined) return { ok: true, value: `host/${hostId(realm, name!)}` }; // a scope cannot hold every name
-  return usage(
-    `"${word}" is not a halt target: use all, a run number, fleet/NAME, agent:FLEET/NAME, or a name that starts with ${HALT_SCOPES.join('/, ')}/`,
-    'skein halt agent/a17',
-  );
-}
 
 /** The file of `--key`; null = the repository's own key. What loosens asks for it each time: no open terminal is enough. */
 export function keyOf(flags: Parsed, surface: Surface): string | null {
@@ -47,21 +30,29 @@ export function haltingKeyOf(flags: Parsed, surface: Surface): string | null {
   return keyOf(flags, surface) ?? (usual === undefined ? null : resolve(surface.cwd, usual));
 }
 
-/** Exit 0: everybody acknowledged, or nobody was there to. 1: somebody is listed by name, or nobody at work has that name. */
-export async function order(level: Level, flags: Parsed, surface: Surface): Promise<ExitCode> {
-  const json = wantsJson(surface, flags.on('json'));
-  const scope = scopeOf(flags.words[0]);
-  if (!scope.ok) return fail(surface, json, scope.problem);
-  const here = await openState(flags, surface);
-  if (!here.ok) return fail(surface, json, here.problem);
-  const asked = { scope: scope.value, level, reason: flags.text('reason') ?? '', key: haltingKeyOf(flags, surface) };
-  const ordered = await here.value.halt(asked);
-  if (!ordered.ok) return fail(surface, json, ordered.problem);
-  const report = await withEnclosingRuns(await withStoppedAgents(ordered.value, here.value), here.value, flags, surface);
-  const sound =
-    report.unreached === undefined && report.answers.every(({ acknowledged, left }) => acknowledged && left.length === 0);
-  emit(surface, json, { schema: 'skein.halt.v1', ...report, everybody: sound }, (style) => reportText(report, style));
-  return sound && !isMismatch(report) ? 0 : 1;
+/** Exit 0: everybody acknowledged, or nobody was there to. 1: somebody is listed by name, or nothing that runs has that name. */
+export async function order(level: Level, flags: Parsed, surface: Surface): Promise<Reply> {
+  const scope = haltScope(flags.words[0]);
+  const request = { scope, level, reason: flags.text('reason') ?? '', key: haltingKeyOf(flags, surface) };
+  return operate(flags, surface, haltTarget(scope), async (deployment) => {
+    const halt = await orderHalt(deployment, request, surface.env['SKEIN_ON_BEHALF_OF']);
+    const text: Reply['text'] = (style) =>
+      halt.cluster?.reached === false
+        ? localOnlyText(halt, deployment, style)
+        : reportText(halt, style, halt.nodes === undefined ? null : plural(halt.nodes.length, 'node'));
+    return { document: haltDocument(halt), text, exit: halt.everybody && !isMismatch(halt) ? 0 : 1 };
+  });
+}
+
+function localOnlyText(halt: OrderedHalt, deployment: Deployment, style: Style): string[] {
+  return [
+    style.paint('alarm', clean(`this halt holds only in ${deployment.home}: ${halt.cluster?.error}`)),
+    ...(deployment.kind === 'postgres' && deployment.isNode
+      ? ['the node of this state directory passes it on to the cluster once it reaches the database']
+      : []),
+    ...reportText(halt, style).slice(0, -1),
+    `${style.paint('dim', 'next:')}  skein halt --list shows its id once the database is back`,
+  ];
 }
 
 /** Only running programs declare a label such as `venue/x`, so while nothing runs it cannot be called wrong. */
@@ -69,69 +60,15 @@ export function isMismatch({ scope, unknown }: HaltReport): boolean {
   return unknown !== undefined && (unknown.length > 0 || !/^(?:venue|strategy|symbol|client)\//.test(scope));
 }
 
-/** An agent of a stopped flow is a match too: the halt keeps it from starting. */
-async function withStoppedAgents(report: HaltReport, { home }: Fleet): Promise<HaltReport> {
-  const { unknown, ...matched } = report;
-  if (unknown === undefined || !report.scope.startsWith('agent/')) return report;
-  const { readFlows } = await import('../../../features/flow/inspect.ts');
-  const scopes = readFlows(home).flows.flatMap(({ name: flow, status }) =>
-    status.agents.flatMap(({ name }) => [`agent/${name}`, `agent/${flow}:${name}`]),
-  );
-  return scopes.includes(report.scope) ? matched : report;
-}
-
-/** `SKEIN_HOME` or a nearer `.skein` hides the repository's own state directory, whose runs the user may mean too. */
-async function withEnclosingRuns(report: HaltReport, { home }: Fleet, flags: Parsed, { cwd }: Surface): Promise<HaltReport> {
-  if (flags.text('home') !== null || report.scope !== 'global') return report;
-  let top = cwd;
-  while (!existsSync(join(top, '.git')) && dirname(top) !== top) top = dirname(top);
-  const other = join(top, '.skein');
-  if (!existsSync(other) || realpathSync(other) === realpathSync(home)) return report;
-  const { isHomeBusy } = await import('../../../platform/halt/halts.ts');
-  return isHomeBusy(other) ? { ...report, unreached: [...(report.unreached ?? []), other] } : report;
-}
-
-export async function list(flags: Parsed, surface: Surface): Promise<ExitCode> {
-  const json = wantsJson(surface, flags.on('json'));
-  const here = await openState(flags, surface);
-  if (!here.ok) return fail(surface, json, here.problem);
-  const rows = await here.value.halts();
-  if (!rows.ok) return fail(surface, json, rows.problem);
-  const halts = rows.value.map((row) => ({ ...row, at: iso(row.at) }));
-  emit(surface, json, { schema: 'skein.halts.v1', halts }, (style) =>
-    halts.length === 0 ? ['nothing is halted'] : rows.value.map((row) => rowText(row, style)),
-  );
-  return 0;
-}
-
-/** What had to stop for these, and goes on without them. */
-export async function endText(fleet: Fleet, rows: readonly HaltRow[]): Promise<readonly string[]> {
-  const lines: string[] = [];
-  for (const row of rows) {
-    // oxlint-disable-next-line no-await-in-loop -- a few
-    const explained = await fleet.explain('', row.id);
-    const said = explained.ok
-      ? explained.value.lines.filter(({ kind, what }) => kind === 'acknowledged' && what !== 'stopped nothing')
-      : [];
-    lines.push(haltWords(row), ...said.map(({ who, what }) => `  ${participantName(who)} ${what}`));
-    const who = isOfMesh(row.scope) ? 'all agents answer again, and their programs resume in stages' : 'agents resume in stages';
-    lines.push(
-      row.level === 'FROZEN' || (!mayHaveRuns(fleet) && !isOfMesh(row.scope))
-        ? 'Once it is lifted, all work resumes immediately.'
-        : `Once it is lifted, ${who}: 10 %, then 50 %, then all.`,
-    );
-  }
-  return lines;
-}
-
-/** False for a state directory that has only flows, fleets or other hosts. They continue by themselves, and not in stages. */
-export function mayHaveRuns({ home }: Fleet): boolean {
-  return ['runs', 'mesh'].some((entry) => existsSync(join(home, entry))) || !existsSync(join(home, 'hosts'));
-}
-
-/** Agents of a live mesh answer again together, because they are ready at one instant; what goes in stages are their programs. */
-export function isOfMesh(scope: string): boolean {
-  return /^(?:mesh$|sector\/|cluster\/)/.test(scope);
+export async function list(flags: Parsed, surface: Surface): Promise<Reply> {
+  const rows = await operate(flags, surface, haltTarget('global'), ({ halts }) => halts.list());
+  return {
+    document: { schema: 'skein.halts.v1', halts: rows.map((row) => ({ ...row, at: iso(row.at) })) },
+    text: (style) =>
+      rows.length === 0
+        ? ['nothing is halted']
+        : rows.map((row) => `${rowText(row, style)}${row.local ? '  (this state directory only)' : ''}`),
+  };
 }
 
 export function rowText({ id, scope, level, by, reason, at, confirmed }: HaltRow, style: Style): string {
@@ -195,15 +132,4 @@ export function reportText(report: HaltReport, style: Style, nodes: string | nul
 /** `fix-12` of `fix-12 (da1599b9580f-18)`: the rest tells two programs of one task apart. */
 function labelOf(name: string): string {
   return clean(name.replace(/ \([\da-f]+-\d+\)$/, ''));
-}
-
-/** A run that was drained or stopped does not begin again by itself. */
-export function runGoesOn(scope: string): string {
-  return `${scope.startsWith('run/') ? `skein resume ${scope.slice('run/'.length)}` : 'skein resume'}  (if the halt stopped a run)`;
-}
-
-/** One confirmed, others have to. */
-export function waitsFor({ id, confirmed, needs, until }: ResumeReport): string {
-  const lapses = until === null ? '' : ` before ${iso(until)}`;
-  return `${id} is still active: confirmed by ${confirmed.join(', ')}, ${confirmed.length} of ${needs}; the other operators must run the same command with their keys${lapses}`;
 }

@@ -1,6 +1,6 @@
 /** The commands that verify, replay and recover recorded work. */
 import { HOME } from '../../shared/flags.ts';
-import { CLUSTER_HISTORY, ON_CLUSTER_FLEET } from './cluster-flags.ts';
+import { ON_CLUSTER_FLEET } from './cluster-flags.ts';
 import type { Commands } from './command.ts';
 
 export const AUDIT: Commands = {
@@ -27,7 +27,7 @@ export const AUDIT: Commands = {
       },
       checkpoint: { type: 'boolean', help: 'Print the newest signed checkpoint; with --all, one that covers every ledger' },
       proof: { type: 'string', value: 'N', help: 'Print an inclusion proof for entry N' },
-      ...CLUSTER_HISTORY,
+      ...ON_CLUSTER_FLEET,
       ...HOME,
     },
     examples: [
@@ -49,7 +49,7 @@ export const AUDIT: Commands = {
       since: { type: 'string', value: 'TIME', help: 'Start of the period: an age such as 2h, or an ISO 8601 time with a zone' },
       until: { type: 'string', value: 'TIME', help: 'End of the period, in the same forms' },
       markdown: { type: 'boolean', help: 'Print Markdown, also when the output is piped' },
-      ...CLUSTER_HISTORY,
+      ...ON_CLUSTER_FLEET,
       ...HOME,
     },
     examples: [
@@ -129,7 +129,7 @@ export const AUDIT: Commands = {
       'older-than': { type: 'string', value: 'AGE', help: 'Delete what is older than this, such as 12h or 30d (required)' },
       'dry-run': { type: 'boolean', help: 'Show what would be deleted, and delete nothing' },
       all: { type: 'boolean', help: 'Prune every host; the same as naming none' },
-      ...CLUSTER_HISTORY,
+      ...ON_CLUSTER_FLEET,
       ...HOME,
     },
     examples: [
@@ -147,7 +147,7 @@ export const AUDIT: Commands = {
       'Copies a stopped fleet with its open messages, idempotency keys, blobs, ledger and journal, and verifies the copy. Deletes nothing; the embedded copy then refuses to start. Repeat the command after an interruption.',
     ],
     flags: {
-      store: CLUSTER_HISTORY['store']!,
+      store: ON_CLUSTER_FLEET['store']!,
       undo: { type: 'boolean', help: 'Let the embedded copy start again; the database is not changed' },
       ...HOME,
     },
@@ -164,7 +164,7 @@ export const AUDIT: Commands = {
     ],
     flags: {
       keys: { type: 'boolean', help: 'Include the private keys, encrypted with the passphrase in SKEIN_BACKUP_KEY' },
-      local: CLUSTER_HISTORY['local']!,
+      local: ON_CLUSTER_FLEET['local']!,
       ...HOME,
     },
     examples: [['skein backup ../project.backup', 'Write a backup']],
@@ -184,7 +184,7 @@ export const AUDIT: Commands = {
         type: 'boolean',
         help: 'Restore the private keys too, with the passphrase in SKEIN_BACKUP_KEY. The original must then never run again',
       },
-      local: CLUSTER_HISTORY['local']!,
+      local: ON_CLUSTER_FLEET['local']!,
       ...HOME,
     },
     examples: [['skein restore ../project.backup', 'Restore into a new clone']],

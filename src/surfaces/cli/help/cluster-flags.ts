@@ -13,7 +13,7 @@ export const CLUSTER: Flags = {
   },
 };
 
-/** For the commands that `home/cluster-commands.ts` runs on a cluster. These cover every fleet of its database. */
+/** For the commands that cover every fleet of a cluster's database. */
 export const ON_CLUSTER: Flags = {
   ...CLUSTER,
   local: { type: 'boolean', help: 'Work on the state directory, even if it is the home of a cluster node' },
@@ -24,6 +24,3 @@ export const ON_CLUSTER_FLEET: Flags = {
   ...ON_CLUSTER,
   fleet: { type: 'string', value: 'NAME', help: 'Fleet of a cluster', default: 'the only one' },
 };
-
-/** For the commands that read a fleet's history. They reach the cluster themselves, so `local` is not that of `ON_CLUSTER`. */
-export const CLUSTER_HISTORY: Flags = { ...ON_CLUSTER_FLEET, local: { ...ON_CLUSTER['local']! } };

@@ -1,6 +1,6 @@
 /** The description of a command. Flag parsing, help, shell completion and `docs/reference/cli.md` are all derived from it. */
 import type { Flags, Parsed } from '../../shared/flags.ts';
-import type { ExitCode, Surface } from '../../shared/surface.ts';
+import type { ExitCode, Surface, Reply } from '../../shared/surface.ts';
 
 export interface Command {
   /** What follows the command's name in its usage line. */
@@ -16,7 +16,7 @@ export interface Command {
   readonly examples: readonly (readonly [commandLine: string, explanation: string])[];
   /** A page of the manual, relative to `docs/`, with an optional `#anchor`. */
   readonly guide: string;
-  load(): Promise<{ verb(flags: Parsed, surface: Surface, commands: Commands): Promise<ExitCode> }>;
+  load(): Promise<{ verb: (flags: Parsed, surface: Surface, commands: Commands) => Promise<ExitCode | Reply> }>;
 }
 
 export type Commands = Readonly<Record<string, Command>>;

@@ -1,7 +1,7 @@
 /** The commands that start, review, land and inspect runs. */
 import { REVIEW_KINDS } from '../../../core/protocol/review-kinds.ts';
 import { ACCESS, FAIL_ON, type Flags, HOME, KEY, LIMITS, LISTEN, READ_AS, REMOTE, RUN, YES } from '../../shared/flags.ts';
-import { CLUSTER, CLUSTER_HISTORY, ON_CLUSTER, ON_CLUSTER_FLEET } from './cluster-flags.ts';
+import { CLUSTER, ON_CLUSTER, ON_CLUSTER_FLEET } from './cluster-flags.ts';
 import type { Commands } from './command.ts';
 
 const NEWEST = 'The default is the newest run.';
@@ -418,7 +418,7 @@ export const INSPECT: Commands = {
     description: ['Lists every recorded step from the first input to the outcome, with its time and who decided it.'],
     flags: {
       run: { type: 'string', value: 'N', help: 'Run to search', default: 'the newest; for a message id, every host' },
-      ...CLUSTER_HISTORY,
+      ...ON_CLUSTER_FLEET,
       ...HOME,
     },
     examples: [

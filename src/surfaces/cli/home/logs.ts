@@ -1,7 +1,5 @@
 /** `skein logs` for fleets and flows: handled messages, failed attempts and dead letters, read from their ledgers. */
-import { readFlows } from '../../../features/flow/inspect.ts';
-import type { StoredHost } from '../../../platform/home-hosts.ts';
-import { readDecisions } from '../../../platform/host-decisions.ts';
+import type { FlowLedger, FlowLogs } from '../../../operations/index.ts';
 import type { Outcome } from '../../../platform/index.ts';
 import { type Parsed, usage } from '../../shared/flags.ts';
 import { hint } from '../../shared/nearest.ts';
@@ -9,7 +7,6 @@ import { iso } from '../../shared/summary.ts';
 import { type ExitCode, fail, styleOf, type Surface, wantsJson } from '../../shared/surface.ts';
 import { clean, type Style } from '../../shared/terminal.ts';
 import { eventOf, type FlowEvent } from './flow-events.ts';
-import { findHost } from './host-names.ts';
 
 const PAGE = 2000;
 const POLL_MS = 250;
@@ -18,46 +15,20 @@ const LAST_MAX = 100_000;
 
 type Filter = (event: FlowEvent) => boolean;
 
-/** The ledger of a flow or of a partition. */
-export interface FlowLedger {
-  readonly fleet: string;
-  readonly partition?: string;
-  read(from: number, count: number): ReturnType<typeof readDecisions> | Promise<ReturnType<typeof readDecisions>>;
-}
-
 interface Tail extends FlowLedger {
   /** The next entry to read. */
   next: number;
 }
 
 /** `only`: the name of an agent, or the beginning of a message id. */
-export function flowLogs(
-  home: string,
-  hosts: readonly StoredHost[],
-  only: string | undefined,
-  flags: Parsed,
-  surface: Surface,
-): Promise<ExitCode> {
-  const flows = readFlows(home).flows.flatMap((flow) => {
-    const host = findHost(hosts, `flow/${flow.name}`);
-    return host === null ? [] : [{ flow, store: host.store }];
-  });
-  const ledgers = flows.map(({ flow, store }): FlowLedger => ({
-    fleet: flow.name,
-    read: (...range) => readDecisions(store, ...range),
-  }));
-  const agents = flows.flatMap(({ flow }) => flow.status.agents.map(({ name }) => name));
-  return printLogs(ledgers, agents, only, flags, surface);
-}
-
 export async function printLogs(
-  ledgers: readonly FlowLedger[],
-  agents: readonly string[],
+  { ledgers, agents, unreadable }: FlowLogs,
   only: string | undefined,
   flags: Parsed,
   surface: Surface,
 ): Promise<ExitCode> {
   const json = wantsJson(surface, flags.on('json'));
+  for (const problem of unreadable) surface.stderr.write(`${clean(problem)}\n`);
   const last = Number(flags.text('last') ?? LAST_DEFAULT);
   if (!(Number.isInteger(last) && last >= 0 && last <= LAST_MAX))
     return fail(surface, json, usage(`--last must be a whole number from 0 to ${LAST_MAX}`, 'skein logs --last 1000').problem);

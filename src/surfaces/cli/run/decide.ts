@@ -2,33 +2,43 @@
 import type { Fleet } from '../../../operations/repo/index.ts';
 import type { ReviewDecision, RunView } from '../../../features/run/index.ts';
 import { type Parsed, usage } from '../../shared/flags.ts';
+import { waitingMessages } from '../../shared/review.ts';
 import { decideMessages } from '../approvals/decision.ts';
-import { selectApprovals } from '../approvals/selection.ts';
-import { openState } from '../../shared/home.ts';
-import { heldTasks } from './held-tasks.ts';
+import { reviewTarget } from '../approvals/listing.ts';
+import { heldTasks } from '../../shared/held-tasks.ts';
+import { operate } from '../deployment.ts';
 import { heldLines } from './report.ts';
 import { standingOf } from '../../shared/summary-text.ts';
 import { keepReport } from '../../report/write.ts';
 import type { RunSummary } from '../../shared/schema.ts';
 import { summarise } from '../../shared/summary.ts';
-import { emit, type ExitCode, fail, type Surface, wantsJson } from '../../shared/surface.ts';
+import { emit, type ExitCode, fail, type Surface, wantsJson, type Reply } from '../../shared/surface.ts';
 import { clean, type Style, wrap } from '../../shared/terminal.ts';
 
 /** Exits 0 when every rejection was recorded, or every approved change has landed. */
-export async function decide(decision: ReviewDecision['decision'], flags: Parsed, surface: Surface): Promise<ExitCode> {
+export function decide(decision: ReviewDecision['decision'], flags: Parsed, surface: Surface): Promise<ExitCode | Reply> {
+  return operate(flags, surface, reviewTarget(flags), async (deployment) => {
+    const messages = await waitingMessages(deployment, flags.words, false);
+    if (deployment.kind === 'postgres' || (messages !== null && flags.words.length > 0))
+      return decideMessages(decision, messages!, flags, surface);
+    const fleet = await deployment.runs();
+    const found = await heldTasks(fleet, flags.words);
+    // Without words, the changes of the newest run come first.
+    const hasChanges = found.ok ? found.value.tasks.length > 0 : (await fleet.list()).length > 0;
+    if (messages !== null && !hasChanges && (!found.ok || messages.flows.some(({ records }) => records.length > 0)))
+      return decideMessages(decision, messages, flags, surface);
+    return decideChanges(decision, fleet, found, flags, surface);
+  });
+}
+
+async function decideChanges(
+  decision: ReviewDecision['decision'],
+  fleet: Fleet,
+  found: Awaited<ReturnType<typeof heldTasks>>,
+  flags: Parsed,
+  surface: Surface,
+): Promise<ExitCode> {
   const json = wantsJson(surface, flags.on('json'));
-  const selected = selectApprovals(flags, surface);
-  if (!selected.ok) return fail(surface, json, selected.problem);
-  const messages = selected.value;
-  if (messages?.named === true) return decideMessages(decision, messages, flags, surface);
-  const here = await openState(flags, surface);
-  if (!here.ok) return fail(surface, json, here.problem);
-  const fleet = here.value;
-  const found = await heldTasks(fleet, flags.words);
-  // Without words, the changes of the newest run come first.
-  const hasChanges = found.ok ? found.value.tasks.length > 0 : (await fleet.list()).length > 0;
-  if (messages !== null && !hasChanges && (!found.ok || messages.flows.some(({ records }) => records.length > 0)))
-    return decideMessages(decision, messages, flags, surface);
   if (flags.text('key') !== null)
     return fail(surface, json, usage('--key signs a decision about a message, not about a change', 'skein review').problem);
   if (!found.ok) return fail(surface, json, found.problem);

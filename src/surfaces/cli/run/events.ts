@@ -2,7 +2,7 @@
 import { estimateIn } from '../../../core/kernel/cost-estimate.ts';
 import type { Prepared, RunNews, RunView } from '../../../features/run/index.ts';
 import type { work } from '../../../core/contracts/index.ts';
-import type { AgentStep } from './agent-activity.ts';
+import type { AgentStep } from '../../shared/agent-activity.ts';
 import type { RunEvent } from '../../shared/schema.ts';
 import { attemptsMost, findingOf, iso, verdictOf } from '../../shared/summary.ts';
 

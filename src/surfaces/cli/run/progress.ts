@@ -5,11 +5,11 @@
 import { estimateIn } from '../../../core/kernel/cost-estimate.ts';
 import type { RunNews, RunView } from '../../../features/run/index.ts';
 import type { work } from '../../../core/contracts/index.ts';
-import { type Activity, activityText } from './agent-activity.ts';
+import { type Activity, activityText } from '../../shared/agent-activity.ts';
 import { type Cell, clean, clip, clock, costAmount, money, plural, type Style, symbol, table } from '../../shared/terminal.ts';
 import { formatDuration, NO_TIME_LIMIT_MS } from '../../../core/kernel/duration.ts';
 import { newAlerts } from './events.ts';
-import { checkStatusText } from '../../shared/summary-text.ts';
+import { checkStatusText, stateText } from '../../shared/summary-text.ts';
 import { titleBeside } from '../../shared/titles.ts';
 
 export const ROWS_MAX = 12; // below the fold nobody looks; the rest is counted
@@ -71,19 +71,6 @@ export function frame(
 /** It waits to continue, as after a rate limit, and its detail says why. */
 function isPaused({ state, detail, attempts }: work.TaskRecord): boolean {
   return state === 'ready' && detail !== '' && attempts.at(-1)?.outcome === 'interrupted';
-}
-
-const STATE_LABELS: Partial<Record<work.TaskState, string>> = {
-  held: 'needs review',
-  open: 'not done',
-  taking: 'collecting',
-  vetting: 'evaluating',
-};
-
-/** A task's state as people read it. */
-export function stateText({ state, reviewer = null, cancelledBy }: work.TaskRecord): string {
-  if (cancelledBy !== undefined) return state === 'failed' ? 'cancelled' : 'cancelling';
-  return state === 'vetting' && reviewer !== null ? 'reviewing' : (STATE_LABELS[state] ?? state);
 }
 
 /** Where the run stands, in one line. */

@@ -4,7 +4,7 @@
  */
 import type { Fleet } from '../../../operations/repo/index.ts';
 import type { LiveRun, Prepared, RunView } from '../../../features/run/index.ts';
-import { ActivityWatch } from './agent-activity.ts';
+import { ActivityWatch } from '../../shared/agent-activity.ts';
 import { eventsBetween, eventWriter, newsEvent, planEvent, withSteps } from './events.ts';
 import { preamble } from './plan-text.ts';
 import { type Details, frame, type Progress, newsBetween, newsLines, Painter, ROWS_MAX } from './progress.ts';

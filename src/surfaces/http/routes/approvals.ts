@@ -1,25 +1,15 @@
 /** The messages that a policy holds for approval, in a state directory and in its cluster. */
 import type { Static } from 'typebox';
-import type { ClusterClient } from '../../../features/fleet/index.ts';
-import { approversOf } from '../../../features/flow/approval-signature.ts';
-import {
-  COMMENT_CHARS_MAX,
-  type FlowApprovals,
-  openDecider,
-  readApprovals,
-  requestOf,
-  type Signers,
-  signersOf,
-} from '../../../features/flow/approval-store.ts';
+import { COMMENT_CHARS_MAX, type FlowApprovals, requestOf } from '../../../features/flow/approval-store.ts';
 import { Type } from '../../../core/protocol/index.ts';
 import { blobOf } from '../../../core/protocol/stored-payload.ts';
+import { decideApprovals, filterApprovals, type StoredApprovals } from '../../../operations/index.ts';
 import { iso } from '../../shared/summary.ts';
 import type { ApiContext } from '../context.ts';
-import { ApiError, unwrap } from '../errors.ts';
+import { ApiError } from '../errors.ts';
 import { Page, PAGE, paginate } from '../pagination.ts';
 import { type Route, route } from '../route.ts';
-import { unwrapSigned } from './halts-key.ts';
-import { clusterHalts } from './halts-state.ts';
+import { signed } from './halts-key.ts';
 import { Reading, Source, Unreadable } from './inbox-sources.ts';
 
 export const Approval = Type.Object({
@@ -39,7 +29,7 @@ export type Approval = Static<typeof Approval>;
 interface Waiting {
   readonly flow: FlowApprovals;
   readonly record: FlowApprovals['records'][number];
-  readonly link: ClusterClient | null;
+  readonly stored: StoredApprovals;
 }
 
 export const APPROVALS = new Source<Approval>('the approvals', 1000, async (context, reading) => {
@@ -114,20 +104,10 @@ export const APPROVAL_ROUTES: readonly Route[] = [
 /** In a cluster, the whole data is loaded only for the request `shown`. */
 async function readWaiting(context: ApiContext, shown: string | null): Promise<Reading<Waiting>> {
   const reading = new Reading<Waiting>();
-  const waitingIn = (flows: readonly FlowApprovals[], link: ClusterClient | null): Waiting[] =>
-    flows.flatMap((flow) => flow.records.filter(({ decision }) => decision === null).map((record) => ({ flow, record, link })));
-  const clustered = new Set<string>();
-  await reading.addClusters(context, async (link) => {
-    const { readClusterApprovals, unreadRegions } = await import('../../../features/fleet/index.ts');
-    clustered.add(link.fleet.name);
-    reading.unreadable.push(...(await unreadRegions(link)));
-    return waitingIn(await readClusterApprovals(link, ({ id }) => id === shown), link);
-  });
-  await reading.add(context.home, () => {
-    const { flows, unreadable } = readApprovals(context.home);
-    reading.unreadable.push(...unreadable);
-    // A fleet that was imported into the cluster leaves its old store behind.
-    return waitingIn(flows, null).filter(({ flow }) => !clustered.has(flow.name));
+  await reading.addAll(context, async (deployment) => {
+    const stored = filterApprovals(await deployment.approvals((id) => id === shown), () => true);
+    reading.unreadable.push(...stored.unreadable);
+    return stored.flows.flatMap((flow) => flow.records.map((record) => ({ flow, record, stored })));
   });
   return reading;
 }
@@ -159,14 +139,13 @@ function decide(
   person: string,
 ): Promise<Static<typeof Decided>> {
   return APPROVALS.change(context, async () => {
-    const { flow, record, link } = await findWaiting(context, word, 409);
+    const { record, stored } = await findWaiting(context, word, 409);
     if (record.hash !== (body.hash ?? record.hash))
       throw new ApiError(409, 'changed', `the message of ${record.id} does not have the given hash`);
-    const ofCluster = link === null ? null : await clusterHalts(context, link);
-    const authority = (await ofCluster?.log.read())?.authority;
-    const signers = (): Signers =>
-      ofCluster === null ? signersOf(context.home) : { own: ofCluster.signer, approvers: approversOf(authority!) };
-    const decider = unwrapSigned(openDecider(signers, decision, { comment: (body.comment ?? '').toWellFormed(), person }));
-    return { id: record.id, decision, ...unwrap(await decider(flow, record)) };
+    const one = filterApprovals(stored, (id) => id === record.id);
+    const { id, by, applied } = (
+      await signed(decideApprovals(one, decision, { comment: body.comment ?? '', key: null, person }))
+    )[0]!;
+    return { id, decision, by, applied };
   });
 }

@@ -1,12 +1,9 @@
 /** The dead letters of every host of a state directory, of its newest run, and of the partitions of its cluster. */
-import { existsSync, readdirSync } from 'node:fs';
-import { dirname, join } from 'node:path';
 import type { Static } from 'typebox';
 import { host as own } from '../../../core/contracts/index.ts';
-import type { ClusterClient, FleetSource } from '../../../features/fleet/index.ts';
-import { loadPayload, readPayloadSync } from '../../../features/flow/payloads.ts';
 import type { Json } from '../../../core/kernel/index.ts';
-import { type DeadLetterDone, deadLettersOf, listHosts, type Outcome, settleLetter } from '../../../platform/index.ts';
+import { type FoundLetter, type LetterStore, planRetry } from '../../../operations/index.ts';
+import { ProblemError } from '../../../platform/index.ts';
 import { Type } from '../../../core/protocol/index.ts';
 import { parsed } from '../../shared/calls.ts';
 import { iso } from '../../shared/summary.ts';
@@ -17,8 +14,6 @@ import { type Route, route } from '../route.ts';
 import { Thrown } from './fleets-schemas.ts';
 import { Reading, Source, Unreadable } from './inbox-sources.ts';
 
-const FLOW = 'host/flow/';
-const RUN = /^[1-9]\d{0,8}$/;
 const Text = Type.String();
 const Host = Type.String({ description: 'A ledger name such as `host/flow/support`, or the number of a run' });
 
@@ -61,15 +56,6 @@ const WholeLetter = Type.Object({
   data: Type.Optional(Type.Unknown({ description: 'Absent for a timer, and for a message that was too large to keep' })),
 });
 
-interface Holder {
-  readonly host: string;
-  readonly fleet: string | null;
-  readonly letters: readonly own.DeadLetter[];
-  load(stored: Json): Json | Promise<Json>;
-  source(): Promise<FleetSource | null>;
-  settle(key: string, action: 'retry' | 'drop', person: string, from?: string): Promise<Outcome<DeadLetterDone>>;
-}
-
 export const DEAD_LETTERS = new Source<LetterSummary>('the dead letters', 1000, async (context, reading) => {
   const { items, unreadable } = await readLetters(context, null);
   reading.unreadable.push(...unreadable);
@@ -105,16 +91,16 @@ export const DEAD_LETTER_ROUTES: readonly Route[] = [
     query: Start,
     response: WholeLetter,
     async handle({ context, query, params: { host, key } }) {
-      const { holder, letter } = await findLetter(context, host, key);
+      const { store, letter } = await findLetter(context, host, key);
       const { data } = messageOf(letter);
       const history = letter.history.map(({ at, reason, detail }) => ({ at: iso(at), reason, detail }));
-      const retry = await planOf(holder, letter, startOf(query));
+      const retry = await planOf({ store, letter }, startOf(query));
       const about = { ...(letter.error && { error: letter.error }), ...(retry && { retry }) };
       return {
-        ...summaryOf(holder, letter),
+        ...summaryOf(store, letter),
         history,
         ...about,
-        ...(data === undefined ? {} : { data: await holder.load(data) }),
+        ...(data === undefined ? {} : { data: await store.load(data) }),
       };
     },
   }),
@@ -143,10 +129,10 @@ function settleRoute(action: 'retry' | 'drop', summary: string): Route {
     }),
     handle: ({ context, person, query, params: { host, key } }) =>
       DEAD_LETTERS.change(context, async () => {
-        const { holder, letter } = await findLetter(context, host, key);
+        const { store, letter } = await findLetter(context, host, key);
         const from = action === 'retry' ? startOf(query) : undefined;
-        if (from !== undefined) await planOf(holder, letter, from);
-        return { host, key, done: unwrap(await holder.settle(key, action, person.name, from)) };
+        if (from !== undefined) await planOf({ store, letter }, from);
+        return { host, key, done: unwrap(await store.settle(key, action, { person: person.name, from })) };
       }),
   });
 }
@@ -156,22 +142,17 @@ function startOf({ restart, from }: Static<typeof Start>): string | undefined {
   return restart === true ? '' : from;
 }
 
-async function planOf(
-  holder: Holder,
-  letter: own.DeadLetter,
-  from: string | undefined,
-): Promise<{ keeps: string[]; repeats: string[] | null; summary: string } | null> {
-  const { retryPlanOf } = await import('../../../features/fleet/index.ts');
-  const plan = await retryPlanOf(() => holder.source(), holder.host, letter, from);
-  if (typeof plan === 'string') throw new ApiError(422, 'invalid-request', plan);
-  return plan && { keeps: [...plan.keeps], repeats: plan.repeats && [...plan.repeats], summary: plan.summary };
+function planOf(found: FoundLetter, from: string | undefined): ReturnType<typeof planRetry> {
+  return planRetry(found, from).catch((error: unknown) => {
+    throw error instanceof ProblemError ? new ApiError(422, 'invalid-request', error.message) : error;
+  });
 }
 
 function messageOf({ bytes }: own.DeadLetter): { readonly correlation?: string; readonly data?: Json } {
   return parsed(bytes ?? '') ?? {};
 }
 
-function summaryOf({ host, fleet }: Holder, letter: own.DeadLetter): LetterSummary {
+function summaryOf({ host, fleet }: LetterStore, letter: own.DeadLetter): LetterSummary {
   const { key, type, source, audience, reason, detail, triesTotal: attempts } = letter;
   const more = { correlation: messageOf(letter).correlation ?? null, at: iso(letter.at), retryPending: letter.retry === true };
   return { host, key, fleet, type, source, audience, reason, detail, attempts, resumes: own.resumes(letter), ...more };
@@ -181,73 +162,24 @@ async function readLetters(
   context: ApiContext,
   only: string | null,
 ): Promise<Pick<Reading<LetterSummary>, 'items' | 'unreadable'>> {
-  const { items, unreadable } = await readHolders(context, only);
-  return { items: items.flatMap((holder) => holder.letters.map((letter) => summaryOf(holder, letter))), unreadable };
+  const { items, unreadable } = await readStores(context, only);
+  return { items: items.flatMap((store) => store.letters.map((letter) => summaryOf(store, letter))), unreadable };
 }
 
-async function findLetter(context: ApiContext, host: string, key: string): Promise<{ holder: Holder; letter: own.DeadLetter }> {
-  const reading = await readHolders(context, host);
-  const [holder] = reading.items;
-  const letter = holder?.letters.find((one) => one.key === key);
-  if (letter !== undefined) return { holder: holder!, letter };
+async function findLetter(context: ApiContext, host: string, key: string): Promise<FoundLetter> {
+  const reading = await readStores(context, host);
+  const [store] = reading.items;
+  const letter = store?.letters.find((one) => one.key === key);
+  if (letter !== undefined) return { store: store!, letter };
   throw reading.missing(404, 'not-found', `${host} has no dead letter ${key}: it may already have been retried or dropped`);
 }
 
-async function readHolders(context: ApiContext, only: string | null): Promise<Reading<Holder>> {
-  const reading = new Reading<Holder>();
-  const isWanted = (host: string): boolean => host === (only ?? host);
-  const clustered = new Set<string>();
-  await reading.addClusters(context, async (link) => {
-    const name = FLOW + link.fleet.name;
-    clustered.add(name);
-    if (only !== null && !`${only}/`.startsWith(`${name}/`)) return [];
-    return (await partitionsOf(link, reading.unreadable)).filter(({ host }) => isWanted(host));
+async function readStores(context: ApiContext, only: string | null): Promise<Reading<LetterStore>> {
+  const reading = new Reading<LetterStore>();
+  await reading.addAll(context, async (deployment) => {
+    const { hosts, unreadable } = await deployment.deadLetters({ host: only, isWord: false });
+    reading.unreadable.push(...unreadable);
+    return hosts;
   });
-  const { hosts, unreadable } = listHosts(context.home);
-  reading.unreadable.push(...unreadable);
-  for (const { label, store } of [...hosts, ...runStore(context.home, only)])
-    if (isWanted(label) && !clustered.has(label)) await reading.add(label, () => [holderOf(context.home, label, store)]);
   return reading;
-}
-
-/** The run that `named` names, or else the newest, as in `skein dlq`. */
-function runStore(home: string, named: string | null): { readonly label: string; readonly store: string }[] {
-  const runs = named !== null ? [named] : existsSync(join(home, 'runs')) ? readdirSync(join(home, 'runs')) : [];
-  const [label] = runs.filter((run) => RUN.test(run)).toSorted((a, b) => Number(b) - Number(a));
-  if (label === undefined) return [];
-  const store = join(home, 'runs', label, 'store.db');
-  return existsSync(store) ? [{ label, store }] : [];
-}
-
-function holderOf(home: string, host: string, store: string): Holder {
-  return {
-    host,
-    fleet: host.startsWith(FLOW) ? host.slice(FLOW.length) : null,
-    letters: deadLettersOf(store),
-    load: (stored) => readPayloadSync(join(dirname(store), 'blobs'), stored),
-    source: async () => (await import('../../../features/fleet/index.ts')).embeddedSource(home, host.slice(FLOW.length)),
-    settle: (key, action, person, from) => settleLetter({ run: host, store }, key, action, person, from),
-  };
-}
-
-async function partitionsOf(link: ClusterClient, unreadable: string[]): Promise<Holder[]> {
-  const { clusterSource, readPartitions, storedBlobs, tellPartition, unreadRegions } =
-    await import('../../../features/fleet/index.ts');
-  unreadable.push(...(await unreadRegions(link)));
-  return (await readPartitions(link, own.HOST_ROOM, [own.DEAD_TABLE])).map((partition) => ({
-    host: FLOW + partition.name,
-    fleet: link.fleet.name,
-    letters: partition.records.map(({ value }) => value as unknown as own.DeadLetter),
-    load: async (stored) => loadPayload(await storedBlobs(link, partition), stored, 'the message'),
-    source: () => clusterSource(link),
-    async settle(key, action, person, from) {
-      const told = await tellPartition(
-        link,
-        partition.name,
-        { verb: 'dead-letter', action, key, person, from: from ?? null },
-        'skein dlq',
-      );
-      return told.ok ? { ok: true, value: action === 'retry' ? 'handed-in' : 'dropped' } : told;
-    },
-  }));
 }

@@ -1,11 +1,11 @@
 /** The messages of a fleet or flow and their timelines, from what it has committed. */
-import type { MessageHistory } from '../../../features/fleet/index.ts';
 import { Type } from '../../../core/protocol/index.ts';
+import { loadValue, previewValue } from '../../../features/fleet/inspect/values.ts';
+import { readTimeline, searchMessages } from '../../../operations/index.ts';
 import { notFound } from '../errors.ts';
 import { decodeCursor, encodeCursor, PAGE, PAGE_SIZE, paginate } from '../pagination.ts';
 import { type Route, route } from '../route.ts';
 import { MessageList, MessageState, MessageTimeline, Value } from './fleets-schemas.ts';
-import { type StoredFleet, storedFleet } from './fleets-source.ts';
 
 const closed = { additionalProperties: false } as const;
 const Ends = Type.Unsafe<Record<string, number>>(Type.Object({}, { additionalProperties: Type.Integer({ minimum: 0 }) }));
@@ -42,8 +42,8 @@ export const FLEET_MESSAGE_ROUTES: readonly Route[] = [
     }),
     response: MessageList,
     async handle({ context, params, query: { cursor, limit = PAGE_SIZE, ...filter } }) {
-      const { fleets, source } = await storedFleet(context, params.fleet);
-      const page = await fleets.listMessages(source, filter, limit, decodeCursor(cursor, Position));
+      const position = decodeCursor(cursor, Position);
+      const page = await searchMessages(await context.deployments.of(params.fleet), params.fleet, filter, { limit, position });
       return { ...page, next: page.next && encodeCursor(page.next) };
     },
   }),
@@ -58,12 +58,16 @@ export const FLEET_MESSAGE_ROUTES: readonly Route[] = [
     query: Type.Object(PAGE),
     response: MessageTimeline,
     async handle({ context, params, query }) {
-      const stored = await storedFleet(context, params.fleet);
-      const { events, ...history } = await historyOf(stored, params.id);
+      const { history: whole, encrypted } = await readTimeline(
+        await context.deployments.of(params.fleet),
+        params.fleet,
+        params.id,
+      );
+      const { events, ...history } = whole;
       const { items, next } = paginate([...events.keys()], query, (index) => [index]);
       const shown = items.map((index) => {
         const { value, ...event } = events[index]!;
-        return { ...event, value: value && stored.fleets.previewValue(value, stored.outline.encrypted ?? []) };
+        return { ...event, value: value && previewValue(value, encrypted) };
       });
       return { ...history, items: shown, next };
     },
@@ -78,17 +82,10 @@ export const FLEET_MESSAGE_ROUTES: readonly Route[] = [
     query: Type.Object({ event: Type.String({ description: 'The id of the event' }) }),
     response: Value,
     async handle({ context, params, query }) {
-      const stored = await storedFleet(context, params.fleet);
-      const value = (await historyOf(stored, params.id)).events.find(({ id }) => id === query.event)?.value;
+      const { history, encrypted } = await readTimeline(await context.deployments.of(params.fleet), params.fleet, params.id);
+      const value = history.events.find(({ id }) => id === query.event)?.value;
       if (value == null) throw notFound(`message ${params.id} has no event "${query.event}" with a value`);
-      return stored.fleets.loadValue(value, stored.outline.encrypted ?? []);
+      return loadValue(value, encrypted);
     },
   }),
 ];
-
-async function historyOf({ fleets, source, outline }: StoredFleet, id: string): Promise<MessageHistory> {
-  const history = await fleets.readHistory(source, outline, id);
-  if (history !== null) return history;
-  const what = `${outline.name} has no record of a message with the id or idempotency key "${id}"; it may have been pruned`;
-  throw notFound([what, ...source.unread].join('; '));
-}

@@ -1,14 +1,13 @@
 /** The fleets, flows and shards of the state directory and its cluster, running or stopped. */
 import type { AgentStatus } from '../../../features/flow/index.ts';
 import { messageOf, SkeinError } from '../../../core/kernel/index.ts';
+import { requireFleet, type StoredFleet } from '../../../operations/index.ts';
 import { listHosts } from '../../../platform/index.ts';
 import { Type } from '../../../core/protocol/index.ts';
 import { hideLogins } from '../../shared/surface.ts';
-import type { ApiContext } from '../context.ts';
 import { PAGE, paginate } from '../pagination.ts';
 import { type Route, route } from '../route.ts';
 import { FleetDetail, FleetList, ShardList } from './fleets-schemas.ts';
-import { findStored, type StoredFleet, storedFleet } from './fleets-source.ts';
 
 type Counts = Pick<FleetDetail, 'queued' | 'running' | 'waiting' | 'approval' | 'completed' | 'failed'>;
 
@@ -33,12 +32,12 @@ export const FLEET_ROUTES: readonly Route[] = [
       };
       const embedded = hosts.flatMap(({ realm, label }) => (realm === 'flow' ? [label.slice('host/flow/'.length)] : []));
       const { items, next } = paginate(
-        [...new Set([...embedded, ...(await context.clusterFleets().catch(note))])],
+        [...new Set([...embedded, ...(await context.deployments.clusterFleets().catch(note))])],
         query,
         (name) => [name],
       );
       const rowsOf = async (name: string) => {
-        const found = await findStored(context, name);
+        const found = await (await context.deployments.of(name)).fleet(name);
         if (found === null) return [];
         const {
           agents: _a,
@@ -49,7 +48,7 @@ export const FLEET_ROUTES: readonly Route[] = [
           readAt: _r,
           notes: own,
           ...row
-        } = await describe(context, found);
+        } = await describe(found);
         notes.push(...own);
         return [row];
       };
@@ -65,7 +64,7 @@ export const FLEET_ROUTES: readonly Route[] = [
     live: 1000,
     params: Type.Object({ fleet: Type.String() }),
     response: FleetDetail,
-    handle: async ({ context, params }) => describe(context, await storedFleet(context, params.fleet)),
+    handle: async ({ context, params }) => describe(await requireFleet(await context.deployments.of(params.fleet), params.fleet)),
   }),
   route({
     id: 'listShards',
@@ -88,10 +87,8 @@ export const FLEET_ROUTES: readonly Route[] = [
   }),
 ];
 
-async function describe({ home }: ApiContext, { fleets, link, source, outline }: StoredFleet) {
-  const { kind, state, status, cluster } = await (link === null
-    ? fleets.embeddedOverview(home, source, outline)
-    : fleets.clusterOverview(link));
+async function describe(fleet: StoredFleet) {
+  const [{ source, outline }, { kind, state, status, cluster }] = [fleet, await fleet.overview()];
   const agents = status.agents.map((agent) => {
     const { name, failed, p50, p95, slo, budget, release } = agent;
     const { inputs = [], outputs = [] } = outline.agents.find((one) => one.name === name) ?? {};

@@ -1,11 +1,12 @@
 /** The server signs only with the key of its state directory, so a role never replaces the key of a named operator. */
-import type { Outcome } from '../../../platform/index.ts';
-import { ApiError, unwrap } from '../errors.ts';
+import { ProblemError } from '../../../platform/index.ts';
+import { ApiError } from '../errors.ts';
 
-/** Like `unwrap`, for an approval or a resume. */
-export function unwrapSigned<T>(outcome: Outcome<T>): T {
-  if (outcome.ok || !outcome.problem.next.endsWith('--key FILE')) return unwrap(outcome);
-  const { what, next } = outcome.problem;
-  const detail = "this needs an operator's own key, which the server does not have: use the command line";
-  throw new ApiError(403, 'operator-key-required', detail, { details: [what], next });
+/** For an approval or a resume. */
+export function signed<T>(operation: Promise<T>): Promise<T> {
+  return operation.catch((error: unknown) => {
+    if (!(error instanceof ProblemError && error.problem.next.endsWith('--key FILE'))) throw error;
+    const detail = "this needs an operator's own key, which the server does not have: use the command line";
+    throw new ApiError(403, 'operator-key-required', detail, { details: [error.message], next: error.problem.next });
+  });
 }

@@ -1,17 +1,25 @@
 /** Listing, planning, ordering and lifting halts. */
-import { type HaltReport, haltsIn, onBehalfOf, type Outcome, resumeHalt, type ResumeReport } from '../../../platform/index.ts';
+import {
+  activeHalts,
+  haltTarget,
+  liftHalt,
+  type OrderedHalt,
+  orderHalt,
+  participantName,
+  planHalt,
+  withDeployment,
+} from '../../../operations/index.ts';
+import { resumeHalt, type ResumeReport } from '../../../platform/index.ts';
 import { isHaltScope, Type } from '../../../core/protocol/index.ts';
 import { iso } from '../../shared/summary.ts';
 import type { ApiContext } from '../context.ts';
 import { ApiError } from '../errors.ts';
 import { Page, PAGE, paginate } from '../pagination.ts';
 import { type Route, route } from '../route.ts';
-import { unwrapSigned } from './halts-key.ts';
-import { HaltPlan, participantName, planHalt } from './halts-plan.ts';
-import { clusterHalts, Halt, HALTS, LEVELS, readHalts } from './halts-state.ts';
+import { signed } from './halts-key.ts';
+import { Halt, HALTS, LEVELS } from './halts-state.ts';
 import { Reading, Texts, Unreadable } from './inbox-sources.ts';
 
-const VERBS = { FROZEN: 'freeze', REDUCING: 'reduce', HALTED: 'halt' } as const;
 const Text = Type.String();
 const Scope = Type.Optional(
   Type.String({
@@ -21,11 +29,16 @@ const Scope = Type.Optional(
 );
 const Reason = Type.Optional(Type.String({ maxLength: 500 }));
 
-/** The document of `skein halt`. */
-interface Ordered extends HaltReport {
-  readonly everybody: boolean;
-  readonly cluster?: { readonly reached: boolean; readonly error?: string };
-}
+const HaltPlan = Type.Object({
+  cluster: Type.Boolean({ description: 'Whether the order goes to every node of the cluster' }),
+  participants: Type.Array(Type.Object({ name: Type.String(), live: Type.Boolean() }), {
+    description: 'The hosts and supervisors that work in the scope, or in a cluster all nodes',
+  }),
+  scopes: Type.Array(Type.String(), { description: 'The fleets, agents, runs and mesh that could be halted' }),
+  resumeNeeds: Type.Integer({ description: 'How many operators must confirm a resume' }),
+  roles: Texts,
+  serverCanResume: Type.Boolean({ description: "Whether the server's key counts as one of them" }),
+});
 
 export const HALT_ROUTES: readonly Route[] = [
   route({
@@ -51,7 +64,7 @@ export const HALT_ROUTES: readonly Route[] = [
     role: 'viewer',
     query: Type.Object({ scope: Scope }),
     response: HaltPlan,
-    handle: ({ context, query }) => planHalt(context, checkedScope(query.scope)),
+    handle: ({ context, query }) => planHalt(context.deployments, checkedScope(query.scope)),
   }),
   route({
     id: 'halt',
@@ -77,15 +90,12 @@ export const HALT_ROUTES: readonly Route[] = [
       warnings: Type.Array(Text, { description: 'What the halt did not reach' }),
     }),
     async handle({ context, person, body }) {
-      // No reason may stop a halt: a flag cannot be empty, and an argument cannot hold a NUL.
       const reason = (body.reason ?? '').replaceAll('\0', ' ').trim();
-      const args = [
-        VERBS[body.level ?? 'HALTED'],
-        ...(reason === '' ? [] : [`--reason=${reason}`]),
-        '--',
-        checkedScope(body.scope),
-      ];
-      const report = await HALTS.change(context, () => context.command<Ordered>(person, args));
+      const request = { scope: checkedScope(body.scope), level: body.level ?? 'HALTED', reason, key: null };
+      // Over connections of its own, so that a halt never waits for those of other requests.
+      const report = await HALTS.change(context, () =>
+        withDeployment(context.deployments.location, haltTarget(request.scope), (one) => orderHalt(one, request, person.name)),
+      );
       const { id, scope, level, by, everybody } = report;
       const answers = report.answers.map(({ who, host, acknowledged, stopped, left, detail }) => {
         const state = acknowledged ? ('acknowledged' as const) : ('silent' as const);
@@ -126,7 +136,7 @@ export const HALT_ROUTES: readonly Route[] = [
     async handle({ context, person, params, body }) {
       const id = params.halt.startsWith('halt/') ? params.halt : `halt/${params.halt}`;
       const resumed = await HALTS.change(context, () => resume(context, id, body, person.name));
-      const { scope, over, confirmed, needs, until, still } = unwrapSigned(resumed);
+      const { scope, over, confirmed, needs, until, still } = resumed;
       return { id, scope, over, confirmed, needs, until: until === null ? null : iso(until), still: still.map((one) => one.id) };
     },
   }),
@@ -141,7 +151,7 @@ function checkedScope(scope = 'global'): string {
   );
 }
 
-function warningsOf({ id, scope, reason, cluster, unknown, unreached = [], elsewhere = [] }: Ordered): string[] {
+function warningsOf({ id, scope, reason, cluster, unknown, unreached = [], elsewhere = [] }: OrderedHalt): string[] {
   return [
     ...(id === 'halt/pending' ? [`everything is halted, but the order could not be recorded: ${reason}`] : []),
     ...(cluster?.reached === false
@@ -159,15 +169,14 @@ async function resume(
   id: string,
   { reason = '', cluster }: { readonly reason?: string; readonly cluster?: boolean },
   person: string,
-): Promise<Outcome<ResumeReport>> {
-  const reading = new Reading<Halt>();
-  await readHalts(context, reading);
-  const [halt, other] = reading.items.filter((one) => one.id === id && one.cluster === (cluster ?? one.cluster));
+): Promise<ResumeReport> {
+  const reading = new Reading<never>();
+  const [halt, other] = (await activeHalts(context.deployments, reading.fail)).filter(
+    (one) => one.halt.id === id && (cluster === undefined || cluster === (one.deployment.kind === 'postgres')),
+  );
   if (halt === undefined || (cluster === undefined && reading.unreadable.length > 0))
     throw reading.missing(404, 'not-found', `${id} is not an active halt`);
   if (other !== undefined)
     throw new ApiError(409, 'ambiguous', `both the cluster and the state directory have a ${id}: set "cluster" to true or false`);
-  if (!halt.cluster) return haltsIn(context.home, person).resume(id, reason.toWellFormed(), null);
-  const { log, signer } = await clusterHalts(context, (await context.cluster())!);
-  return log.change((record) => resumeHalt(record, onBehalfOf(signer, person), id, reason.toWellFormed()));
+  return signed(liftHalt(halt.deployment, { id, reason, key: null, person }));
 }

@@ -1,10 +1,9 @@
 /** The firing alerts of hosts and nodes with their runbooks, and the hosts, nodes and partitions that do not work. */
 import { readFile } from 'node:fs/promises';
 import type { Static } from 'typebox';
-import type { ClusterClient } from '../../../features/fleet/index.ts';
-import { ALERT_RULES, healthOf, listHosts, RUNBOOK, type StoredHost } from '../../../platform/index.ts';
+import type { Attention, Health } from '../../../operations/index.ts';
+import { ALERT_RULES, RUNBOOK } from '../../../platform/index.ts';
 import { Type } from '../../../core/protocol/index.ts';
-import { type Attention, attentionOfHost, attentionOfNode, attentionOfPartitions, healthOfNode } from '../../shared/attention.ts';
 import { Source } from './inbox-sources.ts';
 
 export const Alert = Type.Object({
@@ -18,39 +17,13 @@ export const Alert = Type.Object({
 export type Alert = Static<typeof Alert>;
 
 /** The rules are evaluated every ten seconds, so asking more often than this gains little. */
-export const ALERTS = new Source<Alert>('the alerts', 5000, async (context, reading) => {
-  const { hosts, unreadable } = listHosts(context.home);
-  reading.unreadable.push(...unreadable);
-  await Promise.all([
-    ...hosts.map((host) => reading.add(host.label, () => ofHost(host))),
-    reading.addClusters(context, ofCluster),
-  ]);
-});
-
-async function ofHost(host: StoredHost): Promise<Alert[]> {
-  const health = await healthOf(host);
-  const firing = (health?.alerts ?? []).map(({ rule, detail }) => ofRule(host.label, rule, detail));
-  return [...attentionOfHost(host, health).map(ofAttention), ...(await Promise.all(firing))];
-}
-
-async function ofCluster(link: ClusterClient): Promise<Alert[]> {
-  const { askNodes } = await import('../../../features/fleet/index.ts');
-  const [nodes, owners] = await Promise.all([link.nodes(), link.owners()]);
-  const unheld = owners.filter(({ node }) => node === null).map(({ host }) => host);
-  const live = nodes.filter(({ state }) => state !== 'dead');
-  const alerts = attentionOfPartitions(link.fleet.name, live.length, unheld).map(ofAttention);
-  for (const { node, answer } of await askNodes(link, nodes, 'health')) {
-    const health = healthOfNode(answer);
-    const problems: string[] = [];
-    for (const problem of health.problems) {
-      const rule = ALERT_RULES.find(({ name }) => problem.startsWith(`${name}: `))?.name;
-      if (rule === undefined) problems.push(problem);
-      else alerts.push(await ofRule(`node ${node.name}`, rule, problem.slice(rule.length + 2)));
-    }
-    alerts.push(...attentionOfNode({ ...node, ...health, problems }).map(ofAttention));
-  }
-  return alerts;
-}
+export const ALERTS = new Source<Alert>('the alerts', 5000, (context, reading) =>
+  reading.addAll(context, async (deployment) => {
+    const { attention, alerts, unreadable } = await deployment.health();
+    reading.unreadable.push(...unreadable);
+    return [...attention.map(ofAttention), ...(await Promise.all(alerts.map(ofRule)))];
+  }),
+);
 
 function ofAttention({ kind, subject, what, next }: Attention): Alert {
   return { subject, rule: kind, severity: kind === 'interrupted' ? 'ticket' : 'page', detail: what, advice: next, runbook: null };
@@ -58,7 +31,7 @@ function ofAttention({ kind, subject, what, next }: Attention): Alert {
 
 let runbook: Promise<string> | undefined;
 
-async function ofRule(subject: string, rule: string, detail: string): Promise<Alert> {
+async function ofRule({ subject, rule, detail }: Health['alerts'][number]): Promise<Alert> {
   runbook ??= readFile(new URL(`../../../../${RUNBOOK}`, import.meta.url), 'utf8').catch(() => ''); // an image may omit the manual
   const section = (await runbook).split(/^#+ /m).find((text) => text.startsWith(`${rule}\n`));
   const severity = ALERT_RULES.find(({ name }) => name === rule)?.severity ?? 'ticket';

@@ -41,7 +41,10 @@ export const CONFLICTS = new Source<Conflict>('the memory conflicts', 1000, asyn
   const memories = listMemories(context.home);
   for (const stored of memories) await reading.add(`the conflicts of ${stored.ledger}`, () => conflictsOf(context, stored));
   // A cluster's conflicts are computed by the replicas, which are in the homes of its nodes.
-  await reading.addClusters(context, async ({ database, fleet: { name } }) => {
+  await reading.addAll(context, async (deployment) => {
+    if (deployment.kind === 'directory') return [];
+    const { database, fleet } = await deployment.link();
+    const { name } = fleet;
     if (memories.some(({ host }) => host === `fleet-${name}`)) return [];
     const [table] = await database.query<{ has: boolean }>("SELECT to_regclass('skein.memory_row') IS NOT NULL AS has");
     if (table!.has && (await database.query('SELECT 1 FROM skein.memory_row WHERE fleet = $1 LIMIT 1', [name])).length > 0)

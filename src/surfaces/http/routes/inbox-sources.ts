@@ -1,8 +1,8 @@
 /** How the inbox reads its sources: a failure stays visible, and a costly source is read less often. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { ClusterClient } from '../../../features/fleet/index.ts';
 import { messageOf } from '../../../core/kernel/index.ts';
 import { Type } from '../../../core/protocol/index.ts';
+import type { Deployment } from '../../../operations/index.ts';
 import { hideLogins } from '../../shared/surface.ts';
 import type { ApiContext } from '../context.ts';
 import { ApiError } from '../errors.ts';
@@ -26,20 +26,21 @@ export class Reading<T> {
     try {
       for (const item of await read()) this.items.push(item);
     } catch (error) {
-      this.unreadable.push(hideLogins(`${place} could not be read: ${messageOf(error)}`));
+      this.fail(place, error);
     }
   }
 
-  async addClusters(context: ApiContext, read: (link: ClusterClient) => Promise<readonly T[]>): Promise<void> {
-    const ofFleet = async (name: string): Promise<readonly T[]> => {
-      const link = await context.cluster(name);
-      return link === null ? [] : read(link);
+  /** Reads the state directory and each fleet of its cluster. */
+  addAll({ deployments }: ApiContext, read: (deployment: Deployment) => Promise<readonly T[]>): Promise<void> {
+    const visit = async (deployment: Deployment): Promise<void> => {
+      for (const item of await read(deployment)) this.items.push(item);
     };
-    await this.add('the cluster', async () => {
-      await Promise.all((await context.clusterFleets()).map((name) => this.add('the cluster', () => ofFleet(name))));
-      return [];
-    });
+    return deployments.visit(visit, this.fail);
   }
+
+  readonly fail = (place: string, error: unknown): void => {
+    this.unreadable.push(hideLogins(`${place} could not be read: ${messageOf(error)}`));
+  };
 
   /** The error for an item that was not found, which proves nothing while a source is unreadable. */
   missing(status: number, code: string, detail: string): ApiError {

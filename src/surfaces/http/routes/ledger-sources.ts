@@ -1,25 +1,11 @@
 /** What the routes that read ledgers share. */
 import type { TSchema } from 'typebox';
-import {
-  clusterLedgers,
-  type LedgerSource,
-  localLedgers,
-  type ReadEntry,
-  searchLedgers,
-} from '../../../operations/ledger/index.ts';
+import { type LedgerSource, type ReadEntry, searchLedgers } from '../../../operations/ledger/index.ts';
 import { Type } from '../../../core/protocol/index.ts';
-import type { ApiContext } from '../context.ts';
 import { decodeCursor, encodeCursor, Page, PAGE_SIZE } from '../pagination.ts';
 
 export const Text = Type.Union([Type.String(), Type.Null()]);
 const Position = Type.Unsafe<Record<string, number>>(Type.Object({}, { additionalProperties: Type.Integer({ minimum: 0 }) }));
-
-/** The ledger of a cluster replaces the local one that it was imported from. */
-export async function ledgersOf(context: ApiContext): Promise<LedgerSource[]> {
-  const links = await Promise.all((await context.clusterFleets()).map((fleet) => context.cluster(fleet)));
-  const stored = await Promise.all(links.flatMap((link) => (link === null ? [] : [clusterLedgers(link)])));
-  return [...new Map([...localLedgers(context.home), ...stored.flat()].map((one) => [one.name, one])).values()];
-}
 
 export function ScannedPage<T extends TSchema>(item: T) {
   const scanned = Type.Integer({ description: 'The entries that were searched. A page may be empty and still have a `next`' });

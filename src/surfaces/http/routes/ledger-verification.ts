@@ -1,12 +1,9 @@
-/** Verifies every ledger with `skein verify --all`, in a process of its own, so that a fleet in this one keeps working. */
-import { existsSync } from 'node:fs';
+/** Verifies every ledger of the state directory and its cluster. */
 import { join } from 'node:path';
-import type { Static } from 'typebox';
-import type { ClusterLedgers, FleetLedgers } from '../../../operations/ledger/index.ts';
+import { type CombinedVerification, verifyEverything } from '../../../operations/index.ts';
 import { Type } from '../../../core/protocol/index.ts';
+import { hideLogins } from '../../shared/surface.ts';
 import type { ApiContext } from '../context.ts';
-import { ApiError } from '../errors.ts';
-import type { Person } from '../person.ts';
 import { type Route, route } from '../route.ts';
 import { Text } from './ledger-sources.ts';
 
@@ -26,7 +23,6 @@ const Verification = Type.Object({
   findings: texts('Changes that concern no listed ledger, such as a missing one'),
   unchecked: texts('What could not be checked'),
 });
-type Verification = Static<typeof Verification>;
 
 export const VERIFICATION_ROUTES: readonly Route[] = [
   route({
@@ -36,33 +32,14 @@ export const VERIFICATION_ROUTES: readonly Route[] = [
     summary: 'Verify every ledger, or join the verification that is in progress',
     role: 'viewer',
     response: Verification,
-    async handle({ context, person }) {
-      const shared = await context.shared('verification', () => ({ running: null as Promise<Verification> | null }));
-      return (shared.running ??= verify(context, person).finally(() => (shared.running = null)));
+    async handle({ context }) {
+      const shared = await context.shared('verification', () => ({ running: null as ReturnType<typeof verify> | null }));
+      return (shared.running ??= verify(context).finally(() => (shared.running = null)));
     },
   }),
 ];
 
-async function verify(context: ApiContext, person: Person): Promise<Verification> {
-  const all: Omit<Verification, 'result'> = { startedAt: Date.now(), ledgers: [], findings: [], unchecked: [] };
-  const hasLocal = ['hosts', 'runs', 'mesh', 'witness'].some((name) => existsSync(join(context.home, name)));
-  for (const flag of [...(hasLocal ? ['--local'] : []), ...(await context.clusterFleets()).map((fleet) => `--fleet=${fleet}`)]) {
-    try {
-      // oxlint-disable-next-line no-await-in-loop -- one process at a time
-      const report = await context.command<FleetLedgers & Partial<ClusterLedgers>>(person, ['verify', '--all', flag]);
-      const { ledgers, findings, unreached = [], uncheckedBlobs = 0, witnesses } = report;
-      for (const { name, sound, entries, witnessed, finding } of ledgers)
-        all.ledgers.push({ name, sound, entries, witnessed, finding });
-      all.findings.push(...findings);
-      all.unchecked.push(...unreached.map(({ problem }) => problem));
-      if (uncheckedBlobs > 0) all.unchecked.push(`${uncheckedBlobs} encrypted blobs were not checked without the fleet's key`);
-      if (witnesses?.every(({ problem }) => problem !== null) === true)
-        all.unchecked.push('no witness was reached, so a ledger that was rewritten in the database is not detected');
-    } catch (error) {
-      if (!(error instanceof ApiError)) throw error;
-      all.unchecked.push(error.problem.detail);
-    }
-  }
-  const hasFailed = all.findings.length > 0 || all.ledgers.some(({ sound }) => !sound);
-  return { result: hasFailed ? 'failed' : all.unchecked.length > 0 ? 'incomplete' : 'verified', ...all };
+async function verify({ deployments }: ApiContext): Promise<CombinedVerification & { readonly startedAt: number }> {
+  const [startedAt, verified] = [Date.now(), await verifyEverything(deployments)];
+  return { ...verified, startedAt, unchecked: verified.unchecked.map(hideLogins) };
 }

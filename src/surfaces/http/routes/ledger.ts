@@ -1,4 +1,5 @@
 /** Ledgers: their list, a search, and one entry with its proof. */
+import { listLedgers } from '../../../operations/index.ts';
 import { bodyOf, formatEntry, type LedgerSource, type ReadEntry, readEntry } from '../../../operations/ledger/index.ts';
 import { SkeinError } from '../../../core/kernel/index.ts';
 import { Type } from '../../../core/protocol/index.ts';
@@ -7,7 +8,7 @@ import type { ApiContext } from '../context.ts';
 import { notFound } from '../errors.ts';
 import { PAGE, Page, paginate } from '../pagination.ts';
 import { type Route, route } from '../route.ts';
-import { ledgersOf, ScannedPage, scanPage, Text } from './ledger-sources.ts';
+import { ScannedPage, scanPage, Text } from './ledger-sources.ts';
 
 const SUMMARY_CHARS = 300;
 const ledger = Type.String({ description: 'A name such as run/12 or host/flow/shop' });
@@ -31,7 +32,7 @@ export const LEDGER_ROUTES: readonly Route[] = [
       Type.Object({ name: ledger, cluster: Type.Boolean(), entries: Type.Union([Type.Integer(), Type.Null()]), problem: Text }),
     ),
     async handle({ context, query }) {
-      const { items, next } = paginate(await ledgersOf(context), query, ({ name }) => orderOf(name));
+      const { items, next } = paginate(await listLedgers(context.deployments), query, ({ name }) => orderOf(name));
       return { items: items.map((one) => ({ name: one.name, cluster: one.isInCluster, ...sizeOf(one) })), next };
     },
   }),
@@ -86,7 +87,7 @@ export const LEDGER_ROUTES: readonly Route[] = [
 ];
 
 async function ledgerNamed(context: ApiContext, name: string): Promise<LedgerSource> {
-  const found = (await ledgersOf(context)).find((one) => one.name === name);
+  const found = (await listLedgers(context.deployments)).find((one) => one.name === name);
   if (found === undefined) throw notFound(`there is no ledger "${name}"`);
   return found;
 }

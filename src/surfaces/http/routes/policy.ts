@@ -1,15 +1,12 @@
 /** The active policy, and the policy decisions that the ledgers record. */
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { listLedgers } from '../../../operations/index.ts';
 import { decisionIn } from '../../../operations/ledger/index.ts';
 import { PolicyFiles, policyState } from '../../../platform/index.ts';
 import { Type } from '../../../core/protocol/index.ts';
-import type { ApiContext } from '../context.ts';
 import { notFound, unwrap } from '../errors.ts';
 import { PAGE } from '../pagination.ts';
 import { type Route, route } from '../route.ts';
-import { ledgersOf, ScannedPage, scanPage, Text } from './ledger-sources.ts';
+import { ScannedPage, scanPage, Text } from './ledger-sources.ts';
 
 const RECORDED_MAX = 2_000;
 const Verdict = Type.Enum(['allowed', 'denied', 'held']);
@@ -41,18 +38,18 @@ export const POLICY_ROUTES: readonly Route[] = [
       reviewers: Texts,
       history: Type.Array(Type.Object({ at: Type.Number(), kind: Type.String(), policy: Type.String(), by: Texts })),
     }),
-    async handle({ context }) {
-      const files = await policyFilesOf(context);
-      const { active, changes } = unwrap(policyState(files));
-      const set = active === null ? null : (files.set(active) as StoredSet);
-      return {
-        active,
-        rules: set?.policies.map(({ id, text }) => ({ id, text })) ?? [],
-        packs: set?.packs ?? [],
-        reviewers: set?.reviewers.map(({ name }) => name) ?? [],
-        history: changes.map(({ record: { at, kind, policy }, by }) => ({ at, kind, policy, by })).toReversed(),
-      };
-    },
+    handle: async ({ context }) =>
+      (await context.deployments.of()).withPolicy(async ({ files }) => {
+        const { active, changes } = unwrap(policyState(files));
+        const set = active === null ? null : (files.set(active) as StoredSet);
+        return {
+          active,
+          rules: set?.policies.map(({ id, text }) => ({ id, text })) ?? [],
+          packs: set?.packs ?? [],
+          reviewers: set?.reviewers.map(({ name }) => name) ?? [],
+          history: changes.map(({ record: { at, kind, policy }, by }) => ({ at, kind, policy, by })).toReversed(),
+        };
+      }),
   }),
   route({
     id: 'listPolicyDecisions',
@@ -78,7 +75,7 @@ export const POLICY_ROUTES: readonly Route[] = [
       }),
     ),
     async handle({ context, query }) {
-      const all = await ledgersOf(context);
+      const all = await listLedgers(context.deployments);
       const sources = all.filter(({ name }) => [name, /^(host\/flow\/[^/]+)\/\d+$/.exec(name)?.[1]].includes(query.ledger));
       if (sources.length === 0) throw notFound(`there is no ledger "${query.ledger}"`);
       let recorded: ReadonlyMap<string, readonly string[]> | undefined;
@@ -98,17 +95,4 @@ export const POLICY_ROUTES: readonly Route[] = [
 function recordedRules(home: string): ReadonlyMap<string, readonly string[]> {
   const recorded = new PolicyFiles(home).decisions(RECORDED_MAX) as readonly Recorded[];
   return new Map(recorded.map(({ action, reason, policies = [] }) => [`${action.kind}/${action.id} ${reason}`, policies]));
-}
-
-/** In a cluster, a temporary copy of the policy in its database, as for `skein policy`. */
-async function policyFilesOf(context: ApiContext): Promise<PolicyFiles> {
-  const link = await context.cluster();
-  if (link === null) return new PolicyFiles(context.home);
-  const { pullPolicy } = await import('../../../features/fleet/index.ts');
-  const copy = await context.shared('policy copy', () => {
-    const files = new PolicyFiles(mkdtempSync(join(tmpdir(), 'skein-policy-')));
-    return { files, pulling: null as Promise<unknown> | null, close: () => rmSync(files.home, { recursive: true, force: true }) };
-  });
-  await (copy.pulling ??= pullPolicy(link.database, copy.files).finally(() => (copy.pulling = null)));
-  return copy.files;
 }

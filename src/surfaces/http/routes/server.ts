@@ -21,7 +21,7 @@ export const SERVER_ROUTES: readonly Route[] = [
       version: context.surface.versions.skein,
       home: context.home,
       repository: (await context.repository())?.repository ?? null,
-      cluster: await context.clusterFleets().catch(() => []), // the console must open while the database is down
+      cluster: await context.deployments.clusterFleets().catch(() => []), // the console must open while the database is down
       person: { name, roles, how },
     }),
   }),

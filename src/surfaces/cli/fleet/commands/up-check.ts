@@ -3,11 +3,11 @@ import type { FleetDefinition } from '../../../../features/fleet/index.ts';
 import { clusterSource, embeddedSource, type FleetSource } from '../../../../features/fleet/inspect/source.ts';
 import { checkFleet } from '../../../../features/fleet/replay.ts';
 import { SkeinError } from '../../../../core/kernel/index.ts';
+import { failure, type ProblemError } from '../../../../platform/problem.ts';
 import type { Parsed } from '../../../shared/flags.ts';
-import { homeOf } from '../../../shared/home.ts';
 import { emit, type ExitCode, fail, type Surface } from '../../../shared/surface.ts';
 import { clean, plural } from '../../../shared/terminal.ts';
-import { withCluster } from '../../cluster/link.ts';
+import { operateOnHistory } from '../../deployment.ts';
 
 const SHOWN_MAX = 50;
 
@@ -30,19 +30,16 @@ export async function checkOpenMessages(
     ]);
     return failing.length + unread.length === 0 ? 0 : 1;
   };
-  const ofCluster = await withCluster(
-    { ...flags, text: (flag) => (flag === 'fleet' ? name : flags.text(flag)) },
-    surface,
-    async (link) => report(await clusterSource(link)),
-  );
-  if (ofCluster !== null) return ofCluster;
-  const home = homeOf(flags, surface);
-  const source = home.ok ? embeddedSource(home.value, name) : null;
-  const missing = (what: string): ExitCode =>
-    fail(surface, json, { kind: 'missing', what, details: [], next: 'pass --home or --store' });
-  if (source === null) return missing(`the fleet ${name} has no stored data here, so nothing was checked`);
-  return report(source).catch((error: unknown) => {
-    if (!(error instanceof SkeinError)) throw error;
-    return missing(error.message);
+  const target = { reach: 'fleet', subject: null, fleet: name, withoutRuns: true, create: true } as const;
+  return operateOnHistory(flags, surface, target, async (deployment) => {
+    const missing = (what: string): ProblemError => failure('missing', what, 'pass --home or --store');
+    try {
+      const source =
+        deployment.kind === 'postgres' ? await clusterSource(await deployment.link()) : embeddedSource(deployment.home, name);
+      if (source === null) throw missing(`the fleet ${name} has no stored data here, so nothing was checked`);
+      return await report(source);
+    } catch (error) {
+      throw error instanceof SkeinError && deployment.kind === 'directory' ? missing(error.message) : error;
+    }
   });
 }

@@ -2,8 +2,8 @@
 import type { Parsed } from '../../../shared/flags.ts';
 import { order } from '../halting.ts';
 import { freezeMesh } from '../../mesh/client.ts';
-import type { ExitCode, Surface } from '../../../shared/surface.ts';
+import type { ExitCode, Surface, Reply } from '../../../shared/surface.ts';
 
-export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
+export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode | Reply> {
   return (await freezeMesh('freeze', flags, surface)) ?? order('FROZEN', flags, surface);
 }

@@ -1,59 +1,43 @@
 /** `skein operators`: who may halt here, how many of them end a halt together, and how that is changed. */
 import { resolve } from 'node:path';
-import type { Fleet } from '../../../../operations/repo/index.ts';
+import { haltTarget } from '../../../../operations/targets.ts';
 import type { OperatorsReport } from '../../../../platform/index.ts';
 import { ANY_KEY, HALTS_ONLY } from '../../../../core/protocol/halt-order.ts';
+import { failure, unwrap, ProblemError } from '../../../../platform/problem.ts';
 import { type Parsed, usage } from '../../../shared/flags.ts';
+import { operate } from '../../deployment.ts';
 import { keyOf } from '../halting.ts';
 import { iso } from '../../../shared/summary.ts';
-import { openState } from '../../../shared/home.ts';
-import { emit, type ExitCode, fail, type Surface, wantsJson } from '../../../shared/surface.ts';
+import type { Surface, Reply } from '../../../shared/surface.ts';
 import type { Style } from '../../../shared/terminal.ts';
 
 const SET = 'skein operators set risk=<key> compliance=<key> --needs 2';
 
-export function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
-  return operatorsCommand(flags, surface, null);
-}
-
-/** On the operators of `cluster`, or else of the state directory. */
-export async function operatorsCommand(
-  flags: Parsed,
-  surface: Surface,
-  cluster: Pick<Fleet, 'operators' | 'setOperators'> | null,
-): Promise<ExitCode> {
-  const json = wantsJson(surface, flags.on('json'));
-  const wrong = (what: string, next: string): ExitCode => fail(surface, json, usage(what, next).problem);
+export async function verb(flags: Parsed, surface: Surface): Promise<Reply> {
   const [what = 'list', ...words] = flags.words;
   if (what !== 'list' && what !== 'key' && what !== 'set')
-    return wrong(`unknown operators command "${what}": use list, key or set`, 'skein operators');
+    throw failure('usage', `unknown operators command "${what}": use list, key or set`, 'skein operators');
   if (what === 'key') {
     const [path] = words;
     if (path === undefined)
-      return wrong('`operators key` requires the path of a private key file', 'skein operators key ~/.skein-operator');
+      throw failure('usage', '`operators key` requires the path of a private key file', 'skein operators key ~/.skein-operator');
     const { operatorKey } = await import('../../../../platform/index.ts'); // on whatever machine its owner sits at
-    const made = operatorKey(resolve(surface.cwd, path));
-    if (!made.ok) return fail(surface, json, made.problem);
-    emit(surface, json, { schema: 'skein.operator-key.v1', publicKey: made.value }, () => [made.value]);
-    return 0;
-  }
-  const here = cluster === null ? await openState(flags, surface) : ({ ok: true, value: cluster } as const);
-  if (!here.ok) return fail(surface, json, here.problem);
-  const fleet = here.value;
-  if (what === 'list') {
-    const listed = await fleet.operators(keyOf(flags, surface));
-    if (!listed.ok) return fail(surface, json, listed.problem);
-    emit(surface, json, { schema: 'skein.operators.v1', ...listed.value }, (style) => reportText(listed.value, style));
-    return 0;
+    const publicKey = unwrap(operatorKey(resolve(surface.cwd, path)));
+    return { document: { schema: 'skein.operator-key.v1', publicKey }, text: () => [publicKey] };
   }
   const signers = words.map((word) => ({ role: word.split('=', 1)[0]!, publicKey: word.slice(word.indexOf('=') + 1) }));
-  const needs = flags.text('needs') ?? '1';
-  if (signers.length === 0) return wrong('`operators set` requires at least one ROLE=PUBLIC_KEY argument', SET);
-  if (!/^[1-9]\d?$/.test(needs)) return wrong(`--needs must be a number from 1 to 99, not "${needs}"`, SET);
-  const set = await fleet.setOperators({ signers, resumeNeeds: Number(needs) }, keyOf(flags, surface));
-  if (!set.ok) return fail(surface, json, set.problem);
-  emit(surface, json, { schema: 'skein.operators.v1', ...set.value }, (style) => reportText(set.value, style));
-  return 0;
+  const [needs, key] = [flags.text('needs') ?? '1', keyOf(flags, surface)];
+  if (what === 'set' && signers.length === 0)
+    throw failure('usage', '`operators set` requires at least one ROLE=PUBLIC_KEY argument', SET);
+  if (what === 'set' && !/^[1-9]\d?$/.test(needs))
+    throw failure('usage', `--needs must be a number from 1 to 99, not "${needs}"`, SET);
+  const report = await operate(flags, surface, haltTarget('global'), ({ halts }) =>
+    what === 'list' ? halts.operators(key) : halts.setOperators({ signers, resumeNeeds: Number(needs) }, key),
+  ).catch((error: unknown) => {
+    if (!(error instanceof ProblemError && error.problem.next === 'repeat the command with --key FILE')) throw error;
+    throw new ProblemError({ ...error.problem, next: flags.commandLine('--key', 'FILE') });
+  });
+  return { document: { schema: 'skein.operators.v1', ...report }, text: (style) => reportText(report, style) };
 }
 
 function reportText({ operators, resumeNeeds, publicKey, waiting }: OperatorsReport, style: Style): string[] {

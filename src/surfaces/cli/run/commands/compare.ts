@@ -1,8 +1,9 @@
 /** `skein compare`: two runs of the same tasks, or the agents of one run; changes nothing. */
+import { chosenRun } from '../../../../operations/run-names.ts';
 import { compareAgents, compareRuns, compareText } from '../comparison.ts';
 import type { Parsed } from '../../../shared/flags.ts';
 import { readRun } from '../../../shared/reading.ts';
-import { chosenRun, emit, type ExitCode, fail, type Surface, wantsJson } from '../../../shared/surface.ts';
+import { emit, type ExitCode, fail, type Surface, wantsJson } from '../../../shared/surface.ts';
 
 export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const json = wantsJson(surface, flags.on('json'));

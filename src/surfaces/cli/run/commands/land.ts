@@ -1,9 +1,10 @@
 /** `skein land`: checks the run's work again on today's HEAD and moves the checked-out branch; the only verb that does. */
 import { shellWord } from '../../../../core/kernel/shell-quote.ts';
+import { chosenRun } from '../../../../operations/run-names.ts';
 import type { Parsed } from '../../../shared/flags.ts';
 import { verdictRow } from '../report.ts';
 import { verdictOf } from '../../../shared/summary.ts';
-import { chosenRun, emit, type ExitCode, fail, type Surface, wantsJson } from '../../../shared/surface.ts';
+import { emit, type ExitCode, fail, type Surface, wantsJson } from '../../../shared/surface.ts';
 import { clean, plural, table } from '../../../shared/terminal.ts';
 
 export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {

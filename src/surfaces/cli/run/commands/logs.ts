@@ -1,15 +1,16 @@
 /** `skein logs [run] [task] [--follow]`: what each agent said and did. It reads files only, from any terminal. */
 import type { Fleet } from '../../../../operations/repo/index.ts';
-import { listHosts } from '../../../../platform/home-hosts.ts';
-import type { Outcome, Problem } from '../../../../platform/index.ts';
-import { findHost, unknownHost } from '../../home/host-names.ts';
+import { chosenRun, runNumber } from '../../../../operations/run-names.ts';
+import { hostTarget } from '../../../../operations/targets.ts';
+import type { Outcome } from '../../../../platform/index.ts';
+import { unwrap } from '../../../../platform/problem.ts';
+import { operate } from '../../deployment.ts';
 import type { RunReading } from '../../../../features/run/index.ts';
 import { storedOutput } from '../../../../features/run/stored-output.ts';
 import { RunTranscripts, type Transcript, type TranscriptEvent } from '../../../../features/run/transcripts.ts';
 import { type Parsed, usage } from '../../../shared/flags.ts';
 import { hint } from '../../../shared/nearest.ts';
-import { openState } from '../../../shared/home.ts';
-import { chosenRun, type ExitCode, fail, runNumber, styleOf, type Surface, wantsJson } from '../../../shared/surface.ts';
+import { type ExitCode, fail, styleOf, type Surface, wantsJson } from '../../../shared/surface.ts';
 import { outcomeText } from '../../../shared/summary-text.ts';
 import { clean } from '../../../shared/terminal.ts';
 import { eventLines } from '../transcript-text.ts';
@@ -37,45 +38,35 @@ interface Printer {
   end(): void;
 }
 
-export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
+export function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
+  const [word = null, only] = flags.words;
+  return operate(flags, surface, hostTarget(word), async (deployment) => {
+    const runs = deployment.kind === 'directory' ? await deployment.runs() : null;
+    const selected = runs && (await select(runs, flags.words));
+    // Words that name no run or task may name a fleet or flow.
+    const logs = selected?.ok === true ? null : await deployment.flowLogs(word);
+    if (logs === null) return printRun(runs!, unwrap(selected!), flags, surface);
+    return (await import('../../home/logs.ts')).printLogs(logs, only, flags, surface);
+  });
+}
+
+async function printRun({ repository }: Fleet, selected: Selection, flags: Parsed, surface: Surface): Promise<ExitCode> {
   const json = wantsJson(surface, flags.on('json'));
-  const here = await openState(flags, surface);
-  if (!here.ok) return fail(surface, json, here.problem);
-  const selected = await select(here.value, flags.words);
-  if (!selected.ok) return withoutRun(here.value, selected.problem, flags, surface);
   if (flags.text('last') !== null)
     return fail(surface, json, usage('--last applies to a fleet or flow, not to a run', 'skein logs FLEET --last N').problem);
-  const { reading, task } = selected.value;
+  const { reading, task } = selected;
   const { run } = reading.view.run.spec;
   const follows = flags.on('follow');
   const printer = !json
-    ? textPrinter(surface, selected.value, flags.on('full'))
+    ? textPrinter(surface, selected, flags.on('full'))
     : follows
       ? linePrinter(surface, run)
       : documentPrinter(surface, run, task);
-  const transcripts = new RunTranscripts(here.value.repository, run);
-  for await (const attempt of attemptsSoFar(here.value.repository, selected.value, transcripts)) printer.attempt(attempt);
+  const transcripts = new RunTranscripts(repository, run);
+  for await (const attempt of attemptsSoFar(repository, selected, transcripts)) printer.attempt(attempt);
   if (follows) await follow(transcripts, task, printer, surface);
   printer.end();
   return 0;
-}
-
-/** The words name no run or task, so they may name a fleet or flow. `problem` says why they do not. */
-async function withoutRun(fleet: Fleet, problem: Problem, flags: Parsed, surface: Surface): Promise<ExitCode> {
-  const json = wantsJson(surface, flags.on('json'));
-  const [word, only] = flags.words;
-  const { hosts } = listHosts(fleet.home);
-  const flows = hosts.filter(({ realm }) => realm === 'flow');
-  const named = word === undefined ? null : findHost(hosts, word);
-  if (named !== null && !flows.includes(named))
-    return fail(
-      surface,
-      json,
-      usage(`${named.label} is not a fleet or flow, so it has no logs`, 'skein explain MESSAGE').problem,
-    );
-  if (named === null && (flows.length === 0 || (await fleet.list()).length > 0)) return fail(surface, json, problem);
-  if (named === null && word !== undefined) return fail(surface, json, unknownHost(flows, word, fleet.home));
-  return (await import('../../home/logs.ts')).flowLogs(fleet.home, named === null ? flows : [named], only, flags, surface);
 }
 
 /** One word names a run if there is such a run, and otherwise a task of the newest run. */

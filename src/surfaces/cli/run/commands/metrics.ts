@@ -1,32 +1,24 @@
-/** `skein metrics`: the metrics of a run and of the live hosts in the Prometheus text format, and the alert rules. */
-import { listHosts } from '../../../../platform/home-hosts.ts';
-import { findHost, unknownHost } from '../../home/host-names.ts';
-import { withHostMetrics } from '../../home/metrics.ts';
+/** `skein metrics`: the metrics of a run, of the live hosts or of a cluster's nodes in the Prometheus text format, and the alert rules. */
+import { hostTarget } from '../../../../operations/targets.ts';
 import type { Parsed } from '../../../shared/flags.ts';
-import { openState } from '../../../shared/home.ts';
-import { chosenRun, type ExitCode, fail, type Surface } from '../../../shared/surface.ts';
+import { conclude, type ExitCode, type Surface } from '../../../shared/surface.ts';
+import { clean } from '../../../shared/terminal.ts';
+import { operate } from '../../deployment.ts';
 
-export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
-  const json = flags.on('json'); // text is what a program reads here
+export function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
+  return conclude(surface, flags.on('json'), print(flags, surface)); // text is what a program reads here
+}
+
+async function print(flags: Parsed, surface: Surface): Promise<ExitCode> {
   if (flags.on('rules')) {
-    const { prometheusRules } = await import('../../../../platform/index.ts');
-    surface.stdout.write(prometheusRules());
+    surface.stdout.write((await import('../../../../platform/index.ts')).prometheusRules());
     return 0;
   }
-  const here = await openState(flags, surface);
-  if (!here.ok) return fail(surface, json, here.problem);
-  const [word] = flags.words;
-  const run = await chosenRun(here.value, word);
-  const all = word !== undefined && run.ok ? [] : listHosts(here.value.home).hosts;
-  if (!run.ok && all.length === 0) return fail(surface, json, run.problem);
-  const named = word === undefined || run.ok ? undefined : findHost(all, word);
-  if (named === null) return fail(surface, json, unknownHost(all, word!, here.value.home));
-  const hosts = named === undefined ? all : [named];
-  const ofRun = run.ok ? await here.value.metrics(run.value) : ({ ok: true, value: '' } as const);
-  if (!ofRun.ok) return fail(surface, json, ofRun.problem);
-  const text = hosts.length === 0 ? ofRun.value : await withHostMetrics(ofRun.value, hosts);
-  const labels = hosts.length === 0 ? {} : { hosts: hosts.map(({ label }) => label) };
-  const document = { schema: 'skein.metrics.v1', run: run.ok ? run.value : null, ...labels, text };
-  surface.stdout.write(json ? `${JSON.stringify(document)}\n` : text);
+  const [word = null] = flags.words;
+  const metrics = await operate(flags, surface, hostTarget(word), (deployment) => deployment.metrics(word));
+  if (metrics.nodes?.length === 0) surface.stderr.write('no node of the fleet is running\n');
+  for (const { node, error } of metrics.silent ?? [])
+    surface.stderr.write(`${clean(`no metrics of the node ${node}: ${error}`)}\n`);
+  surface.stdout.write(flags.on('json') ? `${JSON.stringify({ schema: 'skein.metrics.v1', ...metrics })}\n` : metrics.text);
   return 0;
 }

@@ -1,8 +1,9 @@
 /** `skein pr`: title and body of a pull request from the run's own records; opens it through `gh` where that is installed. */
+import { chosenRun } from '../../../../operations/run-names.ts';
 import type { Parsed } from '../../../shared/flags.ts';
 import { readRun } from '../../../shared/reading.ts';
 import { pullRequestText } from '../pull-request.ts';
-import { chosenRun, emit, type ExitCode, fail, type Surface, wantsJson } from '../../../shared/surface.ts';
+import { emit, type ExitCode, fail, type Surface, wantsJson } from '../../../shared/surface.ts';
 
 export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const json = wantsJson(surface, flags.on('json'));

@@ -1,22 +1,22 @@
 /** `skein resume`: ends a halt by its id; or a new sitting of a run that stopped or whose process died; limits that are not given stay as they were. */
-import type { Fleet } from '../../../../operations/repo/index.ts';
+import { chosenRun } from '../../../../operations/run-names.ts';
 import { limitsOfNobody } from '../../../shared/limits.ts';
 import { portOf, settingsOf } from '../../config/config.ts';
 import { type Parsed, usage } from '../../../shared/flags.ts';
-import { endText, isOfMesh, keyOf, mayHaveRuns, rowText, runGoesOn, waitsFor } from '../../halt/halting.ts';
+import { keyOf } from '../../halt/halting.ts';
 import { raisedText, refusalToLoosen } from '../../confirmation.ts';
 import { endOf, haltWords } from '../../../shared/summary.ts';
+import { resumeHalt } from '../../halt/lifting.ts';
 import { superviseRun, watchOn } from '../supervise.ts';
 import { openState } from '../../../shared/home.ts';
-import { chosenRun, emit, type ExitCode, fail, skeinFile, type Surface, wantsJson } from '../../../shared/surface.ts';
+import { type ExitCode, fail, skeinFile, type Surface, wantsJson, type Reply } from '../../../shared/surface.ts';
 
-export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
+export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode | Reply> {
+  if (flags.words[0]?.startsWith('halt/') === true) return resumeHalt(flags.words[0], flags, surface);
   const json = wantsJson(surface, flags.on('json'));
   const here = await openState(flags, surface, { isForRun: flags.words.length === 0 });
   if (!here.ok) return fail(surface, json, here.problem);
   const fleet = here.value;
-  const word = flags.words[0];
-  if (word?.startsWith('halt/') === true) return resumeHalt(fleet, word, flags, json, surface);
   if (flags.text('reason') !== null) {
     const wrong = usage('--reason applies to lifting a halt, not to resuming a run', 'skein resume halt/N --reason TEXT');
     return fail(surface, json, wrong.problem);
@@ -69,27 +69,4 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
   });
   if (!live.ok) return fail(surface, json, live.problem);
   return superviseRun(live.value, watchOn(surface), surface, { fleet, json, failOnOpen, agentsFound: [], notes: [] });
-}
-
-async function resumeHalt(fleet: Fleet, id: string, flags: Parsed, json: boolean, surface: Surface): Promise<ExitCode> {
-  const rows = await fleet.halts();
-  const halt = rows.ok ? rows.value.filter((row) => row.id === id) : [];
-  const refused = halt.length === 0 ? null : await refusalToLoosen(flags, surface, await endText(fleet, halt));
-  if (refused !== null) return fail(surface, json, refused);
-  const resumed = await fleet.resumeHalt(id, flags.text('reason') ?? '', keyOf(flags, surface));
-  if (!resumed.ok) return fail(surface, json, resumed.problem);
-  const report = resumed.value;
-  const { scope, over, share, still } = report;
-  const covers = still.find((row) => row.scope === 'global' || row.scope === scope);
-  const hasRuns = mayHaveRuns(fleet);
-  const whole = scope !== 'global' ? scope : hasRuns ? 'every run' : 'every host';
-  const next = covers === undefined ? (hasRuns ? runGoesOn(scope) : 'skein status') : endOf(covers);
-  emit(surface, json, { schema: 'skein.resume-halt.v1', ...report }, (style) => [
-    !over
-      ? waitsFor(report)
-      : `${id} is lifted: ${share === 100 || (!hasRuns && !isOfMesh(scope)) ? `${whole} may continue` : `${isOfMesh(scope) ? 'programs' : 'agents'} of ${whole} restart in stages: ${share} %, then 50 %, then all`}`,
-    ...(still.length === 0 ? [] : ['also in force:', ...still.map((row) => `  ${rowText(row, style)}`)]),
-    ...(over ? [`${style.paint('dim', 'next:')}  ${next}`] : []),
-  ]);
-  return 0;
 }

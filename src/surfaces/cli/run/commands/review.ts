@@ -1,57 +1,22 @@
 /** `skein review`: the messages and changes that wait for a person, with their reasons; for named tasks, with their diffs. */
 import type { Parsed } from '../../../shared/flags.ts';
-import { listApprovals, spellOut } from '../../approvals/listing.ts';
-import { selectApprovals } from '../../approvals/selection.ts';
-import { openState } from '../../../shared/home.ts';
-import { heldTasks } from '../held-tasks.ts';
+import { readReview, reviewDocument } from '../../../shared/review.ts';
+import { spellOut, homeWords, messageLines, reviewTarget } from '../../approvals/listing.ts';
 import { shellWord } from '../../../../core/kernel/shell-quote.ts';
+import { operate } from '../../deployment.ts';
 import { heldLines, verdictRow } from '../report.ts';
-import { taskOf } from '../../../shared/summary.ts';
-import { emit, type ExitCode, fail, type Surface, wantsJson } from '../../../shared/surface.ts';
+import type { Surface, Reply } from '../../../shared/surface.ts';
 import { plural, type Style, table } from '../../../shared/terminal.ts';
 
-export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
-  const json = wantsJson(surface, flags.on('json'));
-  const selected = selectApprovals(flags, surface);
-  if (!selected.ok) return fail(surface, json, selected.problem);
-  const listed = selected.value === null ? null : listApprovals(selected.value, flags);
-  if (listed?.ok === false) return fail(surface, json, listed.problem);
-  const messages = listed?.value;
-  const here = await openState(flags, surface);
-  if (!here.ok) return fail(surface, json, here.problem);
-  if (messages !== undefined && (flags.words.length > 0 || (await here.value.list()).length === 0)) {
-    emit(surface, json, { schema: 'skein.review.v1', run: null, held: [], ...messages.fields }, messages.lines);
-    return 0;
-  }
-  const found = await heldTasks(here.value, flags.words);
-  if (!found.ok) return fail(surface, json, found.problem);
-  const { run, named } = found.value;
-  const tasks = found.value.tasks.map((task) => taskOf(run, task));
-  const { diffs } = await here.value.evidence(
-    run,
-    tasks.map(({ attempts }) => attempts.at(-1)!.change!),
+export async function verb(flags: Parsed, surface: Surface): Promise<Reply> {
+  const review = await operate(flags, surface, reviewTarget(flags), (deployment) =>
+    readReview(deployment, flags.words, homeWords(flags)),
   );
-  const held = tasks.map(({ id, title, attempts, needsReview = [], flagged, verdicts }) => {
-    const { agent, change, files, filesTotal, said = '' } = attempts.at(-1)!;
-    const which = `${run} ${shellWord(id)} --change ${change!.slice(0, 12)}`;
-    const commands = { approve: `skein approve ${which}`, reject: `skein reject ${which} -m REASON` };
-    return {
-      task: id,
-      title,
-      agent,
-      change: change!,
-      reasons: needsReview,
-      ...(flagged === undefined ? {} : { flagged }),
-      verdicts,
-      files,
-      filesTotal,
-      said,
-      diff: diffs.get(change!) ?? null,
-      ...commands,
-    };
-  });
-  emit(surface, json, { schema: 'skein.review.v1', run, held, ...messages?.fields }, (style) => {
-    const before = messages === undefined ? [] : [...messages.lines(style), ''];
+  const { run, tasks, held, named, messages } = review;
+  const text: Reply['text'] = (style) => {
+    const listed = messages === null ? [] : messageLines(messages, flags, style);
+    if (run === null) return listed;
+    const before = messages === null ? [] : [...listed, ''];
     if (held.length === 0) return [...before, `run ${run} has no change that needs review`];
     const withDiff = named || held.length === 1;
     return [
@@ -72,8 +37,8 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
         ),
       ]),
     ];
-  });
-  return 0;
+  };
+  return { document: reviewDocument(review), text };
 }
 
 function diffLines(diff: string, style: Style): string[] {

@@ -1,13 +1,15 @@
 /** `skein runs`: the runs of this repository; one of them again; its open tasks; removing what is no longer needed. */
 import type { Fleet } from '../../../../operations/repo/index.ts';
 import type { RunRow } from '../../../../features/run/index.ts';
+import { chosenRun } from '../../../../operations/run-names.ts';
+import { runsDocument } from '../../../shared/documents.ts';
 import { type Parsed, usage } from '../../../shared/flags.ts';
 import { hint } from '../../../shared/nearest.ts';
 import { readRun } from '../../../shared/reading.ts';
 import { openTasks, report } from '../report.ts';
 import { stopReasonText } from '../../../shared/summary-text.ts';
 import { iso } from '../../../shared/summary.ts';
-import { chosenRun, emit, type ExitCode, fail, type Surface, wantsJson } from '../../../shared/surface.ts';
+import { emit, type ExitCode, fail, type Surface, wantsJson } from '../../../shared/surface.ts';
 import { bytes, type Cell, plural, type Style, table } from '../../../shared/terminal.ts';
 
 const ACTIONS = ['list', 'show', 'open', 'drop', 'prune'];
@@ -52,8 +54,7 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
 
 async function list(fleet: Fleet, json: boolean, surface: Surface): Promise<ExitCode> {
   const rows = await fleet.list();
-  const runs = rows.map((row) => ({ ...row, startedAt: iso(row.startedAt) }));
-  emit(surface, json, { schema: 'skein.runs.v1', runs }, (style) =>
+  emit(surface, json, runsDocument(rows), (style) =>
     rows.length === 0 ? ['no runs yet; start one with skein run'] : listText(rows, style),
   );
   return 0;

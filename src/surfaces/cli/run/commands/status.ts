@@ -1,17 +1,17 @@
 /** `skein status`: a run with its tasks, processes, disk and cost, and the other hosts of the state directory. Changes nothing. */
 import type { work } from '../../../../core/contracts/index.ts';
-import type { Fleet } from '../../../../operations/repo/index.ts';
-import { listHosts } from '../../../../platform/home-hosts.ts';
-import { findHost, unknownHost } from '../../home/host-names.ts';
-import { type Activity, activityText, ActivityWatch } from '../agent-activity.ts';
+import { hostTarget } from '../../../../operations/targets.ts';
+import { unwrap } from '../../../../platform/problem.ts';
+import { runStatusDocument, statusDocument } from '../../../shared/status-document.ts';
+import { operate } from '../../deployment.ts';
+import { type Activity, activityText } from '../../../shared/agent-activity.ts';
 import type { Parsed } from '../../../shared/flags.ts';
-import { headLine, stateText } from '../progress.ts';
+import { headLine } from '../progress.ts';
 import { nextPart, title } from '../report.ts';
 import { readRun, type Read } from '../../../shared/reading.ts';
-import { costText, goesOn, outcomeText } from '../../../shared/summary-text.ts';
+import { costText, goesOn, outcomeText, stateText } from '../../../shared/summary-text.ts';
 import { costOf, endOf, haltWords, iso } from '../../../shared/summary.ts';
-import { openState } from '../../../shared/home.ts';
-import { chosenRun, emit, type ExitCode, fail, type Surface, wantsJson } from '../../../shared/surface.ts';
+import type { ExitCode, Surface, Reply } from '../../../shared/surface.ts';
 import {
   bytes,
   type Cell,
@@ -43,94 +43,36 @@ const MARKS = {
   held: 'conflict',
 } as const satisfies Record<work.TaskState, string>;
 
-const NO_HOSTS: ReturnType<typeof listHosts> = { hosts: [], unreadable: [] };
 const AGENTS_SHOWN = 50;
 const TASKS_SHOWN = 200; // all of it was asked for, unless it is thousands; the JSON has every one
 
-export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
+export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode | Reply> {
   const [word] = flags.words;
   if (word !== undefined && /^(mesh$|sector|cluster|agent)/.test(word)) {
     const { askMesh, targetWord } = await import('../../mesh/client.ts');
     return askMesh({ verb: 'status', target: targetWord(word) ?? 'mesh' }, flags, surface);
   }
-  const json = wantsJson(surface, flags.on('json'));
-  const here = await openState(flags, surface);
-  if (!here.ok) return fail(surface, json, here.problem);
-  const run = await chosenRun(here.value, word);
-  const listed = word !== undefined && run.ok ? NO_HOSTS : listHosts(here.value.home);
-  const hasHosts = listed.hosts.length + listed.unreadable.length > 0;
-  if (!run.ok && hasHosts) return withoutRun(here.value, listed, word, json, surface);
-  if (!run.ok) {
-    const halts = await here.value.halts();
-    const details = halts.ok ? halts.value.map(haltWords) : [];
-    return fail(surface, json, { ...run.problem, details: [...run.problem.details, ...details] });
+  const status = await operate(flags, surface, hostTarget(word ?? null), (deployment) => deployment.status(word ?? null));
+  if (status.kind === 'postgres') {
+    const { clusterText } = await import('../../cluster/status.ts');
+    return { document: await statusDocument(status, surface), text: (style) => clusterText(status, style) };
   }
-  const read = await readRun(here.value, run.value, surface);
-  if (!read.ok) return fail(surface, json, read.problem);
-  const { reading, summary } = read.value;
-  const processes = reading.processes.map(({ task, pid, command, startedAt, memoryBytes }) => ({
-    task,
-    pid,
-    command,
-    startedAt: iso(startedAt),
-    memoryBytes: memoryBytes ?? 'unknown',
-  }));
-  const { usedBytes, freeBytes } = reading.disk;
-  const disk = { usedBytes: usedBytes ?? 'unknown', freeBytes: freeBytes ?? 'unknown' };
+  const { runs, run, hosts } = status;
+  const ofHosts = hosts && (await import('../../home/status.ts')).hostsText.bind(null, hosts);
+  if (run === null) return { document: await statusDocument(status, surface), text: ofHosts! };
+  const read = unwrap(await readRun(runs, run, surface));
+  const document = runStatusDocument(status, read);
   // A run that is over is held by nothing, and yet the next one would not start.
-  const halts = read.value.halts.map((halt) => ({ ...halt, at: iso(halt.at) }));
-  const next = halts.filter(({ id }) => !summary.halts.some((halt) => halt.id === id));
-  const agents = agentsOf(here.value.repository, read.value);
-  const { state } = reading;
-  const document = { schema: 'skein.status.v1', state, asOf: iso(reading.asOf), halts, processes, agents, disk, summary };
-  const rest = hasHosts
-    ? await (await import('../../home/status.ts')).homeStatus(here.value.home, listed, read.value.halts)
-    : null;
-  emit(surface, json, { ...document, ...rest?.fields }, (style) => [
+  const next = read.halts.filter(({ id }) => !read.summary.halts.some((halt) => halt.id === id));
+  const text: Reply['text'] = (style) => [
     ...next.flatMap((halt) => [
       style.paint('alarm', clean(haltWords(halt))),
       ...(endOf(halt) === '' ? [] : [`  to lift it: ${endOf(halt)}`]),
     ]),
-    ...statusText(read.value, surface.now(), style, agents),
-    ...(rest === null ? [] : ['', ...rest.lines(style)]),
-  ]);
-  return 0;
-}
-
-/** All hosts of the state directory, or the one that `word` names. */
-async function withoutRun(
-  fleet: Fleet,
-  listed: ReturnType<typeof listHosts>,
-  word: string | undefined,
-  json: boolean,
-  surface: Surface,
-): Promise<ExitCode> {
-  const named = word === undefined ? undefined : findHost(listed.hosts, word);
-  if (named === null) return fail(surface, json, unknownHost(listed.hosts, word!, fleet.home));
-  const halts = await fleet.halts();
-  const rows = halts.ok ? halts.value : [];
-  const unreadable = [...(named === undefined ? listed.unreadable : []), ...(halts.ok ? [] : [halts.problem.what])];
-  const { homeStatus } = await import('../../home/status.ts');
-  const { fields, lines } = await homeStatus(
-    fleet.home,
-    { hosts: named === undefined ? listed.hosts : [named], unreadable },
-    rows,
-  );
-  const document = { schema: 'skein.home-status.v1', halts: rows.map((halt) => ({ ...halt, at: iso(halt.at) })), ...fields };
-  emit(surface, json, document, lines);
-  return 0;
-}
-
-/** For each task that has not landed: what its agent is doing now, or else what it said last. */
-function agentsOf(repository: string, { reading: { view, state } }: Read): Activity[] {
-  const watch = new ActivityWatch(repository, view.run.spec.run);
-  watch.poll(view);
-  return view.tasks.flatMap((task): Activity[] => {
-    const activity = watch.of(task);
-    if (activity !== null) return [state === 'live' ? activity : { ...activity, doing: null }];
-    const { fence = 0, said = '' } = task.attempts.at(-1) ?? {};
-    return task.state === 'landed' || said === '' ? [] : [{ task: task.spec.id, fence, role: 'agent', doing: null, said }];
-  });
+    ...statusText(read, surface.now(), style, document.agents),
+    ...(ofHosts === null ? [] : ['', ...ofHosts(style)]),
+  ];
+  return { document, text };
 }
 
 /** What runs has its money reserved, where a cap was set. */

@@ -1,10 +1,11 @@
 /** `skein task`: adds a task or a file of tasks to a live run, or cancels a task. */
+import { chosenRun } from '../../../../operations/run-names.ts';
 import { readingsOf } from '../../config/config.ts';
 import { resolve } from 'node:path';
 import { shellWord } from '../../../../core/kernel/shell-quote.ts';
 import { type Parsed, usage } from '../../../shared/flags.ts';
 import { taskOf } from '../../../shared/summary.ts';
-import { chosenRun, emit, type ExitCode, fail, type Surface, wantsJson } from '../../../shared/surface.ts';
+import { emit, type ExitCode, fail, type Surface, wantsJson } from '../../../shared/surface.ts';
 import { clean, plural } from '../../../shared/terminal.ts';
 
 export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {

@@ -1,6 +1,7 @@
 /** What needs a person's attention about hosts, nodes and partitions, for `skein status` and the inbox. */
-import type { HaltRow, HostHealth, StoredHost } from '../../platform/index.ts';
-import { endOf, haltWords } from './summary.ts';
+import type { FlowReading } from '../features/flow/index.ts';
+import type { HaltRow, HostHealth, StoredHost } from '../platform/index.ts';
+import { endOf, haltWords } from './halt-text.ts';
 
 export interface Attention {
   readonly kind:
@@ -21,6 +22,13 @@ export interface Attention {
   readonly what: string;
   /** The command or step that deals with it; may be empty. */
   readonly next: string;
+}
+
+/** What does not work, and the alerts that fire. */
+export interface Health {
+  readonly attention: readonly Attention[];
+  readonly alerts: readonly { readonly subject: string; readonly rule: string; readonly detail: string }[];
+  readonly unreadable: readonly string[];
 }
 
 export type HostState = 'running' | 'stopped' | 'interrupted' | 'failed' | 'unresponsive';
@@ -71,4 +79,48 @@ export function attentionOfNode(node: NodeHealth & { readonly name: string; read
 export function attentionOfPartitions(fleet: string, liveNodes: number, unheld: readonly string[]): Attention[] {
   if (liveNodes === 0) return [{ kind: 'partition', subject: fleet, what: 'no node is running', next: 'skein up' }];
   return unheld.length === 0 ? [] : [{ kind: 'partition', subject: fleet, what: `no node holds ${unheld.join(', ')}`, next: '' }];
+}
+
+export function attentionOfHalt(halt: HaltRow): Attention {
+  return { kind: 'halt', subject: halt.id, what: haltWords(halt), next: endOf(halt) };
+}
+
+export function attentionOfLetters(subject: string, count: number, next: string): Attention[] {
+  return count === 0 ? [] : [{ kind: 'dead-letters', subject, what: counted(count, 'dead letter'), next }];
+}
+
+export function attentionOfFlow({ name, status }: FlowReading): readonly Attention[] {
+  const subject = `host/flow/${name}`;
+  const approvals = status.agents.flatMap(({ name: agent, awaitingApproval: count }): Attention[] =>
+    count > 0
+      ? [{ kind: 'approval', subject, what: `${counted(count, 'message')} of ${agent} awaiting approval`, next: 'skein review' }]
+      : [],
+  );
+  const budgets = [{ name: 'every agent', budget: status.budget }, ...status.agents].flatMap(
+    ({ name: who, budget }): Attention[] => {
+      if (budget?.exhausted !== true) return [];
+      const until = budget.resumesAt === null ? '' : ` until ${new Date(budget.resumesAt).toISOString()}`;
+      const next = `${until === '' ? '' : 'wait, or '}raise the budget and restart the fleet`;
+      return [{ kind: 'budget', subject, what: `${who} is paused: budget exhausted${until}`, next }];
+    },
+  );
+  const stalls = status.agents.flatMap(({ name: agent, breaker, waiting, awaitingBudget = 0, budget }): Attention[] => {
+    const found: Attention[] = [];
+    if (breaker !== undefined && waiting > 0) {
+      const what = `the circuit breaker of ${agent} is open since ${new Date(breaker.since).toISOString()}, with ${counted(waiting, 'message')} waiting: ${breaker.error}`;
+      found.push({ kind: 'breaker', subject, what, next: 'fix the cause; the first success closes it' });
+    }
+    // Steps that wait for running ones to release their reservations need nobody.
+    const isStuck = [budget, status.budget].every((one) => one?.exhausted !== true && one?.reserved === undefined);
+    if (awaitingBudget > 0 && isStuck) {
+      const what = `${counted(awaitingBudget, 'message')} of ${agent} would reserve more than the budget has left`;
+      found.push({ kind: 'budget', subject, what, next: 'raise the budget and restart the fleet' });
+    }
+    return found;
+  });
+  return [...approvals, ...budgets, ...stalls];
+}
+
+function counted(count: number, noun: string): string {
+  return `${count} ${noun}${count === 1 ? '' : 's'}`;
 }

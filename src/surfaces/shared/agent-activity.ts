@@ -1,8 +1,8 @@
 /** What each agent of a run is doing now and what it said last, from the transcripts as they grow. */
-import type { RunView } from '../../../features/run/index.ts';
-import type { work } from '../../../core/contracts/index.ts';
-import { RunTranscripts, type TranscriptEvent } from '../../../features/run/transcripts.ts';
-import { clean, clip, type Style, symbol } from '../../shared/terminal.ts';
+import type { RunView } from '../../features/run/index.ts';
+import type { work } from '../../core/contracts/index.ts';
+import { RunTranscripts, type TranscriptEvent } from '../../features/run/transcripts.ts';
+import { clean, clip, type Style, symbol } from './terminal.ts';
 
 export interface Activity {
   readonly task: string;

@@ -1,12 +1,12 @@
 /** Finds the held tasks that the words of `skein review`, `approve` and `reject` name. */
-import type { Fleet } from '../../../operations/repo/index.ts';
-import type { Outcome } from '../../../platform/index.ts';
-import type { RunView } from '../../../features/run/index.ts';
-import type { work } from '../../../core/contracts/index.ts';
-import { usage } from '../../shared/flags.ts';
-import { stateText } from './progress.ts';
-import { hint } from '../../shared/nearest.ts';
-import { chosenRun, runNumber } from '../../shared/surface.ts';
+import type { Fleet } from '../../operations/repo/index.ts';
+import { chosenRun, runNumber } from '../../operations/run-names.ts';
+import type { Outcome } from '../../platform/index.ts';
+import type { RunView } from '../../features/run/index.ts';
+import type { work } from '../../core/contracts/index.ts';
+import { usage } from './flags.ts';
+import { stateText } from './summary-text.ts';
+import { hint } from './nearest.ts';
 
 export interface HeldTasks {
   readonly run: string;

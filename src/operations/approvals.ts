@@ -1,0 +1,65 @@
+/** The messages that a policy holds for approval: finding them, and deciding them. */
+import { type Decided, findApproval, type FlowApprovals, openDecider, type Signers } from '../features/flow/approval-store.ts';
+import { failure, ProblemError, unwrap } from '../platform/problem.ts';
+import type { Deployment } from './deployment.ts';
+import type { Signer } from './halts.ts';
+
+export interface StoredApprovals {
+  readonly flows: readonly FlowApprovals[];
+  readonly unreadable: readonly string[];
+  /** Reads who may decide. The function that it resolves with opens the key. */
+  readonly signers: () => Promise<() => Signers>;
+}
+
+export interface DecidedApproval extends Decided {
+  readonly id: string;
+  readonly fleet: string;
+  readonly type: string;
+  readonly hash: string;
+}
+
+export function isApprovalId(word: string): boolean {
+  return /^approval\/[0-9a-f]+$/.test(word);
+}
+
+/** The requests with these ids, or without ids all that are undecided. `withData` loads the large ones too. */
+export async function findApprovals(deployment: Deployment, ids: readonly string[], withData: boolean): Promise<StoredApprovals> {
+  const other = ids.find((word) => !isApprovalId(word));
+  if (other !== undefined)
+    throw failure('usage', `"${other}" is not an approval id: name either messages or the tasks of a run`, 'skein review');
+  const isWanted = (id: string): boolean => ids.length === 0 || ids.includes(id);
+  const stored = await deployment.approvals((id) => withData && isWanted(id));
+  for (const id of ids) unwrap(findApproval(stored.flows, id, stored.unreadable));
+  return filterApprovals(stored, isWanted);
+}
+
+/** Only the undecided requests that `isWanted` picks. */
+export function filterApprovals(stored: StoredApprovals, isWanted: (id: string) => boolean): StoredApprovals {
+  const flows = stored.flows.map((flow) => ({
+    ...flow,
+    records: flow.records.filter(({ id, decision }) => decision === null && isWanted(id)),
+  }));
+  return { ...stored, flows };
+}
+
+/** Decides all of the requests, oldest first. Resolves once every decision is durable. */
+export async function decideApprovals(
+  { flows, signers }: StoredApprovals,
+  decision: 'approve' | 'reject',
+  { comment, key, person }: Signer & { readonly comment: string },
+): Promise<DecidedApproval[]> {
+  const options = { comment: comment.toWellFormed(), key, ...(person === undefined ? {} : { person }) };
+  const decide = unwrap(openDecider(await signers(), decision, options));
+  const requests = flows.flatMap((flow) => flow.records.map((record) => ({ flow, record })));
+  const done: DecidedApproval[] = [];
+  for (const { flow, record } of requests.toSorted((a, b) => a.record.at - b.record.at)) {
+    // oxlint-disable-next-line no-await-in-loop -- a stopped flow's store has one writer at a time
+    const decided = await decide(flow, record);
+    if (!decided.ok) {
+      const earlier = done.length === 0 ? [] : [`the decision was recorded for ${done.map(({ id }) => id).join(', ')}`];
+      throw new ProblemError({ ...decided.problem, details: [...decided.problem.details, ...earlier] });
+    }
+    done.push({ id: record.id, fleet: flow.name, type: record.message.type, hash: record.hash, ...decided.value });
+  }
+  return done;
+}

@@ -1,0 +1,122 @@
+/**
+ * Where a fleet's state is kept: a state directory, or a PostgreSQL database. Every operating command is a function over this interface,
+ * so it behaves alike in both. `test/operations/conformance.ts` holds both implementations to it.
+ *
+ * A method rejects with `ProblemError` for an expected failure, and with `SkeinError` if the storage cannot be reached.
+ */
+import type { HaltAuthority } from '../core/protocol/index.ts';
+import type { ClusterClient, FleetOverview, FleetSource, StoredOutline } from '../features/fleet/index.ts';
+import type { EditionDecided, FlowReading } from '../features/flow/index.ts';
+import type { HaltRequest, HaltRow, OperatorsReport, Outcome, PolicyFiles, Problem } from '../platform/index.ts';
+import type { RecordedDecision, ResumeReport } from '../platform/index.ts';
+import type { StoredApprovals } from './approvals.ts';
+import type { Health } from './attention.ts';
+import type { BackupOptions, BackupReport, RestoreOptions, RestoreReport } from './backup/index.ts';
+import type { LetterQuery, LetterStores } from './dead-letters.ts';
+import type { HaltPlan, RecordedHalt, Signer } from './halts.ts';
+import type { Explained, PruneRequest, Verification, VerifyRequest } from './history.ts';
+import type { EntryProofReport, LedgerSource, Period, Postmortem, PrunedHost } from './ledger/index.ts';
+import type { Metrics } from './metrics.ts';
+import type { Fleet } from './repo/index.ts';
+import type { Status } from './status.ts';
+
+export type Deployment = DirectoryDeployment | PostgresDeployment;
+
+export interface DirectoryDeployment extends Storage {
+  readonly kind: 'directory';
+  readonly home: string;
+  /** The runs of its repository. Without one, the list of runs is empty. */
+  runs(): Promise<Fleet>;
+}
+
+/** One fleet of a cluster. Its halts, operators and policy cover every fleet of the database. It connects on first use. */
+export interface PostgresDeployment extends Storage {
+  readonly kind: 'postgres';
+  /** The state directory of this process, if it has one. */
+  readonly home: string | null;
+  /** Whether a node has run in `home`. */
+  readonly isNode: boolean;
+  link(): Promise<ClusterClient>;
+  close(): Promise<void>;
+}
+
+/** A `subject` is a word of the user that names a run, a fleet or a host. Null means all. */
+interface Storage {
+  readonly halts: HaltControl;
+  status(subject: string | null): Promise<Status>;
+  health(): Promise<Health>;
+  metrics(subject: string | null): Promise<Metrics>;
+  flows(): Promise<Flows>;
+  /** Null if `subject` names no fleet or flow, and may be meant as a run or a task. */
+  flowLogs(subject: string | null): Promise<FlowLogs | null>;
+  /** Null if it has no such fleet or flow. */
+  fleet(name: string): Promise<StoredFleet | null>;
+  /** `load` has the whole data of at least the requests that `isShown` picks. */
+  approvals(isShown: (id: string) => boolean): Promise<StoredApprovals>;
+  deadLetters(query: LetterQuery): Promise<LetterStores>;
+  ledgers(): Promise<LedgerSource[]>;
+  verify(request: VerifyRequest): Promise<Verification>;
+  prove(ledger: string | null, index: number): Promise<EntryProofReport>;
+  explain(subject: string, run: string | null): Promise<Explained>;
+  postmortem(subject: string | null, period: Period): Promise<Postmortem>;
+  prune(request: PruneRequest): Promise<readonly PrunedHost[]>;
+  /** `mayCreate`: a database in which no fleet has run yet is prepared, and not taken for a mistyped URL. */
+  withPolicy<T>(use: (policy: StoredPolicy) => Promise<T>, mayCreate?: boolean): Promise<T>;
+  backUp(options: Omit<BackupOptions, 'home'>): Promise<BackupReport>;
+  restore(options: Omit<RestoreOptions, 'home'>): Promise<RestoreReport>;
+}
+
+export interface HaltControl {
+  /** Resolves once every host or node has answered, or after five seconds. */
+  order(request: HaltRequest, person: string | undefined): Promise<RecordedHalt>;
+  /** Writes nothing. Most severe first. */
+  active(): Promise<readonly HaltRow[]>;
+  /**
+   * In a cluster, `local` marks those that hold only in the node's state directory. Unless `keepsLocal`, they are first passed on to the
+   * cluster, which gives them new ids.
+   */
+  list(keepsLocal?: boolean): Promise<readonly (HaltRow & { readonly local?: true })[]>;
+  resume(ids: readonly string[], reason: string, signer: Signer): Promise<readonly ResumeReport[]>;
+  plan(scope: string): Promise<HaltPlan>;
+  operators(key: string | null): Promise<OperatorsReport>;
+  setOperators(authority: HaltAuthority, key: string | null): Promise<OperatorsReport>;
+}
+
+export interface Flows {
+  /** A clustered fleet has no process. It runs on `nodes`. */
+  readonly flows: readonly (FlowReading & { readonly nodes?: readonly string[] })[];
+  readonly unreadable: readonly string[];
+  decide(
+    name: string,
+    canary: { agent: string; edition: string },
+    to: 'promoted' | 'rolled-back',
+    by: string,
+  ): Promise<Outcome<EditionDecided>>;
+}
+
+export interface FlowLogs {
+  readonly ledgers: readonly FlowLedger[];
+  readonly agents: readonly string[];
+  readonly unreadable: readonly string[];
+}
+
+/** The ledger of a flow or of a partition. */
+export interface FlowLedger {
+  readonly fleet: string;
+  readonly partition?: string;
+  read(from: number, count: number): Promise<{ readonly length: number; readonly decisions: readonly RecordedDecision[] }>;
+}
+
+/** What a fleet or flow has committed, whether it runs or not. */
+export interface StoredFleet {
+  readonly source: FleetSource;
+  readonly outline: StoredOutline;
+  overview(): Promise<FleetOverview>;
+}
+
+export interface StoredPolicy {
+  /** In a cluster, a temporary copy. */
+  readonly files: PolicyFiles;
+  /** Stores what was written to `files` in the cluster. Null if that worked, or if there is no cluster. */
+  readonly share: () => Promise<Problem | null>;
+}

@@ -1,0 +1,133 @@
+/** Opens deployments: one for the length of a command, or all that a server covers. The cluster's code is loaded only for a cluster. */
+import { existsSync } from 'node:fs';
+import { SkeinError } from '../core/kernel/index.ts';
+import type { ConnectClusterOptions, FleetConnection } from '../features/fleet/index.ts';
+import { locateHome } from '../platform/home-location.ts';
+import { failure, unwrap } from '../platform/problem.ts';
+import type { Deployment, DirectoryDeployment, PostgresDeployment } from './deployment.ts';
+import { directoryDeployment } from './directory/deployment.ts';
+import { findCluster, fleetsWithNode, type Location, openDirectory, namesRun } from './location.ts';
+import { Resources } from './resources.ts';
+import type { Target } from './targets.ts';
+
+const RESTART_MS = 2_000; // a reload of `skein up --watch` should not fail a request
+const RECONNECT_MS = 5_000;
+
+/** Runs `use` on the deployment that `target` is in, over connections of its own. A failure of the cluster becomes a `ProblemError`. */
+export async function withDeployment<T>(
+  location: Location,
+  target: Target,
+  use: (deployment: Deployment) => T | Promise<T>,
+): Promise<T> {
+  const { reach, subject } = target;
+  // The nodes of one home have the same database, so any of them leads to it.
+  const fleet = (reach === 'database' ? fleetsWithNode(location)[0] : target.fleet) ?? null;
+  const address = reach === 'directory' ? null : findCluster(location, fleet);
+  if (address === null) {
+    if (reach === 'fleet' && target.requiresCluster === true)
+      throw failure('usage', `this is not the home of a node of the fleet ${fleet}`, 'pass --store, or leave out --fleet');
+    if (target.withoutRuns === true) return use(directoryDeployment(location, unwrap(locateHome(location))));
+    const runs = unwrap(await openDirectory(location, namesRun(subject)));
+    return use(directoryDeployment(location, runs.home, { runs }));
+  }
+  const deployment = await openPostgres(location, address);
+  let isConnected = false;
+  try {
+    if (reach === 'fleet') isConnected = Boolean(await deployment.link());
+    return await use(deployment);
+  } catch (error) {
+    if (!(error instanceof SkeinError)) throw error;
+    if (error.code === 'invalid-option') throw failure('usage', error.message, reach === 'fleet' ? '' : 'skein doctor');
+    throw isConnected ? failure('refused', error.message, '') : failure('missing', error.message, 'skein doctor');
+  } finally {
+    await deployment.close();
+  }
+}
+
+/** A state directory and the fleets of its cluster. Requests share their connections. */
+export class Deployments {
+  readonly location: Location;
+  readonly #home: string;
+  readonly #resources = new Resources();
+  readonly #running = new Map<string, FleetConnection>();
+
+  constructor(location: Location & { readonly home: string }) {
+    [this.location, this.#home] = [location, location.home];
+  }
+
+  /** `moved` names the fleets that were imported into the cluster, and have left their old stores behind. */
+  directory(moved: readonly string[] = []): DirectoryDeployment {
+    return directoryDeployment(this.location, this.#home, { moved });
+  }
+
+  /** The fleets of the database that the settings name, or else those that have a node in this home. */
+  async clusterFleets(): Promise<readonly string[]> {
+    const { store, security = {} } = this.location.cluster ?? {};
+    if (store === undefined) return fleetsWithNode(this.location);
+    const { openDatabase, storedFleets } = await import('../features/fleet/index.ts');
+    const database = await this.#resources.get('database', () => openDatabase(store, security, { connections: 1 }));
+    return (await storedFleets(database)).map(({ name }) => name);
+  }
+
+  /** A fleet of the cluster, or without a name any. Null if there is none. */
+  async cluster(fleet?: string): Promise<PostgresDeployment | null> {
+    const known = fleet === undefined ? undefined : this.#resources.find<PostgresDeployment>(`cluster ${fleet}`);
+    if (known !== undefined) return known;
+    const address = await this.#addressOf(fleet);
+    if (address === null) return null;
+    return this.#resources.get(`cluster ${address.fleet}`, async () => {
+      const deployment = await openPostgres(this.location, address);
+      await deployment.link();
+      return deployment;
+    });
+  }
+
+  /** A cluster comes before an embedded store of the same name, from which it may have been imported. */
+  async of(fleet?: string): Promise<Deployment> {
+    return (await this.cluster(fleet)) ?? this.directory();
+  }
+
+  /** Visits each fleet of the cluster and the state directory. One that fails does not keep the others from being visited. */
+  async visit(visit: (deployment: Deployment) => Promise<void>, onError: (place: string, error: unknown) => void): Promise<void> {
+    const failed = (error: unknown): never[] => (onError('the cluster', error), []);
+    const fleets = await this.clusterFleets().catch(failed);
+    await Promise.all([
+      ...fleets.map((name) => this.of(name).then(visit).catch(failed)),
+      visit(this.directory(fleets)).catch((error: unknown) => onError(this.#home, error)),
+    ]);
+  }
+
+  /** A running fleet, embedded or in the cluster. Throws `SkeinError`: `not-found` if it is unknown, `not-running` if it is stopped. */
+  async running(name: string): Promise<FleetConnection> {
+    const missing = new SkeinError('not-found', `there is no fleet "${name}" in ${this.#home}`);
+    if (!/^[a-z0-9-]{1,100}$/.test(name)) throw missing;
+    const here = await this.#inHome(name, 0).catch(() => null);
+    if (here !== null) return here;
+    const [address, fleets] = await Promise.all([this.#addressOf(name), import('../features/fleet/index.ts')]);
+    if (address !== null)
+      return (await this.#resources.get(`nodes ${name}`, () => fleets.connectToNodes(address, 0, RECONNECT_MS))).connection;
+    if (!existsSync(fleets.partitionDirectory(this.#home, name, 0))) throw missing;
+    return this.#inHome(name, RESTART_MS);
+  }
+
+  close(): Promise<void> {
+    return this.#resources.close();
+  }
+
+  /** Keeps one connection, which limits the concurrent exchanges of all requests, for as long as the fleet stays the same. */
+  async #inHome(name: string, waitMs: number): Promise<FleetConnection> {
+    const { connectInHome } = await import('../features/fleet/connection.ts');
+    const found = await connectInHome(this.#home, name, waitMs, RECONNECT_MS);
+    if (JSON.stringify(this.#running.get(name)?.fleet) !== JSON.stringify(found.fleet)) this.#running.set(name, found);
+    return this.#running.get(name)!;
+  }
+
+  async #addressOf(wanted: string | undefined): Promise<ConnectClusterOptions | null> {
+    const fleet = (await this.clusterFleets()).find((name) => wanted === undefined || name === wanted);
+    return fleet === undefined ? null : findCluster(this.location, fleet);
+  }
+}
+
+async function openPostgres(location: Location, address: ConnectClusterOptions): Promise<PostgresDeployment> {
+  return (await import('./postgres/deployment.ts')).postgresDeployment(location, address);
+}

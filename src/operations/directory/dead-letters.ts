@@ -1,0 +1,71 @@
+/** The dead letters of the hosts and runs of a state directory. */
+import { existsSync, readdirSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { StoreError } from '../../core/ports/store.ts';
+import { deadLettersOf, settleLetter } from '../../platform/dead-letters.ts';
+import { listHosts } from '../../platform/home-hosts.ts';
+import { unwrap } from '../../platform/problem.ts';
+import { placesOf } from '../../runtime/embedded/places.ts';
+import type { LetterQuery, LetterStore, LetterStores } from '../dead-letters.ts';
+import { FLOW_HOST, requireHost } from '../host-names.ts';
+import { hostStore } from '../ledger/verify-all.ts';
+import { chosenRun } from '../run-names.ts';
+import type { Directory } from './directory.ts';
+
+export async function openLetters(directory: Directory, { host, isWord }: LetterQuery): Promise<LetterStores> {
+  const { home, moved } = directory;
+  const listed = listHosts(home);
+  const main = isWord ? await openMain(directory, host, listed) : null;
+  if (isWord && host !== null) return { place: home, main, hosts: [], unreadable: [] };
+  const unreadable = [...listed.unreadable];
+  const hosts = [...listed.hosts, ...(isWord ? [] : runStore(home, host))].flatMap(({ label, store }) => {
+    if (label !== (host ?? label) || moved.some((name) => label === FLOW_HOST + name)) return [];
+    try {
+      return [letterStore(home, label, store, deadLettersOf(store))];
+    } catch (error) {
+      if (!(error instanceof StoreError)) throw error;
+      unreadable.push(`the dead letters of ${label} cannot be read: ${error.message}`);
+      return [];
+    }
+  });
+  return { place: home, main, hosts, unreadable };
+}
+
+/** What `word` names, or else the newest run. */
+async function openMain(
+  directory: Directory,
+  word: string | null,
+  listed: ReturnType<typeof listHosts>,
+): Promise<LetterStore | null> {
+  const [{ home }, runs] = [directory, await directory.runs()];
+  const chosen = word?.startsWith('host/') === true ? ({ ok: true, value: word } as const) : await chosenRun(runs, word);
+  const isHost = !chosen.ok && listed.hosts.length + listed.unreadable.length > 0;
+  if (isHost && word === null) return null;
+  const name = isHost ? requireHost(listed.hosts, word!, home).label : unwrap(chosen);
+  const letters = unwrap(await runs.deadLetters(name));
+  const places = placesOf(dirname(home), process.env, home);
+  return letterStore(home, name, hostStore(places, name) ?? places.store(name), letters);
+}
+
+/** The run that `named` names, or else the newest. It needs no git, because a server asks every second. */
+function runStore(home: string, named: string | null): { readonly label: string; readonly store: string }[] {
+  const runs = named !== null ? [named] : existsSync(join(home, 'runs')) ? readdirSync(join(home, 'runs')) : [];
+  const [label] = runs.filter((run) => /^[1-9]\d{0,8}$/.test(run)).toSorted((a, b) => Number(b) - Number(a));
+  if (label === undefined) return [];
+  const store = join(home, 'runs', label, 'store.db');
+  return existsSync(store) ? [{ label, store }] : [];
+}
+
+function letterStore(home: string, host: string, store: string, letters: LetterStore['letters']): LetterStore {
+  const fleet = host.startsWith(FLOW_HOST) ? host.slice(FLOW_HOST.length) : null;
+  return {
+    host,
+    fleet,
+    letters,
+    load: async (stored) =>
+      (await import('../../features/flow/payloads.ts')).readPayloadSync(join(dirname(store), 'blobs'), stored),
+    source: async () =>
+      fleet === null ? null : (await import('../../features/fleet/inspect/source.ts')).embeddedSource(home, fleet),
+    settle: (key, action, { person, from } = {}) => settleLetter({ run: host, store }, key, action, person, from),
+  };
+}

@@ -1,0 +1,11 @@
+/** What the parts of a directory deployment share. */
+import type { Location } from '../location.ts';
+import type { Fleet } from '../repo/index.ts';
+
+export interface Directory {
+  readonly location: Location;
+  readonly home: string;
+  /** The fleets that were imported into a cluster. Their old stores are not read. */
+  readonly moved: readonly string[];
+  readonly runs: () => Promise<Fleet>;
+}

@@ -1,0 +1,45 @@
+/** The fleets and flows of a state directory: their state, logs, messages and approvals. */
+import { readApprovals, signersOf } from '../../features/flow/approval-store.ts';
+import { decideEdition, readFlows } from '../../features/flow/inspect.ts';
+import { listHosts } from '../../platform/home-hosts.ts';
+import { readDecisions } from '../../platform/host-decisions.ts';
+import { failure } from '../../platform/problem.ts';
+import type { StoredApprovals } from '../approvals.ts';
+import type { FlowLogs, Flows, StoredFleet } from '../deployment.ts';
+import { findHost, unknownHost } from '../host-names.ts';
+import type { Directory } from './directory.ts';
+
+export function openFlows(home: string): Flows {
+  return { ...readFlows(home), decide: (...what) => decideEdition(home, ...what) };
+}
+
+export async function openLogs({ home, runs }: Directory, subject: string | null): Promise<FlowLogs | null> {
+  const { hosts } = listHosts(home);
+  const all = hosts.filter(({ realm }) => realm === 'flow');
+  const named = subject === null ? null : findHost(hosts, subject);
+  if (named !== null && !all.includes(named))
+    throw failure('usage', `${named.label} is not a fleet or flow, so it has no logs`, 'skein explain MESSAGE');
+  if (named === null && (all.length === 0 || (await (await runs()).list()).length > 0)) return null;
+  if (named === null && subject !== null) throw unknownHost(all, subject, home);
+  const flows = readFlows(home).flows.flatMap((flow) => {
+    const host = findHost(named === null ? all : [named], `flow/${flow.name}`);
+    return host === null ? [] : [{ flow, store: host.store }];
+  });
+  return {
+    ledgers: flows.map(({ flow, store }) => ({ fleet: flow.name, read: async (...range) => readDecisions(store, ...range) })),
+    agents: flows.flatMap(({ flow }) => flow.status.agents.map(({ name }) => name)),
+    unreadable: [],
+  };
+}
+
+export async function openStoredFleet(home: string, name: string): Promise<StoredFleet | null> {
+  const { embeddedOverview, embeddedSource, readOutline } = await import('../../features/fleet/index.ts');
+  const source = embeddedSource(home, name);
+  const outline = source && (await readOutline(source));
+  return source && outline && { source, outline, overview: () => embeddedOverview(home, source, outline) };
+}
+
+export function openApprovals({ home, moved }: Directory): StoredApprovals {
+  const { flows, unreadable } = readApprovals(home);
+  return { flows: flows.filter(({ name }) => !moved.includes(name)), unreadable, signers: async () => () => signersOf(home) };
+}

@@ -1,0 +1,77 @@
+/** The halts of a state directory. */
+import { existsSync, realpathSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { haltsIn, isHomeBusy } from '../../platform/halt/halts.ts';
+import type { HaltReport, ResumeReport } from '../../platform/index.ts';
+import { unwrap } from '../../platform/problem.ts';
+import type { HaltControl } from '../deployment.ts';
+import { participantName } from '../halt-text.ts';
+import { type HaltPlan, resumeTerms } from '../halts.ts';
+import type { Fleet } from '../repo/index.ts';
+import type { Directory } from './directory.ts';
+
+const OFFERED = /^(?:mesh|run\/\d+|host\/flow\/(?![\da-f]{12}$)[^/]+|agent\/[^:/]+:(?!skein-).+)$/;
+
+export function directoryHalts(directory: Directory): HaltControl {
+  const { home, runs } = directory;
+  const runsFor = async (person: string | undefined): Promise<Fleet> =>
+    person === undefined ? runs() : (await import('../repo/open.ts')).actingFor(await runs(), person);
+  return {
+    async order(request, person) {
+      const report = unwrap(await (await runsFor(person)).halt(request));
+      return withEnclosingRuns(await withStoppedAgents(report, home), directory);
+    },
+    active: async () => unwrap(haltsIn(home).look()),
+    list: async () => unwrap(await (await runs()).halts()),
+    async resume(ids, reason, { key, person }) {
+      const [fleet, reports]: [Fleet, ResumeReport[]] = [await runsFor(person), []];
+      // oxlint-disable-next-line no-await-in-loop -- each gets its own epoch
+      for (const id of ids) reports.push(unwrap(await fleet.resumeHalt(id, reason, key)));
+      return reports;
+    },
+    plan: (scope) => planHalt(home, scope),
+    operators: async (key) => unwrap(await (await runs()).operators(key)),
+    setOperators: async (authority, key) => unwrap(await (await runs()).setOperators(authority, key)),
+  };
+}
+
+/** An agent of a stopped flow is a match too: the halt keeps it from starting. */
+async function withStoppedAgents(report: HaltReport, home: string): Promise<HaltReport> {
+  const { unknown, ...matched } = report;
+  if (unknown === undefined || !report.scope.startsWith('agent/')) return report;
+  const { readFlows } = await import('../../features/flow/inspect.ts');
+  const scopes = readFlows(home).flows.flatMap(({ name: flow, status }) =>
+    status.agents.flatMap(({ name }) => [`agent/${name}`, `agent/${flow}:${name}`]),
+  );
+  return scopes.includes(report.scope) ? matched : report;
+}
+
+/** `SKEIN_HOME` or a nearer `.skein` hides the repository's own state directory, whose runs the user may mean too. */
+function withEnclosingRuns(report: HaltReport, { home, location }: Directory): HaltReport {
+  if (!location.hasRuns || report.scope !== 'global') return report;
+  let top = location.cwd;
+  while (!existsSync(join(top, '.git')) && dirname(top) !== top) top = dirname(top);
+  const other = join(top, '.skein');
+  if (!existsSync(other) || realpathSync(other) === realpathSync(home)) return report;
+  return isHomeBusy(other) ? { ...report, unreached: [...(report.unreached ?? []), other] } : report;
+}
+
+async function planHalt(home: string, scope: string): Promise<HaltPlan> {
+  const halts = haltsIn(home);
+  const running = halts
+    .running()
+    .map(({ who, scopes, activityScopes = [] }) => ({ who, scopes: [...scopes, ...activityScopes] }));
+  const offered = running.flatMap(({ scopes }) => scopes).filter((one) => OFFERED.test(one));
+  const names = running
+    .filter((one) => scope === 'global' || one.scopes.includes(scope))
+    .map(({ who, scopes }) => (scopes.includes(who.replace(' ', '/')) ? who.replace(' ', '/') : participantName(who)));
+  const report = existsSync(join(home, 'halt.db')) ? unwrap(await halts.operators(null)) : null;
+  return {
+    cluster: false,
+    participants: names.toSorted().map((name) => ({ name, live: true })),
+    scopes: [...new Set(offered)].toSorted(),
+    ...(report === null
+      ? { resumeNeeds: 1, roles: ['operator'], serverCanResume: true }
+      : resumeTerms({ signers: report.operators, resumeNeeds: report.resumeNeeds }, report.publicKey)),
+  };
+}

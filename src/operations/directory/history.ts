@@ -1,0 +1,65 @@
+/** Verifies, proves and explains the ledgers of a state directory. */
+import { once } from 'node:events';
+import { existsSync } from 'node:fs';
+import { extname, join } from 'node:path';
+import { Worker } from 'node:worker_threads';
+import type { Explanation, Outcome } from '../../platform/index.ts';
+import { failure, unwrap } from '../../platform/problem.ts';
+import type { Explained, Verification, VerifyRequest } from '../history.ts';
+import type { EntryProofReport, FleetLedgers } from '../ledger/index.ts';
+import type { Fleet } from '../repo/index.ts';
+import { chosenRun } from '../run-names.ts';
+import type { Directory } from './directory.ts';
+
+/** Not every ledger is that of a run; `--all` names those of other hosts. */
+const NOT_A_RUN = /^(?:policy$|host\/|mesh\/)/;
+
+export async function verify(directory: Directory, request: VerifyRequest): Promise<Verification> {
+  const { ledger, all = false, against = null, keys = null } = request;
+  const [{ home }, runs] = [directory, await directory.runs()];
+  if (all || (ledger === null && (await runs.list()).length === 0 && existsSync(join(home, 'hosts')))) {
+    if (keys !== null)
+      throw failure('usage', '--keys applies to one ledger and cannot be combined with --all', 'skein verify RUN --keys FILE');
+    const report = unwrap(await (request.inBackground === true ? verifyInThread(home, against) : runs.verifyAll(against)));
+    return { of: 'directory', report };
+  }
+  const name = await ledgerNamed(runs, ledger);
+  const options = { ...(against === null ? {} : { against }), ...(keys === null ? {} : { keys }) };
+  return { of: NOT_A_RUN.test(name) ? 'ledger' : 'run', name, report: unwrap(await runs.verify(name, options)) };
+}
+
+export async function prove(directory: Directory, ledger: string | null, index: number): Promise<EntryProofReport> {
+  const runs = await directory.runs();
+  return unwrap(await runs.prove(await ledgerNamed(runs, ledger), index));
+}
+
+/** Without a run, a word is a task of the newest run if that has one, and otherwise an idempotency key. */
+export async function explain(runs: Fleet, subject: string, named: string | null): Promise<Explained> {
+  const across = (): Promise<Outcome<Explanation>> => runs.explain('', subject);
+  if (subject.startsWith('halt/') || (named === null && /^[0-9a-f]{32}$/.test(subject)))
+    return { ...unwrap(await across()), run: null };
+  const chosen = await chosenRun(runs, named);
+  if (!chosen.ok && named === null) return { ...unwrap(await across()), run: null };
+  const run = unwrap(chosen);
+  const ofRun = await runs.explain(run, subject);
+  if (!ofRun.ok && named === null) {
+    const ofMessage = await across();
+    if (ofMessage.ok || ofMessage.problem.kind === 'refused' || ofMessage.problem.details.length > 0)
+      return { ...unwrap(ofMessage), run: null };
+  }
+  return { ...unwrap(ofRun), run };
+}
+
+async function ledgerNamed(runs: Fleet, word: string | null): Promise<string> {
+  return word !== null && NOT_A_RUN.test(word) ? word : unwrap(await chosenRun(runs, word));
+}
+
+async function verifyInThread(home: string, against: string | null): Promise<Outcome<FleetLedgers>> {
+  const thread = new Worker(new URL(`./verify-thread${extname(import.meta.url)}`, import.meta.url), {
+    workerData: { home, against },
+    execArgv: ['--disable-warning=ExperimentalWarning'],
+  });
+  thread.unref();
+  const [outcome] = await once(thread, 'message');
+  return outcome as Outcome<FleetLedgers>;
+}

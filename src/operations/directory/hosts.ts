@@ -1,0 +1,75 @@
+/** Everything in a state directory besides its runs: fleets and flows, shards, memories, other hosts, and what needs attention. */
+import { shellWord } from '../../core/kernel/shell-quote.ts';
+import { embeddedSource, readOutline } from '../../features/fleet/inspect/source.ts';
+import { readFlows } from '../../features/flow/inspect.ts';
+import { listMemories } from '../../features/memory/stored.ts';
+import { readShards } from '../../features/shards/inspect.ts';
+import { deadLettersOf } from '../../platform/dead-letters.ts';
+import { healthOf, type StoredHost } from '../../platform/home-hosts.ts';
+import type { HaltRow } from '../../platform/index.ts';
+import { type Attention, attentionOfFlow, attentionOfHalt, attentionOfHost, attentionOfLetters } from '../attention.ts';
+import { stateOfHost } from '../attention.ts';
+import { findHost } from '../host-names.ts';
+import type { HostRow, HostsStatus } from '../status.ts';
+
+export async function inspectHosts(
+  home: string,
+  hosts: readonly StoredHost[],
+  unreadable: readonly string[] = [],
+  halts: readonly HaltRow[] = [],
+): Promise<HostsStatus> {
+  const [inspected, { shards: allShards, health }] = await Promise.all([Promise.all(hosts.map(inspect)), readShards(home)]);
+  const read = readFlows(home);
+  const flows = read.flows.filter(({ name }) => findHost(hosts, `flow/${name}`) !== null);
+  const outlines = await Promise.all(flows.flatMap(({ name }) => embeddedSource(home, name) ?? []).map(readOutline));
+  const shards = allShards.filter(({ address }) => hosts.some(({ realm, id }) => address === `host:${realm}/${id}`));
+  return {
+    home,
+    halts,
+    attention: [
+      ...halts.map(attentionOfHalt),
+      ...flows.flatMap(attentionOfFlow),
+      ...inspected.flatMap(({ attention }) => attention),
+      ...[...new Set([...unreadable, ...read.unreadable])].map((what): Attention => ({
+        kind: 'unreadable',
+        subject: '',
+        what,
+        next: 'skein verify --all',
+      })),
+    ],
+    flows,
+    fleets: outlines.flatMap((outline) => (outline?.isFleet === true ? [outline.name] : [])),
+    shards,
+    health: shards.length === allShards.length ? health : [],
+    memories: listMemories(home)
+      .filter(({ ledger }) => hosts.some(({ label }) => label === ledger))
+      .map(({ host, ledger, pid, isEncrypted }) => ({ host, ledger, pid, encrypted: isEncrypted })),
+    hosts: inspected.map(({ row }) => row),
+  };
+}
+
+async function inspect(host: StoredHost): Promise<{ readonly row: HostRow; readonly attention: readonly Attention[] }> {
+  const { label: name, pid } = host;
+  const health = await healthOf(host);
+  const deadLetters = countLetters(host);
+  const attention = [
+    ...attentionOfHost(host, health),
+    ...attentionOfLetters(name, deadLetters ?? 0, `skein dlq --run ${shellWord(name)}`),
+  ];
+  // An exhausted budget has its own entry.
+  for (const { rule, detail, runbook } of health?.alerts ?? [])
+    if (rule !== 'budget-exhausted') attention.push({ kind: 'alert', subject: name, what: `${rule}: ${detail}`, next: runbook });
+  return {
+    row: { name, state: stateOfHost(host, health), pid, asOf: new Date(host.asOf).toISOString(), deadLetters },
+    attention,
+  };
+}
+
+function countLetters({ store }: StoredHost): number | null {
+  try {
+    return deadLettersOf(store).length;
+  } catch (error) {
+    if ((error as Error).name !== 'StoreError') throw error;
+    return null;
+  }
+}

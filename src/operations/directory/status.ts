@@ -1,0 +1,64 @@
+/** The status, health and metrics of a state directory. */
+import { healthOf, listHosts, type StoredHost } from '../../platform/home-hosts.ts';
+import { ProblemError, unwrap } from '../../platform/problem.ts';
+import { attentionOfHost, type Health } from '../attention.ts';
+import { haltWords } from '../halt-text.ts';
+import { requireHost } from '../host-names.ts';
+import { formatSamples, type Metrics, samplesIn } from '../metrics.ts';
+import { chosenRun } from '../run-names.ts';
+import type { DirectoryStatus } from '../status.ts';
+import type { Directory } from './directory.ts';
+
+const NO_HOSTS: ReturnType<typeof listHosts> = { hosts: [], unreadable: [] };
+
+export async function readStatus(directory: Directory, subject: string | null): Promise<DirectoryStatus> {
+  const [{ home }, runs] = [directory, await directory.runs()];
+  const chosen = await chosenRun(runs, subject);
+  const listed = subject !== null && chosen.ok ? NO_HOSTS : listHosts(home);
+  const hasHosts = listed.hosts.length + listed.unreadable.length > 0;
+  const status = { kind: 'directory', runs, run: chosen.ok ? chosen.value : null, hosts: null } as const;
+  if (chosen.ok && !hasHosts) return status;
+  const read = await runs.halts();
+  const halts = read.ok ? read.value : [];
+  if (!chosen.ok && !hasHosts)
+    throw new ProblemError({ ...chosen.problem, details: [...chosen.problem.details, ...halts.map(haltWords)] });
+  const hosts = subject === null ? listed.hosts : [requireHost(listed.hosts, subject, home)];
+  const unreadable = [...(subject === null ? listed.unreadable : []), ...(read.ok ? [] : [read.problem.what])];
+  const { inspectHosts } = await import('./hosts.ts');
+  return { ...status, hosts: await inspectHosts(home, hosts, unreadable, halts) };
+}
+
+export async function readHealth(home: string): Promise<Health> {
+  const { hosts, unreadable } = listHosts(home);
+  const healths = await Promise.all(hosts.map(healthOf));
+  return {
+    attention: hosts.flatMap((host, i) => attentionOfHost(host, healths[i]!)),
+    alerts: hosts.flatMap(({ label }, i) =>
+      (healths[i]?.alerts ?? []).map(({ rule, detail }) => ({ subject: label, rule, detail })),
+    ),
+    unreadable,
+  };
+}
+
+/** The samples of a run, and those of each host with a `host` label. */
+export async function readMetrics(directory: Directory, subject: string | null): Promise<Metrics> {
+  const [{ home }, runs] = [directory, await directory.runs()];
+  const chosen = await chosenRun(runs, subject);
+  const all = subject !== null && chosen.ok ? [] : listHosts(home).hosts;
+  const run = chosen.ok || all.length === 0 ? unwrap(chosen) : null;
+  const hosts = subject === null || run !== null ? all : [requireHost(all, subject, home)];
+  const text = run === null ? '' : unwrap(await runs.metrics(run));
+  if (hosts.length === 0) return { run, text };
+  const samples = await Promise.all(hosts.map(samplesOfHost));
+  return { run, hosts: hosts.map(({ label }) => label), text: formatSamples([...samplesIn(text), ...samples.flat()]) };
+}
+
+/** `skein_host_up` is 0 for a host that does not answer or has failed. */
+async function samplesOfHost(host: StoredHost): Promise<string[]> {
+  const health = await healthOf(host);
+  const label = `host="${host.label.replaceAll(/["\\]/g, '\\$&').replaceAll('\n', '\\n')}"`;
+  const up = { metric: 'skein_host_up', labels: '', value: health?.failure === null ? 1 : 0 };
+  return [up, ...(health?.measured ?? [])].map(
+    ({ metric, labels, value }) => `${metric}{${label}${labels === '' ? '}' : `,${labels.slice(1)}`} ${value ?? 'NaN'}`,
+  );
+}

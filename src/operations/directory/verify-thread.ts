@@ -1,0 +1,8 @@
+/** The thread that verifies every ledger of a state directory, which takes too long for the event loop of a fleet. */
+import { parentPort, workerData } from 'node:worker_threads';
+import { openFleet } from '../repo/open.ts';
+
+const { home, against } = workerData as { readonly home: string; readonly against: string | null };
+const opened = await openFleet(home, { home });
+// oxlint-disable-next-line unicorn/require-post-message-target-origin -- a thread's port has no origin
+parentPort!.postMessage(opened.ok ? await opened.value.verifyAll(against) : opened);

@@ -1,0 +1,23 @@
+/** Phrases about halts that every surface shares. */
+import type { HaltRow } from '../platform/index.ts';
+
+export function haltWords({ id, scope, level, by, reason }: Record<'id' | 'scope' | 'level' | 'by' | 'reason', string>): string {
+  return `${id}: ${wholeOf(scope)} is ${level} by ${by}${reason === '' ? '' : `: ${reason}`}`;
+}
+
+export function wholeOf(scope: string): string {
+  return scope === 'global' ? 'everything' : scope;
+}
+
+/** The command that ends a halt; '' = nothing does. */
+export function endOf({ id, scope, level, there }: Pick<HaltRow, 'id' | 'scope' | 'level' | 'there'>): string {
+  if (level === 'KILLED') return '';
+  if (!id.startsWith('halt/')) return 'skein lease follow PLACE'; // no order, but no lease
+  const ends = level === 'FROZEN' ? `skein thaw ${scope === 'global' ? 'all' : scope}` : `skein resume ${there ?? id}`;
+  return there === undefined ? ends : `${ends}, on the machine whose halts this one follows`;
+}
+
+/** The halt record stores a process supervisor as `warden run/12`; JSON output keeps that name. */
+export function participantName(stored: string): string {
+  return stored.replace(/^warden /, 'process supervisor ');
+}

@@ -1,0 +1,141 @@
+/** Ordering, planning, listing and lifting halts. */
+import { HALT_SCOPES, HALTS_ONLY, isHaltScope, rolesOf } from '../core/protocol/halt-order.ts';
+import type { HaltAuthority } from '../core/protocol/index.ts';
+import type { NodeAnswer } from '../features/fleet/index.ts';
+import { freezesOf } from '../platform/halt/orders.ts';
+import { hostId } from '../platform/host-address.ts';
+import type { HaltReport, HaltRequest, HaltRow, ResumeReport } from '../platform/index.ts';
+import { failure, unwrap } from '../platform/problem.ts';
+import type { Deployment } from './deployment.ts';
+import type { Deployments } from './deployments.ts';
+import { haltWords } from './halt-text.ts';
+import { haltTarget } from './targets.ts';
+
+export interface Signer {
+  /** The file of an operator's key. Null: the key of the state directory. */
+  readonly key: string | null;
+  /** The person for whom a server signs. */
+  readonly person?: string | undefined;
+}
+
+export interface RecordedHalt extends HaltReport {
+  /** If the cluster was not reached, the halt holds only in the state directory. */
+  readonly cluster?: { readonly reached: boolean; readonly error?: string };
+  readonly nodes?: readonly Omit<NodeAnswer, 'unknown'>[];
+}
+
+export interface OrderedHalt extends RecordedHalt {
+  /** Whether all have acknowledged and nothing is left running. */
+  readonly everybody: boolean;
+}
+
+export interface HaltPlan {
+  readonly cluster: boolean;
+  readonly participants: readonly { readonly name: string; readonly live: boolean }[];
+  /** The fleets, agents, runs and mesh that could be halted. */
+  readonly scopes: readonly string[];
+  readonly resumeNeeds: number;
+  readonly roles: readonly string[];
+  readonly serverCanResume: boolean;
+}
+
+/** Receives the halts that are about to be lifted, and rejects to keep them. */
+export type Confirm = (halts: readonly HaltRow[]) => Promise<void>;
+
+/** The scope that a word of the user names. No word means everything, because a stop that asks is too slow. */
+export function haltScope(word: string | undefined): string {
+  if (word === undefined || word === 'all') return 'global';
+  const scope = word
+    .replace(/^(?=[1-9]\d{0,8}$)/, 'run/')
+    .replace(/^(?:fleet|flow)\//, 'host/flow/')
+    .replace(/^agent:([^/]+)\//, 'agent/$1:') // not agent/<fleet>/<name>, which a halt of an agent called <fleet> would cover
+    .replace(/^host:/, 'host/');
+  if (isHaltScope(scope)) return scope;
+  const [, realm, name] = /^host\/([\w-]+)\/(.+)$/s.exec(scope) ?? [];
+  if (realm !== undefined) return `host/${hostId(realm, name!)}`; // a scope cannot hold every name
+  const what = `"${word}" is not a halt target: use all, a run number, fleet/NAME, agent:FLEET/NAME, or a name that starts with ${HALT_SCOPES.join('/, ')}/`;
+  throw failure('usage', what, 'skein halt agent/a17');
+}
+
+/** Halts, reduces or freezes a scope, and waits up to five seconds for the acknowledgements. */
+export async function orderHalt(deployment: Deployment, request: HaltRequest, person?: string): Promise<OrderedHalt> {
+  const halt = await deployment.halts.order({ ...request, reason: request.reason.toWellFormed() }, person);
+  const isReached = halt.unreached === undefined && halt.cluster?.reached !== false;
+  return { ...halt, everybody: isReached && halt.answers.every(({ acknowledged, left }) => acknowledged && left.length === 0) };
+}
+
+/** Confirms the end of one halt. It is over once enough operators have. */
+export async function liftHalt(
+  deployment: Deployment,
+  { id, reason, ...signer }: Signer & { readonly id: string; readonly reason: string },
+  confirm?: Confirm,
+): Promise<ResumeReport> {
+  const halts = confirm === undefined ? [] : (await ownHalts(deployment, true)).filter((row) => row.id === id);
+  if (halts.length > 0) await confirm!(halts);
+  return (await deployment.halts.resume([id], reason.toWellFormed(), signer))[0]!;
+}
+
+/** Lifts the freezes of a scope. Other halts stay. */
+export async function thaw(
+  deployment: Deployment,
+  { scope, ...signer }: Signer & { readonly scope: string },
+  confirm?: Confirm,
+): Promise<readonly ResumeReport[]> {
+  const frozen = unwrap(freezesOf(await ownHalts(deployment, false), scope));
+  await confirm?.(frozen);
+  const ids = frozen.map(({ id }) => id);
+  return deployment.halts.resume(ids, 'thaw', signer);
+}
+
+/** Whether the halt is one of a node's state directory, and not of its cluster. Each numbers its own, so it may also be both. */
+export async function isLocalHalt(deployment: Deployment, id: string): Promise<boolean> {
+  const rows = deployment.kind === 'directory' ? [] : (await deployment.halts.list(true)).filter((row) => row.id === id);
+  const [local, shared] = [rows.find((row) => row.local), rows.find((row) => !row.local)];
+  if (local === undefined || shared === undefined) return local !== undefined;
+  const details = [`this state directory: ${haltWords(local)}`, `the cluster: ${haltWords(shared)}`];
+  throw failure('usage', `two halts are called ${id}`, 'add --local for the first, or --store URL for the second', details);
+}
+
+/** The halts of a state directory and of its cluster, each with the deployment that can lift it. Writes nothing. */
+export async function activeHalts(
+  deployments: Deployments,
+  onError: (place: string, error: unknown) => void,
+): Promise<{ readonly halt: HaltRow; readonly deployment: Deployment }[]> {
+  const read = async (place: string, found: Promise<Deployment | null>) => {
+    try {
+      const deployment = await found;
+      return deployment && (await deployment.halts.active()).map((halt) => ({ halt, deployment }));
+    } catch (error) {
+      onError(place, error);
+      return null;
+    }
+  };
+  const shared = await read('the cluster', deployments.cluster());
+  const local = (await read('the halt record', Promise.resolve(deployments.directory()))) ?? [];
+  // A node's home has copies of the cluster's halts, and no lease while the node is stopped.
+  return shared === null ? local : [...shared, ...local.filter(({ halt }) => halt.there === undefined && halt.id !== 'no-lease')];
+}
+
+/** What a halt would reach, and what it would take to resume. Changes nothing. */
+export async function planHalt(deployments: Deployments, scope: string): Promise<HaltPlan> {
+  const directory = deployments.directory();
+  const cluster = haltTarget(scope).reach === 'directory' ? null : await deployments.cluster();
+  if (cluster === null) return directory.halts.plan(scope);
+  const fleets = await Promise.all((await deployments.clusterFleets()).map((name) => deployments.of(name)));
+  const plans = await Promise.all([...fleets, directory].map((one) => one.halts.plan(scope)));
+  return { ...plans[0]!, scopes: [...new Set(plans.flatMap(({ scopes }) => scopes))].toSorted() };
+}
+
+/** Who may lift a halt, and whether `publicKey` is among them. */
+export function resumeTerms(
+  { signers, resumeNeeds }: HaltAuthority,
+  publicKey: string,
+): Pick<HaltPlan, 'resumeNeeds' | 'roles' | 'serverCanResume'> {
+  const approvers = signers.filter(({ role }) => role !== HALTS_ONLY);
+  const roles = [...new Set(approvers.map(({ role }) => role))];
+  return { resumeNeeds, roles, serverCanResume: rolesOf(approvers, publicKey).length > 0 };
+}
+
+async function ownHalts({ halts }: Deployment, keepsLocal: boolean): Promise<readonly HaltRow[]> {
+  return (await halts.list(keepsLocal)).filter(({ local }) => local !== true);
+}

@@ -1,0 +1,136 @@
+/** The recorded history of a deployment: verifying, explaining, searching and pruning it. */
+import { existsSync } from 'node:fs';
+import { join } from 'node:path';
+import { SkeinError } from '../core/kernel/index.ts';
+import type { MessageHistory, MessagePosition } from '../features/fleet/index.ts';
+import type * as Fleets from '../features/fleet/index.ts';
+import type { LedgerReport } from '../features/run/index.ts';
+import type { Explanation } from '../platform/index.ts';
+import { ProblemError } from '../platform/problem.ts';
+import type { Deployment, StoredFleet } from './deployment.ts';
+import { type Deployments, withDeployment } from './deployments.ts';
+import type { ClusterLedgers, FleetLedgers, LedgerSource, PrunedHost } from './ledger/index.ts';
+import type { Target } from './targets.ts';
+
+export interface VerifyRequest {
+  /** Null: the newest run if there is one, and otherwise all. */
+  readonly ledger: string | null;
+  readonly all?: boolean;
+  /** The text of a checkpoint that was saved elsewhere. */
+  readonly against?: string | null;
+  /** Trusted public keys, one a line. */
+  readonly keys?: string | null;
+  /** Keeps the event loop free while `all` ledgers are verified, for a process that also runs a fleet. */
+  readonly inBackground?: boolean;
+}
+
+export type Verification =
+  | { readonly of: 'run' | 'ledger'; readonly name: string; readonly report: LedgerReport }
+  | { readonly of: 'directory'; readonly report: FleetLedgers }
+  | { readonly of: 'cluster'; readonly fleet: string; readonly report: ClusterLedgers };
+
+export interface CombinedVerification {
+  readonly result: 'verified' | 'failed' | 'incomplete';
+  readonly ledgers: FleetLedgers['ledgers'];
+  readonly findings: readonly string[];
+  /** What could not be checked. */
+  readonly unchecked: readonly string[];
+}
+
+export interface Explained extends Explanation {
+  /** Null unless the subject is a task or message of a run. */
+  readonly run: string | null;
+}
+
+export interface PruneRequest {
+  /** Null: every host. */
+  readonly host: string | null;
+  /** History from before this time is deleted. */
+  readonly before: number;
+  readonly dryRun: boolean;
+}
+
+export interface Pruned {
+  readonly before: number;
+  readonly hosts: readonly PrunedHost[];
+  readonly freedBytes: number;
+}
+
+/** Verifies the state directory and every fleet of its cluster. */
+export async function verifyEverything(deployments: Deployments): Promise<CombinedVerification> {
+  const hasLocal = ['hosts', 'runs', 'mesh', 'witness'].some((name) => existsSync(join(deployments.directory().home, name)));
+  const targets = (await deployments.clusterFleets()).map((fleet): Target => ({ reach: 'fleet', subject: null, fleet }));
+  if (hasLocal) targets.unshift({ reach: 'directory', subject: null });
+  const ledgers: FleetLedgers['ledgers'][number][] = [];
+  const [findings, unchecked]: [string[], string[]] = [[], []];
+  const request = { ledger: null, all: true, inBackground: true };
+  for (const target of targets)
+    try {
+      // New connections, because a shared link keeps the regions as it first found them.
+      // oxlint-disable-next-line no-await-in-loop -- one at a time
+      const { report } = await withDeployment(deployments.location, target, (deployment) => deployment.verify(request));
+      const all = report as FleetLedgers & Partial<ClusterLedgers>;
+      const { unreached = [], uncheckedBlobs = 0, witnesses } = all;
+      for (const { name, sound, entries, witnessed, finding } of all.ledgers)
+        ledgers.push({ name, sound, entries, witnessed, finding });
+      findings.push(...all.findings);
+      unchecked.push(...unreached.map(({ problem }) => problem));
+      if (uncheckedBlobs > 0) unchecked.push(`${uncheckedBlobs} encrypted blobs were not checked without the fleet's key`);
+      if (witnesses?.every(({ problem }) => problem !== null) === true)
+        unchecked.push('no witness was reached, so a ledger that was rewritten in the database is not detected');
+    } catch (error) {
+      if (!(error instanceof ProblemError)) throw error;
+      unchecked.push(error.message);
+    }
+  const hasFailed = findings.length > 0 || ledgers.some(({ sound }) => !sound);
+  return { result: hasFailed ? 'failed' : unchecked.length > 0 ? 'incomplete' : 'verified', ledgers, findings, unchecked };
+}
+
+/** Deletes the history that is older than `ageMs`, except that of open messages and dead letters. */
+export async function pruneHistory(
+  deployment: Deployment,
+  { ageMs, ...request }: Omit<PruneRequest, 'before'> & { readonly ageMs: number },
+): Promise<Pruned> {
+  const before = Math.max(0, Math.floor(Date.now() - ageMs));
+  const hosts = await deployment.prune({ ...request, before });
+  return { before, hosts, freedBytes: hosts.reduce((sum, one) => sum + one.freedBytes, 0) };
+}
+
+/** The ledger of a cluster replaces the local one that it was imported from. */
+export async function listLedgers(deployments: Deployments): Promise<LedgerSource[]> {
+  const fleets = await Promise.all((await deployments.clusterFleets()).map((name) => deployments.of(name)));
+  const ledgers = await Promise.all([deployments.directory(), ...fleets].map((one) => one.ledgers()));
+  return [...new Map(ledgers.flat().map((one) => [one.name, one])).values()];
+}
+
+/** Throws the `SkeinError` `not-found` if there is no such fleet or flow. */
+export async function requireFleet(deployment: Deployment, name: string): Promise<StoredFleet> {
+  const found = await deployment.fleet(name);
+  if (found === null) throw new SkeinError('not-found', `there is no fleet or flow "${name}" in ${deployment.home}`);
+  return found;
+}
+
+/** One page of the unfinished and then the finished messages, newest first. */
+export async function searchMessages(
+  deployment: Deployment,
+  fleet: string,
+  filter: Parameters<typeof Fleets.listMessages>[1],
+  { limit, position }: { readonly limit: number; readonly position?: MessagePosition | undefined },
+): ReturnType<typeof Fleets.listMessages> {
+  const { listMessages } = await import('../features/fleet/inspect/messages.ts');
+  return listMessages((await requireFleet(deployment, fleet)).source, filter, limit, position);
+}
+
+/** The events of the input that a message belongs to, and the names of the fields that are not to be shown. */
+export async function readTimeline(
+  deployment: Deployment,
+  fleet: string,
+  id: string,
+): Promise<{ readonly history: MessageHistory; readonly encrypted: readonly string[] }> {
+  const { readHistory } = await import('../features/fleet/inspect/timeline.ts');
+  const { source, outline } = await requireFleet(deployment, fleet);
+  const history = await readHistory(source, outline, id);
+  if (history !== null) return { history, encrypted: outline.encrypted ?? [] };
+  const what = `${outline.name} has no record of a message with the id or idempotency key "${id}"; it may have been pruned`;
+  throw new SkeinError('not-found', [what, ...source.unread].join('; '));
+}

@@ -1,0 +1,31 @@
+/** The operating commands, as functions over a `Deployment`: a state directory, or a fleet in PostgreSQL. */
+export { type DecidedApproval, decideApprovals, filterApprovals, findApprovals, isApprovalId } from './approvals.ts';
+export type { StoredApprovals } from './approvals.ts';
+export { type Attention, attentionOfFlow, type Health } from './attention.ts';
+export { allStores, findLetter, type FoundLetter, type LetterStore, type LetterStores } from './dead-letters.ts';
+export { planRetry, retryLetters } from './dead-letters.ts';
+export type { Deployment, DirectoryDeployment, FlowLedger, FlowLogs, Flows, StoredFleet, StoredPolicy } from './deployment.ts';
+export { Deployments, withDeployment } from './deployments.ts';
+export { inspectHosts } from './directory/hosts.ts';
+export { endOf, haltWords, participantName, wholeOf } from './halt-text.ts';
+export {
+  activeHalts,
+  type Confirm,
+  haltScope,
+  isLocalHalt,
+  liftHalt,
+  type OrderedHalt,
+  orderHalt,
+  planHalt,
+  thaw,
+} from './halts.ts';
+export { type CombinedVerification, type Explained, listLedgers, pruneHistory, readTimeline, requireFleet } from './history.ts';
+export { searchMessages, type Verification, verifyEverything } from './history.ts';
+export { FLOW_HOST, fleetOfHost } from './host-names.ts';
+export { type ClusterSettings, findCluster, type Location, namesRun, openDirectory } from './location.ts';
+export { readReadiness, scrapeMetrics } from './monitoring.ts';
+export { Resources } from './resources.ts';
+export { chosenRun, runNumber } from './run-names.ts';
+export { connectToFleet, type RunningFleetLink } from './running-fleet.ts';
+export type { DirectoryStatus, FleetStatus, HostRow, HostsStatus, NodeRow, Status } from './status.ts';
+export { explainTarget, haltTarget, hostTarget, ledgerTarget, type Target } from './targets.ts';

@@ -1,0 +1,68 @@
+/** Finds the state directory and the cluster that a process is meant to work on. Connects to nothing. */
+import { basename, dirname } from 'node:path';
+import { messageOf } from '../core/kernel/index.ts';
+import { readRecord, recordPaths } from '../features/fleet/cluster/home.ts';
+import type { ConnectClusterOptions } from '../features/fleet/index.ts';
+import { locateHome } from '../platform/home-location.ts';
+import type { Outcome } from '../platform/index.ts';
+import { failure } from '../platform/problem.ts';
+import type { Fleet, OpenFleet } from './repo/index.ts';
+
+/** From flags and variables. Without `store`, the records of the home's nodes complete it. */
+export type ClusterSettings = Partial<Omit<ConnectClusterOptions, 'fleet' | 'home'>>;
+
+export interface Location {
+  readonly cwd: string;
+  readonly env: Readonly<Record<string, string | undefined>>;
+  /** Null: `SKEIN_HOME`, or else the nearest `.skein`. */
+  readonly home: string | null;
+  /** The state directory need not exist yet. */
+  readonly create?: boolean;
+  /** Whether runs are those of the repository around `cwd`, whatever `home` is. */
+  readonly hasRuns: boolean;
+  readonly cluster?: ClusterSettings;
+  readonly openRepository: OpenFleet;
+}
+
+export function namesRun(word: string | null | undefined): boolean {
+  return /^(?:run\/|skein\/)?[1-9]\d{0,8}$/.test(word ?? '');
+}
+
+/** The halts, ledgers and runs of the state directory, which may be outside any git repository. */
+export async function openDirectory(location: Location, isForRun: boolean): Promise<Outcome<Fleet>> {
+  const { cwd, env, openRepository } = location;
+  if (location.hasRuns && isForRun) {
+    const repository = await openRepository(cwd); // a run is in its repository, whatever `.skein` is nearer
+    if (repository.ok) return repository;
+  }
+  const home = locateHome(location);
+  if (home.ok) return openRepository(cwd, { home: home.value });
+  if (location.home !== null || (env['SKEIN_HOME'] ?? '') !== '') return home;
+  const repository = await openRepository(cwd); // GIT_DIR can name a repository without a .git above us
+  return repository.ok ? repository : home;
+}
+
+/** The cluster that the settings name, else the one whose node has this home. Without `fleet`, there must be only one. */
+export function findCluster(location: Location, fleet: string | null): ConnectClusterOptions | null {
+  const { cluster: given = {} } = location;
+  const found = locateHome(location);
+  const home = found.ok ? found.value : undefined;
+  if (given.store !== undefined) return { ...given, store: given.store, fleet: fleet ?? undefined, home };
+  try {
+    const record = home === undefined ? null : readRecord(home, fleet ?? undefined);
+    const security = { ...record?.security, ...given.security };
+    const regionStores = { ...record?.regionStores, ...given.regionStores };
+    return record && { store: record.store, regionStores, nats: record.nats, security, fleet: record.fleet, home };
+  } catch (error) {
+    throw failure('usage', messageOf(error), 'pass --fleet NAME');
+  }
+}
+
+/** The fleets that have a node in the state directory. */
+export function fleetsWithNode(location: Location): string[] {
+  const home = locateHome(location);
+  if (!home.ok) return [];
+  return recordPaths(home.value)
+    .map((path) => basename(dirname(path)))
+    .filter((name) => readRecord(home.value, name) !== null);
+}

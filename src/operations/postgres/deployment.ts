@@ -1,0 +1,77 @@
+/** A fleet in PostgreSQL as a `Deployment`. It reads the database, and asks a node only to change something. */
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import type { ConnectClusterOptions } from '../../features/fleet/index.ts';
+import type { Problem } from '../../platform/index.ts';
+import { failure, type ProblemError, unwrap } from '../../platform/problem.ts';
+import type { PostgresDeployment, StoredPolicy } from '../deployment.ts';
+import type { Location } from '../location.ts';
+import { Cluster, type ControlPlane } from './cluster.ts';
+import { clusterHalts } from './halts.ts';
+
+const OVERTAKEN: Problem = {
+  kind: 'refused',
+  what: 'the policy was changed by another command in the meantime',
+  details: [],
+  next: 'check skein policy explain, then repeat the command',
+};
+
+export function postgresDeployment(location: Location, address: ConnectClusterOptions): PostgresDeployment {
+  const cluster = new Cluster(location, address);
+  const { home } = address;
+  const link: PostgresDeployment['link'] = () => cluster.link();
+  const status = () => import('./status.ts');
+  const flows = () => import('./flows.ts');
+  const history = () => import('../ledger/cluster.ts');
+  const proofs = () => import('../ledger/verify-cluster.ts');
+  return {
+    kind: 'postgres',
+    home: cluster.home,
+    isNode: cluster.isNode,
+    link,
+    close: () => cluster.close(),
+    halts: clusterHalts(cluster),
+    status: async () => (await status()).readStatus(await link()),
+    health: async () => (await status()).readHealth(await link()),
+    metrics: async () => (await status()).readMetrics(await link()),
+    flows: async () => (await flows()).openFlows(await link()),
+    flowLogs: async () => (await flows()).openLogs(await link()),
+    fleet: async (name) => (await flows()).openStoredFleet(await link(), name),
+    approvals: async (isShown) => (await flows()).openApprovals(cluster, isShown),
+    deadLetters: async (query) => (await flows()).openLetters(await link(), query),
+    ledgers: async () => (await import('../ledger/sources.ts')).clusterLedgers(await link()),
+    async verify({ ledger, all = false, against = null, keys = null }) {
+      const [{ verifyCluster }, own] = await Promise.all([proofs(), link()]);
+      const report = unwrap(await verifyCluster(own, { partition: all ? null : ledger, against, keys, home }));
+      return { of: 'cluster', fleet: own.fleet.name, report };
+    },
+    prove: async (ledger, index) => unwrap(await (await proofs()).proveInCluster(await link(), ledger, index)),
+    explain: async (subject) => ({ ...unwrap(await (await history()).explainInCluster(await link(), subject)), run: null }),
+    async postmortem(subject, period) {
+      const { clusterPostmortem } = await import('../ledger/postmortem/in-cluster.ts');
+      return unwrap(await clusterPostmortem(await link(), subject, period, home));
+    },
+    prune: async (request) => unwrap(await (await history()).pruneCluster(await link(), request)),
+    withPolicy: async (use, mayCreate) => withPolicyCopy(await cluster.control(mayCreate), use),
+    backUp: () => Promise.reject(notCovered('backup', 'back up', 'pg_dump --schema=skein, or continuous archiving')),
+    restore: () => Promise.reject(notCovered('restore', 'restore', 'pg_restore, or point-in-time recovery')),
+  };
+}
+
+async function withPolicyCopy<T>({ database }: ControlPlane, use: (policy: StoredPolicy) => Promise<T>): Promise<T> {
+  const { pullPolicy, pushPolicy } = await import('../../features/fleet/cluster/control/policy-mirror.ts');
+  const { PolicyFiles } = await import('../../platform/policy/state.ts');
+  const files = new PolicyFiles(mkdtempSync(join(tmpdir(), 'skein-policy-')));
+  try {
+    const pulled = await pullPolicy(database, files);
+    return await use({ files, share: async () => ((await pushPolicy(database, files, pulled)) ? null : OVERTAKEN) });
+  } finally {
+    rmSync(files.home, { recursive: true, force: true });
+  }
+}
+
+function notCovered(command: string, action: string, tools: string): ProblemError {
+  const what = `skein ${command} does not cover a cluster, whose data is in PostgreSQL`;
+  return failure('refused', what, `use ${tools}; pass --local to ${action} only the state directory`);
+}

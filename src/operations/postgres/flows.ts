@@ -1,0 +1,86 @@
+/** The partitions of a clustered fleet as one flow: its state, logs, messages, approvals and dead letters. */
+import { DEAD_TABLE, type DeadLetter, HOST_ROOM } from '../../core/contracts/host.ts';
+import { readClusterApprovals, tellPartition } from '../../features/fleet/cluster/control/approvals.ts';
+import { openSigner } from '../../features/fleet/cluster/control/signer.ts';
+import { readClusterStatus, readOutlines } from '../../features/fleet/cluster/control/status.ts';
+import { readPartitions, readStoredDecisions, storedBlobs, unreadRegions } from '../../features/fleet/cluster/control/stored.ts';
+import type { ClusterClient } from '../../features/fleet/index.ts';
+import { clusterOverview } from '../../features/fleet/inspect/overview.ts';
+import { clusterSource, readOutline } from '../../features/fleet/inspect/source.ts';
+import { approversOf } from '../../features/flow/approval-signature.ts';
+import { loadPayload } from '../../features/flow/payloads.ts';
+import { failure } from '../../platform/problem.ts';
+import type { StoredApprovals } from '../approvals.ts';
+import type { LetterQuery, LetterStore, LetterStores } from '../dead-letters.ts';
+import type { FlowLogs, Flows, StoredFleet } from '../deployment.ts';
+import { FLOW_HOST } from '../host-names.ts';
+import type { Cluster } from './cluster.ts';
+
+export async function openFlows(link: ClusterClient): Promise<Flows> {
+  return {
+    flows: [(await readClusterStatus(link)).flow],
+    unreadable: await unreadRegions(link),
+    // Only a fleet of one partition can have a canary.
+    async decide(name, canary, to, by) {
+      const told = await tellPartition(link, name, { verb: 'decide', ...canary, to, by }, `skein flow show ${name}`);
+      return told.ok ? { ok: true, value: 'live' } : told;
+    },
+  };
+}
+
+export async function openLogs(link: ClusterClient): Promise<FlowLogs> {
+  const { partitions, agents } = await readOutlines(link);
+  const ledgers: FlowLogs['ledgers'] = partitions.map((partition) => ({
+    fleet: link.fleet.name,
+    partition: partition.name,
+    read: (...range) => readStoredDecisions(link, partition, ...range),
+  }));
+  return { ledgers, agents, unreadable: await unreadRegions(link) };
+}
+
+export async function openStoredFleet(link: ClusterClient, name: string): Promise<StoredFleet | null> {
+  if (name !== link.fleet.name) return null;
+  const source = await clusterSource(link);
+  const outline = await readOutline(source);
+  return outline && { source, outline, overview: () => clusterOverview(link) };
+}
+
+export async function openApprovals(cluster: Cluster, isShown: (id: string) => boolean): Promise<StoredApprovals> {
+  const link = await cluster.link();
+  return {
+    flows: await readClusterApprovals(link, ({ id }) => isShown(id)),
+    unreadable: await unreadRegions(link),
+    async signers() {
+      const { authority } = await (await cluster.control()).halts.read();
+      return () => ({ own: openSigner(null, cluster.home), approvers: approversOf(authority) });
+    },
+  };
+}
+
+/** Each partition has its own. The first has the fleet's name, which as a word means all of them. */
+export async function openLetters(link: ClusterClient, { host, isWord }: LetterQuery): Promise<LetterStores> {
+  const fleet = link.fleet.name;
+  const place = `the fleet ${fleet}`;
+  if (!isWord && host !== null && !`${host}/`.startsWith(`${FLOW_HOST}${fleet}/`))
+    return { place, main: null, hosts: [], unreadable: [] };
+  const word = host?.replace(/^(?:host\/flow|fleet|flow)\//, '') ?? null;
+  const only = isWord && word === fleet ? null : word;
+  const partitions = (await readPartitions(link, HOST_ROOM, [DEAD_TABLE])).filter(({ name }) => name === (only ?? name));
+  const { unreached } = await link.stores();
+  const unreadable = unreached.flatMap((one) => (only === null || one.partitions.includes(only) ? [one.problem] : []));
+  if (isWord && only !== null && unreadable.length > 0) throw failure('missing', unreadable[0]!, 'skein doctor');
+  if (isWord && only !== null && partitions.length === 0)
+    throw failure('usage', `${place} has no partition ${only}`, 'skein status');
+  const hosts = partitions.map((partition): LetterStore => ({
+    host: FLOW_HOST + partition.name,
+    fleet,
+    letters: partition.records.map(({ value }) => value as unknown as DeadLetter).toSorted((a, b) => a.at - b.at),
+    load: async (stored) => loadPayload(await storedBlobs(link, partition), stored, 'the message'),
+    source: () => clusterSource(link),
+    async settle(key, action, { person = null, from = null } = {}) {
+      const told = await tellPartition(link, partition.name, { verb: 'dead-letter', action, key, person, from }, 'skein dlq');
+      return told.ok ? { ok: true, value: action === 'retry' ? 'handed-in' : 'dropped' } : told;
+    },
+  }));
+  return { place, main: null, hosts, unreadable };
+}

@@ -1,0 +1,182 @@
+/** The halts of a cluster: one order in the database, and the answer of each node. */
+import { formatDuration } from '../../core/kernel/duration.ts';
+import { SkeinError } from '../../core/kernel/index.ts';
+import { ANY_KEY, haltId } from '../../core/protocol/halt-order.ts';
+import { awaitAnswers, type NodeAnswer, nodesToAsk } from '../../features/fleet/cluster/control/acknowledgements.ts';
+import { HaltMirror, localHalts } from '../../features/fleet/cluster/control/halt-mirror.ts';
+import { openSigner, type Operator } from '../../features/fleet/cluster/control/signer.ts';
+import { isHomeBusy } from '../../platform/halt/halts.ts';
+import { changeOperators, onBehalfOf, operatorsOf, resumeHalt, rowOf } from '../../platform/halt/orders.ts';
+import type { HaltAnswer, HaltRequest, ResumeReport } from '../../platform/index.ts';
+import { failure, ProblemError, unwrap } from '../../platform/problem.ts';
+import type { HaltControl } from '../deployment.ts';
+import { directoryDeployment } from '../directory/deployment.ts';
+import { type HaltPlan, type RecordedHalt, resumeTerms } from '../halts.ts';
+import type { Cluster } from './cluster.ts';
+
+export function clusterHalts(cluster: Cluster): HaltControl {
+  const active: HaltControl['active'] = async () => {
+    const log = await (await cluster.control()).halts.read();
+    return log.inForce(null).map((one) => rowOf(one, log));
+  };
+  return {
+    async order(request, person) {
+      const recorded: string[] = [];
+      try {
+        return await order(cluster, request, person, (id) => recorded.push(id));
+      } catch (error) {
+        if (!(error instanceof SkeinError)) throw error;
+        if (recorded.length === 0) return orderLocally(cluster, request, person, error.message);
+        const what = `${recorded[0]} is recorded, but the answers of the nodes could not be read: ${error.message}`;
+        throw failure('refused', what, 'skein status');
+      }
+    },
+    active,
+    async list(keepsLocal = false) {
+      const local = await withMirror(cluster, async (mirror) => {
+        if (!keepsLocal) await mirror.publish();
+        return localHalts(mirror.register.read());
+      });
+      return [...(await active()), ...(local ?? []).map((row) => ({ ...row, local: true as const }))];
+    },
+    async resume(ids, reason, { key, person }) {
+      const { halts } = await cluster.control();
+      const operator = onBehalfOf(openSigner(key, cluster.home), person);
+      const reports: ResumeReport[] = [];
+      // oxlint-disable-next-line no-await-in-loop -- each gets its own epoch
+      for (const id of ids) reports.push(unwrap(await halts.change((record) => resumeHalt(record, operator, id, reason))));
+      await withMirror(cluster, () => {});
+      return reports;
+    },
+    plan: () => planHalt(cluster),
+    async operators(key) {
+      const { halts } = await cluster.control();
+      const report = operatorsOf(await halts.read(), openSigner(key, cluster.home), null);
+      const id = halts.firstAuthority.signers.at(-1)!.publicKey;
+      return { ...report, operators: report.operators.filter(({ publicKey }) => publicKey !== id) };
+    },
+    async setOperators(authority, key) {
+      const { halts } = await cluster.control(true);
+      const operator = openSigner(key, cluster.home);
+      const [changed, isStored] = await halts.change((record) => {
+        const outcome = changeOperators(record, operator, authority, ANY_KEY);
+        return [outcome, record.read().authority === record.read().orders.at(-1)?.authority] as const;
+      });
+      // A key that may only halt confirms nothing.
+      if (unwrap(changed).waiting === null && !isStored)
+        throw failure('usage', 'changing the operators requires the key of an operator', 'repeat the command with --key FILE');
+      return unwrap(changed);
+    },
+  };
+}
+
+async function order(
+  cluster: Cluster,
+  { key, ...asked }: HaltRequest,
+  person: string | undefined,
+  onRecorded: (id: string) => void,
+): Promise<RecordedHalt> {
+  const [{ home }, { database, halts }] = [cluster, await cluster.control()];
+  const began = performance.now();
+  const operator = onBehalfOf(haltingSigner(key, home), person);
+  const draft = { ...asked, kind: 'halt', names: null, share: 0, by: operator.name, at: Date.now() } as const;
+  const [appended, authority] = await halts.change(
+    (record) => [record.append(draft, operator.sign), record.read().authority] as const,
+  );
+  if (!appended.ok) throw failure('refused', appended.refusal.detail, 'skein halt --list');
+  const id = haltId(appended.order.epoch);
+  onRecorded(id);
+  const durableMs = Math.round(performance.now() - began);
+  const isMirrored = await withMirror(cluster, () => true);
+  const nodes = await awaitAnswers(database, appended.order.epoch);
+  const isAcknowledged = nodes.length > 0 && nodes.every(({ state }) => state !== 'silent');
+  const isMissed = isMirrored === null && home !== null && asked.scope === 'global' && isHomeBusy(home);
+  const isUnknown = nodes.length > 0 && nodes.every(({ unknown }) => unknown !== null);
+  const { resumeNeeds, roles } = resumeTerms(authority, operator.publicKey);
+  return {
+    id,
+    ...asked,
+    by: operator.name,
+    durableMs,
+    acknowledgedMs: isAcknowledged ? Math.round(performance.now() - began) : null,
+    answers: nodes.map((node) => answerOf(node, nodeName(node, nodes))),
+    fenced: 0,
+    resumeNeeds,
+    roles,
+    ...(isUnknown ? { unknown: [...new Set(nodes.flatMap(({ unknown }) => unknown ?? []))] } : {}),
+    ...(isMissed ? { unreached: [home] } : {}),
+    cluster: { reached: true },
+    nodes: nodes.map(({ unknown: _unknown, ...node }) => node),
+  };
+}
+
+/** While the database is away, a halt still holds in the state directory, whose node passes it on later. */
+async function orderLocally(
+  { location, home, isNode }: Cluster,
+  request: HaltRequest,
+  person: string | undefined,
+  why: string,
+): Promise<RecordedHalt> {
+  const nothing = (details: readonly string[]): ProblemError =>
+    failure('missing', `nothing was halted: ${why}`, 'run skein halt in the home of each node', details);
+  if (home === null || (!isNode && !isHomeBusy(home))) throw nothing([]);
+  try {
+    // A node that has lost its lease has closed its partitions, so no scope matches.
+    const { unknown: _unknown, ...report } = await directoryDeployment(location, home).halts.order(request, person);
+    return { ...report, cluster: { reached: false, error: why } };
+  } catch (error) {
+    throw error instanceof ProblemError ? nothing([error.message]) : error;
+  }
+}
+
+async function planHalt(cluster: Cluster): Promise<HaltPlan> {
+  const { readOutlines } = await import('../../features/fleet/cluster/control/status.ts');
+  const [link, { database, halts }] = await Promise.all([cluster.link(), cluster.control()]);
+  const [nodes, { authority }, { agents }] = await Promise.all([nodesToAsk(database), halts.read(), readOutlines(link)]);
+  const { name } = link.fleet;
+  return {
+    cluster: true,
+    participants: nodes.map((node) => ({ name: nodeName(node, nodes), live: !node.leaseExpired })),
+    scopes: [`host/flow/${name}`, ...agents.map((agent) => `agent/${name}:${agent}`)].toSorted(),
+    ...resumeTerms(authority, openSigner(null, cluster.home).publicKey),
+  };
+}
+
+/** Brings a node's state directory up to date, also while the node is stopped, and runs `use`. Null if there is none for this cluster. */
+async function withMirror<T>(cluster: Cluster, use: (mirror: HaltMirror) => T | Promise<T>): Promise<T | null> {
+  const { halts } = await cluster.control();
+  let mirror: HaltMirror | null = null;
+  try {
+    mirror = cluster.isNode ? new HaltMirror(cluster.home!, halts) : null;
+    if (mirror?.isFollowing !== true) return null;
+    await mirror.pull();
+    return await use(mirror);
+  } catch (error) {
+    if (!(error instanceof SkeinError)) throw error;
+    return null; // nothing starts in a directory whose record cannot be used
+  } finally {
+    mirror?.close();
+  }
+}
+
+/** A key that does not open stops no halt. */
+function haltingSigner(key: string | null, home: string | null): Operator {
+  try {
+    return openSigner(key, home);
+  } catch (error) {
+    if (key === null || !(error instanceof SkeinError)) throw error;
+    return openSigner(null, home);
+  }
+}
+
+function nodeName({ fleet, node }: Pick<NodeAnswer, 'fleet' | 'node'>, all: readonly Pick<NodeAnswer, 'fleet'>[]): string {
+  return `node ${all.every((one) => one.fleet === fleet) ? node : `${fleet}/${node}`}`;
+}
+
+function answerOf({ state, stopped, left, leaseExpired, leaseMs }: NodeAnswer, who: string): HaltAnswer {
+  if (state === 'acknowledged') return { who, acknowledged: true, stopped, left, detail: '' };
+  const lease = leaseExpired
+    ? 'its lease has expired, so it starts nothing'
+    : `it starts nothing after its lease of ${formatDuration(leaseMs)}`;
+  return { who, acknowledged: false, stopped, left, detail: `silent: ${lease}` };
+}

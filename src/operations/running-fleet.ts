@@ -1,0 +1,19 @@
+/** Connects a command to a running fleet: to the nodes of the cluster that the settings name, or else to its process in the home. */
+import { connectInHome, type FleetConnection } from '../features/fleet/connection.ts';
+import type { ClusterSettings } from './location.ts';
+
+const START_MS = 3_000; // `skein up &` may be the command before this one
+const RECONNECT_MS = 30_000;
+
+export interface RunningFleetLink {
+  readonly connection: FleetConnection;
+  close(): Promise<void>;
+}
+
+/** Without `fleet`, exactly one must be running. Rejects with `SkeinError`. */
+export async function connectToFleet(home: string, cluster: ClusterSettings, fleet?: string): Promise<RunningFleetLink> {
+  const { store } = cluster;
+  if (store === undefined) return { connection: await connectInHome(home, fleet, START_MS, RECONNECT_MS), close: async () => {} };
+  const { connectToNodes } = await import('../features/fleet/cluster/fleet-connection.ts');
+  return connectToNodes({ ...cluster, store, fleet, home }, START_MS, RECONNECT_MS);
+}

@@ -1,0 +1,55 @@
+/** The status of a deployment: what it runs, and what needs attention. */
+import type { ClusterStatus, NodeInfo } from '../features/fleet/index.ts';
+import type { FlowReading } from '../features/flow/index.ts';
+import type { ShardsReading } from '../features/shards/index.ts';
+import type { HaltRow } from '../platform/index.ts';
+import type { Attention, HostState, NodeHealth } from './attention.ts';
+import type { Fleet } from './repo/index.ts';
+
+export type Status = DirectoryStatus | FleetStatus;
+
+/** It has a run, hosts or both. */
+export interface DirectoryStatus {
+  readonly kind: 'directory';
+  readonly runs: Fleet;
+  /** The run that was named, or else the newest. */
+  readonly run: string | null;
+  readonly hosts: HostsStatus | null;
+}
+
+/** Everything in a state directory besides its runs. */
+export interface HostsStatus extends Pick<ShardsReading, 'shards' | 'health'> {
+  readonly home: string;
+  readonly halts: readonly HaltRow[];
+  readonly attention: readonly Attention[];
+  readonly flows: readonly FlowReading[];
+  /** The flows that are fleets. A fleet's memory and shard are hosts of their own. */
+  readonly fleets: readonly string[];
+  readonly memories: readonly { host: string | null; ledger: string; pid: number | null; encrypted: boolean }[];
+  /** Every host, including those of the flows, shards and memories. */
+  readonly hosts: readonly HostRow[];
+}
+
+export interface HostRow {
+  readonly name: string;
+  readonly state: HostState;
+  readonly pid: number | null;
+  readonly asOf: string;
+  /** Null if they cannot be read, as for an encrypted host. */
+  readonly deadLetters: number | null;
+}
+
+/** A fleet in a cluster. */
+export interface FleetStatus extends Omit<ClusterStatus, 'nodes'> {
+  readonly kind: 'postgres';
+  readonly database: string;
+  readonly leaseMs: number;
+  readonly attention: readonly Attention[];
+  readonly nodes: readonly NodeRow[];
+  readonly policy: string | null;
+}
+
+export interface NodeRow extends Pick<NodeInfo, 'name' | 'state' | 'labels' | 'machine' | 'pid'>, NodeHealth {
+  readonly startedAt: string;
+  readonly partitions: readonly string[];
+}

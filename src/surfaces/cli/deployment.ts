@@ -1,0 +1,44 @@
+/** Reads the flags that select a deployment, and runs an operation on it. */
+import { withDeployment } from '../../operations/deployments.ts';
+import type { Deployment, Target } from '../../operations/index.ts';
+import { type ClusterSettings, findCluster } from '../../operations/location.ts';
+import type { Outcome } from '../../platform/index.ts';
+import { failure, ProblemError, unwrap } from '../../platform/problem.ts';
+import type { Parsed } from '../shared/flags.ts';
+import { locationOf } from '../shared/home.ts';
+import type { Surface } from '../shared/surface.ts';
+import { givenAddress, regionStoresOf } from './cluster/address.ts';
+import { securityOf } from './cluster/security-variables.ts';
+
+/** With `create`, the state directory need not exist. */
+type CommandTarget = Target & { readonly create?: boolean };
+type Operation<T> = (deployment: Deployment) => T | Promise<T>;
+
+export async function operate<T>(flags: Parsed, surface: Surface, target: CommandTarget, use: Operation<T>): Promise<T> {
+  if (flags.on('local') && flags.text('store') !== null) throw failure('usage', '--local excludes --store', 'pass one of them');
+  return operateOnHistory(flags, surface, { ...target, requiresCluster: flags.text('fleet') !== null }, use);
+}
+
+/** Like `operate`, but `--local` overrides `--store`, and `--fleet` may name an embedded fleet, as these commands were released. */
+export function operateOnHistory<T>(flags: Parsed, surface: Surface, target: CommandTarget, use: Operation<T>): Promise<T> {
+  const reach = flags.on('local') ? 'directory' : target.reach;
+  const cluster = reach === 'directory' ? {} : clusterSettings(flags, surface);
+  const location = { ...locationOf(flags, surface), create: target.create ?? false, cluster };
+  return withDeployment(location, { ...target, reach, fleet: flags.text('fleet') ?? target.fleet ?? null }, use);
+}
+
+export function clusterSettings(flags: Parsed, surface: Surface): ClusterSettings {
+  const given = unwrap(givenAddress(flags, surface));
+  return given ?? { security: securityOf(surface) ?? {}, regionStores: unwrap(regionStoresOf(flags, surface)) ?? {} };
+}
+
+/** Null if the command is not about a cluster. Connects to nothing. */
+export function clusterAddress(flags: Parsed, surface: Surface): Outcome<ReturnType<typeof findCluster>> {
+  try {
+    const location = { ...locationOf(flags, surface), cluster: clusterSettings(flags, surface) };
+    return { ok: true, value: findCluster(location, flags.text('fleet')) };
+  } catch (error) {
+    if (!(error instanceof ProblemError)) throw error;
+    return { ok: false, problem: error.problem };
+  }
+}

@@ -1,0 +1,94 @@
+/** What `skein resume halt/N` and `skein thaw` ask before they lift a halt, and what they report. */
+import { existsSync } from 'node:fs';
+import { join } from 'node:path';
+import { endOf, haltWords, participantName } from '../../../operations/halt-text.ts';
+import { type Confirm, isLocalHalt, liftHalt } from '../../../operations/halts.ts';
+import type { Deployment, DirectoryDeployment } from '../../../operations/index.ts';
+import type { HaltRow, ResumeReport } from '../../../platform/index.ts';
+import { ProblemError } from '../../../platform/problem.ts';
+import type { Parsed } from '../../shared/flags.ts';
+import { iso } from '../../shared/summary.ts';
+import type { Reply, Surface } from '../../shared/surface.ts';
+import { clean, type Style } from '../../shared/terminal.ts';
+import { refusalToLoosen } from '../confirmation.ts';
+import { operate } from '../deployment.ts';
+import { keyOf, rowText } from './halting.ts';
+
+export function resumeHalt(id: string, flags: Parsed, surface: Surface): Promise<Reply> {
+  const lift = async (deployment: Deployment): Promise<Reply> => {
+    const request = { id, reason: flags.text('reason') ?? '', key: keyOf(flags, surface) };
+    const report = await liftHalt(deployment, request, confirmation(deployment, flags, surface));
+    return { document: { schema: 'skein.resume-halt.v1', ...report }, text: (style) => liftedText([report], deployment, style) };
+  };
+  return operate(flags, surface, { reach: 'database', subject: id }, async (deployment) =>
+    flags.text('store') === null && (await isLocalHalt(deployment, id))
+      ? operate(flags, surface, { reach: 'directory', subject: id }, lift)
+      : lift(deployment),
+  );
+}
+
+export function confirmation(deployment: Deployment, flags: Parsed, surface: Surface): Confirm {
+  return async (halts) => {
+    const lines =
+      deployment.kind === 'postgres'
+        ? [...halts.map(haltWords), 'Once it is lifted, work resumes on every node.']
+        : (await Promise.all(halts.map((halt) => effectLines(deployment, halt)))).flat();
+    const refused = await refusalToLoosen(flags, surface, lines);
+    if (refused !== null) throw new ProblemError(refused);
+  };
+}
+
+export function liftedText(reports: readonly ResumeReport[], deployment: Deployment, style: Style): string[] {
+  const hasRuns = deployment.kind === 'directory' && mayHaveRuns(deployment);
+  const lifted = ({ id, scope, share }: ResumeReport): string => {
+    if (deployment.kind === 'postgres')
+      return `${id} is lifted: ${scope === 'global' ? 'everything' : scope} may continue on every node`;
+    if (share === 100 || (!hasRuns && !isOfMesh(scope)))
+      return `${id} is lifted: ${scope === 'global' ? 'everything' : scope} may continue`;
+    const whole = scope === 'global' ? 'every run' : scope;
+    return `${id} is lifted: ${isOfMesh(scope) ? 'programs' : 'agents'} of ${whole} restart in stages: ${share} %, then 50 %, then all`;
+  };
+  const { scope, still } = reports.at(-1)!;
+  const covers = still.find((row) => row.scope === 'global' || row.scope === scope);
+  // A run that was drained or stopped does not begin again by itself.
+  const ofRun = `skein resume${scope.startsWith('run/') ? ` ${scope.slice('run/'.length)}` : ''}  (if the halt stopped a run)`;
+  const next = covers === undefined ? (hasRuns ? ofRun : 'skein status') : endOf(covers);
+  return [
+    ...reports.map((report) => clean(report.over ? lifted(report) : waitsFor(report))),
+    ...(still.length === 0 ? [] : ['also in force:', ...still.map((row) => `  ${rowText(row, style)}`)]),
+    ...(reports.some(({ over }) => over) ? [`${style.paint('dim', 'next:')}  ${next}`] : []),
+  ];
+}
+
+/** What had to stop for this halt, and how it continues. */
+async function effectLines(directory: DirectoryDeployment, halt: HaltRow): Promise<string[]> {
+  const explained = await (await directory.runs()).explain('', halt.id);
+  const stopped = explained.ok
+    ? explained.value.lines.filter(({ kind, what }) => kind === 'acknowledged' && what !== 'stopped nothing')
+    : [];
+  const stages = isOfMesh(halt.scope)
+    ? 'all agents answer again, and their programs resume in stages'
+    : 'agents resume in stages';
+  return [
+    haltWords(halt),
+    ...stopped.map(({ who, what }) => `  ${participantName(who)} ${what}`),
+    halt.level === 'FROZEN' || (!mayHaveRuns(directory) && !isOfMesh(halt.scope))
+      ? 'Once it is lifted, all work resumes immediately.'
+      : `Once it is lifted, ${stages}: 10 %, then 50 %, then all.`,
+  ];
+}
+
+/** False for a state directory that has only flows, fleets or other hosts. They continue by themselves, and not in stages. */
+function mayHaveRuns({ home }: DirectoryDeployment): boolean {
+  return ['runs', 'mesh'].some((entry) => existsSync(join(home, entry))) || !existsSync(join(home, 'hosts'));
+}
+
+/** The agents of a live mesh answer again together. Only their programs resume in stages. */
+function isOfMesh(scope: string): boolean {
+  return /^(?:mesh$|sector\/|cluster\/)/.test(scope);
+}
+
+function waitsFor({ id, confirmed, needs, until }: ResumeReport): string {
+  const lapses = until === null ? '' : ` before ${iso(until)}`;
+  return `${id} is still active: confirmed by ${confirmed.join(', ')}, ${confirmed.length} of ${needs}; the other operators must run the same command with their keys${lapses}`;
+}

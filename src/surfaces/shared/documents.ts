@@ -1,0 +1,24 @@
+/** The JSON documents of operations, which the CLI prints and MCP tools return. */
+import type { RunRow } from '../../features/run/index.ts';
+import type { Explained, OrderedHalt, Verification } from '../../operations/index.ts';
+import { iso } from './summary.ts';
+
+export function haltDocument(halt: OrderedHalt): object {
+  return { schema: 'skein.halt.v1', ...halt };
+}
+
+export function runsDocument(rows: readonly RunRow[]): object {
+  return { schema: 'skein.runs.v1', runs: rows.map((row) => ({ ...row, startedAt: iso(row.startedAt) })) };
+}
+
+export function explanationDocument(subject: string, { run, lines, left }: Explained): object {
+  return { schema: 'skein.explanation.v1', run, subject, steps: lines.map((line) => ({ ...line, at: iso(line.at) })), left };
+}
+
+export function verificationDocument(verified: Verification): object {
+  if (verified.of === 'cluster') return { schema: 'skein.verify-all.v1', fleet: verified.fleet, ...verified.report };
+  if (verified.of === 'directory') return { schema: 'skein.verify-all.v1', ...verified.report };
+  const { sound, entries, erased, erasures, pruned = 0, root, signed, witnessed, keys, checkpoint, findings } = verified.report;
+  const counts = { entries, erased, erasures, pruned };
+  return { schema: 'skein.verify.v1', run: verified.name, sound, ...counts, root, signed, witnessed, keys, checkpoint, findings };
+}

@@ -1,0 +1,62 @@
+/** The messages and changes that wait for a person, with the commands that decide them. */
+import { StorageError } from '../../core/kernel/index.ts';
+import { shellWord } from '../../core/kernel/shell-quote.ts';
+import { waitingIn } from '../../features/flow/approval-store.ts';
+import { findApprovals, isApprovalId, type StoredApprovals } from '../../operations/approvals.ts';
+import type { Deployment } from '../../operations/index.ts';
+import { failure, unwrap } from '../../platform/problem.ts';
+import { heldTasks } from './held-tasks.ts';
+import { iso, taskOf } from './summary.ts';
+
+export type Review = Awaited<ReturnType<typeof readReview>>;
+
+/** Null if the words name a run or a task, or if a state directory has no flow. */
+export async function waitingMessages(
+  deployment: Deployment,
+  words: readonly string[],
+  withData: boolean,
+): Promise<StoredApprovals | null> {
+  if (words.length > 0 && !words.some(isApprovalId)) return null;
+  const found = await findApprovals(deployment, words, withData);
+  return deployment.kind === 'directory' && found.flows.length + found.unreadable.length === 0 ? null : found;
+}
+
+/** `words` are approval ids, or a run and its tasks. `flags` are added to the commands for messages. */
+export async function readReview(deployment: Deployment, words: readonly string[], flags: readonly string[]) {
+  const waiting = await waitingMessages(deployment, words, true);
+  const messages = waiting && listMessages(waiting, flags);
+  const runs = deployment.kind === 'directory' ? await deployment.runs() : null;
+  if (runs === null || (messages !== null && (words.length > 0 || (await runs.list()).length === 0)))
+    return { run: null, tasks: [], held: [], named: words.length > 0, messages };
+  const { run, named, tasks: records } = unwrap(await heldTasks(runs, words));
+  const tasks = records.map((task) => taskOf(run, task));
+  const changes = tasks.map(({ attempts }) => attempts.at(-1)!.change!);
+  const { diffs } = await runs.evidence(run, changes);
+  const held = tasks.map(({ id, title, attempts, needsReview = [], flagged, verdicts }, i) => {
+    const [{ agent, files, filesTotal, said = '' }, change] = [attempts.at(-1)!, changes[i]!];
+    const which = `${run} ${shellWord(id)} --change ${change.slice(0, 12)}`;
+    const commands = { approve: `skein approve ${which}`, reject: `skein reject ${which} -m REASON` };
+    const why = { reasons: needsReview, ...(flagged === undefined ? {} : { flagged }), verdicts };
+    return { task: id, title, agent, change, ...why, files, filesTotal, said, diff: diffs.get(change) ?? null, ...commands };
+  });
+  return { run, tasks, held, named, messages };
+}
+
+export function reviewDocument({ run, held, messages }: Review): object {
+  return { schema: 'skein.review.v1', run, held, ...messages };
+}
+
+function listMessages({ flows, unreadable }: StoredApprovals, flags: readonly string[]) {
+  const command = (verb: string, id: string): string => ['skein', verb, id, ...flags].join(' ');
+  try {
+    const approvals = waitingIn(flows).map((request) => ({
+      ...request,
+      requestedAt: iso(request.requestedAt),
+      approve: command('approve', request.id),
+      reject: `${command('reject', request.id)} -m REASON`,
+    }));
+    return { approvals, unreadable };
+  } catch (error) {
+    throw error instanceof StorageError ? failure('missing', error.message, 'skein verify --all') : error;
+  }
+}

@@ -1,0 +1,60 @@
+/** The JSON documents of `skein status`: of a run, of a state directory without one, and of a cluster. */
+import type { DirectoryStatus, Flows, HostsStatus, Status } from '../../operations/index.ts';
+import type { HaltRow } from '../../platform/index.ts';
+import { unwrap } from '../../platform/problem.ts';
+import { type Activity, ActivityWatch } from './agent-activity.ts';
+import { type Read, readRun } from './reading.ts';
+import { iso } from './summary.ts';
+import type { Surface } from './surface.ts';
+
+export async function statusDocument(status: Status, surface: Surface): Promise<object> {
+  if (status.kind === 'postgres') {
+    const { flow, database, leaseMs, attention, nodes, partitions, unreached, halts, policy } = status;
+    const fields = { database, leaseMs, attention, nodes, partitions, unreached, flows: [flowDocument(flow)] };
+    return { schema: 'skein.cluster-status.v1', fleet: flow.name, ...fields, halts: halts.map(withIsoTime), policy };
+  }
+  const { runs, run, hosts } = status;
+  if (run !== null) return runStatusDocument(status, unwrap(await readRun(runs, run, surface)));
+  return { schema: 'skein.home-status.v1', halts: hosts!.halts.map(withIsoTime), ...hostFields(hosts!) };
+}
+
+export function runStatusDocument({ runs, hosts }: DirectoryStatus, read: Read): { readonly agents: readonly Activity[] } {
+  const { reading, summary, halts } = read;
+  const processes = reading.processes.map(({ task, pid, command, startedAt, memoryBytes }) => ({
+    task,
+    pid,
+    command,
+    startedAt: iso(startedAt),
+    memoryBytes: memoryBytes ?? 'unknown',
+  }));
+  const disk = { usedBytes: reading.disk.usedBytes ?? 'unknown', freeBytes: reading.disk.freeBytes ?? 'unknown' };
+  const head = { schema: 'skein.status.v1', state: reading.state, asOf: iso(reading.asOf), halts: halts.map(withIsoTime) };
+  const document = { ...head, processes, agents: agentsOf(runs.repository, read), disk, summary };
+  return { ...document, ...(hosts && hostFields(hosts)) };
+}
+
+export function flowDocument({ name, pid, nodes, halt, asOf, status, letters }: Flows['flows'][number]): object {
+  const agents = status.agents.map((agent) => ({ ...agent, dead_letters: letters[agent.name] ?? 0 }));
+  const state = pid === null && (nodes ?? []).length === 0 ? 'stored' : 'live';
+  return { name, state, pid, ...(nodes && { nodes }), halt, as_of: iso(asOf), ...status, agents };
+}
+
+function hostFields({ home, attention, flows, shards, memories, hosts }: HostsStatus): object {
+  return { home, attention, flows: flows.map(flowDocument), shards, memories, hosts };
+}
+
+function withIsoTime(halt: HaltRow): object {
+  return { ...halt, at: iso(halt.at) };
+}
+
+/** For each task that has not landed: what its agent is doing now, or else what it said last. */
+function agentsOf(repository: string, { reading: { view, state } }: Read): Activity[] {
+  const watch = new ActivityWatch(repository, view.run.spec.run);
+  watch.poll(view);
+  return view.tasks.flatMap((task): Activity[] => {
+    const activity = watch.of(task);
+    if (activity !== null) return [state === 'live' ? activity : { ...activity, doing: null }];
+    const { fence = 0, said = '' } = task.attempts.at(-1) ?? {};
+    return task.state === 'landed' || said === '' ? [] : [{ task: task.spec.id, fence, role: 'agent', doing: null, said }];
+  });
+}
