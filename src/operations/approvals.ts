@@ -1,15 +1,8 @@
 /** The messages that a policy holds for approval: finding them, and deciding them. */
-import { type Decided, findApproval, type FlowApprovals, openDecider, type Signers } from '../features/flow/approval-store.ts';
+import { type Decided, findApproval, openDecider } from '../features/flow/approval-store.ts';
 import { failure, ProblemError, unwrap } from '../platform/problem.ts';
 import type { Deployment } from './deployment.ts';
-import type { Signer } from './halts.ts';
-
-export interface StoredApprovals {
-  readonly flows: readonly FlowApprovals[];
-  readonly unreadable: readonly string[];
-  /** Reads who may decide. The function that it resolves with opens the key. */
-  readonly signers: () => Promise<() => Signers>;
-}
+import type { StoredApprovals, Signer } from './types.ts';
 
 export interface DecidedApproval extends Decided {
   readonly id: string;

@@ -9,16 +9,23 @@ import type { ClusterClient, FleetOverview, FleetSource, StoredOutline } from '.
 import type { EditionDecided, FlowReading } from '../features/flow/index.ts';
 import type { HaltRequest, HaltRow, OperatorsReport, Outcome, PolicyFiles, Problem } from '../platform/index.ts';
 import type { RecordedDecision, ResumeReport } from '../platform/index.ts';
-import type { StoredApprovals } from './approvals.ts';
 import type { Health } from './attention.ts';
 import type { BackupOptions, BackupReport, RestoreOptions, RestoreReport } from './backup/index.ts';
 import type { LetterQuery, LetterStores } from './dead-letters.ts';
-import type { HaltPlan, RecordedHalt, Signer } from './halts.ts';
-import type { Explained, PruneRequest, Verification, VerifyRequest } from './history.ts';
 import type { EntryProofReport, LedgerSource, Period, Postmortem, PrunedHost } from './ledger/index.ts';
 import type { Metrics } from './metrics.ts';
 import type { Fleet } from './repo/index.ts';
 import type { Status } from './status.ts';
+import type {
+  StoredApprovals,
+  Signer,
+  RecordedHalt,
+  HaltPlan,
+  VerifyRequest,
+  Verification,
+  Explained,
+  PruneRequest,
+} from './types.ts';
 
 export type Deployment = DirectoryDeployment | PostgresDeployment;
 

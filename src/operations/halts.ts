@@ -1,42 +1,18 @@
 /** Ordering, planning, listing and lifting halts. */
-import { HALT_SCOPES, HALTS_ONLY, isHaltScope, rolesOf } from '../core/protocol/halt-order.ts';
-import type { HaltAuthority } from '../core/protocol/index.ts';
-import type { NodeAnswer } from '../features/fleet/index.ts';
+import { HALT_SCOPES, isHaltScope } from '../core/protocol/halt-order.ts';
 import { freezesOf } from '../platform/halt/orders.ts';
 import { hostId } from '../platform/host-address.ts';
-import type { HaltReport, HaltRequest, HaltRow, ResumeReport } from '../platform/index.ts';
+import type { HaltRequest, HaltRow, ResumeReport } from '../platform/index.ts';
 import { failure, unwrap } from '../platform/problem.ts';
 import type { Deployment } from './deployment.ts';
 import type { Deployments } from './deployments.ts';
 import { haltWords } from './halt-text.ts';
 import { haltTarget } from './targets.ts';
-
-export interface Signer {
-  /** The file of an operator's key. Null: the key of the state directory. */
-  readonly key: string | null;
-  /** The person for whom a server signs. */
-  readonly person?: string | undefined;
-}
-
-export interface RecordedHalt extends HaltReport {
-  /** If the cluster was not reached, the halt holds only in the state directory. */
-  readonly cluster?: { readonly reached: boolean; readonly error?: string };
-  readonly nodes?: readonly Omit<NodeAnswer, 'unknown'>[];
-}
+import type { Signer, RecordedHalt, HaltPlan } from './types.ts';
 
 export interface OrderedHalt extends RecordedHalt {
   /** Whether all have acknowledged and nothing is left running. */
   readonly everybody: boolean;
-}
-
-export interface HaltPlan {
-  readonly cluster: boolean;
-  readonly participants: readonly { readonly name: string; readonly live: boolean }[];
-  /** The fleets, agents, runs and mesh that could be halted. */
-  readonly scopes: readonly string[];
-  readonly resumeNeeds: number;
-  readonly roles: readonly string[];
-  readonly serverCanResume: boolean;
 }
 
 /** Receives the halts that are about to be lifted, and rejects to keep them. */
@@ -124,16 +100,6 @@ export async function planHalt(deployments: Deployments, scope: string): Promise
   const fleets = await Promise.all((await deployments.clusterFleets()).map((name) => deployments.of(name)));
   const plans = await Promise.all([...fleets, directory].map((one) => one.halts.plan(scope)));
   return { ...plans[0]!, scopes: [...new Set(plans.flatMap(({ scopes }) => scopes))].toSorted() };
-}
-
-/** Who may lift a halt, and whether `publicKey` is among them. */
-export function resumeTerms(
-  { signers, resumeNeeds }: HaltAuthority,
-  publicKey: string,
-): Pick<HaltPlan, 'resumeNeeds' | 'roles' | 'serverCanResume'> {
-  const approvers = signers.filter(({ role }) => role !== HALTS_ONLY);
-  const roles = [...new Set(approvers.map(({ role }) => role))];
-  return { resumeNeeds, roles, serverCanResume: rolesOf(approvers, publicKey).length > 0 };
 }
 
 async function ownHalts({ halts }: Deployment, keepsLocal: boolean): Promise<readonly HaltRow[]> {

@@ -4,30 +4,12 @@ import { join } from 'node:path';
 import { SkeinError } from '../core/kernel/index.ts';
 import type { MessageHistory, MessagePosition } from '../features/fleet/index.ts';
 import type * as Fleets from '../features/fleet/index.ts';
-import type { LedgerReport } from '../features/run/index.ts';
-import type { Explanation } from '../platform/index.ts';
 import { ProblemError } from '../platform/problem.ts';
 import type { Deployment, StoredFleet } from './deployment.ts';
 import { type Deployments, withDeployment } from './deployments.ts';
 import type { ClusterLedgers, FleetLedgers, LedgerSource, PrunedHost } from './ledger/index.ts';
 import type { Target } from './targets.ts';
-
-export interface VerifyRequest {
-  /** Null: the newest run if there is one, and otherwise all. */
-  readonly ledger: string | null;
-  readonly all?: boolean;
-  /** The text of a checkpoint that was saved elsewhere. */
-  readonly against?: string | null;
-  /** Trusted public keys, one a line. */
-  readonly keys?: string | null;
-  /** Keeps the event loop free while `all` ledgers are verified, for a process that also runs a fleet. */
-  readonly inBackground?: boolean;
-}
-
-export type Verification =
-  | { readonly of: 'run' | 'ledger'; readonly name: string; readonly report: LedgerReport }
-  | { readonly of: 'directory'; readonly report: FleetLedgers }
-  | { readonly of: 'cluster'; readonly fleet: string; readonly report: ClusterLedgers };
+import type { PruneRequest } from './types.ts';
 
 export interface CombinedVerification {
   readonly result: 'verified' | 'failed' | 'incomplete';
@@ -35,19 +17,6 @@ export interface CombinedVerification {
   readonly findings: readonly string[];
   /** What could not be checked. */
   readonly unchecked: readonly string[];
-}
-
-export interface Explained extends Explanation {
-  /** Null unless the subject is a task or message of a run. */
-  readonly run: string | null;
-}
-
-export interface PruneRequest {
-  /** Null: every host. */
-  readonly host: string | null;
-  /** History from before this time is deleted. */
-  readonly before: number;
-  readonly dryRun: boolean;
 }
 
 export interface Pruned {

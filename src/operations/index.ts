@@ -1,6 +1,5 @@
 /** The operating commands, as functions over a `Deployment`: a state directory, or a fleet in PostgreSQL. */
 export { type DecidedApproval, decideApprovals, filterApprovals, findApprovals, isApprovalId } from './approvals.ts';
-export type { StoredApprovals } from './approvals.ts';
 export { type Attention, attentionOfFlow, type Health } from './attention.ts';
 export { allStores, findLetter, type FoundLetter, type LetterStore, type LetterStores } from './dead-letters.ts';
 export { planRetry, retryLetters } from './dead-letters.ts';
@@ -19,8 +18,8 @@ export {
   planHalt,
   thaw,
 } from './halts.ts';
-export { type CombinedVerification, type Explained, listLedgers, pruneHistory, readTimeline, requireFleet } from './history.ts';
-export { searchMessages, type Verification, verifyEverything } from './history.ts';
+export { type CombinedVerification, listLedgers, pruneHistory, readTimeline, requireFleet } from './history.ts';
+export { searchMessages, verifyEverything } from './history.ts';
 export { FLOW_HOST, fleetOfHost } from './host-names.ts';
 export { type ClusterSettings, findCluster, type Location, namesRun, openDirectory } from './location.ts';
 export { readReadiness, scrapeMetrics } from './monitoring.ts';
@@ -29,3 +28,4 @@ export { chosenRun, runNumber } from './run-names.ts';
 export { connectToFleet, type RunningFleetLink } from './running-fleet.ts';
 export type { DirectoryStatus, FleetStatus, HostRow, HostsStatus, NodeRow, Status } from './status.ts';
 export { explainTarget, haltTarget, hostTarget, ledgerTarget, type Target } from './targets.ts';
+export type { Explained, StoredApprovals, Verification } from './types.ts';

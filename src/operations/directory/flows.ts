@@ -4,9 +4,9 @@ import { decideEdition, readFlows } from '../../features/flow/inspect.ts';
 import { listHosts } from '../../platform/home-hosts.ts';
 import { readDecisions } from '../../platform/host-decisions.ts';
 import { failure } from '../../platform/problem.ts';
-import type { StoredApprovals } from '../approvals.ts';
 import type { FlowLogs, Flows, StoredFleet } from '../deployment.ts';
 import { findHost, unknownHost } from '../host-names.ts';
+import type { StoredApprovals } from '../types.ts';
 import type { Directory } from './directory.ts';
 
 export function openFlows(home: string): Flows {

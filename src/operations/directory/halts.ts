@@ -6,8 +6,9 @@ import type { HaltReport, ResumeReport } from '../../platform/index.ts';
 import { unwrap } from '../../platform/problem.ts';
 import type { HaltControl } from '../deployment.ts';
 import { participantName } from '../halt-text.ts';
-import { type HaltPlan, resumeTerms } from '../halts.ts';
 import type { Fleet } from '../repo/index.ts';
+import { resumeTerms } from '../resume-terms.ts';
+import type { HaltPlan } from '../types.ts';
 import type { Directory } from './directory.ts';
 
 const OFFERED = /^(?:mesh|run\/\d+|host\/flow\/(?![\da-f]{12}$)[^/]+|agent\/[^:/]+:(?!skein-).+)$/;

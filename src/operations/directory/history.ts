@@ -5,10 +5,10 @@ import { extname, join } from 'node:path';
 import { Worker } from 'node:worker_threads';
 import type { Explanation, Outcome } from '../../platform/index.ts';
 import { failure, unwrap } from '../../platform/problem.ts';
-import type { Explained, Verification, VerifyRequest } from '../history.ts';
 import type { EntryProofReport, FleetLedgers } from '../ledger/index.ts';
 import type { Fleet } from '../repo/index.ts';
 import { chosenRun } from '../run-names.ts';
+import type { VerifyRequest, Verification, Explained } from '../types.ts';
 import type { Directory } from './directory.ts';
 
 /** Not every ledger is that of a run; `--all` names those of other hosts. */

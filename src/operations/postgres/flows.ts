@@ -10,10 +10,10 @@ import { clusterSource, readOutline } from '../../features/fleet/inspect/source.
 import { approversOf } from '../../features/flow/approval-signature.ts';
 import { loadPayload } from '../../features/flow/payloads.ts';
 import { failure } from '../../platform/problem.ts';
-import type { StoredApprovals } from '../approvals.ts';
 import type { LetterQuery, LetterStore, LetterStores } from '../dead-letters.ts';
 import type { FlowLogs, Flows, StoredFleet } from '../deployment.ts';
 import { FLOW_HOST } from '../host-names.ts';
+import type { StoredApprovals } from '../types.ts';
 import type { Cluster } from './cluster.ts';
 
 export async function openFlows(link: ClusterClient): Promise<Flows> {

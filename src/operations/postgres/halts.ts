@@ -11,7 +11,8 @@ import type { HaltAnswer, HaltRequest, ResumeReport } from '../../platform/index
 import { failure, ProblemError, unwrap } from '../../platform/problem.ts';
 import type { HaltControl } from '../deployment.ts';
 import { directoryDeployment } from '../directory/deployment.ts';
-import { type HaltPlan, type RecordedHalt, resumeTerms } from '../halts.ts';
+import { resumeTerms } from '../resume-terms.ts';
+import type { RecordedHalt, HaltPlan } from '../types.ts';
 import type { Cluster } from './cluster.ts';
 
 export function clusterHalts(cluster: Cluster): HaltControl {

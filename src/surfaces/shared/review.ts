@@ -2,8 +2,8 @@
 import { StorageError } from '../../core/kernel/index.ts';
 import { shellWord } from '../../core/kernel/shell-quote.ts';
 import { waitingIn } from '../../features/flow/approval-store.ts';
-import { findApprovals, isApprovalId, type StoredApprovals } from '../../operations/approvals.ts';
-import type { Deployment } from '../../operations/index.ts';
+import { findApprovals, isApprovalId } from '../../operations/approvals.ts';
+import type { Deployment, StoredApprovals } from '../../operations/index.ts';
 import { failure, unwrap } from '../../platform/problem.ts';
 import { heldTasks } from './held-tasks.ts';
 import { iso, taskOf } from './summary.ts';

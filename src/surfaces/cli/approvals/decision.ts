@@ -1,6 +1,7 @@
 /** `skein approve` and `skein reject` for the messages of a fleet. */
 import { resolve } from 'node:path';
-import { decideApprovals, type StoredApprovals } from '../../../operations/approvals.ts';
+import { decideApprovals } from '../../../operations/approvals.ts';
+import type { StoredApprovals } from '../../../operations/index.ts';
 import { failure } from '../../../platform/problem.ts';
 import type { Parsed } from '../../shared/flags.ts';
 import type { Surface, Reply } from '../../shared/surface.ts';

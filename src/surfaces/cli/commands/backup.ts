@@ -1,7 +1,7 @@
 /** `skein backup`: everything that is somebody's work or proof here in one file. */
 import { resolve } from 'node:path';
 import { failure } from '../../../platform/problem.ts';
-import { type Parsed, usage } from '../../shared/flags.ts';
+import type { Parsed } from '../../shared/flags.ts';
 import { operate } from '../deployment.ts';
 import { backupKey, stepsOn } from '../steps.ts';
 import type { Surface, Reply } from '../../shared/surface.ts';

@@ -6,7 +6,7 @@ import type { RetryPlan } from '../../../features/fleet/index.ts';
 import { failure, unwrap } from '../../../platform/problem.ts';
 import { errorLines } from '../../shared/error-text.ts';
 import { operate } from '../deployment.ts';
-import { type Parsed, usage } from '../../shared/flags.ts';
+import type { Parsed } from '../../shared/flags.ts';
 import { hint } from '../../shared/nearest.ts';
 import { iso } from '../../shared/summary.ts';
 import type { Surface, Reply } from '../../shared/surface.ts';

@@ -3,7 +3,7 @@ import { participantName } from '../../../operations/halt-text.ts';
 import { explainTarget } from '../../../operations/targets.ts';
 import { failure } from '../../../platform/problem.ts';
 import { explanationDocument } from '../../shared/documents.ts';
-import { type Parsed, usage } from '../../shared/flags.ts';
+import type { Parsed } from '../../shared/flags.ts';
 import { iso } from '../../shared/summary.ts';
 import type { Surface, Reply } from '../../shared/surface.ts';
 import { clean, clock } from '../../shared/terminal.ts';

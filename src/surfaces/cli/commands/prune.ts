@@ -2,7 +2,7 @@
 import { pruneHistory } from '../../../operations/history.ts';
 import type { PrunedHost } from '../../../operations/ledger/prune.ts';
 import { failure } from '../../../platform/problem.ts';
-import { type Parsed, usage } from '../../shared/flags.ts';
+import type { Parsed } from '../../shared/flags.ts';
 import { iso } from '../../shared/summary.ts';
 import type { Surface, Reply } from '../../shared/surface.ts';
 import { bytes, clean, plural, type Style } from '../../shared/terminal.ts';

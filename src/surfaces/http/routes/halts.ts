@@ -9,7 +9,7 @@ import {
   planHalt,
   withDeployment,
 } from '../../../operations/index.ts';
-import { resumeHalt, type ResumeReport } from '../../../platform/index.ts';
+import type { ResumeReport } from '../../../platform/index.ts';
 import { isHaltScope, Type } from '../../../core/protocol/index.ts';
 import { iso } from '../../shared/summary.ts';
 import type { ApiContext } from '../context.ts';

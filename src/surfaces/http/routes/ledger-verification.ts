@@ -1,5 +1,4 @@
 /** Verifies every ledger of the state directory and its cluster. */
-import { join } from 'node:path';
 import { type CombinedVerification, verifyEverything } from '../../../operations/index.ts';
 import { Type } from '../../../core/protocol/index.ts';
 import { hideLogins } from '../../shared/surface.ts';

@@ -5,7 +5,7 @@ import { checkFleet } from '../../../../features/fleet/replay.ts';
 import { SkeinError } from '../../../../core/kernel/index.ts';
 import { failure, type ProblemError } from '../../../../platform/problem.ts';
 import type { Parsed } from '../../../shared/flags.ts';
-import { emit, type ExitCode, fail, type Surface } from '../../../shared/surface.ts';
+import { emit, type ExitCode, type Surface } from '../../../shared/surface.ts';
 import { clean, plural } from '../../../shared/terminal.ts';
 import { operateOnHistory } from '../../deployment.ts';
 

@@ -4,7 +4,7 @@ import { haltTarget } from '../../../../operations/targets.ts';
 import type { OperatorsReport } from '../../../../platform/index.ts';
 import { ANY_KEY, HALTS_ONLY } from '../../../../core/protocol/halt-order.ts';
 import { failure, unwrap, ProblemError } from '../../../../platform/problem.ts';
-import { type Parsed, usage } from '../../../shared/flags.ts';
+import type { Parsed } from '../../../shared/flags.ts';
 import { operate } from '../../deployment.ts';
 import { keyOf } from '../halting.ts';
 import { iso } from '../../../shared/summary.ts';

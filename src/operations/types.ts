@@ -1,0 +1,66 @@
+/** The requests and results that pass between the operations and a `Deployment`. */
+import type { NodeAnswer } from '../features/fleet/index.ts';
+import type { FlowApprovals, Signers } from '../features/flow/index.ts';
+import type { LedgerReport } from '../features/run/index.ts';
+import type { Explanation, HaltReport } from '../platform/index.ts';
+import type { ClusterLedgers, FleetLedgers } from './ledger/index.ts';
+
+export interface StoredApprovals {
+  readonly flows: readonly FlowApprovals[];
+  readonly unreadable: readonly string[];
+  /** Reads who may decide. The function that it resolves with opens the key. */
+  readonly signers: () => Promise<() => Signers>;
+}
+
+export interface Signer {
+  /** The file of an operator's key. Null: the key of the state directory. */
+  readonly key: string | null;
+  /** The person for whom a server signs. */
+  readonly person?: string | undefined;
+}
+
+export interface RecordedHalt extends HaltReport {
+  /** If the cluster was not reached, the halt holds only in the state directory. */
+  readonly cluster?: { readonly reached: boolean; readonly error?: string };
+  readonly nodes?: readonly Omit<NodeAnswer, 'unknown'>[];
+}
+
+export interface HaltPlan {
+  readonly cluster: boolean;
+  readonly participants: readonly { readonly name: string; readonly live: boolean }[];
+  /** The fleets, agents, runs and mesh that could be halted. */
+  readonly scopes: readonly string[];
+  readonly resumeNeeds: number;
+  readonly roles: readonly string[];
+  readonly serverCanResume: boolean;
+}
+
+export interface VerifyRequest {
+  /** Null: the newest run if there is one, and otherwise all. */
+  readonly ledger: string | null;
+  readonly all?: boolean;
+  /** The text of a checkpoint that was saved elsewhere. */
+  readonly against?: string | null;
+  /** Trusted public keys, one a line. */
+  readonly keys?: string | null;
+  /** Keeps the event loop free while `all` ledgers are verified, for a process that also runs a fleet. */
+  readonly inBackground?: boolean;
+}
+
+export type Verification =
+  | { readonly of: 'run' | 'ledger'; readonly name: string; readonly report: LedgerReport }
+  | { readonly of: 'directory'; readonly report: FleetLedgers }
+  | { readonly of: 'cluster'; readonly fleet: string; readonly report: ClusterLedgers };
+
+export interface Explained extends Explanation {
+  /** Null unless the subject is a task or message of a run. */
+  readonly run: string | null;
+}
+
+export interface PruneRequest {
+  /** Null: every host. */
+  readonly host: string | null;
+  /** History from before this time is deleted. */
+  readonly before: number;
+  readonly dryRun: boolean;
+}
