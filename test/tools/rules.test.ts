@@ -217,6 +217,12 @@ const VIOLATIONS: readonly (readonly [rule: string, what: string, planted: Plant
     'does not export',
   ],
   [
+    'cycles',
+    'a file loads one that imports it',
+    { 'src/platform/a.ts': "await import('./b.ts');", 'src/platform/b.ts': "import './a.ts';" },
+    'closes the cycle src/platform/a.ts, src/platform/b.ts',
+  ],
+  [
     'starts',
     'a program that starts often loads more than it needs',
     {

@@ -141,6 +141,32 @@ const starts: Rule = {
   },
 };
 
+const cycles: Rule = {
+  name: 'cycles',
+  why: 'Files that import each other cannot be read or loaded alone. The linter does not follow import().',
+  check: (files) => {
+    const code = new Map(
+      files.filter((file) => moduleOf(file.path) !== null && file.isCode && !file.isTest).map((file) => [file.path, file]),
+    );
+    const [findings, done]: [Finding[], Set<string>] = [[], new Set()];
+    const visit = (file: RepositoryFile, path: readonly string[]): void => {
+      for (const { specifier, line, typesOnly } of file.imports) {
+        const target = specifier.startsWith('.') && !typesOnly ? code.get(resolveImport(file.path, specifier)) : undefined;
+        if (target === undefined || done.has(target.path)) continue;
+        const start = path.indexOf(target.path);
+        if (start < 0) visit(target, [...path, target.path]);
+        else
+          findings.push(
+            file.finding(line, `closes the cycle ${path.slice(start).join(', ')}: move what they share to a file of its own`),
+          );
+      }
+      done.add(file.path);
+    };
+    for (const file of code.values()) if (!done.has(file.path)) visit(file, [file.path]);
+    return findings;
+  },
+};
+
 const apps: Rule = {
   name: 'examples',
   why: 'An example is what a user could have written: it proves that the published package is enough.',
@@ -654,6 +680,7 @@ export const RULES: readonly Rule[] = [
   references,
   doors,
   starts,
+  cycles,
   apps,
   noNode,
   noClock,

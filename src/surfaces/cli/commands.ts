@@ -1,5 +1,4 @@
 /** The command table, in the order of `skein --help`. Every invocation loads it, so implementations are imported on demand. */
-import { CLUSTER_SECURITY } from './cluster/security-help.ts';
 import { AUDIT } from './help/audit.ts';
 import type { CommandGroup, Commands } from './help/command.ts';
 import { CONTROL } from './help/control.ts';
@@ -11,7 +10,7 @@ import { INTEGRATIONS, MEMORY_AND_FLOWS } from './help/services.ts';
 export const GROUPS: readonly CommandGroup[] = [
   { title: 'Run agents', commands: RUNNING },
   { title: 'Review and land changes', commands: REVIEW },
-  { title: 'Run a fleet', commands: { ...FLEET, ...CLUSTER_SECURITY } },
+  { title: 'Run a fleet', commands: FLEET },
   { title: 'Set up', commands: SETUP },
   { title: 'Inspect runs', commands: INSPECT },
   { title: 'Stop and restrict agents', commands: CONTROL },

@@ -3,14 +3,14 @@ import type { ActOptions } from '../../../features/fleet/index.ts';
 import type { GatherOptions } from '../../../features/mesh/gather/types.ts';
 import type { Outcome } from '../../../platform/index.ts';
 import { type Parsed, usage } from '../../shared/flags.ts';
-import { MEMBER_COMMAND_FLAGS, MESH } from '../help/mesh.ts';
+import { MEMBER_COMMAND_FLAGS, MESH_FLAGS } from '../help/mesh-flags.ts';
 import { durationOf, instantOf } from './instant.ts';
 
 /** The first flag that `skein mesh <action>` would ignore, as a usage error. */
 export function checkFlags(action: string, flags: Parsed): Outcome<null> {
   const own = MEMBER_COMMAND_FLAGS.get(action);
   // Commands of a numbered mesh have always accepted each other's flags.
-  const others = own === undefined ? [...MEMBER_COMMAND_FLAGS.values()].flat() : Object.keys(MESH['mesh']!.flags);
+  const others = own === undefined ? [...MEMBER_COMMAND_FLAGS.values()].flat() : Object.keys(MESH_FLAGS);
   const allowed = own ?? (action === 'status' ? MEMBER_COMMAND_FLAGS.get('members')! : []);
   const stray = others.find((name) => !allowed.includes(name) && isGiven(flags, name));
   return stray === undefined ? { ok: true, value: null } : usage(`--${stray} does not apply to this command`, 'skein help mesh');

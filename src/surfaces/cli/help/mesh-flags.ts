@@ -1,0 +1,139 @@
+/** The flags of the mesh commands. Their implementations read these too, and must not import the table that loads them. */
+import { type Flag, type Flags, HOME, LISTEN, YES } from '../../shared/flags.ts';
+import { CLUSTER } from './cluster-flags.ts';
+
+export const CAPABILITY: Flag = {
+  type: 'string',
+  value: 'NAME',
+  help: 'Only agents with this capability, such as reasoning, inference or database',
+};
+
+export const DELIVERY: Flags = {
+  to: {
+    type: 'string',
+    value: 'TARGET',
+    help: 'Only sector/N, cluster/N, agent/N or class/A to class/F',
+    default: 'every agent',
+  },
+  at: {
+    type: 'string',
+    value: 'TIME',
+    help: 'Time at which the agents act: 14:30, 14:30:05 or +30s',
+    default: 'as soon as enough agents are ready',
+  },
+  quorum: {
+    type: 'string',
+    value: 'SHARE',
+    help: 'Share of the agents that is enough, such as `95%`, or their number',
+    default: "the strategy's",
+  },
+  priority: {
+    type: 'string',
+    value: '0..3',
+    choices: ['0', '1', '2', '3'],
+    help: '0 background, 1 normal, 2 urgent, 3 critical',
+    default: '1',
+  },
+  yes: { type: 'boolean', help: 'Confirm the request, which a mesh requires after it has lost many agents' },
+};
+
+export const FLEET: Flags = {
+  fleet: { type: 'string', value: 'NAME', help: 'Fleet whose members are meant', default: 'the only one running' },
+  ...CLUSTER,
+  ...HOME,
+};
+
+const CALL: Flags = {
+  quorum: {
+    type: 'string',
+    value: 'SHARE',
+    help: 'act, gather: share of the members that is enough, such as `95%`; for gather also a number of answers',
+    default: '100%',
+  },
+  timeout: { type: 'string', value: 'TIME', help: 'act, gather: time limit for preparing or answering, such as `30s` or `2m`' },
+  member: { type: 'string', multiple: true, value: 'NAME', help: 'act, gather: only this member' },
+  label: { type: 'string', multiple: true, value: 'NAME=VALUE', help: 'act, gather: only members with this label' },
+};
+
+const ACT: Flags = {
+  at: { ...DELIVERY['at']!, help: 'act: target time: 14:30, 14:30:05 or +30s', default: 'as soon as the members are prepared' },
+  window: { type: 'string', value: 'TIME', help: 'act: largest distance from the target time that is on time', default: '50ms' },
+  margin: { type: 'string', value: 'TIME', help: 'act: time allowed for stalls after the decision', default: '100ms' },
+  key: { type: 'string', value: 'KEY', help: 'act: idempotency key: a repeat returns the first result' },
+};
+
+const GATHER: Flags = {
+  hedge: { type: 'boolean', help: 'gather: call the slowest members a second time; all must be idempotent' },
+  'agree-on': { type: 'string', value: 'FIELD', help: 'gather: the quorum must agree on this field; `.` is the whole answer' },
+};
+
+/** The flags of each subcommand for a fleet's members. */
+export const MEMBER_COMMAND_FLAGS: ReadonlyMap<string, readonly string[]> = new Map([
+  ['members', Object.keys(FLEET)],
+  ['act', Object.keys({ ...FLEET, ...CALL, ...ACT })],
+  ['gather', Object.keys({ ...FLEET, ...CALL, ...GATHER })],
+]);
+
+export const MESH_FLAGS: Flags = {
+  agents: { type: 'string', value: 'N', help: 'up: number of agents, 60 to 1000000', default: '30000' },
+  hosts: { type: 'string', value: 'N', help: 'up: number of host threads, 1 to 64', default: '2' },
+  work: {
+    type: 'string',
+    value: 'WHAT',
+    choices: ['none', 'pace'],
+    help: "up: what each agent does: `none`, `pace` (wait for its class's typical latency), or the path of a module",
+    default: 'none',
+  },
+  agent: {
+    type: 'string',
+    multiple: true,
+    value: 'CAPABILITY=SPEC',
+    help: 'up: agent program for jobs that need this capability, such as `reasoning=claude`',
+  },
+  'pass-env': { type: 'string', multiple: true, value: 'NAME', help: 'up: pass this environment variable to agent programs' },
+  'max-agents': { type: 'string', value: 'N', help: 'up: maximum number of concurrent agent programs', default: '8' },
+  'max-cost': { type: 'string', value: 'USD', help: 'up: budget for the reported cost of all agent programs', default: '20' },
+  limit: {
+    type: 'string',
+    multiple: true,
+    value: 'WHO.WHAT=N',
+    help: 'up: resource limit for `run` (all programs), `each` or a capability, such as `each.memory=4G` or `reasoning.tokens=5M`',
+  },
+  tell: {
+    type: 'string',
+    value: 'CMD',
+    help: 'up: command that notifies a person of a job. It receives SKEIN_PERSON, SKEIN_JOB, and the question on standard input',
+  },
+  listen: { ...LISTEN.listen, help: 'up: serve /metrics, /healthz and /readyz on 127.0.0.1; 0 picks a free port' },
+  class: {
+    type: 'string',
+    value: 'A..F',
+    choices: ['A', 'B', 'C', 'D', 'E', 'F'],
+    help: 'add: class of the new agents',
+    default: 'A',
+  },
+  existing: { type: 'boolean', help: 'add: fill existing clusters before creating new ones' },
+  open: { type: 'boolean', help: 'conflicts: only unresolved conflicts' },
+  type: { type: 'string', value: 'TYPE', help: 'conflicts: only this type, such as data-contradiction or hash-mismatch' },
+  hours: { type: 'string', value: 'N', help: 'conflicts: only those of the last N hours', default: 'all' },
+  before: { type: 'string', value: 'ID', help: 'conflicts: only those older than this conflict' },
+  capability: { type: 'string', value: 'NAME,..', help: "on-call: the person's capabilities", default: 'judgment' },
+  consents: {
+    type: 'string',
+    multiple: true,
+    value: 'NAME',
+    help: 'on-call: capability for which the person answers yes in advance',
+  },
+  model: {
+    type: 'string',
+    value: 'NAME',
+    help: 'sentence: have a model translate it: `PROVIDER/NAME`, a model agent of skein.yaml, or `none`',
+    default: 'SKEIN_MESH_MODEL, or none',
+  },
+  'dry-run': { type: 'boolean', help: 'freeze, thaw, add, exclude, include, kill: show the plan without applying it' },
+  ...YES,
+  ...CALL,
+  ...ACT,
+  ...GATHER,
+  ...FLEET,
+};
