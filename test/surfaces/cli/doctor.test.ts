@@ -69,11 +69,14 @@ test('what is broken, newer, halted or waits for a person is named with what to 
   expect(readFileSync(join(home, 'halt.db')).equals(orders)).toBe(true);
 });
 
-test('without a repository, with an old git or with settings that nobody can read it says so with exit 4, and the rest all the same', async () => {
+test('it warns without a repository, and exits with 4 for an old git or unreadable settings', async () => {
   const nowhere = await doctor(temporary('doctor-nowhere'));
-  expect([nowhere.code, nowhere.document.repository]).toEqual([4, null]);
-  expect(about(nowhere.document, 'repository')).toMatchObject({ state: 'missing', next: expect.stringContaining('git init') });
-  expect(nowhere.page).toMatch(/^not ready: 1 problem/);
+  expect([nowhere.code, nowhere.document.repository]).toEqual([0, null]);
+  expect(about(nowhere.document, 'repository')).toMatchObject({
+    state: 'less',
+    next: expect.stringContaining('skein init --fleet'),
+  });
+  expect(nowhere.page).toMatch(/^ready, 1 warning/);
 
   const top = repository('doctor-old', CALCULATOR);
   writeFileSync(join(top, 'skein.yaml'), 'limts: 3\n');
