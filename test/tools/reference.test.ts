@@ -38,7 +38,9 @@ test('the SKEIN_ variables in the source are exactly the documented and the inte
 
 test('json-output.md names every document that a command prints', () => {
   const page = read('docs/reference/json-output.md');
-  const names = [...matchesIn('src/surfaces/cli', /(?<=\bskein\.)[a-z0-9-]+(?=\.v1\b)/g)];
+  const names = ['src/surfaces/cli', 'src/surfaces/shared', 'src/operations'].flatMap((directory) => [
+    ...matchesIn(directory, /(?<=\bskein\.)[a-z0-9-]+(?=\.v1\b)/g),
+  ]);
   expect(names).toContain('status');
   expect(names.filter((name) => !page.includes(`\`${name}\``))).toEqual([]);
 });

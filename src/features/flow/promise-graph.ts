@@ -166,7 +166,7 @@ function onInit(promise: AnyPromise, parent: AnyPromise | undefined): void {
     if (wrapper === 'new') track(parent); // before the function returns it
   } else {
     const isCombined = caller === 'then in race' || caller === 'then in all';
-    if (isCombined && combined.at(-1) === parent) combined.pop(); // it only wraps an element
+    if (isCombined && combined.at(-1) === parent) void combined.pop(); // it only wraps an element
     const follower = (isCombined ? combined.at(-1) : undefined) ?? promise;
     // An async function may enter a race first, and start its wait later.
     if (NODE in parent || (caller === 'then in race' && seen.isInHandler)) link(parent, follower);

@@ -101,26 +101,21 @@ it('a drop is written to the store and to its ledger; a letter that is gone is s
 
 it('the verb lists, shows, retries and drops, by the end of a key', async () => {
   const { letter } = poisoned();
-  const done: string[] = [];
-  const fleet: Partial<Fleet> = {
-    deadLetters: async () => ({ ok: true, value: [letter] }),
-    settleDeadLetter: async (run, key, action) => {
-      done.push(`${run} ${action} ${key}`);
-      return { ok: true, value: action === 'drop' ? 'dropped' : 'handed-in' };
-    },
-  };
+  const { store } = await stored(letter);
+  const fleet: Partial<Fleet> = { home: directory, deadLetters: async () => ({ ok: true, value: deadLettersOf(store) }) };
   const call = async (...words: string[]): Promise<{ code: number; out: string; err: string }> =>
     skein(['dlq', ...words, '--run', '1'], { world: fleetOf(fleet), env: { NO_COLOR: '1' } }).done;
   expect((await call()).out).toMatch(/1 dead letter\n +in\/\.\.\.000000000001 .*corrupt/);
+  const { out } = await skein(['dlq', '--run', '1'], { world: fleetOf(fleet), tty: 'none' }).done;
+  expect(JSON.parse(out)).toMatchObject({ schema: 'skein.dead-letters.v1', letters: [{ key: letter.key }] });
   expect((await call('show', '1')).out).toContain('cannot yet');
-  expect((await call('retry', letter.key)).out).toContain('resubmitted');
+  expect((await call('retry', letter.key)).out).toContain('will be retried');
+  expect(deadLettersOf(store)).toMatchObject([{ retry: true }]);
   expect((await call('drop', '01')).code).toBe(0);
-  expect(done).toEqual([`1 retry ${letter.key}`, `1 drop ${letter.key}`]);
+  expect(deadLettersOf(store)).toEqual([]);
   expect(await call('retry', 'nothing')).toMatchObject({ code: 2 });
   expect(await call('retry')).toMatchObject({ code: 2 });
   expect(await call('eat')).toMatchObject({ code: 2 });
-  const { out } = await skein(['dlq', '--run', '1'], { world: fleetOf(fleet), tty: 'none' }).done;
-  expect(JSON.parse(out)).toMatchObject({ schema: 'skein.dead-letters.v1', letters: [{ key: letter.key }] });
 });
 
 it('the verb finds each letter by what its list shows, also where keys end alike', async () => {

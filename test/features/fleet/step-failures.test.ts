@@ -403,7 +403,7 @@ describe('waits', () => {
       return (await wait(ctx)).trim();
     },
     'a wait that follows a step with then': (ctx) => ctx.step('ask', () => {}).then(() => wait(ctx)),
-    'Promise.all with a wait': (ctx) => Promise.all([1, wait(ctx)]).then(([, value]) => value),
+    'Promise.all with a wait': (ctx) => Promise.all([Promise.resolve(), wait(ctx)]).then(([, value]) => value),
     'a race with a wait': (ctx) => Promise.race([awaited(ctx), new Promise(() => {})]),
   };
   const races = {

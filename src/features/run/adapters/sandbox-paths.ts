@@ -6,7 +6,7 @@ import { fileURLToPath } from 'node:url';
 import { credentialPaths } from './environment/credentials.ts';
 import { type Survey, survey } from './environment/survey.ts';
 import type { Sandbox } from '../../../runtime/embedded/exec.ts';
-import { type Exec } from '../../../runtime/embedded/index.ts';
+import type { Exec } from '../../../runtime/embedded/index.ts';
 import { linkedOutside } from './environment/dependencies.ts';
 import { realPath, within } from '../../../runtime/embedded/paths.ts';
 

@@ -7,7 +7,7 @@ import { abortsWork } from '../../../core/protocol/halt-levels.ts';
 import type { work } from '../../../core/contracts/index.ts';
 import type { StagedAgents } from '../../../platform/halt/halt-watch.ts';
 import { haltId } from '../../../core/protocol/index.ts';
-import { type ActivityFunction, type ActivityIo, type HaltRegister } from '../../../runtime/embedded/index.ts';
+import type { ActivityFunction, ActivityIo, HaltRegister } from '../../../runtime/embedded/index.ts';
 import { takePack } from '../adapters/index.ts';
 import type { WorkTable } from '../activities.ts';
 import type { OnUsage } from '../activity-options.ts';

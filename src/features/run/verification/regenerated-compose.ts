@@ -3,7 +3,7 @@
  * composed commit, so the checks judge it and no second commit follows the landing.
  */
 import type { work } from '../../../core/contracts/index.ts';
-import { type ActivityFunction, type ActivityIo, type PureThread } from '../../../runtime/embedded/index.ts';
+import type { ActivityFunction, ActivityIo, PureThread } from '../../../runtime/embedded/index.ts';
 import { composeActivity } from '../adapters/index.ts';
 import { readCommit } from '../adapters/repository/commits.ts';
 import { commitTree, mergeTrees, runtimeGit } from '../adapters/repository/compose.ts';

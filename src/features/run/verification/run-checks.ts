@@ -1,6 +1,6 @@
 /** The activities `work.baseline` and `work.check`: checks on this machine, judged by the landing rule. */
 import type { work } from '../../../core/contracts/index.ts';
-import { type ActivityFunction, type ActivityIo } from '../../../runtime/embedded/index.ts';
+import type { ActivityFunction, ActivityIo } from '../../../runtime/embedded/index.ts';
 import { checkOutTree } from '../adapters/index.ts';
 import { baselineActivity, checkActivity, Checks } from '../io/index.ts';
 import type { CheckRules } from '../io/checks/index.ts';

@@ -3,7 +3,7 @@ import { readFile, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { work } from '../../../core/contracts/index.ts';
 import { grantedFiles } from '../adapters/environment/granted-files.ts';
-import { type ActivityFunction } from '../../../runtime/embedded/index.ts';
+import type { ActivityFunction } from '../../../runtime/embedded/index.ts';
 import { takeActivity } from '../adapters/index.ts';
 import { commentsOnlyReasons } from './comments-only.ts';
 import { screenChange } from './screen-change.ts';

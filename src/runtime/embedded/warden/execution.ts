@@ -144,7 +144,12 @@ export function begin(request: StartRequest, around: Surroundings): Execution {
 
   const loginsAtStart = readLogins(request);
   const isRefreshing = (): boolean =>
-    request.refresh !== undefined && ran && !exited && existsSync(request.refresh.turn) && readLogins(request) === loginsAtStart;
+    request.refresh !== undefined &&
+    leader !== 0 &&
+    ran &&
+    !exited &&
+    existsSync(request.refresh.turn) &&
+    readLogins(request) === loginsAtStart;
 
   const resume = (): void => output.forEach((stream) => stream.resume());
 
@@ -223,7 +228,7 @@ export function begin(request: StartRequest, around: Surroundings): Execution {
       retryable = true;
       const deadline = performance.now() + REFRESH_MS_MAX;
       // oxlint-disable-next-line no-await-in-loop -- waits for another process
-      while (leader !== 0 && isRefreshing() && performance.now() < deadline) await sleep(REFRESH_POLL_MS);
+      while (isRefreshing() && performance.now() < deadline) await sleep(REFRESH_POLL_MS);
       group('SIGKILL');
     },
     abandon() {
