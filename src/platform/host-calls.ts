@@ -10,6 +10,7 @@ import {
   InvalidDataError,
   is,
   type Json,
+  messageOf,
   MessageFailedError,
   type OptionRule,
   OverloadedError,
@@ -107,7 +108,11 @@ export class HostCalls {
   /** Resolves once the actor has durably handled the requests of its running activities. They must not change afterwards. */
   submit(room: string, requests: readonly LocalRequest[]): Promise<unknown> {
     return new Promise((resolve, reject) => {
-      assertCanonical(requests); // inside the actor, the same failure would reload the host
+      try {
+        assertCanonical(requests); // inside the actor, the same failure would reload the host
+      } catch (cause) {
+        throw new InvalidDataError(`a request of a handler cannot be stored: ${messageOf(cause)}`, { cause });
+      }
       const submission = { number: (this.#submissions += 1), room, requests };
       this.#offer('a request of a handler', (acknowledge) => this.#host.submit(submission, acknowledge), resolve, reject);
     });

@@ -24,11 +24,17 @@ export function formatEntry(kind: string, body: Body | null): string {
   return formatFields(Object.entries(body).filter(([name, value]) => !HIDDEN_FIELDS.has(name) && !isObject(value)));
 }
 
+const LETTER_ACTIONS = new Map([
+  ['noted', 'scheduled for a retry'],
+  ['handed-in', 'retried'],
+]);
+
 function formatLetterEntry(kind: string, key: string, { type, reason, detail, done, by, from }: Body): string | null {
   if (kind === 'input.refused' && typeof detail === 'string')
     return `dead letter ${key}${typeof type === 'string' ? ` of ${type}` : ''}: ${detail} (${String(reason)})`;
   if (kind !== 'decision' || typeof done !== 'string') return null;
-  return `dead letter ${key} ${done} by ${String(by)}${typeof from === 'string' && from !== '' ? `, from step "${from}"` : ''}`;
+  const action = LETTER_ACTIONS.get(done) ?? done;
+  return `dead letter ${key} ${action} by ${String(by)}${typeof from === 'string' && from !== '' ? `, from step "${from}"` : ''}`;
 }
 
 function formatAttempt(kind: string, body: Body): string | null {

@@ -455,12 +455,12 @@ describe('what a host that is no run gave up on', () => {
     await cow.close();
     expect(await fleet.deadLetters('host/post/cow')).toEqual({ ok: true, value: [] });
     const told = async (of: Id): Promise<string[]> => value(await fleet.explain('', of)).lines.map(({ what }) => what);
-    const failures = [/not today.*strikes 1$/, /not today.*strikes 2$/, /^detail not today.*reason corrupt/].map((words) =>
-      expect.stringMatching(words),
+    const failures = [/not today.*strikes 1$/, /not today.*strikes 2$/, /^dead letter .*: not today.* \(corrupt\)$/].map(
+      (words) => expect.stringMatching(words),
     );
-    expect(await told(given)).toEqual([...failures, `by operator, done dropped, letter in/${given}`]);
+    expect(await told(given)).toEqual([...failures, `dead letter in/${given} dropped by operator`]);
     const reached = expect.stringMatching(/reached moody on host\/post\/cow$/);
-    expect(await told(id)).toEqual([...failures, `by operator, done noted, letter in/${id}`, reached]);
+    expect(await told(id)).toEqual([...failures, `dead letter in/${id} scheduled for a retry by operator`, reached]);
     expect(await fleet.deadLetters('host/post/nobody')).toMatchObject({ ok: false, problem: { kind: 'usage' } });
     const [witness, away] = [join(top, '.skein/witness'), join(top, '../witness')];
     renameSync(witness, away);

@@ -239,6 +239,6 @@ export const FLEET: Commands = {
       ['skein cluster rotate-key --to vault:transit/skein', 'Move the master key to Vault'],
     ],
     guide: 'guides/operations.md#secure-the-cluster',
-    load: () => import('./security-command.ts'),
+    load: () => import('../cluster/security-command.ts'),
   },
 };
