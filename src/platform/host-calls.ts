@@ -27,6 +27,7 @@ const OFFER_AGAIN_MS = 50; // then twice as long each time: a busy disk makes a 
 
 const anId = is.optional(is.nullable(is.matching(/^[\da-f]{32}$/, 'an id of 32 hexadecimal digits')));
 const aString = is.optional(is.string);
+const aRequestList = is.listOf(is.object);
 /** The headers that the host would otherwise trust. Encoding the message checks the rest. */
 const HEADERS = [
   ['id', anId],
@@ -108,6 +109,8 @@ export class HostCalls {
   /** Resolves once the actor has durably handled the requests of its running activities. They must not change afterwards. */
   submit(room: string, requests: readonly LocalRequest[]): Promise<unknown> {
     return new Promise((resolve, reject) => {
+      checkArgument('submit', 'room', room, is.string);
+      checkArgument('submit', 'requests', requests, aRequestList);
       try {
         assertCanonical(requests); // inside the actor, the same failure would reload the host
       } catch (cause) {
