@@ -170,7 +170,6 @@ export { wrongBytes, EntryCheck } from './store/ledger-check.ts';
 export { CHECKPOINT_EVERY, ledgerOrigin } from './store/partition.ts';
 export { PrunedEntryError } from './store/proof.ts';
 export { keptRows, Ranges, timeOf, addOpenKeys, OPEN_TABLES, parsePruneRecord } from './store/prune-record.ts';
-export { isNeededToVerify, isOpen, recordOf } from './store/prune-plan.ts';
 export { PendingInputs } from './store/journal.ts';
 export { type CacheLayer } from './exec.ts';
 export { dueTokens, holdsLogin, parseEntries } from './login-file.ts';

@@ -1,9 +1,9 @@
 /** Recomputes a ledger in PostgreSQL from its rows and compares it with its checkpoints; and checks the blobs of a fleet. */
 import { hash } from 'node:crypto';
-import { equalBytes } from '../../core/kernel/index.ts';
-import type { Checkpoint, NoteKey } from '../../core/protocol/index.ts';
+import type { NoteKey } from '../../core/protocol/index.ts';
 import { BLOB_FIELD } from '../../core/protocol/stored-payload.ts';
 import type { StoreCipher } from '../embedded/crypto/store-cipher.ts';
+import { CheckpointCheck, type DueCheckpoint } from '../embedded/store/checkpoint-check.ts';
 import { EntryCheck, type LedgerVerdict } from '../embedded/store/ledger-check.ts';
 import type { Queryable } from './database.ts';
 import { entriesIn, FLEET_REALM, type LedgerHead, OF_FLEET, rowsOf, WHOLE_LOG } from './history-rows.ts';
@@ -35,31 +35,20 @@ export async function verifyLedger(
   const check = new EntryCheck();
   const keys = evidence.keys ?? (await recordedKeys(snapshot, head));
   const query = `SELECT note, 'the checkpoint at ' || size AS what FROM skein.ledger_checkpoint WHERE host = $1`;
-  const due: (KeptNote & Checkpoint)[] = [];
+  const due: DueCheckpoint[] = [];
   for (const { note, what } of [...evidence.kept, ...(await snapshot.query<KeptNote>(query, [head.id]))]) {
     const opened = openCheckpoint(note, head, keys);
     if (!opened.ok) check.find(0, 'checkpoint', `${what}: ${opened.detail}`);
-    else if (opened.checkpoint.size > 0) due.push({ note, what, ...opened.checkpoint });
+    else due.push({ note, what, ...opened.checkpoint });
   }
-  due.sort((a, b) => b.size - a.size);
-  let [checkpoint, signed]: [string | null, number] = [null, 0];
+  const checkpoints = new CheckpointCheck(due, check.find);
   for await (const entry of entriesIn(snapshot, head, { ...WHOLE_LOG, after: [0, Number.MIN_SAFE_INTEGER] })) {
     check.next(entry);
-    while (due.at(-1)?.size === check.range.size) {
-      const { note, what, size, root } = due.pop()!;
-      if (equalBytes(root, check.range.root())) [checkpoint, signed] = [note, size];
-      else
-        check.find(
-          size - 1,
-          'checkpoint',
-          `${what} signs a different root: the entries up to here are not those that were signed`,
-        );
-    }
+    checkpoints.reached(check.range, null);
   }
   check.endsAt({ length: head.length, root: head.root, chain: null });
-  for (const { what, size } of due)
-    check.find(check.length, 'truncated', `${what} signs ${size} entries, the log ends after ${check.range.size}`);
-  return { ...check.finish(), checkpoint, signed };
+  checkpoints.finish(check.range.size);
+  return { ...check.finish(), checkpoint: checkpoints.checkpoint, signed: checkpoints.signed };
 }
 
 export interface BlobVerdict {

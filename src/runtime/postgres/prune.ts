@@ -1,10 +1,9 @@
 /** Plans the pruning of a logical host, and carries out those that its ledger records. Every step can be repeated. */
 import type { PrunePlan, PruneRecord } from '../../core/ports/history.ts';
 import { LEDGER_KINDS } from '../../core/protocol/ledger.ts';
-import { bufferOf } from '../embedded/crypto/stream-key.ts';
 import type { JournalRow } from '../embedded/store/journal-rows.ts';
 import { wrongBytes } from '../embedded/store/ledger-check.ts';
-import { isNeededToVerify, isOpen, recordOf } from '../embedded/store/prune-plan.ts';
+import { LedgerPruning } from '../embedded/store/prune-ledger.ts';
 import { addOpenKeys, keptRows, OPEN_TABLES, parsePruneRecord, timeOf } from '../embedded/store/prune-record.ts';
 import type { Database, Queryable } from './database.ts';
 import { bytesOf, JOURNAL, LEDGER } from './history-index.ts';
@@ -41,27 +40,18 @@ export async function pruningOf(from: Queryable, { id }: StoredHost): Promise<Pr
 export async function planPrune(snapshot: Queryable, host: StoredHost, before: number): Promise<PrunePlan> {
   const open = await openKeys(snapshot, host);
   const { settled } = await pruningOf(snapshot, host);
-  const ranges: { from: number; to: number }[] = [];
-  const plan = { commits: 0, keptOpen: 0, keptDamaged: 0, bytes: 0 };
-  for await (const entry of entriesIn(snapshot, host, { ...WHOLE_LOG, after: [0, settled - 1] })) {
-    const { index, header, bodyHash, body, pruned } = entry;
-    if (pruned) continue;
-    // Pruning a changed entry would destroy the evidence, and the ledger would verify again.
-    if (wrongBytes(entry) !== null) plan.keptDamaged += 1;
-    else if (Number(bufferOf(header).readBigUInt64BE(16)) >= before) break;
-    else if (isNeededToVerify(entry)) continue;
-    else if (isOpen(readableEntry(host, entry), open)) plan.keptOpen += 1;
-    else {
-      if (ranges.at(-1)?.to === index) ranges.at(-1)!.to += 1;
-      else ranges.push({ from: index, to: index + 1 });
-      plan.bytes += header.length + bodyHash.length + body!.length;
-    }
-  }
+  const pruning = new LedgerPruning(before, open, {
+    bytesOf: ({ header, bodyHash, body }) => header.length + bodyHash.length + body!.length,
+    decrypt: (entry) => readableEntry(host, entry),
+  });
+  for await (const entry of entriesIn(snapshot, host, { ...WHOLE_LOG, after: [0, settled - 1] }))
+    if (!entry.pruned && !pruning.next(entry, wrongBytes(entry) !== null)) break;
+  const journal = { commits: 0, bytes: 0 };
   for await (const row of expiredRows(snapshot, host, before, open)) {
-    plan.commits += 1;
-    plan.bytes += bytesOf(row);
+    journal.commits += 1;
+    journal.bytes += bytesOf(row);
   }
-  return { ...recordOf(before, ranges), ...plan };
+  return pruning.finish(journal);
 }
 
 /** Carries out the prunings that the ledger records and that are not done yet. Returns the index of the last one, or -1. */

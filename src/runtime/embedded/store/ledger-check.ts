@@ -18,6 +18,7 @@ import {
   ledgerLeafOfHash,
 } from '../../../core/protocol/ledger.ts';
 import { MerkleRange } from '../../../core/structures/merkle.ts';
+import { CheckpointCheck, type DueCheckpoint } from './checkpoint-check.ts';
 import { type HostRow, layoutOf } from './database.ts';
 import { nodeCrypto } from '../crypto/node-crypto.ts';
 import { keyFile, keysBeside, readKeys, verifySignature } from './host-key.ts';
@@ -148,6 +149,7 @@ export function verifyLedger(path: string, options: VerifyOptions = {}): LedgerV
       | (HostRow & { ledger_chain?: Uint8Array })
       | undefined;
     const notes = new Notes(database, path, owner, { ...options, seen }, find);
+    const checkpoints = new CheckpointCheck(notes.due, find);
     const onDamage = ({ message }: Error): void => find(check.length, 'changed', message);
     for (const row of storedEntries(database, layoutOf(database, path), { onDamage })) {
       if (row.realm !== owner?.realm || row.host !== owner.host) {
@@ -155,15 +157,16 @@ export function verifyLedger(path: string, options: VerifyOptions = {}): LedgerV
         continue;
       }
       check.next(row);
-      notes.reached(check.range, check.namedKey);
+      checkpoints.reached(check.range, check.namedKey);
     }
     check.endsAt(
       owner === undefined
         ? null
         : { length: owner.ledger_length, root: owner.ledger_root ?? null, chain: owner.ledger_chain ?? null },
     );
+    checkpoints.finish(check.range.size);
     notes.finish(check.range.size, owner);
-    return { ...check.finish(), checkpoint: notes.newest, signed: notes.signed, witnessed: notes.witnessed };
+    return { ...check.finish(), checkpoint: checkpoints.checkpoint, signed: checkpoints.signed, witnessed: notes.witnessed };
   });
 }
 
@@ -215,26 +218,16 @@ class Tree {
   }
 }
 
-/** Checkpoints: signed by a key that is known, each the root at its size, none missing where one was due. */
+/** Checkpoints: signed by a key that is known, and none missing where one was due. */
 class Notes {
   readonly #find: Find;
   readonly #keys: readonly NoteKey[];
   readonly #origin: string | null;
-  readonly #due: {
-    readonly size: number;
-    readonly root: Uint8Array;
-    readonly note: string;
-    readonly what: string;
-    readonly key: string;
-  }[] = [];
+  readonly due: DueCheckpoint[] = [];
   readonly #sizes = new Set<number>();
   readonly #layout: number;
   /** One of the checkpoints in the file carries the name of a witness. */
   #countersigned = false;
-  #first: string | null = null;
-  #at = 0;
-  newest: string | null = null;
-  signed = 0;
   witnessed: LedgerVerdict['witnessed'] = null;
 
   constructor(
@@ -256,7 +249,6 @@ class Notes {
     }
     if (against !== undefined) this.#compare(splitNotes(against));
     if (witness !== undefined) this.#askWitness(witness, seen, name);
-    this.#due.sort((a, b) => a.size - b.size);
   }
 
   /** With its own among the checkpoints of a fleet. */
@@ -295,7 +287,7 @@ class Notes {
       return this.#wrong(size, `${what} belongs to ${checkpoint.origin}, but this ledger is ${this.#origin}`);
     if (size !== null && checkpoint.size !== size)
       return this.#wrong(size, `${what} is stored at the wrong position: it signs ${checkpoint.size} entries`);
-    this.#due.push({ size: checkpoint.size, root: checkpoint.root, note, what, key: noteKey(opened.key, sha256) });
+    this.due.push({ size: checkpoint.size, root: checkpoint.root, note, what, key: noteKey(opened.key, sha256) });
     this.#countersigned ||= size !== null && parseNote(note)!.signatures.some(({ name }) => name === WITNESS_NAME);
     return opened;
   }
@@ -305,26 +297,7 @@ class Notes {
     return null;
   }
 
-  /** Called after each entry. `named`: the key that the log says it is signed with from here on. */
-  reached(range: MerkleRange, named: string | null): void {
-    while (this.#at < this.#due.length && this.#due[this.#at]!.size <= range.size) {
-      const { size, root, note, what, key } = this.#due[this.#at++]!;
-      if (size !== range.size) continue; // of size 0: it says nothing
-      this.#first ??= key;
-      if (key !== (named ?? this.#first)) this.#find(size - 1, 'checkpoint', `${what} is signed with a key that no entry names`);
-      if (equalBytes(root, range.root())) [this.newest, this.signed] = [note, size];
-      else
-        this.#find(
-          size - 1,
-          'checkpoint',
-          `${what} signs a different root: the entries up to here are not those that were signed`,
-        );
-    }
-  }
-
   finish(length: number, owner: HostRow | undefined): void {
-    for (const { size, what } of this.#due.slice(this.#at))
-      this.#find(length, 'truncated', `${what} signs ${size} entries, the log ends after ${length}`);
     if (this.#layout < 2 || owner === undefined) return;
     for (let size = CHECKPOINT_EVERY; size <= length; size += CHECKPOINT_EVERY)
       if (!this.#sizes.has(size)) this.#find(size, 'dropped', `the checkpoint at ${size} is missing`);

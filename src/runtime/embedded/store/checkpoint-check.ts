@@ -1,0 +1,49 @@
+/** Compares signed checkpoints with the roots of a ledger as its entries are read, wherever they are stored. */
+import { equalBytes } from '../../../core/kernel/index.ts';
+import type { MerkleRange } from '../../../core/structures/merkle.ts';
+
+/** A checkpoint whose signature is valid. */
+export interface DueCheckpoint {
+  readonly size: number;
+  readonly root: Uint8Array;
+  readonly note: string;
+  /** Such as `the saved checkpoint`. */
+  readonly what: string;
+  /** The key that signed it, if the ledger must name that key. */
+  readonly key?: string;
+}
+
+type Report = (index: number, problem: 'checkpoint' | 'truncated', detail: string) => void;
+
+export class CheckpointCheck {
+  readonly #due: readonly DueCheckpoint[];
+  readonly #report: Report;
+  #firstKey: string | undefined;
+  #next = 0;
+  /** The newest checkpoint that matches, and the number of entries that it signs. */
+  checkpoint: string | null = null;
+  signed = 0;
+
+  constructor(due: readonly DueCheckpoint[], report: Report) {
+    this.#due = due.filter(({ size }) => size > 0).toSorted((a, b) => a.size - b.size);
+    this.#report = report;
+  }
+
+  /** Call it after each entry. `namedKey` is the signing key that the ledger names from here on. */
+  reached(range: MerkleRange, namedKey: string | null): void {
+    while (this.#due[this.#next]?.size === range.size) {
+      const { size, root, note, what, key } = this.#due[this.#next++]!;
+      const report = (detail: string): void => this.#report(size - 1, 'checkpoint', `${what} ${detail}`);
+      this.#firstKey ??= key;
+      if (key !== undefined && key !== (namedKey ?? this.#firstKey)) report('is signed with a key that no entry names');
+      if (equalBytes(root, range.root())) [this.checkpoint, this.signed] = [note, size];
+      else report('signs a different root: the entries up to here are not those that were signed');
+    }
+  }
+
+  /** Reports the checkpoints that sign more than the ledger holds. */
+  finish(length: number): void {
+    for (const { size, what } of this.#due.slice(this.#next))
+      this.#report(length, 'truncated', `${what} signs ${size} entries, the log ends after ${length}`);
+  }
+}
