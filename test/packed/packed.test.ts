@@ -124,7 +124,7 @@ it('installed globally from a git URL, skein has its dependencies and lands a ta
 
 it.for([
   ['mcp', '@modelcontextprotocol/server@2'],
-  ['a2a', '@a2a-js/sdk@1 express@5'],
+  ['a2a', '@a2a-js/sdk@1'],
 ])('says which packages skein %s wants beside it', async ([verb, packages]) => {
   const cwd = repository(`without packages of ${verb}`, CALCULATOR);
   const { code, stdout, stderr } = await call(skein.bin, [verb!], { cwd });

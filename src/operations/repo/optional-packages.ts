@@ -5,7 +5,7 @@ export const EXTRAS: readonly { readonly gives: string; readonly packages: reado
   { gives: 'fleets on PostgreSQL', packages: ['pg'] },
   { gives: 'memory sync through Redis', packages: ['@redis/client'] },
   { gives: 'skein mcp', packages: ['@modelcontextprotocol/server'] },
-  { gives: 'skein a2a', packages: ['@a2a-js/sdk', 'express'] },
+  { gives: 'skein a2a', packages: ['@a2a-js/sdk'] },
   { gives: 'OIDC sign-in', packages: ['openid-client'] },
   { gives: 'passkeys', packages: ['@simplewebauthn/server'] },
   {

@@ -3,15 +3,15 @@ import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import type { AgentCard } from '@a2a-js/sdk';
 import type { A2ARequestHandler } from '@a2a-js/sdk/server';
-import type { ErrorRequestHandler, Request } from 'express';
+import { getRequestListener, type HttpBindings } from '@hono/node-server';
+import { Hono } from 'hono';
 import type { MessageClient } from '../../features/fleet/index.ts';
 import { createGuardedServer, openKeptRecords, type Outcome } from '../../platform/index.ts';
 import { Calls } from '../shared/calls.ts';
 import { authorityOf, hasToken } from '../shared/token.ts';
-import { type Caller, fleetHandler, fleetSkills } from './fleet-tasks.ts';
+import { fleetHandler, fleetSkills } from './fleet-tasks.ts';
+import { jsonRpcEndpoint, refusal } from './json-rpc.ts';
 import { KeptTasks, Work } from './work.ts';
-
-const FLEET_BODY_BYTES_MAX = 2 ** 20;
 
 interface RunOptions {
   readonly repository: string;
@@ -50,19 +50,19 @@ export async function serveA2a(options: A2aOptions): Promise<Outcome<A2aServer>>
   const { host, port, publicUrl, token } = options;
   const sdk = await load();
   if (sdk === null) {
-    const what = 'skein a2a needs the packages @a2a-js/sdk and express, which are not both installed';
-    return { ok: false, problem: { kind: 'missing', what, details: [], next: 'npm install @a2a-js/sdk@1 express@5' } };
+    const what = 'skein a2a needs the package @a2a-js/sdk, which is not installed';
+    return { ok: false, problem: { kind: 'missing', what, details: [], next: 'npm install @a2a-js/sdk@1' } };
   }
-  const { express, AgentCard, jsonRpcHandler } = sdk;
   const card = { ...agentCard(options.version), ...('fleet' in options ? fleetCard(options.fleet) : {}) };
   const backend: Outcome<Backend> =
     'fleet' in options
       ? { ok: true, value: { handler: fleetHandler(sdk, options.fleet, card), start: async () => 0, close: async () => {} } }
       : await openRuns(sdk, options, card);
   if (!backend.ok) return backend;
-  const app = express();
+  const app = new Hono<{ Bindings: HttpBindings }>();
   const isAuthenticated = ({ headers }: IncomingMessage): boolean => hasToken(headers, token);
-  const server = createGuardedServer({ host, publicUrl, isAuthenticated, refuse }, app).listen(port, host);
+  const answer = getRequestListener((request, env) => app.fetch(request, env), { overrideGlobalObjects: false });
+  const server = createGuardedServer({ host, publicUrl, isAuthenticated, refuse }, answer).listen(port, host);
   const failure = await new Promise<Error | undefined>((resolve) => server.once('listening', resolve).once('error', resolve));
   if (failure !== undefined) {
     await backend.value.close();
@@ -71,18 +71,20 @@ export async function serveA2a(options: A2aOptions): Promise<Outcome<A2aServer>>
   }
   const url = `http://${authorityOf(host, (server.address() as AddressInfo).port)}/`;
   // The SDK's handler sends the card's in-memory form, which strict clients reject.
-  app.get('/.well-known/agent-card.json', (request, response) => {
-    const advertised = publicUrl ?? (isUnspecified(url) ? reachedAt(request) : url);
-    response.json(AgentCard.toJSON({ ...card, supportedInterfaces: [{ ...card.supportedInterfaces[0]!, url: advertised }] }));
+  app.get('/.well-known/agent-card.json', (http) => {
+    const advertised = publicUrl ?? (isUnspecified(url) ? reachedAt(http.env.incoming) : url);
+    const supportedInterfaces = [{ ...card.supportedInterfaces[0]!, url: advertised }];
+    return http.json(sdk.AgentCard.toJSON({ ...card, supportedInterfaces }) as object);
   });
-  app.use((request, response, next) => {
-    if (isAuthenticated(request)) next();
-    else response.status(401).set('WWW-Authenticate', 'Bearer').end();
+  app.use(async (http, next) => (isAuthenticated(http.env.incoming) ? next() : http.body(null, 401, { 'WWW-Authenticate': 'Bearer' })));
+  app.onError((_, http) => http.json(refusal(500, 'internal error'), 500));
+  const restored = backend.value.start();
+  const call = jsonRpcEndpoint(sdk, backend.value.handler);
+  app.post('/', async (http) => {
+    await restored;
+    return call(http);
   });
-  const waiting = await backend.value.start();
-  if ('fleet' in options) app.use(express.json({ limit: FLEET_BODY_BYTES_MAX }));
-  app.use(jsonRpcHandler({ requestHandler: backend.value.handler, userBuilder: callerOf }));
-  app.use(answerError);
+  const waiting = await restored;
   const close = async (): Promise<void> => {
     server.close();
     server.closeAllConnections();
@@ -120,37 +122,18 @@ async function openRuns(sdk: Sdk, { repository, cwd, runFlags }: RunOptions, car
   };
 }
 
-/** All clients share one token, so none has a name. */
-async function callerOf({ headers, res }: Request): Promise<Caller> {
-  const left = new AbortController();
-  if (res!.destroyed) left.abort();
-  res!.once('close', () => left.abort());
-  return { isAuthenticated: false, userName: '', headers, signal: left.signal };
+function refuse(response: ServerResponse, status: number, message: string): void {
+  response.writeHead(status, { 'content-type': 'application/json' }).end(JSON.stringify(refusal(status, message)));
 }
-
-function refuse(response: ServerResponse, status: number, message: string, code = status < 500 ? -32_600 : -32_603): void {
-  response
-    .writeHead(status, { 'content-type': 'application/json' })
-    .end(JSON.stringify({ jsonrpc: '2.0', id: null, error: { code, message } }));
-}
-
-/** Express would answer with an HTML page that shows the stack trace. It recognises an error handler by its four parameters. */
-const answerError: ErrorRequestHandler = (error: Error & { status?: number; limit?: number }, _request, response, _next) => {
-  const { status = 500, limit } = error;
-  const message = status === 413 ? `the request is larger than ${limit} bytes` : status < 500 ? error.message : 'internal error';
-  refuse(response, status, message, error instanceof SyntaxError ? -32_700 : undefined);
-};
 
 async function load() {
   try {
-    const [core, errors, server, transport, { default: express }] = await Promise.all([
+    const [core, errors, server] = await Promise.all([
       import('@a2a-js/sdk'),
       import('@a2a-js/sdk/errors'),
       import('@a2a-js/sdk/server'),
-      import('@a2a-js/sdk/server/express'),
-      import('express'),
     ]);
-    return { ...core, ...errors, ...server, ...transport, express };
+    return { ...core, ...errors, ...server };
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code !== 'ERR_MODULE_NOT_FOUND') throw error;
     return null;

@@ -166,13 +166,16 @@ describe('skein a2a', () => {
     expect(said(status!.message)).toMatch(/needs review:\n- repository-config: CODEOWNERS.*\n.*Only a person/);
   });
 
-  it('answers an oversized request with a JSON-RPC error', async () => {
-    const headers = { 'content-type': 'application/json', authorization: `Bearer ${token}` };
-    const response = await fetch(url, { method: 'POST', headers, body: JSON.stringify({ text: 'x'.repeat(200_000) }) });
-    expect([response.status, await response.json()]).toEqual([
-      413,
-      { jsonrpc: '2.0', id: null, error: { code: -32_600, message: 'the request is larger than 102400 bytes' } },
-    ]);
+  it.each([
+    ['an oversized request', 'application/json', JSON.stringify({ text: 'x'.repeat(2 ** 20) }), 413, -32_600],
+    ['an oversized request of unknown length', 'application/json', new Blob(['x'.repeat(2 ** 20 + 1)]), 413, -32_600],
+    ['malformed JSON', 'application/json', '{"id":', 200, -32_700],
+    ['another content type', 'text/plain', '{}', 200, -32_005],
+    ['an unknown method', 'application/json; charset=utf-8', '{"jsonrpc":"2.0","id":1,"method":"Nothing"}', 200, -32_601],
+  ])('answers %s with a JSON-RPC error', async (_, type, sent, status, code) => {
+    const headers = { 'content-type': type, authorization: `Bearer ${token}`, 'a2a-version': '1.0' };
+    const response = await fetch(url, { method: 'POST', headers, body: sent instanceof Blob ? sent.stream() : sent, duplex: 'half' });
+    expect([response.status, await response.json()]).toMatchObject([status, { jsonrpc: '2.0', error: { code } }]);
   });
 
   it('advertises its public URL in the card', async () => {

@@ -274,7 +274,7 @@ export const INTEGRATIONS: Commands = {
     argumentsMax: 0,
     summary: 'Accept tasks over the Agent2Agent protocol',
     description: [
-      'Runs an A2A server until Ctrl-C, and prints its URL and bearer token. Each task becomes a run with the agents and limits of this command line, and the client receives the patch that passed the checks. With `--fleet`, each task becomes a message of that fleet instead. Needs the packages `@a2a-js/sdk` and `express`.',
+      'Runs an A2A server until Ctrl-C, and prints its URL and bearer token. Each task becomes a run with the agents and limits of this command line, and the client receives the patch that passed the checks. With `--fleet`, each task becomes a message of that fleet instead. Needs the package `@a2a-js/sdk`.',
     ],
     flags: {
       listen: { type: 'string', value: '[HOST:]PORT', help: 'Address to listen on', default: '127.0.0.1, any free port' },
