@@ -1,5 +1,6 @@
 /** Connects a command to a running fleet: to the nodes of the cluster that the settings name, or else to its process in the home. */
-import { connectInHome, type FleetConnection } from '../features/fleet/connection.ts';
+import { SkeinError } from '../core/kernel/index.ts';
+import { connectInHome, findFleet, type FleetConnection } from '../features/fleet/connection.ts';
 import type { ClusterSettings } from './location.ts';
 
 const START_MS = 3_000; // `skein up &` may be the command before this one
@@ -16,4 +17,11 @@ export async function connectToFleet(home: string, cluster: ClusterSettings, fle
   if (store === undefined) return { connection: await connectInHome(home, fleet, START_MS, RECONNECT_MS), close: async () => {} };
   const { connectToNodes } = await import('../features/fleet/cluster/fleet-connection.ts');
   return connectToNodes({ ...cluster, store, fleet, home }, START_MS, RECONNECT_MS);
+}
+
+export function hasRunningFleet(home: string): Promise<boolean> {
+  return findFleet(home, undefined, 0).then(
+    () => true,
+    (error: unknown) => !(error instanceof SkeinError && error.code === 'not-running'), // several are running
+  );
 }

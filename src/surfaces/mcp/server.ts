@@ -33,9 +33,9 @@ export async function serveMcp(options: McpOptions): Promise<Outcome<{ close(): 
   }
   const { McpServer, fromJsonSchema, serveStdio } = sdk;
   const calls = new Calls(surface.cwd);
-  // One at a time, because each may open the same memory.
+  // One at a time, because both may open the same memory.
   let last: Promise<unknown> = Promise.resolve();
-  const shared: ToolContext = { ...options, call: (args) => (last = last.catch(() => {}).then(() => options.call(args))) };
+  const inTurn = (call: () => Promise<unknown>): Promise<unknown> => (last = last.catch(() => {}).then(call));
   const server = serveStdio(() => {
     const mcp = new McpServer({ name: 'skein', version: surface.versions.skein }, { instructions: INSTRUCTIONS });
     for (const tool of runFlags === null ? TOOLS : [...TOOLS, RUN_TOOL]) {
@@ -46,10 +46,11 @@ export async function serveMcp(options: McpOptions): Promise<Outcome<{ close(): 
           inputSchema: fromJsonSchema(tool.takes as unknown as Parameters<typeof fromJsonSchema>[0]),
           annotations: { readOnlyHint: tool.reads, destructiveHint: tool.name === 'halt', openWorldHint: tool === RUN_TOOL },
         },
-        (input, context) =>
-          tool.answer === null
-            ? startRun(tool, input, runFlags ?? [], context, calls, env)
-            : answerWith(tool.answer(input, shared)),
+        (input, context) => {
+          const { name, answer: call } = tool;
+          if (call === null) return startRun(tool, input, runFlags ?? [], context, calls, env);
+          return answerWith(name === 'recall' || name === 'learn' ? inTurn(() => call(input, options)) : call(input, options));
+        },
       );
     }
     if (fleet !== undefined) registerFleetTools(mcp, sdk, fleet);

@@ -1,13 +1,19 @@
 /** The tools that an agent may call. Each answers with the JSON document of the command of the same name. */
 import { resolve } from 'node:path';
 import { type Static, type TObject, Type } from 'typebox';
+import type { MemoryTarget } from '../../features/memory/index.ts';
 import { isApprovalId } from '../../operations/approvals.ts';
 import { withDeployment } from '../../operations/deployments.ts';
 import { haltScope, orderHalt } from '../../operations/halts.ts';
 import type { Deployment, Location, Target } from '../../operations/index.ts';
+import { learnIn } from '../../operations/memory/learn.ts';
+import { recallFrom } from '../../operations/memory/recall.ts';
+import { chooseMemory, learnFromRuns, selectMemories } from '../../operations/memory/targets.ts';
+import { namesMesh } from '../../operations/mesh-targets.ts';
 import { explainTarget, haltTarget, hostTarget, ledgerTarget } from '../../operations/targets.ts';
+import { locateHome } from '../../platform/home-location.ts';
 import { unwrap } from '../../platform/problem.ts';
-import { explanationDocument, haltDocument, runsDocument, verificationDocument } from '../shared/documents.ts';
+import { explanationDocument, haltDocument, learnedDocument, membersDocument, meshDocument, noMemoriesDocument, recalledDocument, runsDocument, verificationDocument } from '../shared/documents.ts';
 import { readReview, reviewDocument } from '../shared/review.ts';
 import { statusDocument } from '../shared/status-document.ts';
 import type { Surface } from '../shared/surface.ts';
@@ -15,8 +21,6 @@ import type { Surface } from '../shared/surface.ts';
 export interface ToolContext {
   readonly surface: Surface;
   readonly location: Location;
-  /** For memories and meshes, which are no part of a deployment: runs that command in this process, and returns its document. */
-  readonly call: (args: readonly string[]) => Promise<unknown>;
 }
 
 export interface Tool {
@@ -43,15 +47,21 @@ function operate<T>({ location }: ToolContext, target: Target, use: (deployment:
   return withDeployment(location, target, use);
 }
 
+async function findMemories(location: Location): Promise<{ readonly home: string; readonly targets: readonly MemoryTarget[] }> {
+  const home = unwrap(locateHome({ ...location, create: location.home !== null || (location.env['SKEIN_HOME'] ?? '') !== '' }));
+  await learnFromRuns(home);
+  return { home, targets: selectMemories(home, null) };
+}
+
+async function meshStatusDocument(location: Location, word: string): Promise<object> {
+  const status = await (await import('../../operations/mesh-status.ts')).meshStatus(location, word);
+  return 'numbered' in status ? meshDocument('status', status.numbered) : membersDocument(status.fleet, status.members);
+}
+
 const text = (description: string): ReturnType<typeof Type.String> =>
   Type.String({ minLength: 1, maxLength: 16_000, description });
 const closed = { additionalProperties: false };
 const run = Type.Optional(text('Run number, such as 12 (default: the newest run)'));
-
-/** A flag with its value as one word, so that no value is taken for a flag. */
-const flag = (name: string, value: string | number | undefined): readonly string[] =>
-  value === undefined ? [] : [`--${name}=${value}`];
-const flags = (name: string, values: readonly string[] = []): readonly string[] => values.flatMap((value) => flag(name, value));
 
 export const TOOLS: readonly Tool[] = [
   tool(
@@ -63,8 +73,8 @@ export const TOOLS: readonly Tool[] = [
       closed,
     ),
     async ({ of = null }, context) =>
-      /^(?:mesh$|sector|cluster|agent)/.test(of ?? '')
-        ? context.call(['status', '--', of!])
+      namesMesh(of)
+        ? meshStatusDocument(context.location, of)
         : statusDocument(await operate(context, hostTarget(of), (one) => one.status(of)), context.surface),
   ),
   tool('runs', true, 'Lists the runs of this repository, newest first.', Type.Object({}, closed), async (_, { surface }) =>
@@ -108,7 +118,11 @@ export const TOOLS: readonly Tool[] = [
     true,
     'Searches what agents and people have learned about this repository. Returns each memory with its confidence and why it matched, and reports gaps.',
     Type.Object({ question: text('Search terms'), limit: Type.Optional(Type.Integer({ minimum: 1, maximum: 100 })) }, closed),
-    ({ question, limit }, { call }) => call(['memory', ...flag('limit', limit), '--', 'recall', question]),
+    async ({ question, limit }, { location }) => {
+      const { home, targets } = await findMemories(location);
+      if (targets.length === 0) return noMemoriesDocument(home);
+      return recalledDocument(await recallFrom(targets, { text: question, ...(limit === undefined ? {} : { limit }) }));
+    },
   ),
   tool(
     'learn',
@@ -125,8 +139,10 @@ export const TOOLS: readonly Tool[] = [
       },
       closed,
     ),
-    ({ text: said, fact, confidence, tags }, { call }) =>
-      call(['memory', ...flag('fact', fact), ...flag('confidence', confidence), ...flags('tag', tags), '--', 'learn', said]),
+    async (statement, { location }) => {
+      const { home, targets } = await findMemories(location);
+      return learnedDocument(await learnIn(chooseMemory(home, targets, 'learn', true), statement));
+    },
   ),
   tool(
     'halt',

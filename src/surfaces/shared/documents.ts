@@ -1,6 +1,9 @@
 /** The JSON documents of operations, which the CLI prints and MCP tools return. */
+import type { DeskAnswer } from '../../features/mesh/index.ts';
 import type { RunRow } from '../../features/run/index.ts';
 import type { Explained, OrderedHalt, Verification } from '../../operations/index.ts';
+import type { Learned } from '../../operations/memory/learn.ts';
+import type { Recalled } from '../../operations/memory/recall.ts';
 import { iso } from './summary.ts';
 
 export function haltDocument(halt: OrderedHalt): object {
@@ -21,4 +24,24 @@ export function verificationDocument(verified: Verification): object {
   const { sound, entries, erased, erasures, pruned = 0, root, signed, witnessed, keys, checkpoint, findings } = verified.report;
   const counts = { entries, erased, erasures, pruned };
   return { schema: 'skein.verify.v1', run: verified.name, sound, ...counts, root, signed, witnessed, keys, checkpoint, findings };
+}
+
+export function learnedDocument(learned: Learned): object {
+  return { schema: 'skein.memory-learned.v1', ...learned };
+}
+
+export function recalledDocument(recalled: Recalled): object {
+  return { schema: 'skein.memory-recalled.v1', ...recalled, found: recalled.found.map((each) => ({ ...each, at: iso(each.at) })) };
+}
+
+export function noMemoriesDocument(home: string): object {
+  return { schema: 'skein.memory-empty.v1', home };
+}
+
+export function meshDocument(request: string, { ok, says, data = null, next = '', synthetic = false }: DeskAnswer): object {
+  return { schema: `skein.mesh-${request}.v1`, ok, synthetic, says: says.map(({ text }) => text), data, next };
+}
+
+export function membersDocument(fleet: string, members: readonly object[]): object {
+  return { schema: 'skein.mesh-members.v1', fleet, synthetic: false, members };
 }

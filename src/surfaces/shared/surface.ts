@@ -30,8 +30,6 @@ export interface Surface {
   readonly openFleet: OpenFleet;
   /** What `--goal` may name. */
   readonly packs: () => Promise<readonly GoalPack[]>;
-  /** Takes the JSON document in place of `stdout`, for a caller in this process. */
-  readonly receive?: (document: unknown) => void;
   now(): number;
   /** One line of whoever sits at the terminal; null = nobody does. */
   ask(question: string): Promise<string | null>;
@@ -60,8 +58,7 @@ export function emit(surface: Surface, json: boolean, document: unknown, lines: 
 }
 
 function writeDocument(surface: Surface, document: unknown): void {
-  if (surface.receive === undefined) surface.stdout.write(`${JSON.stringify(document, null, 2)}\n`);
-  else surface.receive(document);
+  surface.stdout.write(`${JSON.stringify(document, null, 2)}\n`);
 }
 
 /** The address of a server may be quoted as a misplaced argument or a missing file. */

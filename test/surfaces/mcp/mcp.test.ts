@@ -29,7 +29,7 @@ afterAll(async () => {
 
 describe('skein mcp', () => {
   it('reads, remembers and halts; it starts no run that nobody allowed', async ({ annotate }) => {
-    await annotate('four calls, each a process');
+    await annotate('starts the server as a process');
     const client = await connect();
     const { tools } = await client.listTools();
     expect(tools.map(({ name }) => name)).toEqual([
@@ -43,6 +43,9 @@ describe('skein mcp', () => {
       'learn',
       'halt',
     ]);
+    expect(await call(client, 'recall', { question: 'harbour' })).toMatchObject({ error: false });
+    expect(await call(client, 'learn', { text: 'no value', fact: 'port' })).toMatchObject({ error: true, said: { kind: 'usage' } });
+    expect(await call(client, 'status', { of: 'mesh' })).toMatchObject({ error: true, said: { kind: 'missing' } });
     expect(await call(client, 'learn', { text: 'the harbour test needs port 4', tags: ['tests'] })).toMatchObject({
       error: false,
     });

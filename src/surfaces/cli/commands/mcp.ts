@@ -1,16 +1,14 @@
 /** `skein mcp`: serves Skein's commands, and a fleet's contracts, as MCP tools until the client disconnects. */
 import type { Problem } from '../../../platform/index.ts';
-import { unwrap } from '../../../platform/problem.ts';
 import { serveMcp } from '../../mcp/index.ts';
 import { flagsOfRun } from '../../shared/calls.ts';
-import { type Parsed, parseFlags } from '../../shared/flags.ts';
+import type { Parsed } from '../../shared/flags.ts';
 import { locationOf } from '../../shared/home.ts';
-import { type ExitCode, fail, type Surface, wantsJson, conclude } from '../../shared/surface.ts';
+import { type ExitCode, fail, type Surface, wantsJson } from '../../shared/surface.ts';
 import { clusterSettings } from '../deployment.ts';
 import { exposedFleet } from '../exposed-fleet.ts';
-import type { Commands } from '../help/command.ts';
 
-export async function verb(flags: Parsed, surface: Surface, commands: Commands): Promise<ExitCode> {
+export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const runFlags = flags.on('run') ? flagsOfRun(flags) : null;
   const exposed = await exposedFleet('mcp', flags, surface);
   if (!exposed.ok) return refuse(surface, exposed.problem);
@@ -18,7 +16,6 @@ export async function verb(flags: Parsed, surface: Surface, commands: Commands):
   const server = await serveMcp({
     surface,
     location: { ...locationOf(flags, surface), hasRuns: true, cluster: clusterSettings(flags, surface) },
-    call: (args) => callCommand(args, { ...surface, env: { ...surface.env, ...env } }, commands),
     runFlags,
     fleet,
     env: { ...process.env, ...env },
@@ -37,15 +34,4 @@ export async function verb(flags: Parsed, surface: Surface, commands: Commands):
 function refuse(surface: Surface, problem: Problem): ExitCode {
   if (wantsJson(surface, false)) fail({ ...surface, stderr: { ...surface.stderr, isTTY: false } }, true, problem);
   return fail(surface, false, problem);
-}
-
-/** Runs a command in this process, and resolves with its document. Standard output belongs to the protocol. */
-async function callCommand([name = '', ...args]: readonly string[], surface: Surface, commands: Commands): Promise<unknown> {
-  const command = commands[name]!;
-  const flags = unwrap(parseFlags(name, args, command.flags, command.argumentsMax));
-  const silent = { ...surface.stdout, isTTY: false, write: () => {} };
-  let document: unknown = null;
-  const own: Surface = { ...surface, stdout: silent, stderr: silent, receive: (one) => (document = one) };
-  await conclude(own, true, (await command.load()).verb(flags, own, commands));
-  return document;
 }

@@ -1,8 +1,8 @@
 /** `skein memory`: selects the memory and runs a subcommand on it. */
-import { existsSync } from 'node:fs';
-import { basename, dirname, join } from 'node:path';
-import { listMemories, type MemoryAccess, personAgent, storedGroup } from '../../../features/memory/index.ts';
+import { type MemoryAccess, personAgent } from '../../../features/memory/index.ts';
+import { chooseMemory, destinationOf, isOfFleet, learnFromRuns, memoryFailure, selectMemories } from '../../../operations/memory/targets.ts';
 import type { Outcome } from '../../../platform/index.ts';
+import { noMemoriesDocument } from '../../shared/documents.ts';
 import { type Parsed, usage } from '../../shared/flags.ts';
 import { homeOf, isHomeNamed } from '../../shared/home.ts';
 import { hint } from '../../shared/nearest.ts';
@@ -14,9 +14,9 @@ import { group } from './group.ts';
 import { card, encrypt, revoke } from './encryption.ts';
 import { forgetAll } from './forget-all.ts';
 import type { Say } from './output.ts';
-import { isOfFleet, isServed, refuseIfOpen, targetsOf, withMemory } from './targets.ts';
+import { refuseIfOpen, withMemory } from './targets.ts';
 import { clean } from '../../shared/terminal.ts';
-import { done, problemOf } from './outcomes.ts';
+import { done } from './outcomes.ts';
 import { learn } from './learn.ts';
 import { recall } from './recall.ts';
 import { conflicts, settle } from './conflicts.ts';
@@ -33,7 +33,6 @@ import { transfer } from './transfer.ts';
 type Action = (opened: MemoryAccess, words: readonly string[], flags: Parsed, say: Say) => Promise<Outcome<ExitCode>>;
 
 const ACTIONS: Readonly<Record<string, Action>> = {
-  learn,
   conflicts,
   resolve: settle,
   share,
@@ -47,7 +46,7 @@ const ACTIONS: Readonly<Record<string, Action>> = {
   seal: encrypt, // deprecated alias
   revoke,
 };
-const OTHERS = ['recall', 'forget', 'sync', 'serve', 'rekey', 'checkpoint', 'import', 'export', 'group', 'vote', 'agreement'];
+const OTHERS = ['learn', 'recall', 'forget', 'sync', 'serve', 'rekey', 'checkpoint', 'import', 'export', 'group', 'vote', 'agreement'];
 /** These begin a memory where there is none. */
 const BEGIN = ['learn', 'import', 'card', 'encrypt', 'seal'];
 
@@ -72,7 +71,7 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
     const ended = await run(action, words, found.value, flags, { surface, json, say });
     return ended.ok ? ended.value : fail(surface, json, ended.problem);
   } catch (error) {
-    return fail(surface, json, problemOf(error as Error));
+    return fail(surface, json, memoryFailure(error).problem);
   }
 }
 
@@ -88,9 +87,7 @@ async function run(
   const named = flags.text('host');
   const ofRuns = named === null && flags.text('home') === null;
   if (ofRuns && action !== 'forget') await learnFromRuns(home);
-  const all = targetsOf(home, named);
-  if (!all.ok) return all;
-  const targets = all.value;
+  const targets = selectMemories(home, named);
   const scope = flags.text('scope');
   const isWhole = action === 'forget' && words.length === 0;
   if (isWhole && scope === null) {
@@ -102,14 +99,7 @@ async function run(
   if (action === 'forget' && !isWhole) return forget(targets, words, say);
   const isMember = action === 'vote' || action === 'agreement' || flags.on('consensus');
   const creates = !isMember && [...BEGIN, 'sync', 'serve'].includes(action);
-  // These create the memory without a name rather than write to a program's own. A fleet's memory is meant for its operator too.
-  const candidates =
-    creates && named === null ? targets.filter((one) => one.options.host === undefined || isOfFleet(one)) : targets;
-  if (candidates.length > 1 && candidates[0]!.options.host !== undefined) {
-    const hosts = candidates.map(({ options }) => options.host);
-    return usage(`${home} has several memories: ${hosts.join(', ')}`, `skein memory ${action} --host ${hosts[0]}`);
-  }
-  const target = candidates[0] ?? { options: { home }, stored: null };
+  const target = chooseMemory(home, targets, action, creates && named === null);
   const { options } = target;
   if (isMember) return asMember(action, target, { words, flags, surface, say });
   if (action === 'rekey') await refuseIfOpen(target, action);
@@ -120,7 +110,7 @@ async function run(
     if (action === 'export')
       return { ok: false, problem: { kind: 'missing', what: `${home} has no memory`, details: [], next: '' } };
     return done(
-      say({ schema: 'skein.memory-empty.v1', home }, (style) => [
+      say(noMemoriesDocument(home), (style) => [
         'there are no memories yet',
         style.paint('dim', "add one with skein memory learn 'TEXT'; skein run also adds memories"),
       ]),
@@ -129,12 +119,11 @@ async function run(
   if (action === 'checkpoint') return done(await checkpoint(options, words, flags, output));
   const others = targets.flatMap((one) => (one === target ? [] : (one.options.host ?? [])));
   const isUniversal = scope === null ? action !== 'share' && isOfFleet(target) : scope === 'universal';
-  const proposed = isUniversal && ['learn', 'import', 'share'].includes(action) && storedGroup(options) !== null;
-  const added = { ...(options.host === undefined ? {} : { host: options.host }), ...(proposed ? { proposed } : {}) };
+  const destination = destinationOf(target, isUniversal && ['learn', 'import', 'share'].includes(action));
   const sayWithHost: Say = (document, lines) =>
-    say({ ...document, ...added }, (style) => [
+    say({ ...document, ...destination }, (style) => [
       ...lines(style),
-      ...(proposed
+      ...(destination.proposed
         ? ['only proposed: it is recalled once the consensus group agrees; skein memory agreement ID waits for that']
         : []),
       ...(others.length === 0
@@ -147,18 +136,7 @@ async function run(
     const context = { words, flags, surface, say: sayWithHost, agent: personAgent(options.realm), defaultScope };
     return withMemory(target, (opened) => transfer(action, opened, context));
   }
-  const shared = action === 'learn' && scope === null && isOfFleet(target);
-  const given: Parsed = shared ? { ...flags, text: (name) => (name === 'scope' ? 'universal' : flags.text(name)) } : flags;
-  return withMemory(target, (opened) => ACTIONS[action]!(opened, words, given, sayWithHost));
+  if (action === 'learn') return done(await learn(target, words, flags, sayWithHost));
+  return withMemory(target, (opened) => ACTIONS[action]!(opened, words, flags, sayWithHost));
 }
 
-/** Adds what the repository's runs have shown since. While a program has the memory open, that is left for a later command. */
-async function learnFromRuns(home: string): Promise<void> {
-  if (basename(home) !== '.skein' || !existsSync(join(home, 'runs'))) return;
-  const stored = listMemories(home).find(({ host }) => host === null) ?? null;
-  if (await isServed({ options: { home }, stored })) return;
-  const { rememberRuns } = await import('../../../features/run/index.ts');
-  await rememberRuns(dirname(home)).catch((error: unknown) => {
-    if ((error as { readonly code?: string }).code !== 'busy') throw error; // a program opened it meanwhile
-  });
-}

@@ -2,6 +2,7 @@
 import { spawnSync } from 'node:child_process';
 import { nearest } from '../../../core/kernel/index.ts';
 import type { MemoryAccess } from '../../../features/memory/index.ts';
+import { findScope } from '../../../operations/memory/targets.ts';
 import type { Outcome } from '../../../platform/index.ts';
 import { memory } from '../../../core/contracts/index.ts';
 import { type Parsed, usage } from '../../shared/flags.ts';
@@ -9,7 +10,7 @@ import { iso } from '../../shared/summary.ts';
 import type { ExitCode } from '../../shared/surface.ts';
 import type { Say } from './output.ts';
 import { beside, clean, symbol, wrap } from '../../shared/terminal.ts';
-import { done, nameOf, refused, scopeOf } from './outcomes.ts';
+import { done, nameOf, refused } from './outcomes.ts';
 
 export async function conflicts(
   opened: MemoryAccess,
@@ -17,8 +18,7 @@ export async function conflicts(
   flags: Parsed,
   say: Say,
 ): Promise<Outcome<ExitCode>> {
-  const only = await scopeOf(opened, flags);
-  if (typeof only === 'object' && only !== null) return only;
+  const only = await findScope(opened, flags.text('scope'));
   const open = (await opened.conflicts()).filter(
     ({ scope }) => only === null || scope === only || scope.startsWith(`${only}/`) || scope.startsWith(`${only}|`),
   );

@@ -8,13 +8,14 @@ import {
   personAgent,
   storedGroup,
 } from '../../../features/memory/index.ts';
+import { learnRequest } from '../../../operations/memory/learn.ts';
 import type { Outcome } from '../../../platform/index.ts';
 import { type Parsed, usage } from '../../shared/flags.ts';
 import type { ExitCode, Surface } from '../../shared/surface.ts';
 import { clean, symbol } from '../../shared/terminal.ts';
 import { durationOf } from '../mesh/instant.ts';
 import { optionsOf } from './group.ts';
-import { learnRequest } from './learn.ts';
+import { readStatement } from './learn.ts';
 import { done, ID, noId } from './outcomes.ts';
 import type { Say } from './output.ts';
 import { refuseIfOpen, type Target, withMemory } from './targets.ts';
@@ -50,13 +51,12 @@ export async function asMember(action: string, target: Target, context: Context)
   if (action === 'agreement') return withMemory(member, (opened) => report(opened, id!));
   if ((flags.text('scope') ?? 'universal') !== 'universal')
     return usage('--consensus applies only to the scope universal', 'leave out --scope');
-  const request = learnRequest(words, flags);
-  if (!request.ok) return request;
-  if (id !== null && request.value.subject === undefined)
+  const request = learnRequest(readStatement(words, flags));
+  if (id !== null && request.subject === undefined)
     return usage('--replaces requires --fact', "--fact 'refund limit = 200'");
   const options = { idempotencyKey: randomUUID(), ...(id === null ? {} : { replaces: id }) };
   return withMemory(member, async (opened) =>
-    report(opened, await opened.propose(request.value, options, personAgent(target.options.realm))),
+    report(opened, await opened.propose(request, options, personAgent(target.options.realm))),
   );
 }
 

@@ -1,5 +1,6 @@
 /** `skein memory card | encrypt | revoke`: who reads a memory, on whatever machine it lies. */
 import type { Card, MemoryAccess } from '../../../features/memory/index.ts';
+import { wholeScope } from '../../../operations/memory/targets.ts';
 import type { Outcome } from '../../../platform/index.ts';
 import { type Parsed, usage } from '../../shared/flags.ts';
 import type { ExitCode } from '../../shared/surface.ts';
@@ -77,10 +78,4 @@ export async function revoke(
       `${symbol(style, 'landed')} revoked ${host}: it cannot read what members write to ${name} after they have synced this change`,
     ]),
   };
-}
-
-/** `notes` for `collective/notes~0123456789abcdef`, where only one is called so. */
-export async function wholeScope(opened: MemoryAccess, scope: string): Promise<string> {
-  const fitting = (await opened.scopes()).filter((each) => each.startsWith(`collective/${scope}~`));
-  return fitting.length === 1 ? fitting[0]! : scope;
 }

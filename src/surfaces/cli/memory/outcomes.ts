@@ -1,10 +1,9 @@
-/** What the memory subcommands share: outcomes, ids and scope names. */
+/** What the memory subcommands share: outcomes and ids. */
 import type { MemoryAccess } from '../../../features/memory/index.ts';
-import type { Outcome, Problem } from '../../../platform/index.ts';
-import { type Parsed, usage } from '../../shared/flags.ts';
-import { hint } from '../../shared/nearest.ts';
+import { memoryFailure } from '../../../operations/memory/targets.ts';
+import type { Outcome } from '../../../platform/index.ts';
+import { usage } from '../../shared/flags.ts';
 import type { ExitCode } from '../../shared/surface.ts';
-import { wholeScope } from './encryption.ts';
 import { type Target, withMemory } from './targets.ts';
 import { clean } from '../../shared/terminal.ts';
 
@@ -21,12 +20,8 @@ export function refused({ message }: { readonly message: string }): Outcome<neve
   return { ok: false, problem: { kind: 'refused', what: message, details: [], next: '' } };
 }
 
-export function problemOf({ name, message }: Error): Problem {
-  return { kind: name === 'MemoryRefused' ? 'refused' : 'missing', what: message, details: [], next: '' };
-}
-
 export function tryWith<T>(target: Target, use: (opened: MemoryAccess) => Promise<Outcome<T>>): Promise<Outcome<T>> {
-  return withMemory(target, use).catch((error: unknown) => ({ ok: false, problem: problemOf(error as Error) }));
+  return withMemory(target, use).catch((error: unknown) => ({ ok: false, problem: memoryFailure(error).problem }));
 }
 
 export function noMemory(id: string): Outcome<never> {
@@ -35,20 +30,6 @@ export function noMemory(id: string): Outcome<never> {
 
 export function noId(text: string): Outcome<never> {
   return usage(`"${text}" is not a memory id`, 'skein memory recall WORDS');
-}
-
-/** By its whole name; null where none was named. `among`: one of these, or any that there may be. */
-export async function scopeOf(
-  opened: MemoryAccess,
-  flags: Parsed,
-  among?: readonly string[],
-): Promise<string | null | Outcome<never>> {
-  const named = flags.text('scope');
-  if (named === null) return null;
-  const scope = await wholeScope(opened, named);
-  if (among === undefined ? /^(instance|agent|universal|collective\/[!-~]+)$/.test(scope) : among.includes(scope)) return scope;
-  const known = among ?? [...(await opened.scopes()), 'instance', 'agent', 'universal'];
-  return usage(`there is no scope ${scope} here${hint(scope, [...known])}`, 'skein memory scopes');
 }
 
 /** `agent:memory/ann` is ann to people. */

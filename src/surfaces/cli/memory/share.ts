@@ -1,16 +1,16 @@
 /** `skein memory share | accept`: gives a copy of a memory to a scope or an agent, and accepts what others offer. */
 import type { MemoryAccess } from '../../../features/memory/index.ts';
+import { findScope } from '../../../operations/memory/targets.ts';
 import type { Outcome } from '../../../platform/index.ts';
 import { memory } from '../../../core/contracts/index.ts';
 import { type Parsed, usage } from '../../shared/flags.ts';
 import type { ExitCode } from '../../shared/surface.ts';
 import type { Say } from './output.ts';
 import { beside, clean, symbol } from '../../shared/terminal.ts';
-import { done, ID, nameOf, noId, noMemory, refused, scopeOf } from './outcomes.ts';
+import { done, ID, nameOf, noId, noMemory, refused } from './outcomes.ts';
 
 export async function share(opened: MemoryAccess, words: readonly string[], flags: Parsed, say: Say): Promise<Outcome<ExitCode>> {
-  const [scope, other] = [await scopeOf(opened, flags), flags.text('with')];
-  if (typeof scope === 'object' && scope !== null) return scope;
+  const [scope, other] = [await findScope(opened, flags.text('scope')), flags.text('with')];
   const id = words[0];
   if (id === undefined || (scope === null) === (other === null)) {
     return usage(

@@ -3,9 +3,10 @@ import { existsSync, readdirSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { hasMemory, hostNames, type MemoryOptions } from '../../../features/memory/index.ts';
 import { shellWord } from '../../../core/kernel/index.ts';
+import { isOfFleet, selectMemories } from '../../../operations/memory/targets.ts';
 import type { Outcome } from '../../../platform/index.ts';
 import { usage } from '../../shared/flags.ts';
-import { isOfFleet, type Target, targetsOf } from './targets.ts';
+import type { Target } from './targets.ts';
 
 /** `isNew`: the sync creates it. That happens only in a git clone, a `.skein` or an empty directory, and the command reports it. */
 export function peerIn(
@@ -16,9 +17,7 @@ export function peerIn(
   const holds = (home: string): boolean => hasMemory(home) || hostNames(home).length > 0;
   const isProject = existsSync(nested) || existsSync(join(directory, '.git'));
   const home = holds(nested) || (isProject && !holds(directory)) ? nested : directory;
-  const found = targetsOf(home, null);
-  if (!found.ok) return found;
-  const targets = found.value;
+  const targets = selectMemories(home, null);
   if (targets.length === 0) {
     if (basename(home) === '.skein' || readdirSync(home).length === 0)
       return { ok: true, value: { options: { home }, isNew: true } };

@@ -2,11 +2,11 @@
 import { relative, resolve } from 'node:path';
 import { exportMemories, importMemories, type MemoryAccess, MemoryImportError } from '../../../features/memory/index.ts';
 import { InvalidOptionError } from '../../../core/kernel/index.ts';
+import { wholeScope } from '../../../operations/memory/targets.ts';
 import type { Outcome } from '../../../platform/index.ts';
 import { type Parsed, usage } from '../../shared/flags.ts';
 import type { ExitCode, Surface } from '../../shared/surface.ts';
 import { clean, plural, symbol } from '../../shared/terminal.ts';
-import { wholeScope } from './encryption.ts';
 import { done } from './outcomes.ts';
 import type { Say } from './output.ts';
 

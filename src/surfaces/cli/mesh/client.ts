@@ -8,7 +8,9 @@ import {
   meshIsLive,
   type MeshTop,
 } from '../../../features/mesh/index.ts';
+import { targetWord } from '../../../operations/mesh-targets.ts';
 import { meshPlace, type Problem } from '../../../platform/index.ts';
+import { meshDocument } from '../../shared/documents.ts';
 import { type Parsed, usage } from '../../shared/flags.ts';
 import { instantOf } from './instant.ts';
 import { QUORUM_WANTED, quorumOf } from './member-flags.ts';
@@ -208,25 +210,12 @@ export function once(surface: Surface, ms: number): Promise<'look'> {
 }
 
 function say(verb: string, answer: DeskAnswer, json: boolean, surface: Surface): ExitCode {
-  const { ok, says, data = null, next = '', synthetic = false } = answer;
-  const document = { schema: `skein.mesh-${verb}.v1`, ok, synthetic, says: says.map(({ text }) => text), data, next };
-  emit(surface, json, document, (style) => meshLines(answer, style));
-  return ok ? 0 : 1;
+  emit(surface, json, meshDocument(verb, answer), (style) => meshLines(answer, style));
+  return answer.ok ? 0 : 1;
 }
 
 export function meshLines({ says, next = '', synthetic }: DeskAnswer, style: Style): string[] {
   const lines = says.map(({ text, tone }) => style.paint(tone ?? 'plain', clean(text)));
   if (synthetic === true) lines.push(style.paint('dim', MESH_SYNTHETIC));
   return next === '' ? lines : [...lines, `${style.paint('dim', 'next:')}  ${clean(next)}`];
-}
-
-/** `7` and `sector/7` are meant alike where only a sector can be. */
-export function targetWord(word: string | undefined): string | undefined {
-  if (word === undefined || word === 'all') return undefined;
-  return /^\d+$/.test(word)
-    ? `sector/${word}`
-    : word
-        .toLowerCase()
-        .replace(/^(sector|cluster|agent)-/, '$1/')
-        .replace(/^class\/(.)$/, (_, letter: string) => `class/${letter.toUpperCase()}`);
 }

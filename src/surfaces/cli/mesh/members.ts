@@ -1,8 +1,9 @@
 /** `skein mesh members` and `skein heal MEMBER`: the named members of a running fleet. */
-import { findFleet } from '../../../features/fleet/connection.ts';
 import { meshOf } from '../../../features/fleet/client.ts';
 import type { MeshMember } from '../../../features/fleet/index.ts';
-import { formatDuration, SkeinError } from '../../../core/kernel/index.ts';
+import { formatDuration } from '../../../core/kernel/index.ts';
+import { hasRunningFleet } from '../../../operations/running-fleet.ts';
+import { membersDocument } from '../../shared/documents.ts';
 import { type Parsed, usage } from '../../shared/flags.ts';
 import { homeOf } from '../../shared/home.ts';
 import { hint } from '../../shared/nearest.ts';
@@ -16,18 +17,14 @@ const ROWS_MAX = 50;
 export async function hasFleet(flags: Parsed, surface: Surface): Promise<boolean> {
   if ((surface.env['SKEIN_STORE'] ?? '') !== '') return true;
   const home = homeOf(flags, surface);
-  if (!home.ok) return false;
-  return findFleet(home.value, undefined, 0).then(
-    () => true,
-    (error: unknown) => !(error instanceof SkeinError && error.code === 'not-running'), // several are running
-  );
+  return home.ok && hasRunningFleet(home.value);
 }
 
 export function listMembers(flags: Parsed, surface: Surface): Promise<ExitCode> {
   return withFleet('mesh', flags, surface, async (connection, json) => {
     const { name: fleet } = connection.fleet;
     const members = await meshOf(connection).members();
-    emit(surface, json, { schema: 'skein.mesh-members.v1', fleet, synthetic: false, members }, (style) =>
+    emit(surface, json, membersDocument(fleet, members), (style) =>
       memberLines(fleet, members, style),
     );
     return 0;

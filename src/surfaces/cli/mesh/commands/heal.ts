@@ -1,6 +1,7 @@
 /** `skein heal`: restarts the offline agents of a numbered mesh, or ends the quarantine of a fleet's members. */
+import { targetWord } from '../../../../operations/mesh-targets.ts';
 import type { Parsed } from '../../../shared/flags.ts';
-import { askMesh, membersInstead, targetWord } from '../client.ts';
+import { askMesh, membersInstead } from '../client.ts';
 import type { ExitCode, Surface } from '../../../shared/surface.ts';
 
 export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {

@@ -10,11 +10,12 @@ import {
   restoreBackup,
   serveMesh,
 } from '../../../../features/mesh/index.ts';
+import { targetWord } from '../../../../operations/mesh-targets.ts';
 import { meshPlace } from '../../../../platform/index.ts';
 import { limitsOfNobody } from '../../../shared/limits.ts';
 import { portOf, settingsOf } from '../../config/config.ts';
 import { type Parsed, usage } from '../../../shared/flags.ts';
-import { askMesh, once, targetWord, watchMesh } from '../client.ts';
+import { askMesh, once, watchMesh } from '../client.ts';
 import { hint } from '../../../shared/nearest.ts';
 import { checkFlags } from '../member-flags.ts';
 import { windowsOf } from '../on-call.ts';

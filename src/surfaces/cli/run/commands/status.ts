@@ -1,5 +1,6 @@
 /** `skein status`: a run with its tasks, processes, disk and cost, and the other hosts of the state directory. Changes nothing. */
 import type { work } from '../../../../core/contracts/index.ts';
+import { namesMesh, targetWord } from '../../../../operations/mesh-targets.ts';
 import { hostTarget } from '../../../../operations/targets.ts';
 import { unwrap } from '../../../../platform/problem.ts';
 import { runStatusDocument, statusDocument } from '../../../shared/status-document.ts';
@@ -48,8 +49,8 @@ const TASKS_SHOWN = 200; // all of it was asked for, unless it is thousands; the
 
 export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode | Reply> {
   const [word] = flags.words;
-  if (word !== undefined && /^(mesh$|sector|cluster|agent)/.test(word)) {
-    const { askMesh, targetWord } = await import('../../mesh/client.ts');
+  if (namesMesh(word)) {
+    const { askMesh } = await import('../../mesh/client.ts');
     return askMesh({ verb: 'status', target: targetWord(word) ?? 'mesh' }, flags, surface);
   }
   const status = await operate(flags, surface, hostTarget(word ?? null), (deployment) => deployment.status(word ?? null));

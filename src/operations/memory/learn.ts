@@ -1,0 +1,66 @@
+/** Stores one memory that a person or a client states. */
+import { memory } from '../../core/contracts/index.ts';
+import { type MemoryTarget, withMemory } from '../../features/memory/index.ts';
+import { failure } from '../../platform/problem.ts';
+import { type Destination, destinationOf, findScope, isOfFleet, memoryFailure } from './targets.ts';
+
+const FACT_CHARS_MAX = 200;
+
+export interface Statement {
+  readonly text: string;
+  /** `SUBJECT = VALUE`. */
+  readonly fact?: string | undefined;
+  /** In percent. */
+  readonly confidence?: number | undefined;
+  readonly tags?: readonly string[] | undefined;
+}
+
+export interface Learned extends Destination {
+  readonly id: string;
+  readonly scope: string;
+  readonly text: string;
+}
+
+export async function learnIn(target: MemoryTarget, statement: Statement, named: string | null = null): Promise<Learned> {
+  const request = learnRequest(statement);
+  // The agents of a fleet share the scope `universal`, and would not see the user's private one.
+  const wanted = named ?? (isOfFleet(target) ? 'universal' : null);
+  const answer = await withMemory(target, async (opened) => {
+    const scope = await findScope(opened, wanted);
+    return opened.say(memory.LearnIntent, { ...request, ...(scope === null ? {} : { scope }) });
+  }).catch((error: unknown) => {
+    throw memoryFailure(error);
+  });
+  if (!answer.ok) throw failure('refused', answer.message, '');
+  return { id: answer.id ?? '', scope: answer.scope ?? '', text: request.text, ...destinationOf(target, wanted === 'universal') };
+}
+
+/** Validates the statement. The request has no scope. */
+export function learnRequest({ fact, confidence, tags = [], ...statement }: Statement): memory.LearnRequest {
+  const text = statement.text.trim();
+  if (text === '') throw failure('usage', 'skein memory learn requires text', "skein memory learn 'the build needs node 24'");
+  if (text.length > memory.TEXT_CHARS_MAX) {
+    const what = `the text has ${text.length} characters; the limit is ${memory.TEXT_CHARS_MAX}`;
+    throw failure('usage', what, 'store it in a file, and learn a summary with the path');
+  }
+  return {
+    text,
+    tags: [...tags],
+    ...(confidence === undefined ? {} : { confidence: Math.round(confidence * 10) }),
+    ...(fact === undefined ? {} : parseFact(fact)),
+  };
+}
+
+/** Splits at the first `=` with spaces around it, or else at the first `=`, so that both sides can contain one. */
+function parseFact(text: string): { readonly subject: string; readonly relation: string; readonly object: string } {
+  const spaced = text.search(/\s=\s/);
+  const at = spaced === -1 ? text.indexOf('=') : spaced + 1;
+  const [subject, object] = [text.slice(0, Math.max(0, at)).trim(), text.slice(at + 1).trim()];
+  if (subject === '' || object === '')
+    throw failure('usage', '--fact must have the form SUBJECT = VALUE', "--fact 'default branch = main'");
+  if (subject.length > FACT_CHARS_MAX || object.length > FACT_CHARS_MAX) {
+    const what = `the subject and the value of --fact have at most ${FACT_CHARS_MAX} characters each`;
+    throw failure('usage', what, 'put the details in the text');
+  }
+  return { subject, relation: 'is', object };
+}

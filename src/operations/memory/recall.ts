@@ -1,0 +1,44 @@
+/** Searches several memories at once. */
+import type { memory } from '../../core/contracts/index.ts';
+import { type MemoryTarget, searchedScopes, withMemory } from '../../features/memory/index.ts';
+import { findScope, memoryFailure } from './targets.ts';
+
+export type Recalled = Omit<memory.Recalled, 'found'> & {
+  readonly found: readonly (memory.Recalled['found'][number] & { readonly host?: string })[];
+};
+
+const DEFAULTS = { limit: 10, hops: 1, archived: false };
+
+/** Ranks of different memories cannot be compared, so their results take turns. A memory that cannot be searched becomes a gap. */
+export async function recallFrom(
+  targets: readonly MemoryTarget[],
+  asked: memory.RecallRequest,
+  scope: string | null = null,
+): Promise<Recalled> {
+  const request = { ...DEFAULTS, ...asked };
+  const results = await Promise.allSettled(targets.map((target) => recallOne(target, request, scope)));
+  const answers = results.flatMap((result) => (result.status === 'fulfilled' ? [result.value] : []));
+  if (answers.length === 0) throw memoryFailure((results[0] as PromiseRejectedResult).reason);
+  if (targets.length === 1) return answers[0]!;
+  const found = answers
+    .flatMap((answer) => answer.found.map((each, rank) => ({ each, rank })))
+    .toSorted((a, b) => a.rank - b.rank)
+    .slice(0, request.limit)
+    .map(({ each }) => each);
+  const gaps = results.flatMap((result, i) =>
+    (result.status === 'fulfilled' ? result.value.gaps : [`not searched: ${memoryFailure(result.reason).message}`]).map(
+      (gap) => `${targets[i]!.options.host ?? 'default memory'}: ${gap}`,
+    ),
+  );
+  return { ...answers[0]!, found, gaps };
+}
+
+function recallOne(target: MemoryTarget, request: memory.RecallRequest, named: string | null): Promise<Recalled> {
+  const { host } = target.options;
+  return withMemory(target, async (opened) => {
+    const all = await opened.scopes();
+    const scope = await findScope(opened, named, all);
+    const recalled = await opened.recall({ ...request, scopes: scope === null ? searchedScopes(all) : [scope] });
+    return { ...recalled, found: recalled.found.map((each) => (host === undefined ? each : { ...each, host })) };
+  });
+}
