@@ -1,4 +1,5 @@
 /** Phrases about halts that every surface shares. */
+import { HALT_MODES } from '../core/protocol/halt-levels.ts';
 import type { HaltRow } from '../platform/index.ts';
 
 export function haltWords({ id, scope, level, by, reason }: Record<'id' | 'scope' | 'level' | 'by' | 'reason', string>): string {
@@ -11,9 +12,10 @@ export function wholeOf(scope: string): string {
 
 /** The command that ends a halt; '' = nothing does. */
 export function endOf({ id, scope, level, there }: Pick<HaltRow, 'id' | 'scope' | 'level' | 'there'>): string {
-  if (level === 'KILLED') return '';
+  const { liftedBy } = HALT_MODES[level];
+  if (liftedBy === null) return '';
   if (!id.startsWith('halt/')) return 'skein lease follow PLACE'; // no order, but no lease
-  const ends = level === 'FROZEN' ? `skein thaw ${scope === 'global' ? 'all' : scope}` : `skein resume ${there ?? id}`;
+  const ends = liftedBy === 'thaw' ? `skein thaw ${scope === 'global' ? 'all' : scope}` : `skein resume ${there ?? id}`;
   return there === undefined ? ends : `${ends}, on the machine whose halts this one follows`;
 }
 

@@ -2,9 +2,10 @@
 import { rotateKeys } from '../../../features/fleet/cluster/security/keyring.ts';
 import { createToken, listMembers, revokeNode, unlockFleet } from '../../../features/fleet/cluster/security/members.ts';
 import type { ClusterLink } from '../../../features/fleet/cluster/types.ts';
-import { type Parsed, usage } from '../../shared/flags.ts';
+import { failure } from '../../../platform/problem.ts';
+import type { Parsed } from '../../shared/flags.ts';
 import { hint } from '../../shared/nearest.ts';
-import { type ExitCode, fail, type Surface, wantsJson, type Reply } from '../../shared/surface.ts';
+import type { ExitCode, Reply, Surface } from '../../shared/surface.ts';
 import { clean } from '../../shared/terminal.ts';
 import { operateOnHistory, clusterAddress } from '../deployment.ts';
 
@@ -14,17 +15,16 @@ const TTL_SECONDS_MAX = 30 * 24 * 3600;
 type Report = readonly [document: object, lines: readonly string[]];
 
 export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode | Reply> {
-  const refuse = (what: string, next = 'skein help cluster'): ExitCode =>
-    fail(surface, wantsJson(surface, flags.on('json')), usage(what, next).problem);
+  const refuse = (what: string, next = 'skein help cluster'): Error => failure('usage', what, next);
   const [action = 'members', node] = flags.words;
   const [ttl, to] = [flags.text('ttl-seconds'), flags.text('to')];
-  if (!ACTIONS.includes(action)) return refuse(`unknown cluster action "${action}"${hint(action, ACTIONS)}`);
-  if (action === 'revoke' && node === undefined) return refuse('skein cluster revoke needs a node', 'skein cluster members');
-  if (action !== 'revoke' && node !== undefined) return refuse(`skein cluster ${action} takes no argument`);
-  if (ttl !== null && action !== 'token') return refuse('--ttl-seconds is for skein cluster token');
-  if (to !== null && action !== 'rotate-key') return refuse('--to is for skein cluster rotate-key');
+  if (!ACTIONS.includes(action)) throw refuse(`unknown cluster action "${action}"${hint(action, ACTIONS)}`);
+  if (action === 'revoke' && node === undefined) throw refuse('skein cluster revoke needs a node', 'skein cluster members');
+  if (action !== 'revoke' && node !== undefined) throw refuse(`skein cluster ${action} takes no argument`);
+  if (ttl !== null && action !== 'token') throw refuse('--ttl-seconds is for skein cluster token');
+  if (to !== null && action !== 'rotate-key') throw refuse('--to is for skein cluster rotate-key');
   if (ttl !== null && !(/^[1-9]\d*$/.test(ttl) && Number(ttl) <= TTL_SECONDS_MAX))
-    return refuse(`--ttl-seconds takes a whole number from 1 to ${TTL_SECONDS_MAX}, not "${ttl}"`);
+    throw refuse(`--ttl-seconds takes a whole number from 1 to ${TTL_SECONDS_MAX}, not "${ttl}"`);
   const address = clusterAddress(flags, surface);
   const keySource = address.ok ? address.value?.security?.keySource : undefined;
   const run = (link: ClusterLink): Promise<Report> => {
@@ -39,7 +39,7 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode | 
     { reach: 'fleet', subject: null, withoutRuns: true, create: true },
     async (deployment) => {
       if (deployment.kind === 'directory')
-        return refuse('skein cluster needs a cluster', "pass --store postgres://..., or run it in a node's home");
+        throw refuse('skein cluster needs a cluster', "pass --store postgres://..., or run it in a node's home");
       const link = await deployment.link();
       const [document, lines] = await run(link);
       return {

@@ -2,24 +2,22 @@
 import { existsSync } from 'node:fs';
 import { isLoopback, makeHome } from '../../../platform/index.ts';
 import { monitoringMount } from '../../http/index.ts';
+import { unwrap } from '../../../platform/problem.ts';
 import type { Parsed } from '../../shared/flags.ts';
 import { homeOf } from '../../shared/home.ts';
-import { emit, type ExitCode, fail, type Surface, wantsJson } from '../../shared/surface.ts';
+import { emit, type ExitCode, type Surface, wantsJson } from '../../shared/surface.ts';
 import { startApiServer } from '../api-server.ts';
 import { listenOf } from '../config/config.ts';
 
 export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const json = wantsJson(surface, flags.on('json'));
-  const listen = listenOf(flags, 0);
-  if (!listen.ok) return fail(surface, json, listen.problem);
-  const home = homeOf(flags, surface, { create: flags.text('home') === null });
-  if (!home.ok) return fail(surface, json, home.problem);
+  const listen = unwrap(listenOf(flags, 0));
+  const home = unwrap(homeOf(flags, surface, { create: flags.text('home') === null }));
   // The token's file must be ignored by git.
-  if (existsSync(home.value)) makeHome(home.value);
-  const mounts = [monitoringMount(isLoopback(listen.value.host) && flags.text('public-url') === null)];
-  const served = await startApiServer('console', flags, surface, { ...listen.value, home: home.value, mounts });
-  if (!served.ok) return fail(surface, json, served.problem);
-  const { url } = served.value;
+  if (existsSync(home)) makeHome(home);
+  const mounts = [monitoringMount(isLoopback(listen.host) && flags.text('public-url') === null)];
+  const served = unwrap(await startApiServer('console', flags, surface, { ...listen, home, mounts }));
+  const { url } = served;
   const stopped = new Promise<void>((resolve) => surface.onSignal(() => resolve()));
   emit(surface, json, { schema: 'skein.console.v1', url }, (style) => [
     style.paint('strong', url),
@@ -29,6 +27,6 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
     ),
   ]);
   await stopped;
-  await served.value.close();
+  await served.close();
   return 0;
 }

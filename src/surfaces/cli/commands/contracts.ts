@@ -16,30 +16,28 @@ import {
   type Evolution,
   type Reading,
 } from '../../../core/protocol/index.ts';
+import { ProblemError, unwrap } from '../../../platform/problem.ts';
 import { type Parsed, usage } from '../../shared/flags.ts';
 import { hint } from '../../shared/nearest.ts';
-import { emit, type ExitCode, fail, type Surface, wantsJson } from '../../shared/surface.ts';
+import type { ExitCode, Reply, Surface } from '../../shared/surface.ts';
 import { type Cell, clean, plural, type Style, symbol, table, wrap } from '../../shared/terminal.ts';
 
 const ACTIONS = ['list', 'show', 'check', 'asyncapi'];
 const FILE_BYTES_MAX = 1_048_576; // the largest message; no contract comes near it
 
-export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
-  const json = wantsJson(surface, flags.on('json'));
+export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode | Reply> {
   const [action = 'list', first, second] = flags.words;
   const registry = catalogue();
   const wrong = misuse(action, [first, second].filter((word) => word !== undefined).length);
-  if (wrong !== null) return fail(surface, json, wrong);
+  if (wrong !== null) throw new ProblemError(wrong);
   if (action === 'list') {
     const contracts = registry.list().map((contract) => description(contract, registry));
-    emit(surface, json, { schema: 'skein.contracts.v1', contracts }, (style) => listText(contracts, style));
-    return 0;
+    return { document: { schema: 'skein.contracts.v1', contracts }, text: (style) => listText(contracts, style) };
   }
   if (action === 'asyncapi' && first !== undefined) {
-    const loaded = await (await import('../fleet/load.ts')).loadFleet(first, surface.cwd);
-    if (!loaded.ok) return fail(surface, json, loaded.problem);
+    const loaded = unwrap(await (await import('../fleet/load.ts')).loadFleet(first, surface.cwd));
     const { describeFleetApi } = await import('../../../features/fleet/asyncapi.ts');
-    surface.stdout.write(`${JSON.stringify(describeFleetApi(loaded.value), null, 2)}\n`);
+    surface.stdout.write(`${JSON.stringify(describeFleetApi(loaded), null, 2)}\n`);
     return 0;
   }
   if (action === 'asyncapi') {
@@ -48,21 +46,16 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
     return 0;
   }
   if (action === 'show') {
-    const contract = named(registry, first!);
-    if (!contract.ok) return fail(surface, json, contract.problem);
-    const document = { schema: 'skein.contract.v1', ...description(contract.value, registry), jsonSchema: contract.value.schema };
-    emit(surface, json, document, (style) => showText(document, style));
-    return 0;
+    const contract = unwrap(named(registry, first!));
+    const document = { schema: 'skein.contract.v1', ...description(contract, registry), jsonSchema: contract.schema };
+    return { document, text: (style) => showText(document, style) };
   }
-  const before = await side(registry, first!, surface);
-  if (!before.ok) return fail(surface, json, before.problem);
-  const after = await side(registry, second!, surface);
-  if (!after.ok) return fail(surface, json, after.problem);
+  const before = unwrap(await side(registry, first!, surface));
+  const after = unwrap(await side(registry, second!, surface));
   await import('../../../platform/index.ts'); // with it comes a runtime, and with that what checks schemas
-  const evolution = compareEditions(before.value, after.value);
-  const document = { schema: 'skein.evolution.v1', before: before.value.name, after: after.value.name, ...evolution };
-  emit(surface, json, document, (style) => checkText(document, style));
-  return evolution.bump === 'major' ? 1 : 0;
+  const evolution = compareEditions(before, after);
+  const document = { schema: 'skein.evolution.v1', before: before.name, after: after.name, ...evolution };
+  return { document, text: (style) => checkText(document, style), exit: evolution.bump === 'major' ? 1 : 0 };
 }
 
 function misuse(action: string, words: number): Problem | null {

@@ -4,14 +4,15 @@ import { basename, dirname, join } from 'node:path';
 import type { Fleet, Finding } from '../../../operations/repo/index.ts';
 import { listHosts } from '../../../platform/home-hosts.ts';
 import type { HaltRow } from '../../../platform/index.ts';
+import { failure, ProblemError } from '../../../platform/problem.ts';
 import { homeOf, isHomeNamed } from '../../shared/home.ts';
 import { clusterAddress } from '../deployment.ts';
 import { requestOf, settingsOf } from '../config/config.ts';
 import { isOutsideGit } from '../git-directory.ts';
-import { type Parsed, usage } from '../../shared/flags.ts';
+import type { Parsed } from '../../shared/flags.ts';
 import type { DoctorDocument } from '../../shared/schema.ts';
 import { endOf, haltWords } from '../../shared/summary.ts';
-import { emit, type ExitCode, fail, skeinFile, type Surface, wantsJson } from '../../shared/surface.ts';
+import { emit, type ExitCode, skeinFile, type Surface, wantsJson } from '../../shared/surface.ts';
 import { beside, clean, pad, plural, type Style, symbol, wrap } from '../../shared/terminal.ts';
 
 const LINES_MAX = 6; // of one finding; the document has all of it
@@ -28,7 +29,7 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const json = wantsJson(surface, flags.on('json'));
   const home = homeOf(flags, surface);
   const cluster = flags.on('local') ? null : clusterAddress(flags, surface);
-  if (cluster?.ok === false) return fail(surface, json, cluster.problem);
+  if (cluster?.ok === false) throw new ProblemError(cluster.problem);
   if (cluster !== null && cluster.value !== null) {
     const { examineCluster } = await import('../cluster/doctor.ts');
     const node = flags.text('node') ?? (surface.env['SKEIN_NODE'] || undefined);
@@ -36,9 +37,8 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
     return report([...findings, nodeVersion(surface)], null, json, surface);
   }
   const stray = ['store', 'nats', 'node', 'fleet'].find((name) => flags.text(name) !== null);
-  if (stray !== undefined)
-    return fail(surface, json, usage(`--${stray} is for a cluster`, 'pass --store postgres://..., without --local').problem);
-  if (!home.ok && isHomeNamed(flags, surface)) return fail(surface, json, home.problem);
+  if (stray !== undefined) throw failure('usage', `--${stray} is for a cluster`, 'pass --store postgres://..., without --local');
+  if (!home.ok && isHomeNamed(flags, surface)) throw new ProblemError(home.problem);
   if (home.ok && !(basename(home.value) === '.skein' && existsSync(join(home.value, '..', '.git'))))
     return report(await examineWithoutGit(home.value, surface), null, json, surface);
   if (!home.ok && isOutsideGit(surface)) return report([NO_REPOSITORY, nodeVersion(surface)], null, json, surface);

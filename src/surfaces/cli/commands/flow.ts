@@ -6,8 +6,8 @@ import type { FlowReading } from '../../../features/flow/inspect.ts';
 import { attentionOfFlow } from '../../../operations/attention.ts';
 import type { Deployment } from '../../../operations/index.ts';
 import { hostTarget } from '../../../operations/targets.ts';
-import { failure } from '../../../platform/problem.ts';
 import type { Outcome } from '../../../platform/index.ts';
+import { failure, ProblemError, unwrap } from '../../../platform/problem.ts';
 import { type Parsed, usage } from '../../shared/flags.ts';
 import { flowDocument } from '../../shared/status-document.ts';
 import { refusalToLoosen } from '../confirmation.ts';
@@ -81,21 +81,20 @@ async function act(deployment: Deployment, flags: Parsed, surface: Surface, json
   if (to === 'promoted' && release.state !== 'promoted') {
     const says = `version ${editionOf(release)} of ${agent.name} will receive all messages: ${stateText(release)}`;
     const refused = await refusalToLoosen(flags, surface, [says]);
-    if (refused !== null) return fail(surface, json, refused);
+    if (refused !== null) throw new ProblemError(refused);
   }
   const by = surface.env['USER'] ?? 'operator';
-  const decided = await found.decide(name, { agent: agent.name, edition: release.edition }, to, by);
-  if (!decided.ok) return fail(surface, json, decided.problem);
+  const decided = unwrap(await found.decide(name, { agent: agent.name, edition: release.edition }, to, by));
   const document = {
     schema: 'skein.flow-decided.v1',
     flow: name,
     agent: agent.name,
     edition: release.edition,
     to,
-    done: decided.value,
+    done: decided,
   };
   const who = to === 'promoted' ? `version ${editionOf(release)}` : 'the stable version';
-  const when = decided.value === 'live' ? 'from now on' : `when ${name} is next opened`;
+  const when = decided === 'live' ? 'from now on' : `when ${name} is next opened`;
   emit(surface, json, document, () => [`${clean(agent.name)}: ${clean(who)} receives all messages ${when}`]);
   return 0;
 }
@@ -119,21 +118,16 @@ async function chosenAgents(file: string, flags: Parsed, surface: Surface, examp
 
 async function fuzz(file: string | undefined, flags: Parsed, surface: Surface, json: boolean): Promise<ExitCode> {
   const example = 'skein flow fuzz ./agents.ts';
-  if (file === undefined) return fail(surface, json, usage('fuzz requires a module that exports agents', example).problem);
+  if (file === undefined) throw failure('usage', 'fuzz requires a module that exports agents', example);
   const messages = Number(flags.text('messages') ?? 2000);
   if (!(Number.isInteger(messages) && messages >= 1 && messages <= 10_000_000))
-    return fail(
-      surface,
-      json,
-      usage('--messages must be a whole number from 1 to 10000000', `${example} --messages 2000`).problem,
-    );
-  const chosen = await chosenAgents(file, flags, surface, example);
-  if (!chosen.ok) return fail(surface, json, chosen.problem);
+    throw failure('usage', '--messages must be a whole number from 1 to 10000000', `${example} --messages 2000`);
+  const chosen = unwrap(await chosenAgents(file, flags, surface, example));
   const { fuzzAgent } = await import('../../../features/flow/fuzz.ts');
   const seed = flags.text('seed') ?? '1';
   const agents: Fuzzed[] = [];
   // oxlint-disable-next-line no-await-in-loop -- in one order, so that a seed is a seed
-  for (const agent of chosen.value) agents.push(await fuzzAgent(agent, { seed, messages }));
+  for (const agent of chosen) agents.push(await fuzzAgent(agent, { seed, messages }));
   const isWell = agents.every(({ findings }) => findings.length === 0);
   emit(surface, json, { schema: 'skein.flow-fuzz.v1', seed, agents }, (style) =>
     agents.flatMap(({ agent, messages: done, findings }) => [
@@ -159,10 +153,8 @@ async function replay(
 ): Promise<ExitCode> {
   const example = `skein flow replay ${name} ./agents.ts`;
   if (file === undefined)
-    return fail(surface, json, usage('replay requires a module that exports agents and does not open the flow', example).problem);
-  const given = await chosenAgents(file, flags, surface, example);
-  if (!given.ok) return fail(surface, json, given.problem);
-  const chosen = given.value;
+    throw failure('usage', 'replay requires a module that exports agents and does not open the flow', example);
+  const chosen = unwrap(await chosenAgents(file, flags, surface, example));
   const { replayFlow } = await import('../../../features/flow/replay.ts');
   const next = flags.on('next');
   const range = { from: 0, to: Number.MAX_SAFE_INTEGER };
@@ -170,13 +162,9 @@ async function replay(
     const text = flags.text(end);
     if (text !== null) range[end] = /^\d{4}-\d\d-\d\d/.test(text) ? Date.parse(text) : Number.NaN;
     if (Number.isNaN(range[end]))
-      return fail(
-        surface,
-        json,
-        usage(`--${end} takes an ISO 8601 time, not "${text}"`, `${example} --${end} 2026-01-31T12:00Z`).problem,
-      );
+      throw failure('usage', `--${end} takes an ISO 8601 time, not "${text}"`, `${example} --${end} 2026-01-31T12:00Z`);
   }
-  if (range.from > range.to) return fail(surface, json, usage('--from is later than --to', example).problem);
+  if (range.from > range.to) throw failure('usage', '--from is later than --to', example);
   const again = await replayFlow({ home, name, agents: chosen, next, ...range });
   const { messages, missing, first, prunedBefore, failing = [] } = again;
   const differing = again.differing - failing.length;

@@ -1,28 +1,24 @@
 /** `skein fork`: a new run from the state of another at one of its ledger entries. The other one is only read. */
 import { chosenRun } from '../../../operations/run-names.ts';
-import { type Parsed, usage } from '../../shared/flags.ts';
-import { emit, type ExitCode, fail, type Surface, wantsJson } from '../../shared/surface.ts';
+import { failure, ProblemError, unwrap } from '../../../platform/problem.ts';
+import type { Parsed } from '../../shared/flags.ts';
+import type { Reply, Surface } from '../../shared/surface.ts';
 import { plural } from '../../shared/terminal.ts';
 
-export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
-  const json = wantsJson(surface, flags.on('json'));
+export async function verb(flags: Parsed, surface: Surface): Promise<Reply> {
   const at = flags.text('at');
   if (at === null || !/^\d{1,15}$/.test(at))
-    return fail(
-      surface,
-      json,
-      usage('skein fork requires --at with the number of a ledger entry', 'skein fork 12 --at 40').problem,
-    );
-  const here = await surface.openFleet(surface.cwd);
-  if (!here.ok) return fail(surface, json, here.problem);
-  const run = await chosenRun(here.value, flags.words[0]);
-  if (!run.ok) return fail(surface, json, run.problem);
-  const forked = await here.value.fork(run.value, Number(at));
-  if (!forked.ok) return fail(surface, json, forked.problem);
+    throw failure('usage', 'skein fork requires --at with the number of a ledger entry', 'skein fork 12 --at 40');
+  const here = unwrap(await surface.openFleet(surface.cwd));
+  const run = unwrap(await chosenRun(here, flags.words[0]));
+  const forked = await here.fork(run, Number(at));
+  if (!forked.ok) throw new ProblemError(forked.problem);
   const { value } = forked;
-  emit(surface, json, { schema: 'skein.fork.v1', ...value }, (style) => [
-    `${style.paint('strong', `run ${value.run}`)}  forked from run ${value.from} at entry ${value.entry}: ${plural(value.records, 'record')}, branch ${value.branch}`,
-    `${style.paint('dim', 'next:')}  skein resume ${value.run}`,
-  ]);
-  return 0;
+  return {
+    document: { schema: 'skein.fork.v1', ...value },
+    text: (style) => [
+      `${style.paint('strong', `run ${value.run}`)}  forked from run ${value.from} at entry ${value.entry}: ${plural(value.records, 'record')}, branch ${value.branch}`,
+      `${style.paint('dim', 'next:')}  skein resume ${value.run}`,
+    ],
+  };
 }

@@ -2,9 +2,10 @@
 import type { ModelServers, ModelsOptions } from '../../../features/models/index.ts';
 import type { Outcome } from '../../../platform/index.ts';
 import { listenOf } from '../config/config.ts';
+import { failure, unwrap } from '../../../platform/problem.ts';
 import { type Parsed, usage } from '../../shared/flags.ts';
 import { Painter } from '../run/progress.ts';
-import { emit, type ExitCode, fail, styleOf, type Surface, wantsJson } from '../../shared/surface.ts';
+import { type Reply, styleOf, type Surface } from '../../shared/surface.ts';
 import { clip, plural, type Style, symbol } from '../../shared/terminal.ts';
 
 const EXAMPLE = 'skein models serve http://gpu1:8000 http://gpu2:8000';
@@ -13,43 +14,39 @@ const PORT = 4321;
 const SERVERS_MAX = 64; // each is asked every five seconds how it is
 const LOOK_MS = 1_000;
 
-export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
-  const json = wantsJson(surface, flags.on('json'));
-  const wrong = (what: string, next = EXAMPLE): ExitCode => fail(surface, json, usage(what, next).problem);
+export async function verb(flags: Parsed, surface: Surface): Promise<Reply> {
+  const wrong = (what: string, next = EXAMPLE): Error => failure('usage', what, next);
   const [what = 'nothing', ...addresses] = flags.words;
-  if (what !== 'serve') return wrong(`expected "serve" and the URLs of your model servers, got ${what}`);
+  if (what !== 'serve') throw wrong(`expected "serve" and the URLs of your model servers, got ${what}`);
   if (addresses.length === 0 || addresses.length > SERVERS_MAX)
-    return wrong(`serve needs the URLs of 1 to ${SERVERS_MAX} model servers`);
+    throw wrong(`serve needs the URLs of 1 to ${SERVERS_MAX} model servers`);
   const servers: URL[] = [];
   for (const address of addresses) {
     const url = URL.parse(address);
     if (url === null || !['http:', 'https:'].includes(url.protocol))
-      return wrong(`invalid model server URL "${address}": expected http:// or https://`);
+      throw wrong(`invalid model server URL "${address}": expected http:// or https://`);
     // Addresses are printed; a key comes with each request.
     if (url.username !== '' || url.password !== '' || url.search !== '')
-      return wrong(
+      throw wrong(
         'a model server URL must not contain credentials or a query string',
         'send the API key with each request; it is forwarded to the server',
       );
     servers.push(url);
   }
-  const listen = listenOf(flags, PORT);
-  if (!listen.ok) return fail(surface, json, listen.problem);
-  const { host, port } = listen.value;
+  const { host, port } = unwrap(listenOf(flags, PORT));
   const atOnce = Number(flags.text('at-once') ?? 32);
   if (!(Number.isSafeInteger(atOnce) && atOnce >= 1))
-    return wrong(`invalid --at-once "${flags.text('at-once')}": expected a positive integer`, '--at-once 32');
-  const admission = admissionOf(flags, servers.length);
-  if (!admission.ok) return fail(surface, json, admission.problem);
+    throw wrong(`invalid --at-once "${flags.text('at-once')}": expected a positive integer`, '--at-once 32');
+  const admission = unwrap(admissionOf(flags, servers.length));
 
   const { openModels } = await import('../../../features/models/index.ts');
   let models: ModelServers;
   try {
-    models = await openModels({ servers, host, port, atOnce, ...admission.value });
+    models = await openModels({ servers, host, port, atOnce, ...admission });
   } catch (error) {
     const { message } = error as Error;
     const next = `${EXAMPLE} ${message.includes('KV cache') ? '--kv-budget 131072' : '--listen 0'}`;
-    return fail(surface, json, { kind: 'missing', what: message, details: [], next });
+    throw failure('missing', message, next);
   }
   const url = `${models.address}/v1`;
   const style = styleOf(surface, surface.stderr);
@@ -73,8 +70,7 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const [all, sums] = [models.servers(), sumsOf(models)];
   await models.close();
   const document = { schema: 'skein.models.v1', url, ...sums, refused: models.refused(), servers: all };
-  emit(surface, json, document, (look) => [modelsLine(models, look)]);
-  return 0;
+  return { document, text: (look) => [modelsLine(models, look)] };
 }
 
 function admissionOf(flags: Parsed, servers: number): Outcome<Pick<ModelsOptions, 'kvBudget' | 'weights'>> {

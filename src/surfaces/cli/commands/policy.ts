@@ -15,11 +15,12 @@ import type {
   Problem,
 } from '../../../platform/index.ts';
 import { NewerPolicyFormatError } from '../../../platform/policy/state.ts';
+import { failure, ProblemError, unwrap } from '../../../platform/problem.ts';
 import type { Parsed } from '../../shared/flags.ts';
 import { isHomeNamed } from '../../shared/home.ts';
 import { hint } from '../../shared/nearest.ts';
 import { iso } from '../../shared/summary.ts';
-import { emit, type ExitCode, fail, type Surface, wantsJson } from '../../shared/surface.ts';
+import { emit, type ExitCode, type Surface, wantsJson } from '../../shared/surface.ts';
 import { clean, plural, type Style } from '../../shared/terminal.ts';
 import { operate } from '../deployment.ts';
 
@@ -40,7 +41,7 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const [subverb = 'check', word] = flags.words;
   if (!SUBVERBS.includes(subverb)) {
     const what = `unknown policy command "${subverb}"${hint(subverb, SUBVERBS)}`;
-    return fail(surface, json, { kind: 'usage', what, details: [], next: 'skein policy --help' });
+    throw failure('usage', what, 'skein policy --help');
   }
   // Checking and testing need no state. Recorded decisions stay on the node that made them, so what reads those runs there.
   const isLocal =
@@ -61,7 +62,7 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
     );
   } catch (error) {
     if (!(error instanceof NewerPolicyFormatError)) throw error;
-    return fail(surface, json, { kind: 'policy', what: error.message, details: [], next: 'upgrade Skein' });
+    throw failure('policy', error.message, 'upgrade Skein');
   }
 }
 
@@ -85,9 +86,7 @@ function whole(flags: Parsed, name: string): Outcome<number | null> {
 
 async function check({ folder, json, surface }: Here): Promise<ExitCode> {
   const { loadPolicy } = await platform();
-  const loaded = await loadPolicy(folder, surface.now());
-  if (!loaded.ok) return fail(surface, json, loaded.problem);
-  const { set, cases, notes } = loaded.value;
+  const { set, cases, notes } = unwrap(await loadPolicy(folder, surface.now()));
   const document = {
     schema: 'skein.policy-check.v1',
     policy: set.hash,
@@ -110,14 +109,13 @@ async function check({ folder, json, surface }: Here): Promise<ExitCode> {
 
 async function test({ folder, json, flags, surface }: Here): Promise<ExitCode> {
   const { COVERAGE_MIN, loadPolicy, testPolicy } = await platform();
-  const loaded = await loadPolicy(folder, surface.now());
-  if (!loaded.ok) return fail(surface, json, loaded.problem);
-  const report = testPolicy(loaded.value);
+  const loaded = unwrap(await loadPolicy(folder, surface.now()));
+  const report = testPolicy(loaded);
   const covered = report.coverage >= COVERAGE_MIN;
   emit(
     surface,
     json,
-    { schema: 'skein.policy-test.v1', policy: loaded.value.set.hash, coverageMin: COVERAGE_MIN, ...report },
+    { schema: 'skein.policy-test.v1', policy: loaded.set.hash, coverageMin: COVERAGE_MIN, ...report },
     (style) => [
       ...report.failed.map(
         ({ file, name, expected, got, policies }) =>
@@ -136,12 +134,10 @@ async function test({ folder, json, flags, surface }: Here): Promise<ExitCode> {
 
 async function shadow({ files, folder, json, flags, surface }: Here): Promise<ExitCode> {
   const { loadPolicy, shadowPolicy } = await platform();
-  const last = whole(flags, 'last');
-  if (!last.ok) return fail(surface, json, last.problem);
-  const loaded = await loadPolicy(folder, surface.now());
-  if (!loaded.ok) return fail(surface, json, loaded.problem);
-  const report = shadowPolicy(loaded.value, files, last.value ?? undefined);
-  emit(surface, json, { schema: 'skein.policy-shadow.v1', policy: loaded.value.set.hash, ...report }, (style) => [
+  const last = unwrap(whole(flags, 'last'));
+  const loaded = unwrap(await loadPolicy(folder, surface.now()));
+  const report = shadowPolicy(loaded, files, last ?? undefined);
+  emit(surface, json, { schema: 'skein.policy-shadow.v1', policy: loaded.set.hash, ...report }, (style) => [
     ...(report.replayed === 0 ? ['there are no recorded decisions to replay yet: start a run first'] : []),
     `${style.paint('strong', `${report.changed} of ${plural(report.replayed, 'recorded decision', 'recorded decisions')}`)} would change`,
     ...report.differences.map(
@@ -162,7 +158,7 @@ async function change({ files, share, folder, json, flags, surface }: Here, subv
       details: [],
       next: `skein policy ${subverb} --key reviewer.pem`,
     };
-    return fail(surface, json, problem);
+    throw new ProblemError(problem);
   }
   const options = { key: resolve(surface.cwd, key), now: surface.now() };
   let report: Outcome<ActivationReport>;
@@ -173,9 +169,9 @@ async function change({ files, share, folder, json, flags, surface }: Here, subv
     if (loaded.ok) ({ notes } = loaded.value);
     report = loaded.ok ? await activatePolicy(loaded.value, files, options) : loaded;
   }
-  if (!report.ok) return fail(surface, json, report.problem);
+  if (!report.ok) throw new ProblemError(report.problem);
   const unshared = await share();
-  if (unshared !== null) return fail(surface, json, unshared);
+  if (unshared !== null) throw new ProblemError(unshared);
   const { policy, previous, active, signed, needed, evidence } = report.value;
   emit(surface, json, { schema: 'skein.policy-change.v1', change: subverb, ...report.value, notes }, (style) => [
     active
@@ -201,39 +197,35 @@ async function change({ files, share, folder, json, flags, surface }: Here, subv
 async function capability(here: Here, subverb: 'grant' | 'accept', file: string | undefined): Promise<ExitCode> {
   const { files, flags, json, surface } = here;
   const { acceptCapability, grantCapability, reviewersInForce } = await platform();
-  const wrong = (what: string): ExitCode =>
-    fail(surface, json, { kind: 'usage', what, details: [], next: 'skein policy --help' });
+  const wrong = (what: string): Error => failure('usage', what, 'skein policy --help');
   const [key, to, principal] = ['key', 'to', 'as'].map((name) => flags.text(name));
   if (key == null || (subverb === 'grant' ? to : principal) == null)
-    return wrong(`policy ${subverb} needs --key FILE and ${subverb === 'grant' ? '--to KEY' : '--as PRINCIPAL'}`);
+    throw wrong(`policy ${subverb} needs --key FILE and ${subverb === 'grant' ? '--to KEY' : '--as PRINCIPAL'}`);
   const given = file === undefined ? null : await readCapability(resolve(surface.cwd, file));
   if (given === 'none' || (subverb === 'accept' && given === null))
-    return wrong(`${file === undefined ? 'policy accept requires' : `${file} is not`} a capability file`);
-  const authorities = reviewersInForce(files);
-  if (!authorities.ok) return fail(surface, json, authorities.problem);
-  const common = { key: resolve(surface.cwd, key), authorities: authorities.value, now: surface.now() };
+    throw wrong(`${file === undefined ? 'policy accept requires' : `${file} is not`} a capability file`);
+  const authorities = unwrap(reviewersInForce(files));
+  const common = { key: resolve(surface.cwd, key), authorities, now: surface.now() };
   if (subverb === 'accept') {
-    const accepted = acceptCapability(files, given!, { ...common, principal: principal! });
-    if (!accepted.ok) return fail(surface, json, accepted.problem);
+    const accepted = unwrap(acceptCapability(files, given!, { ...common, principal: principal! }));
     const unshared = await here.share();
-    if (unshared !== null) return fail(surface, json, unshared);
-    const { id, expires } = accepted.value;
+    if (unshared !== null) throw new ProblemError(unshared);
+    const { id, expires } = accepted;
     emit(surface, json, { schema: 'skein.capability-accepted.v1', id, principal, expires: iso(expires) }, () => [
       `${clean(principal!)} holds capability ${short(id)} until ${iso(expires)}`,
     ]);
     return 0;
   }
   const [hours, limits] = [whole(flags, 'hours'), limitsOf(flags.all('limit'))];
-  if (!hours.ok) return fail(surface, json, hours.problem);
-  if (limits === null) return wrong('--limit takes FIELD=N with at most four decimal places, such as size=2.5');
+  if (!hours.ok) throw new ProblemError(hours.problem);
+  if (limits === null) throw wrong('--limit takes FIELD=N with at most four decimal places, such as size=2.5');
   const [actions, resources] = [flags.all('action'), flags.all('resource')];
   if (actions.length === 0 || resources.length === 0)
-    return wrong('a capability requires at least one --action and one --resource');
+    throw wrong('a capability requires at least one --action and one --resource');
   const terms = { actions, resources, limits, expires: surface.now() + (hours.value ?? 8) * 3_600_000 };
   const holder = /^[0-9a-f]{64}$/.test(to!) ? to! : resolve(surface.cwd, to!);
-  const granted = grantCapability({ ...common, to: holder, terms, from: given });
-  if (!granted.ok) return fail(surface, json, granted.problem);
-  surface.stdout.write(`${JSON.stringify(granted.value, null, 2)}\n`); // a file for its holder, also on a terminal
+  const granted = unwrap(grantCapability({ ...common, to: holder, terms, from: given }));
+  surface.stdout.write(`${JSON.stringify(granted, null, 2)}\n`); // a file for its holder, also on a terminal
   return 0;
 }
 
@@ -260,9 +252,7 @@ function limitsOf(texts: readonly string[]): Record<string, number> | null {
 async function explain({ files, folder, json, surface }: Here, word: string | undefined): Promise<ExitCode> {
   const { decidedCase, explainCases, policyState } = await platform();
   if (word === undefined) {
-    const state = policyState(files);
-    if (!state.ok) return fail(surface, json, state.problem);
-    const { active, previous, changes } = state.value;
+    const { active, previous, changes } = unwrap(policyState(files));
     const history = changes.map(({ record: { kind, policy, evidence, at }, entry, by }) => {
       return { entry, at: iso(at), kind, policy, by, evidence };
     });
@@ -277,13 +267,11 @@ async function explain({ files, folder, json, surface }: Here, word: string | un
     return 0;
   }
   const decided = decidedCase(files, word);
-  const cases = decided === null ? await casesIn(word, surface) : { ok: true as const, value: [decided.deed] };
-  if (!cases.ok) return fail(surface, json, cases.problem);
-  const explained = await explainCases(files, folder, cases.value, surface.now(), decided?.policy);
-  if (!explained.ok) return fail(surface, json, explained.problem);
-  emit(surface, json, { schema: 'skein.policy-explain.v1', ...explained.value }, (style) => [
-    style.paint('dim', `policy ${short(explained.value.policy)}, ${explained.value.inForce ? 'active' : 'not active'}`),
-    ...explained.value.decisions.flatMap((each) => sentences(each, style)),
+  const cases = unwrap(decided === null ? await casesIn(word, surface) : { ok: true as const, value: [decided.deed] });
+  const explained = unwrap(await explainCases(files, folder, cases, surface.now(), decided?.policy));
+  emit(surface, json, { schema: 'skein.policy-explain.v1', ...explained }, (style) => [
+    style.paint('dim', `policy ${short(explained.policy)}, ${explained.inForce ? 'active' : 'not active'}`),
+    ...explained.decisions.flatMap((each) => sentences(each, style)),
   ]);
   return 0;
 }

@@ -3,9 +3,9 @@ import { resolve } from 'node:path';
 import { compareUnderFaults, type Comparison } from '../../../features/fleet/testing/compare.ts';
 import { messageOf, shellWord } from '../../../core/kernel/index.ts';
 import type { Outcome } from '../../../platform/index.ts';
-import { refuse } from '../../../platform/problem.ts';
+import { failure, refuse, unwrap } from '../../../platform/problem.ts';
 import type { Parsed } from '../../shared/flags.ts';
-import { emit, type ExitCode, fail, type Surface, wantsJson } from '../../shared/surface.ts';
+import { emit, type ExitCode, type Surface, wantsJson } from '../../shared/surface.ts';
 import { clean, plural } from '../../shared/terminal.ts';
 import { loadFleet } from '../fleet/load.ts';
 import { sampleInputs } from '../fleet/sample-inputs.ts';
@@ -19,25 +19,20 @@ const HELP = 'skein help simulate';
 export async function simulateUserFleet(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const json = wantsJson(surface, flags.on('json'));
   const file = flags.words[0]!;
-  const numbers = readNumbers(flags);
-  if (!numbers.ok) return fail(surface, json, numbers.problem);
-  const loaded = await loadFleet(file, surface.cwd);
-  if (!loaded.ok) return fail(surface, json, loaded.problem);
+  const numbers = unwrap(readNumbers(flags));
+  const loaded = unwrap(await loadFleet(file, surface.cwd));
   const inputFile = flags.text('input');
   const path = inputFile === null ? null : resolve(surface.cwd, inputFile);
-  const inputs = await sampleInputs(loaded.value, { command: 'simulate', path, count: numbers.value.messages });
-  if (!inputs.ok) return fail(surface, json, inputs.problem);
+  const inputs = unwrap(await sampleInputs(loaded, { command: 'simulate', path, count: numbers.messages }));
   let result: Comparison;
   try {
-    result = await compareUnderFaults(loaded.value, inputs.value, numbers.value);
+    result = await compareUnderFaults(loaded, inputs, numbers);
   } catch (error) {
-    return fail(surface, json, { kind: 'refused', what: messageOf(error), details: [], next: HELP });
+    throw failure('refused', messageOf(error), HELP);
   }
-  const source = inputFile === null ? `--messages ${numbers.value.messages}` : `--input ${shellWord(inputFile)}`;
+  const source = inputFile === null ? `--messages ${numbers.messages}` : `--input ${shellWord(inputFile)}`;
   const again = (seed: number): string => `skein simulate ${shellWord(file)} ${source} --seed ${seed} --seeds 1`;
-  emit(surface, json, { schema: 'skein.fleet-simulation.v1', fleet: loaded.value.name, ...result }, () =>
-    describe(result, again),
-  );
+  emit(surface, json, { schema: 'skein.fleet-simulation.v1', fleet: loaded.name, ...result }, () => describe(result, again));
   return result.failures.length === 0 && result.expected.deadLetters.length === 0 ? 0 : 1;
 }
 

@@ -1,7 +1,8 @@
 /** `skein simulate mesh`: how many modelled agents commit within the window. Touches nothing. */
 import { type SimulatedOperation, simulateMesh } from '../../../features/mesh/simulate.ts';
-import { type Parsed, usage } from '../../shared/flags.ts';
-import { emit, type ExitCode, fail, type Surface, wantsJson } from '../../shared/surface.ts';
+import { failure } from '../../../platform/problem.ts';
+import type { Parsed } from '../../shared/flags.ts';
+import { emit, type ExitCode, type Surface, wantsJson } from '../../shared/surface.ts';
 import { clean, plural } from '../../shared/terminal.ts';
 
 const NUMBERS = {
@@ -14,13 +15,13 @@ const NOTE = 'These figures come from a model of latency and failures in virtual
 
 export async function simulateMeshVerb(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const json = wantsJson(surface, flags.on('json'));
-  const wrong = (what: string): ExitCode => fail(surface, json, usage(what, 'skein help simulate').problem);
+  const wrong = (what: string): Error => failure('usage', what, 'skein help simulate');
   const foreign = FOREIGN.find((name) => flags.text(name) !== null || flags.on(name));
-  if (foreign !== undefined) return wrong(`--${foreign} does not apply to skein simulate mesh`);
+  if (foreign !== undefined) throw wrong(`--${foreign} does not apply to skein simulate mesh`);
   for (const [name, { least, most }] of Object.entries(NUMBERS)) {
     const text = flags.text(name);
     if (text !== null && !(/^\d+$/.test(text) && Number(text) >= least && Number(text) <= most))
-      return wrong(`--${name} must be an integer from ${least} to ${most}, got "${text}"`);
+      throw wrong(`--${name} must be an integer from ${least} to ${most}, got "${text}"`);
   }
   const number = (name: keyof typeof NUMBERS): number => Number(flags.text(name) ?? NUMBERS[name].usual);
   const [seed, protocol, warmUp] = [flags.text('seed') ?? '1', flags.on('protocol'), number('warm-up')];

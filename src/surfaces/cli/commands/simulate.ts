@@ -2,8 +2,9 @@
 import { createHash } from 'node:crypto';
 import type { FaultClass, FleetRequest, SimulatedFailure, SimulatedSeed } from '../../../features/simulate/index.ts';
 import type { Problem } from '../../../platform/index.ts';
+import { failure, ProblemError } from '../../../platform/problem.ts';
 import { type Parsed, usage } from '../../shared/flags.ts';
-import { emit, type ExitCode, fail, type Surface, wantsJson } from '../../shared/surface.ts';
+import { emit, type ExitCode, type Surface, wantsJson } from '../../shared/surface.ts';
 import { plural, type Style, symbol } from '../../shared/terminal.ts';
 
 const SEEDS_MAX = 10_000_000;
@@ -18,19 +19,19 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
   if (flags.words[0] === 'mesh') return (await import('./simulate-mesh.ts')).simulateMeshVerb(flags, surface);
   const json = wantsJson(surface, flags.on('json'));
   const ofMesh = ['operations', 'warm-up', 'protocol'].find((name) => flags.text(name) !== null || flags.on(name));
-  if (ofMesh !== undefined) return fail(surface, json, usage(`--${ofMesh} is for a mesh`, 'skein simulate mesh').problem);
+  if (ofMesh !== undefined) throw failure('usage', `--${ofMesh} is for a mesh`, 'skein simulate mesh');
   if (flags.words.length > 0) return (await import('./simulate-fleet.ts')).simulateUserFleet(flags, surface);
   const { simulateSeed, shrinkSeed, SIMULATION, simulatedCode, simulationCrypto } =
     await import('../../../features/simulate/index.ts');
   const { faultClasses, hostsMax, agentsMax, checkers } = SIMULATION;
   const wishes = readWishes(flags, faultClasses, hostsMax, agentsMax);
-  if (!wishes.ok) return fail(surface, json, wishes.problem);
+  if (!wishes.ok) throw new ProblemError(wishes.problem);
   const { request, seeds, trace } = wishes;
   const most = request.only === undefined ? 0 : SIMULATION.incidents(request);
   const beyond = request.only?.find((index) => index >= most);
   if (beyond !== undefined) {
     const what = `--only ${beyond} is out of range: seed ${request.seed} has ${plural(most, 'incident')}, numbered from 0`;
-    return fail(surface, json, { kind: 'usage', what, details: [], next: `skein simulate --seed ${request.seed}` });
+    throw failure('usage', what, `skein simulate --seed ${request.seed}`);
   }
   const crypto = await simulationCrypto();
   const build = { ...surface.versions, code: simulatedCode() };

@@ -5,6 +5,7 @@ import type { FleetConnection } from '../../../features/fleet/connection.ts';
 import { copyJson, messageOf, SkeinError } from '../../../core/kernel/index.ts';
 import { connectToFleet, type RunningFleetLink } from '../../../operations/running-fleet.ts';
 import type { Outcome, Problem } from '../../../platform/index.ts';
+import { failure, unwrap } from '../../../platform/problem.ts';
 import { parseExactJson } from '../../shared/exact-json.ts';
 import { type Parsed, usage } from '../../shared/flags.ts';
 import { homeOf } from '../../shared/home.ts';
@@ -23,26 +24,24 @@ export async function withFleet(
   action: (connection: FleetConnection, json: boolean) => Promise<ExitCode | Problem>,
 ): Promise<ExitCode> {
   const json = wantsJson(surface, flags.on('json'));
-  const home = homeOf(flags, surface, { create: true });
-  if (!home.ok) return fail(surface, json, home.problem);
-  const given = givenAddress(flags, surface);
-  if (!given.ok) return fail(surface, json, given.problem);
+  const home = unwrap(homeOf(flags, surface, { create: true }));
+  const given = unwrap(givenAddress(flags, surface));
   const fleet = flags.text('fleet') ?? undefined;
-  let next = given.value === null ? `skein ${command} --fleet NAME` : `skein help ${command}`;
+  let next = given === null ? `skein ${command} --fleet NAME` : `skein help ${command}`;
   let link: RunningFleetLink | null = null;
   try {
-    link = await connectToFleet(home.value, given.value ?? {}, fleet);
+    link = await connectToFleet(home, given ?? {}, fleet);
     next = `skein help ${command}`;
     const done = await action(link.connection, json);
     return typeof done === 'number' ? done : fail(surface, json, done);
   } catch (error) {
     if (!(error instanceof SkeinError)) throw error;
     const { code, message: what } = error;
-    if (USAGE_CODES.has(code)) return fail(surface, json, { kind: 'usage', what, details: [], next });
+    if (USAGE_CODES.has(code)) throw failure('usage', what, next);
     const isAway = code === 'not-running' || code === 'closed';
     const advice =
       code === 'outputs-expired' ? flags.commandLine('--from', 'earliest') : code === 'message-failed' ? 'skein dlq' : '';
-    return fail(surface, json, { kind: isAway ? 'missing' : 'refused', what, details: [], next: isAway ? 'skein up' : advice });
+    throw failure(isAway ? 'missing' : 'refused', what, isAway ? 'skein up' : advice);
   } finally {
     await link?.close();
   }

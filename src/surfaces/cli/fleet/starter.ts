@@ -1,9 +1,10 @@
 /** `skein init --fleet`: writes a fleet that needs no API key, no git and no other package. */
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { failure } from '../../../platform/problem.ts';
 import type { Parsed } from '../../shared/flags.ts';
 import type { InitDocument } from '../../shared/schema.ts';
-import { emit, type ExitCode, fail, type Surface, wantsJson } from '../../shared/surface.ts';
+import { emit, type ExitCode, type Surface, wantsJson } from '../../shared/surface.ts';
 
 const STARTER = `import { agent, defineContract, fleet, Type } from 'skein/fleet';
 
@@ -45,7 +46,7 @@ export async function writeStarter(flags: Parsed, surface: Surface): Promise<Exi
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code !== 'EEXIST') throw error;
     const what = `${path} already exists, and skein init never overwrites it`;
-    return fail(surface, json, { kind: 'usage', what, details: [], next: 'skein init --fleet --print shows the starter' });
+    throw failure('usage', what, 'skein init --fleet --print shows the starter');
   }
   emit(surface, json, document, () => [
     `wrote ${path}`,

@@ -1,5 +1,6 @@
 /** `skein halt`, `reduce`, `freeze` and `thaw`: one order each, and what everybody with programs said to it. */
 import { resolve } from 'node:path';
+import { HALT_MODES } from '../../../core/protocol/halt-levels.ts';
 import { participantName } from '../../../operations/halt-text.ts';
 import { haltScope, type OrderedHalt, orderHalt } from '../../../operations/halts.ts';
 import type { Deployment } from '../../../operations/index.ts';
@@ -122,9 +123,10 @@ export function reportText(report: HaltReport, style: Style, nodes: string | nul
     for (const name of left) lines.push(`    ${style.paint('alarm', 'did not stop')}  ${clean(name)}`);
   }
   if (fenced > 0) lines.push(`killed ${plural(fenced, 'process group')} of hosts that did not answer`);
-  if (level === 'KILLED') return [...lines, '--kill is permanent: this halt cannot be lifted'];
+  const { liftedBy } = HALT_MODES[level];
+  if (liftedBy === null) return [...lines, '--kill is permanent: this halt cannot be lifted'];
   const who = resumeNeeds === 1 ? `the key of ${roles.join(' or ')}` : `${resumeNeeds} operators from ${roles.join(', ')}`;
-  const takes = level === 'FROZEN' && resumeNeeds > 1 ? `${by}, who froze it, or ${who}` : `${who}; halted by ${by}`;
+  const takes = liftedBy === 'thaw' && resumeNeeds > 1 ? `${by}, who froze it, or ${who}` : `${who}; halted by ${by}`;
   const isOpen = nodes !== null && roles.join() === 'operator';
   return [...lines, `${style.paint('dim', 'to lift it:')}  ${endOf(report)}${isOpen ? '' : `  (requires ${takes})`}`];
 }

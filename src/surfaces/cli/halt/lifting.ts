@@ -1,6 +1,7 @@
 /** What `skein resume halt/N` and `skein thaw` ask before they lift a halt, and what they report. */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
+import { HALT_MODES } from '../../../core/protocol/halt-levels.ts';
 import { endOf, haltWords, participantName } from '../../../operations/halt-text.ts';
 import { type Confirm, isLocalHalt, liftHalt } from '../../../operations/halts.ts';
 import type { Deployment, DirectoryDeployment } from '../../../operations/index.ts';
@@ -72,7 +73,7 @@ async function effectLines(directory: DirectoryDeployment, halt: HaltRow): Promi
   return [
     haltWords(halt),
     ...stopped.map(({ who, what }) => `  ${participantName(who)} ${what}`),
-    halt.level === 'FROZEN' || (!mayHaveRuns(directory) && !isOfMesh(halt.scope))
+    HALT_MODES[halt.level].liftedBy === 'thaw' || (!mayHaveRuns(directory) && !isOfMesh(halt.scope))
       ? 'Once it is lifted, all work resumes immediately.'
       : `Once it is lifted, ${stages}: 10 %, then 50 %, then all.`,
   ];

@@ -1,10 +1,11 @@
 /** `skein logs` for fleets and flows: handled messages, failed attempts and dead letters, read from their ledgers. */
 import type { FlowLedger, FlowLogs } from '../../../operations/index.ts';
 import type { Outcome } from '../../../platform/index.ts';
+import { failure, unwrap } from '../../../platform/problem.ts';
 import { type Parsed, usage } from '../../shared/flags.ts';
 import { hint } from '../../shared/nearest.ts';
 import { iso } from '../../shared/summary.ts';
-import { type ExitCode, fail, styleOf, type Surface, wantsJson } from '../../shared/surface.ts';
+import { type ExitCode, styleOf, type Surface, wantsJson } from '../../shared/surface.ts';
 import { clean, type Style } from '../../shared/terminal.ts';
 import { eventOf, type FlowEvent } from './flow-events.ts';
 
@@ -31,9 +32,8 @@ export async function printLogs(
   for (const problem of unreadable) surface.stderr.write(`${clean(problem)}\n`);
   const last = Number(flags.text('last') ?? LAST_DEFAULT);
   if (!(Number.isInteger(last) && last >= 0 && last <= LAST_MAX))
-    return fail(surface, json, usage(`--last must be a whole number from 0 to ${LAST_MAX}`, 'skein logs --last 1000').problem);
-  const filter = filterOf(only, agents);
-  if (!filter.ok) return fail(surface, json, filter.problem);
+    throw failure('usage', `--last must be a whole number from 0 to ${LAST_MAX}`, 'skein logs --last 1000');
+  const filter = unwrap(filterOf(only, agents));
   const tails = ledgers.map((ledger): Tail => ({ ...ledger, next: 0 }));
   const fleets = [...new Set(ledgers.map(({ fleet }) => fleet))];
   const style = styleOf(surface, surface.stdout);
@@ -47,7 +47,7 @@ export async function printLogs(
   };
   try {
     // One more than is shown tells whether earlier ones exist.
-    const ofEach = await Promise.all(tails.map((tail) => lastEvents(tail, last + 1, filter.value)));
+    const ofEach = await Promise.all(tails.map((tail) => lastEvents(tail, last + 1, filter)));
     const past = ofEach.flat().toSorted((a, b) => a.at - b.at);
     const events = past.slice(Math.max(0, past.length - last));
     const hasEarlier = past.length > last;
@@ -64,11 +64,11 @@ export async function printLogs(
     const note = hasEarlier ? 'earlier events are not shown; --last N shows more' : events.length === 0 ? 'no events yet' : null;
     if (!json && note !== null) surface.stdout.write(`${style.paint('dim', note)}\n`);
     print(events);
-    if (flags.on('follow')) await follow(tails, (more) => print(more.filter(filter.value)), surface);
+    if (flags.on('follow')) await follow(tails, (more) => print(more.filter(filter)), surface);
     return 0;
   } catch (error) {
     if ((error as Error).name !== 'StoreError') throw error;
-    return fail(surface, json, { kind: 'missing', what: (error as Error).message, details: [], next: 'skein verify --all' });
+    throw failure('missing', (error as Error).message, 'skein verify --all');
   }
 }
 

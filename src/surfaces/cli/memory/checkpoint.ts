@@ -1,7 +1,8 @@
 /** `skein memory checkpoint`: one word that says what is here, and whether another place holds the same. */
 import type { MemoryOptions } from '../../../features/memory/index.ts';
+import { ProblemError } from '../../../platform/problem.ts';
 import { type Parsed, usage } from '../../shared/flags.ts';
-import { type ExitCode, fail, type Surface } from '../../shared/surface.ts';
+import type { ExitCode, Surface } from '../../shared/surface.ts';
 import { symbol } from '../../shared/terminal.ts';
 import type { Say } from './output.ts';
 
@@ -23,13 +24,13 @@ export async function checkpoint(
   const none = usage(`there is no scope ${scope} here`, 'skein memory scopes').problem;
   if (word === undefined) {
     const made = await memoryCheckpoint(options, scope);
-    if (made === null) return fail(surface, json, none);
+    if (made === null) throw new ProblemError(none);
     // A leading hyphen would be read as a flag, and `+` decodes to the same digit.
     const printed = made.replace(/^-/, '+');
     return say({ schema: 'skein.memory-checkpoint.v1', scope, checkpoint: printed }, () => [printed]);
   }
   const found = await compareWithCheckpoint(options, scope, word);
-  if (found === null) return fail(surface, json, none);
+  if (found === null) throw new ProblemError(none);
   say({ schema: 'skein.memory-compared.v1', scope, found }, (style) => [
     `${symbol(style, found === 'same' ? 'landed' : 'refused')} ${SAID[found]}`,
   ]);

@@ -1,7 +1,15 @@
 /** `skein memory`: selects the memory and runs a subcommand on it. */
 import { type MemoryAccess, personAgent } from '../../../features/memory/index.ts';
-import { chooseMemory, destinationOf, isOfFleet, learnFromRuns, memoryFailure, selectMemories } from '../../../operations/memory/targets.ts';
+import {
+  chooseMemory,
+  destinationOf,
+  isOfFleet,
+  learnFromRuns,
+  memoryFailure,
+  selectMemories,
+} from '../../../operations/memory/targets.ts';
 import type { Outcome } from '../../../platform/index.ts';
+import { ProblemError, unwrap } from '../../../platform/problem.ts';
 import { noMemoriesDocument } from '../../shared/documents.ts';
 import { type Parsed, usage } from '../../shared/flags.ts';
 import { homeOf, isHomeNamed } from '../../shared/home.ts';
@@ -46,7 +54,20 @@ const ACTIONS: Readonly<Record<string, Action>> = {
   seal: encrypt, // deprecated alias
   revoke,
 };
-const OTHERS = ['learn', 'recall', 'forget', 'sync', 'serve', 'rekey', 'checkpoint', 'import', 'export', 'group', 'vote', 'agreement'];
+const OTHERS = [
+  'learn',
+  'recall',
+  'forget',
+  'sync',
+  'serve',
+  'rekey',
+  'checkpoint',
+  'import',
+  'export',
+  'group',
+  'vote',
+  'agreement',
+];
 /** These begin a memory where there is none. */
 const BEGIN = ['learn', 'import', 'card', 'encrypt', 'seal'];
 
@@ -56,22 +77,22 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const known = [...Object.keys(ACTIONS), ...OTHERS];
   if (!known.includes(action)) {
     const wrong = usage(`unknown memory command "${action}"${hint(action, known)}`, 'skein help memory');
-    return fail(surface, json, wrong.problem);
+    throw new ProblemError(wrong.problem);
   }
-  const checked = checkArguments(action, words, flags);
-  if (!checked.ok) return fail(surface, json, checked.problem);
+  unwrap(checkArguments(action, words, flags));
   // A named directory without state has no memories, and `forget --all` says that it deleted none.
-  const found = homeOf(flags, surface, { create: isHomeNamed(flags, surface) && (action !== 'forget' || flags.on('all')) });
-  if (!found.ok) return fail(surface, json, found.problem);
+  const found = unwrap(
+    homeOf(flags, surface, { create: isHomeNamed(flags, surface) && (action !== 'forget' || flags.on('all')) }),
+  );
   const say: Say = (document, lines) => {
     emit(surface, json, document, lines);
     return 0;
   };
   try {
-    const ended = await run(action, words, found.value, flags, { surface, json, say });
+    const ended = await run(action, words, found, flags, { surface, json, say });
     return ended.ok ? ended.value : fail(surface, json, ended.problem);
   } catch (error) {
-    return fail(surface, json, memoryFailure(error).problem);
+    throw new ProblemError(memoryFailure(error).problem);
   }
 }
 
@@ -139,4 +160,3 @@ async function run(
   if (action === 'learn') return done(await learn(target, words, flags, sayWithHost));
   return withMemory(target, (opened) => ACTIONS[action]!(opened, words, flags, sayWithHost));
 }
-

@@ -1,17 +1,14 @@
 /** `skein memory serve`: the remote end of a sync. */
 import { type MemoryOptions, sharing, type Sharing, syncOverStream } from '../../../features/memory/index.ts';
-import { type Parsed, usage } from '../../shared/flags.ts';
-import { type ExitCode, fail, type Surface } from '../../shared/surface.ts';
+import { failure } from '../../../platform/problem.ts';
+import type { Parsed } from '../../shared/flags.ts';
+import type { ExitCode, Surface } from '../../shared/surface.ts';
 
 /** The other end of `skein memory sync`: speaks over its own stdin and stdout. */
 export async function serve(options: MemoryOptions, flags: Parsed, surface: Surface, json: boolean): Promise<ExitCode> {
   if (process.stdout.isTTY) {
     const next = "skein memory sync 'ssh host skein memory serve --home DIR' (on the other machine)";
-    return fail(
-      surface,
-      json,
-      usage('skein memory serve is the remote end of a sync and cannot run in a terminal', next).problem,
-    );
+    throw failure('usage', 'skein memory serve is the remote end of a sync and cannot run in a terminal', next);
   }
   const shared = naming(sharing(options), flags.text('scope'));
   await syncOverStream({ readable: process.stdin, writable: process.stdout }, options, shared, 'serves');

@@ -11,8 +11,9 @@ import {
   type SyncHooks,
   syncOverStream,
 } from '../../../features/memory/index.ts';
-import { type Parsed, usage } from '../../shared/flags.ts';
-import { emit, type ExitCode, fail, type Surface } from '../../shared/surface.ts';
+import { failure, ProblemError } from '../../../platform/problem.ts';
+import type { Parsed } from '../../shared/flags.ts';
+import { emit, type ExitCode, type Surface } from '../../shared/surface.ts';
 import { bytes, type Cell, clean, plural, symbol, table } from '../../shared/terminal.ts';
 import { decided } from './conflicts.ts';
 import { naming } from './serve.ts';
@@ -29,19 +30,15 @@ export async function sync(
   const [where] = words;
   if (where === undefined) {
     const next = "skein memory sync ../other-clone, or 'ssh host skein memory serve --home /path/.skein'";
-    return fail(surface, json, usage('skein memory sync requires a directory or a command', next).problem);
+    throw failure('usage', 'skein memory sync requires a directory or a command', next);
   }
   const directory = resolve(surface.cwd, where);
   const isDirectory = existsSync(directory) && statSync(directory).isDirectory();
   if (!isDirectory && !where.includes(' ')) {
-    return fail(
-      surface,
-      json,
-      usage(`${where} is neither a directory nor a command`, 'skein memory sync ../other-clone').problem,
-    );
+    throw failure('usage', `${where} is neither a directory nor a command`, 'skein memory sync ../other-clone');
   }
   const local = isDirectory ? peerIn(directory, options) : null;
-  if (local?.ok === false) return fail(surface, json, local.problem);
+  if (local?.ok === false) throw new ProblemError(local.problem);
   const created = local?.value.isNew === true ? local.value.options.home : null;
   const scope = flags.text('scope');
   const shared = sharing(options);
@@ -91,17 +88,12 @@ export async function sync(
     progress.end();
     const details = said.trim() === '' ? [] : said.trim().split('\n').slice(-3);
     const what = `sync with ${where} failed: ${(error as Error).message}`;
-    return fail(surface, json, {
-      kind: 'missing',
-      what,
-      details,
-      next: 'check the peer, then run the sync again; it resumes where it stopped',
-    });
+    throw failure('missing', what, 'check the peer, then run the sync again; it resumes where it stopped', details);
   }
   progress.end();
   const { results, peer, agent, sentBytes, receivedBytes } = result;
   if (results.length === 0 && scope !== null) {
-    return fail(surface, json, usage(`neither replica shares a scope ${scope} with the other`, 'skein memory scopes').problem);
+    throw failure('usage', `neither replica shares a scope ${scope} with the other`, 'skein memory scopes');
   }
   emit(
     surface,

@@ -10,15 +10,16 @@ import {
 } from '../../../features/mesh/index.ts';
 import { targetWord } from '../../../operations/mesh-targets.ts';
 import { meshPlace, type Problem } from '../../../platform/index.ts';
+import { failure, ProblemError, unwrap } from '../../../platform/problem.ts';
 import { meshDocument } from '../../shared/documents.ts';
-import { type Parsed, usage } from '../../shared/flags.ts';
+import type { Parsed } from '../../shared/flags.ts';
 import { instantOf } from './instant.ts';
 import { QUORUM_WANTED, quorumOf } from './member-flags.ts';
 import { meshFrame, meshNews } from './view.ts';
 import { refusalToLoosen } from '../confirmation.ts';
 import { hint } from '../../shared/nearest.ts';
 import { Painter } from '../run/progress.ts';
-import { emit, type ExitCode, fail, styleOf, type Surface, wantsJson } from '../../shared/surface.ts';
+import { emit, type ExitCode, styleOf, type Surface, wantsJson } from '../../shared/surface.ts';
 import { clean, type Style, wrap } from '../../shared/terminal.ts';
 
 type Members = typeof import('./members.ts');
@@ -38,24 +39,19 @@ export async function freezeMesh(verb: 'freeze' | 'thaw', flags: Parsed, surface
 
 /** What `broadcast`, `ask` and `delegate` share: who is meant, when, and how urgent it is. */
 export async function askAgents(request: DeskRequest, flags: Parsed, surface: Surface): Promise<ExitCode> {
-  const json = wantsJson(surface, flags.on('json'));
-  const wrong = (name: string, wants: string): ExitCode =>
-    fail(
-      surface,
-      json,
-      usage(`invalid --${name} "${flags.text(name)}": expected ${wants}`, `skein help ${request.verb}`).problem,
-    );
+  const wrong = (name: string, wants: string): Error =>
+    failure('usage', `invalid --${name} "${flags.text(name)}": expected ${wants}`, `skein help ${request.verb}`);
   const number = (name: string): number | null => (flags.text(name) === null ? null : Number(flags.text(name)));
   const [sample, minutes, priority] = [number('sample'), number('minutes'), flags.text('priority')];
-  if (sample !== null && !(Number.isInteger(sample) && sample > 0)) return wrong('sample', 'a positive number of agents');
-  if (minutes !== null && !(minutes > 0)) return wrong('minutes', 'a positive number of minutes');
+  if (sample !== null && !(Number.isInteger(sample) && sample > 0)) throw wrong('sample', 'a positive number of agents');
+  if (minutes !== null && !(minutes > 0)) throw wrong('minutes', 'a positive number of minutes');
   if (priority !== null && !/^[0-3]$/.test(priority))
-    return wrong('priority', '0 (background), 1 (normal), 2 (urgent) or 3 (critical)');
+    throw wrong('priority', '0 (background), 1 (normal), 2 (urgent) or 3 (critical)');
   const quorum = flags.text('quorum') === null ? null : quorumOf(flags.text('quorum')!);
-  if (quorum === null && flags.text('quorum') !== null) return wrong('quorum', QUORUM_WANTED);
+  if (quorum === null && flags.text('quorum') !== null) throw wrong('quorum', QUORUM_WANTED);
   const [target, capability] = [targetWord(flags.text('to') ?? undefined), flags.text('capability')];
   const at = flags.text('at') === null ? null : instantOf(flags.text('at')!, surface.now());
-  if (at === null && flags.text('at') !== null) return wrong('at', 'a time such as 14:30, 14:30:05 or +30s');
+  if (at === null && flags.text('at') !== null) throw wrong('at', 'a time such as 14:30, 14:30:05 or +30s');
   const known: readonly string[] = MESH_STRATEGIES[request.verb] ?? [];
   const stages = flags
     .text('stages')
@@ -63,17 +59,13 @@ export async function askAgents(request: DeskRequest, flags: Parsed, surface: Su
     .map((each) => each.trim());
   const strategy = flags.text('strategy')?.replaceAll('_', '-') ?? (stages === undefined ? undefined : 'pipeline');
   if (strategy !== undefined && !known.includes(strategy))
-    return wrong('strategy', `one of ${known.join(', ')}${hint(strategy, known)}`);
+    throw wrong('strategy', `one of ${known.join(', ')}${hint(strategy, known)}`);
   if (stages !== undefined && strategy !== 'pipeline')
-    return fail(
-      surface,
-      json,
-      usage(`--stages requires the pipeline strategy, not ${strategy}`, `skein help ${request.verb}`).problem,
-    );
-  if (stages?.includes('') === true) return wrong('stages', 'a list of capabilities such as database,reasoning');
+    throw failure('usage', `--stages requires the pipeline strategy, not ${strategy}`, `skein help ${request.verb}`);
+  if (stages?.includes('') === true) throw wrong('stages', 'a list of capabilities such as database,reasoning');
   if (quorum !== null && request.verb === 'delegate' && [undefined, 'direct', 'pipeline'].includes(strategy))
-    return fail(surface, json, usage('--quorum needs a --strategy that addresses every agent', 'skein help delegate').problem);
-  if (flags.on('hedge') && at !== null) return fail(surface, json, usage('--hedge excludes --at', 'skein help ask').problem);
+    throw failure('usage', '--quorum needs a --strategy that addresses every agent', 'skein help delegate');
+  if (flags.on('hedge') && at !== null) throw failure('usage', '--hedge excludes --at', 'skein help ask');
   const asked: DeskRequest = {
     ...request,
     text: flags.words.join(' '),
@@ -110,23 +102,21 @@ export async function askMesh(request: DeskRequest, flags: Parsed, surface: Surf
   const members = request.verb === 'status' && request.target === 'mesh' ? await membersInstead(flags, surface) : null;
   if (members !== null) return members.listMembers(flags, surface);
   if (PLANNED.has(request.verb)) {
-    const plan = await callMesh(place, { ...request, plan: true });
-    if (!plan.ok) return fail(surface, json, plan.problem);
-    if (!plan.value.ok || flags.on('dry-run')) return say(request.verb, plan.value, json, surface);
-    const would = plan.value.says.map(({ text }) => text);
+    const plan = unwrap(await callMesh(place, { ...request, plan: true }));
+    if (!plan.ok || flags.on('dry-run')) return say(request.verb, plan, json, surface);
+    const would = plan.says.map(({ text }) => text);
     if (LOOSENS.has(request.verb) && !flags.on('yes')) {
       const refused = await refusalToLoosen(flags, surface, would);
-      if (refused !== null) return fail(surface, json, refused);
+      if (refused !== null) throw new ProblemError(refused);
     } else {
       const style = { width: Math.max(40, surface.stderr.columns) } as Style;
       for (const text of would) surface.stderr.write(`${wrap(style, clean(text), 0).join('\n')}\n`);
     }
   }
-  const answer = await callMesh(place, request);
-  if (!answer.ok) return fail(surface, json, answer.problem);
-  const { jobs = [] } = answer.value;
-  if (jobs.length === 0 || request.verb === 'jobs') return say(request.verb, answer.value, json, surface);
-  return follow(request.verb, answer.value, jobs, place, json, surface);
+  const answer = unwrap(await callMesh(place, request));
+  const { jobs = [] } = answer;
+  if (jobs.length === 0 || request.verb === 'jobs') return say(request.verb, answer, json, surface);
+  return follow(request.verb, answer, jobs, place, json, surface);
 }
 
 /** The mesh, every second, until `left`; what happened stays above it. Answers why it could not be asked any more. */
@@ -170,9 +160,8 @@ async function follow(
       const answers: DeskAnswer[] = [];
       for (const job of jobs) {
         // oxlint-disable-next-line no-await-in-loop -- a few, in their order
-        const answer = await callMesh(place, { verb: 'job', job });
-        if (!answer.ok) return fail(surface, json, answer.problem);
-        answers.push(answer.value);
+        const answer = unwrap(await callMesh(place, { verb: 'job', job }));
+        answers.push(answer);
       }
       const all: DeskAnswer = {
         ok: answers.every(({ ok }) => ok),

@@ -6,8 +6,9 @@ import { gatherThrough } from '../../../features/fleet/mesh/gather-client.ts';
 import type { GatherOutcome, GatherResult } from '../../../features/mesh/gather/types.ts';
 import { formatDuration, SkeinError } from '../../../core/kernel/index.ts';
 import type { Outcome, Problem } from '../../../platform/index.ts';
+import { ProblemError } from '../../../platform/problem.ts';
 import { type Parsed, usage } from '../../shared/flags.ts';
-import { emit, type ExitCode, fail, type Surface, wantsJson } from '../../shared/surface.ts';
+import { emit, type ExitCode, type Surface } from '../../shared/surface.ts';
 import { clean, plural, type Style } from '../../shared/terminal.ts';
 import { jsonArgument, typeNamed, withFleet } from '../fleet/running-fleet.ts';
 import { actOptions, gatherOptions } from './member-flags.ts';
@@ -81,13 +82,13 @@ async function withCall<Options>(
   surface: Surface,
   run: (call: Call<Options>) => Promise<ExitCode | Problem>,
 ): Promise<ExitCode> {
-  const stop = (problem: Problem): ExitCode => fail(surface, wantsJson(surface, flags.on('json')), problem);
+  const stop = (problem: Problem): Error => new ProblemError(problem);
   const [, word, text = '{}', extra] = flags.words;
   if (word === undefined || extra !== undefined)
-    return stop(usage(`skein mesh ${command} takes a contract and one JSON value`, 'skein help mesh').problem);
-  if (!options.ok) return stop(options.problem);
+    throw stop(usage(`skein mesh ${command} takes a contract and one JSON value`, 'skein help mesh').problem);
+  if (!options.ok) throw stop(options.problem);
   const data = await jsonArgument(text);
-  if (!data.ok) return stop(data.problem);
+  if (!data.ok) throw stop(data.problem);
   return withFleet('mesh', flags, surface, async (connection, json) => {
     const members = word.includes('.') ? null : await meshOf(connection).members();
     const known = members?.flatMap((member) => (command === 'act' ? member.actions : member.offers)) ?? [word];

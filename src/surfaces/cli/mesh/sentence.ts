@@ -1,14 +1,13 @@
 /** `skein mesh "..."`: sends a sentence to the mesh, through a model if one is named. */
 import { callMesh, meshIsLive, type SentenceModel, translateSentence } from '../../../features/mesh/index.ts';
 import { meshPlace, type Outcome } from '../../../platform/index.ts';
+import { failure, ProblemError } from '../../../platform/problem.ts';
 import { type Parsed, usage } from '../../shared/flags.ts';
-import { type ExitCode, fail, skeinFile, type Surface, wantsJson } from '../../shared/surface.ts';
+import { type ExitCode, skeinFile, type Surface } from '../../shared/surface.ts';
 import { askMesh } from './client.ts';
 
 export async function saySentence(flags: Parsed, surface: Surface): Promise<ExitCode> {
-  const json = wantsJson(surface, flags.on('json'));
-  if (flags.on('dry-run'))
-    return fail(surface, json, usage('a sentence always shows its plan first: remove --dry-run', 'skein help mesh').problem);
+  if (flags.on('dry-run')) throw failure('usage', 'a sentence always shows its plan first: remove --dry-run', 'skein help mesh');
   const text = flags.words.join(' ');
   const place = meshPlace(surface.cwd);
   const name = flags.text('model') ?? (surface.env['SKEIN_MESH_MODEL'] || 'none');
@@ -18,7 +17,7 @@ export async function saySentence(flags: Parsed, surface: Surface): Promise<Exit
   const request = model.ok ? await translateSentence(text, model.value, surface) : model;
   if (request.ok) return askMesh(request.value, flags, surface);
   await callMesh(place, { verb: 'say', calls: [] }); // drops the pending plan, as any refused sentence does
-  return fail(surface, json, request.problem);
+  throw new ProblemError(request.problem);
 }
 
 async function modelNamed(name: string, project: string): Promise<Outcome<SentenceModel>> {

@@ -1,7 +1,8 @@
 /** What `skein approve` and `skein reject` share: choosing the tasks, passing on the decision and reporting what came of it. */
 import type { Fleet } from '../../../operations/repo/index.ts';
 import type { ReviewDecision, RunView } from '../../../features/run/index.ts';
-import { type Parsed, usage } from '../../shared/flags.ts';
+import { failure, ProblemError } from '../../../platform/problem.ts';
+import type { Parsed } from '../../shared/flags.ts';
 import { waitingMessages } from '../../shared/review.ts';
 import { decideMessages } from '../approvals/decision.ts';
 import { reviewTarget } from '../approvals/listing.ts';
@@ -12,7 +13,7 @@ import { standingOf } from '../../shared/summary-text.ts';
 import { keepReport } from '../../report/write.ts';
 import type { RunSummary } from '../../shared/schema.ts';
 import { summarise } from '../../shared/summary.ts';
-import { emit, type ExitCode, fail, type Surface, wantsJson, type Reply } from '../../shared/surface.ts';
+import { emit, type ExitCode, type Reply, type Surface, wantsJson } from '../../shared/surface.ts';
 import { clean, type Style, wrap } from '../../shared/terminal.ts';
 
 /** Exits 0 when every rejection was recorded, or every approved change has landed. */
@@ -40,29 +41,19 @@ async function decideChanges(
 ): Promise<ExitCode> {
   const json = wantsJson(surface, flags.on('json'));
   if (flags.text('key') !== null)
-    return fail(surface, json, usage('--key signs a decision about a message, not about a change', 'skein review').problem);
-  if (!found.ok) return fail(surface, json, found.problem);
+    throw failure('usage', '--key signs a decision about a message, not about a change', 'skein review');
+  if (!found.ok) throw new ProblemError(found.problem);
   const { run, tasks, named } = found.value;
   const ids = tasks.map(({ spec }) => spec.id);
-  if (ids.length === 0)
-    return fail(surface, json, {
-      kind: 'refused',
-      what: `run ${run} has no change that needs review`,
-      details: [],
-      next: `skein status ${run}`,
-    });
+  if (ids.length === 0) throw failure('refused', `run ${run} has no change that needs review`, `skein status ${run}`);
   if (ids.length > 1 && !named && !flags.on('all'))
-    return fail(
-      surface,
-      json,
-      usage(`${ids.length} changes need review: ${ids.join(', ')}; name the tasks, or add --all`, `skein review ${run}`).problem,
+    throw failure(
+      'usage',
+      `${ids.length} changes need review: ${ids.join(', ')}; name the tasks, or add --all`,
+      `skein review ${run}`,
     );
   if (ids.length > 1 && flags.text('change') !== null)
-    return fail(
-      surface,
-      json,
-      usage('--change identifies the change of one task', `skein ${decision} ${run} TASK --change COMMIT`).problem,
-    );
+    throw failure('usage', '--change identifies the change of one task', `skein ${decision} ${run} TASK --change COMMIT`);
   let { view } = found.value;
   for (const [at, { spec, attempts }] of tasks.entries()) {
     const change = flags.text('change') ?? attempts.at(-1)!.change!;
@@ -76,7 +67,7 @@ async function decideChanges(
     });
     if (!decided.ok) {
       const earlier = at === 0 ? [] : [`the decision was recorded for ${ids.slice(0, at).join(', ')}`];
-      return fail(surface, json, { ...decided.problem, details: [...decided.problem.details, ...earlier] });
+      throw new ProblemError({ ...decided.problem, details: [...decided.problem.details, ...earlier] });
     }
     view = decided.value;
   }

@@ -2,8 +2,9 @@
 import { relative } from 'node:path';
 import type { PlanDraft } from '../../../features/run/index.ts';
 import { shellWord } from '../../../core/kernel/shell-quote.ts';
-import { type Parsed, usage } from '../../shared/flags.ts';
-import { emit, EXIT, type ExitCode, fail, skeinFile, type Surface } from '../../shared/surface.ts';
+import { failure, unwrap } from '../../../platform/problem.ts';
+import type { Parsed } from '../../shared/flags.ts';
+import { emit, EXIT, type ExitCode, skeinFile, type Surface } from '../../shared/surface.ts';
 import { clean, costAmount, plural, type Style } from '../../shared/terminal.ts';
 import { requestOf, settingsOf } from '../config/config.ts';
 import { limitsOfNobody } from '../../shared/limits.ts';
@@ -13,25 +14,15 @@ const RUN_ONLY = ['message', 'goal', 'on', 'allow', 'hold', 'quarantine', 'revie
 
 export async function draftTasks(flags: Parsed, surface: Surface, json: boolean): Promise<ExitCode> {
   const extra = RUN_ONLY.find((name) => flags.all(name).length > 0 || flags.text(name) !== null || flags.on(name));
-  if (extra !== undefined)
-    return fail(surface, json, usage(`--from cannot be combined with --${extra}`, `remove --${extra}`).problem);
+  if (extra !== undefined) throw failure('usage', `--from cannot be combined with --${extra}`, `remove --${extra}`);
   if (flags.words.length > 0)
-    return fail(
-      surface,
-      json,
-      usage('--from writes a task file and reads none', `use --out ${shellWord(flags.words[0]!)}`).problem,
-    );
-  const fleet = await surface.openFleet(surface.cwd);
-  if (!fleet.ok) return fail(surface, json, fleet.problem);
-  const file = await skeinFile(fleet.value.repository);
-  if (!file.ok) return fail(surface, json, file.problem);
-  const settings = settingsOf(flags, surface.env, file.value);
-  if (!settings.ok) return fail(surface, json, settings.problem);
-  const request = requestOf(surface.cwd, flags, surface.env, file.value, settings.value);
-  if (!request.ok) return fail(surface, json, request.problem);
-  const { agents, agentsDefined } = request.value;
-  const meant = limitsOfNobody(flags, [...agents.map(({ name }) => name), ...agentsDefined]);
-  if (!meant.ok) return fail(surface, json, meant.problem);
+    throw failure('usage', '--from writes a task file and reads none', `use --out ${shellWord(flags.words[0]!)}`);
+  const fleet = unwrap(await surface.openFleet(surface.cwd));
+  const file = unwrap(await skeinFile(fleet.repository));
+  const settings = unwrap(settingsOf(flags, surface.env, file));
+  const request = unwrap(requestOf(surface.cwd, flags, surface.env, file, settings));
+  const { agents, agentsDefined } = request;
+  unwrap(limitsOfNobody(flags, [...agents.map(({ name }) => name), ...agentsDefined]));
 
   const interrupt = new AbortController();
   let forget: (() => void) | undefined;
@@ -42,11 +33,7 @@ export async function draftTasks(flags: Parsed, surface: Surface, json: boolean)
     if (surface.stderr.isTTY) surface.stderr.write(`${lines.map(oneLine).join('\n')}\n`);
   };
   const options = { from: flags.text('from')!, out: flags.text('out') ?? 'tasks.md', force: flags.on('force') };
-  const drafted = await fleet.value
-    .draft(request.value, { ...options, signal: interrupt.signal, onAttempt })
-    .finally(() => forget?.());
-  if (!drafted.ok) return fail(surface, json, drafted.problem);
-  const draft = drafted.value;
+  const draft = unwrap(await fleet.draft(request, { ...options, signal: interrupt.signal, onAttempt }).finally(() => forget?.()));
   const exit = draft.problem === null ? 0 : EXIT[draft.problem.kind];
   const agent = flags.all('agent').map((name) => ` --agent ${shellWord(name)}`).join(''); // prettier-ignore
   emit(surface, json, { schema: 'skein.plan-draft.v1', ok: exit === 0, exit, ...draft }, (style) =>

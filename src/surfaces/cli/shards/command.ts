@@ -4,10 +4,11 @@ import { resolve } from 'node:path';
 import { readShards, retireShard, type ShardReading } from '../../../features/shards/inspect.ts';
 import { messageOf } from '../../../core/kernel/errors.ts';
 import { shellWord } from '../../../core/kernel/shell-quote.ts';
-import { type Parsed, usage } from '../../shared/flags.ts';
+import { failure, ProblemError, unwrap } from '../../../platform/problem.ts';
+import type { Parsed } from '../../shared/flags.ts';
 import { homeOf } from '../../shared/home.ts';
 import { hint } from '../../shared/nearest.ts';
-import { emit, type ExitCode, fail, type Surface, wantsJson } from '../../shared/surface.ts';
+import { emit, type ExitCode, type Reply, type Surface, wantsJson } from '../../shared/surface.ts';
 import { clean } from '../../shared/terminal.ts';
 import { STARTER, STARTER_FILE } from './starter.ts';
 import { shardLines } from './text.ts';
@@ -21,31 +22,32 @@ const ACTIONS: Readonly<Record<string, readonly string[]>> = {
 };
 const REASON_CHARS_MAX = 200;
 
-export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
+export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode | Reply> {
   const json = wantsJson(surface, flags.on('json'));
   const [action = 'status', ...words] = flags.words;
-  const wrong = (what: string): ExitCode => fail(surface, json, usage(what, 'skein help shards').problem);
-  if (!Object.hasOwn(ACTIONS, action)) return wrong(`unknown shards command "${action}"${hint(action, Object.keys(ACTIONS))}`);
+  const wrong = (what: string): Error => failure('usage', what, 'skein help shards');
+  if (!Object.hasOwn(ACTIONS, action)) throw wrong(`unknown shards command "${action}"${hint(action, Object.keys(ACTIONS))}`);
   for (const [other, names] of Object.entries(ACTIONS)) {
     const stray = names.find((name) => other !== action && (flags.on(name) || flags.text(name) !== null));
-    if (stray !== undefined) return wrong(`--${stray} applies only to skein shards ${other}`);
+    if (stray !== undefined) throw wrong(`--${stray} applies only to skein shards ${other}`);
   }
   const extra = action === 'status' ? words[0] : action === 'init' ? words[1] : undefined;
-  if (extra !== undefined) return wrong(`unexpected argument "${extra}" for skein shards ${action}`);
+  if (extra !== undefined) throw wrong(`unexpected argument "${extra}" for skein shards ${action}`);
   if (action === 'init') return init(words[0] ?? STARTER_FILE, surface, json);
   if (action !== 'status' && words.length === 0)
-    return wrong(`skein shards ${action} requires ${action === 'spawn' ? 'a file that defines shards' : 'the name of a shard'}`);
-  const home = homeOf(flags, surface, { create: action === 'spawn' });
-  if (!home.ok) return fail(surface, json, home.problem);
-  if (action === 'spawn') return (await import('./spawn.ts')).spawnShards(home.value, flags, surface, json);
-  const reading = await readShards(home.value, flags.text('fleet'));
-  if (action === 'retire') return retire(home.value, reading.shards, flags, surface, json);
-  const none = [`no shards in ${clean(home.value)}; skein shards init writes a starter`];
-  emit(surface, json, { schema: 'skein.shards.v1', home: home.value, ...reading }, (style) => {
-    const lines = shardLines(reading, style);
-    return lines.length === 0 ? none : lines;
-  });
-  return 0;
+    throw wrong(`skein shards ${action} requires ${action === 'spawn' ? 'a file that defines shards' : 'the name of a shard'}`);
+  const home = unwrap(homeOf(flags, surface, { create: action === 'spawn' }));
+  if (action === 'spawn') return (await import('./spawn.ts')).spawnShards(home, flags, surface, json);
+  const reading = await readShards(home, flags.text('fleet'));
+  if (action === 'retire') return retire(home, reading.shards, flags, surface, json);
+  const none = [`no shards in ${clean(home)}; skein shards init writes a starter`];
+  return {
+    document: { schema: 'skein.shards.v1', home, ...reading },
+    text: (style) => {
+      const lines = shardLines(reading, style);
+      return lines.length === 0 ? none : lines;
+    },
+  };
 }
 
 function init(file: string, surface: Surface, json: boolean): ExitCode {
@@ -56,7 +58,7 @@ function init(file: string, surface: Surface, json: boolean): ExitCode {
   } catch (error) {
     const exists = (error as NodeJS.ErrnoException).code === 'EEXIST';
     const what = exists ? `${file} exists already and was left as it is` : `cannot write ${file}: ${messageOf(error)}`;
-    return fail(surface, json, { kind: 'refused', what, details: [], next: 'skein shards init OTHER-FILE' });
+    throw failure('refused', what, 'skein shards init OTHER-FILE');
   }
   emit(surface, json, { schema: 'skein.shards-init.v1', file: path, next }, (style) => [
     `wrote ${clean(file)}`,
@@ -73,18 +75,18 @@ async function retire(
   json: boolean,
 ): Promise<ExitCode> {
   const reason = flags.text('reason') ?? `skein shards retire, by ${surface.env['USER'] ?? 'an operator'}`;
-  const wrong = (what: string, next = 'skein shards status'): ExitCode => fail(surface, json, usage(what, next).problem);
-  if (reason.length > REASON_CHARS_MAX) return wrong(`--reason is longer than ${REASON_CHARS_MAX} characters`, 'shorten it');
+  const wrong = (what: string, next = 'skein shards status'): Error => failure('usage', what, next);
+  if (reason.length > REASON_CHARS_MAX) throw wrong(`--reason is longer than ${REASON_CHARS_MAX} characters`, 'shorten it');
   const chosen: ShardReading[] = [];
   for (const name of new Set(flags.words.slice(1))) {
     const [shard, other] = all.filter((each) => each.name === name);
     const names = all.map((each) => each.name);
-    if (shard === undefined) return wrong(`there is no shard "${name}" in ${home}${hint(name, names)}`);
+    if (shard === undefined) throw wrong(`there is no shard "${name}" in ${home}${hint(name, names)}`);
     if (other !== undefined)
-      return wrong(`the fleets ${shard.fleet} and ${other.fleet} both have a shard "${name}"`, 'add --fleet NAME');
+      throw wrong(`the fleets ${shard.fleet} and ${other.fleet} both have a shard "${name}"`, 'add --fleet NAME');
     if (shard.state === 'stopped') {
       const what = `${name} is not running, so it cannot hand over its work`;
-      return fail(surface, json, { kind: 'refused', what, details: [], next: 'start it, then retire it' });
+      throw failure('refused', what, 'start it, then retire it');
     }
     chosen.push(shard);
   }
@@ -93,7 +95,7 @@ async function retire(
   const [problem, ...others] = outcomes.flatMap((outcome) => (outcome.ok ? [] : [outcome.problem]));
   if (problem !== undefined) {
     const done = running.filter((_, n) => outcomes[n]!.ok).map(({ name }) => `${name} has retired`);
-    return fail(surface, json, { ...problem, details: [...problem.details, ...others.map(({ what }) => what), ...done] });
+    throw new ProblemError({ ...problem, details: [...problem.details, ...others.map(({ what }) => what), ...done] });
   }
   const retired = chosen.map(({ name }) => name);
   emit(surface, json, { schema: 'skein.shards-retired.v1', home, retired }, () =>

@@ -6,6 +6,7 @@ import { fileURLToPath, pathToFileURL } from 'node:url';
 import { checkShardOptions, openShard, type Shard, type ShardOptions } from '../../../features/shards/index.ts';
 import { isPlainObject, messageOf } from '../../../core/kernel/index.ts';
 import type { Outcome } from '../../../platform/index.ts';
+import { ProblemError } from '../../../platform/problem.ts';
 import { type Parsed, usage } from '../../shared/flags.ts';
 import { hint } from '../../shared/nearest.ts';
 import { emit, type ExitCode, fail, type Surface } from '../../shared/surface.ts';
@@ -33,7 +34,7 @@ export async function spawnShards(home: string, flags: Parsed, surface: Surface,
   const loaded = await definitionsOf(path, names, home, flags);
   if (!loaded.ok) {
     await reportStart(loaded.problem.what);
-    return fail(surface, json, loaded.problem);
+    throw new ProblemError(loaded.problem);
   }
   const announce = (shards: readonly Spawned[]): void =>
     emit(surface, json, { schema: 'skein.shards-spawned.v1', home, shards }, () => shards.map(startedLine));

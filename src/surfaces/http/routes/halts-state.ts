@@ -2,7 +2,7 @@
 import type { Static } from 'typebox';
 import { activeHalts } from '../../../operations/index.ts';
 import type { HaltRow } from '../../../platform/index.ts';
-import { haltEpoch, Type } from '../../../core/protocol/index.ts';
+import { HALT_MODES, haltEpoch, Type } from '../../../core/protocol/index.ts';
 import { endOf, iso } from '../../shared/summary.ts';
 import { Source, Texts } from './inbox-sources.ts';
 
@@ -30,7 +30,7 @@ export const HALTS = new Source<Halt>('the halts', 1000, async ({ deployments },
 
 function haltOf(row: HaltRow, cluster: boolean): Halt {
   const { id, scope, level, by, reason, at, confirmed, there } = row;
-  const resumable = haltEpoch(id) !== null && level !== 'KILLED' && there === undefined;
+  const resumable = haltEpoch(id) !== null && HALT_MODES[level].liftedBy !== null && there === undefined;
   const since = at === 0 || id === 'no-lease' ? null : iso(at);
   return { id, cluster, scope, level, by, reason, at: since, confirmed: [...confirmed], resumable, next: endOf(row) };
 }

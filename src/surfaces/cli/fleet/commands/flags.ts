@@ -1,8 +1,9 @@
 /** `skein flags`: lists, sets and resets the feature flags of a running fleet. */
 import { clientOf } from '../../../../features/fleet/client.ts';
 import type { FlagStatus } from '../../../../features/fleet/index.ts';
-import { type Parsed, usage } from '../../../shared/flags.ts';
-import { emit, type ExitCode, fail, type Surface, wantsJson } from '../../../shared/surface.ts';
+import { failure } from '../../../../platform/problem.ts';
+import type { Parsed } from '../../../shared/flags.ts';
+import { emit, type ExitCode, type Surface } from '../../../shared/surface.ts';
 import { clean } from '../../../shared/terminal.ts';
 import { withFleet } from '../running-fleet.ts';
 
@@ -18,7 +19,7 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const [action = 'list', name = '', word = ''] = flags.words;
   const [percent, reason] = [flags.text('percent')?.replace(/%$/, '') ?? '100', flags.text('reason') ?? ''];
   const mistake = findMistake(action, flags, percent);
-  if (mistake !== null) return fail(surface, wantsJson(surface, flags.on('json')), usage(mistake, 'skein help flags').problem);
+  if (mistake !== null) throw failure('usage', mistake, 'skein help flags');
   return withFleet('flags', flags, surface, async (connection, json) => {
     const client = clientOf(connection);
     if (action === 'reset') await client.resetFlag(name, { reason });

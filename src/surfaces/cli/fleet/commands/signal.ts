@@ -1,9 +1,10 @@
 /** `skein signal`: answers a `ctx.waitForSignal` in a running fleet. */
 import { randomUUID } from 'node:crypto';
 import type { SignalState } from '../../../../features/fleet/wire.ts';
-import { type Parsed, usage } from '../../../shared/flags.ts';
+import { failure, unwrap } from '../../../../platform/problem.ts';
+import type { Parsed } from '../../../shared/flags.ts';
 import { hint } from '../../../shared/nearest.ts';
-import { emit, type ExitCode, fail, type Surface, wantsJson } from '../../../shared/surface.ts';
+import { emit, type ExitCode, type Surface, wantsJson } from '../../../shared/surface.ts';
 import { clean } from '../../../shared/terminal.ts';
 import { jsonArgument, messageId, nameOf, notOpen, withFleet } from '../running-fleet.ts';
 
@@ -11,20 +12,17 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const json = wantsJson(surface, flags.on('json'));
   // Not null, which a handler would take for a missed deadline.
   const [word, name, text = '{}'] = flags.words;
-  const id = messageId(word, 'signal');
-  if (!id.ok) return fail(surface, json, id.problem);
-  if (name === undefined)
-    return fail(surface, json, usage('skein signal needs the name of a signal', 'skein help signal').problem);
-  const data = await jsonArgument(text);
-  if (!data.ok) return fail(surface, json, data.problem);
+  const id = unwrap(messageId(word, 'signal'));
+  if (name === undefined) throw failure('usage', 'skein signal needs the name of a signal', 'skein help signal');
+  const data = unwrap(await jsonArgument(text));
   return withFleet('signal', flags, surface, async (connection) => {
     const fleet = connection.fleet.name;
-    const isOpen = await connection.request({ op: 'signal', id: id.value, name, data: data.value, token: randomUUID() });
-    if (isOpen !== true) return notOpen(id.value, fleet);
-    const { kept, awaited } = await connection.request<SignalState>({ op: 'signals', id: id.value });
+    const isOpen = await connection.request({ op: 'signal', id, name, data, token: randomUUID() });
+    if (isOpen !== true) return notOpen(id, fleet);
+    const { kept, awaited } = await connection.request<SignalState>({ op: 'signals', id });
     const warning = kept.includes(name) ? notAwaited(name, awaited) : null;
-    const document = { schema: 'skein.signalled.v1', fleet, id: id.value, name, received: warning === null, awaited };
-    emit(surface, json, document, () => [`stored the signal ${clean(name)} for ${id.value}`]);
+    const document = { schema: 'skein.signalled.v1', fleet, id, name, received: warning === null, awaited };
+    emit(surface, json, document, () => [`stored the signal ${clean(name)} for ${id}`]);
     if (warning !== null) surface.stderr.write(`skein: ${clean(warning)}\n`);
     return 0;
   });

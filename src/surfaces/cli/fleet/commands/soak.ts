@@ -4,8 +4,9 @@ import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { formatDuration, shellWord } from '../../../../core/kernel/index.ts';
 import type { Outcome } from '../../../../platform/index.ts';
+import { unwrap } from '../../../../platform/problem.ts';
 import { type Parsed, usage } from '../../../shared/flags.ts';
-import { emit, type ExitCode, fail, type Surface, wantsJson } from '../../../shared/surface.ts';
+import type { Reply, Surface } from '../../../shared/surface.ts';
 import { clean, plural } from '../../../shared/terminal.ts';
 import { defaultFleetFile } from '../load.ts';
 import { OUTPUT_FILE } from '../soak/fleet-process.ts';
@@ -21,11 +22,8 @@ const NUMBERS = {
 const EXIT = { passed: 0, failed: 1, 'too-short': 3 } as const;
 const PROGRESS_SECONDS = 10;
 
-export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
-  const json = wantsJson(surface, flags.on('json'));
-  const numbers = readNumbers(flags);
-  if (!numbers.ok) return fail(surface, json, numbers.problem);
-  const { minutes, rate, kills } = numbers.value;
+export async function verb(flags: Parsed, surface: Surface): Promise<Reply> {
+  const { minutes, rate, kills } = unwrap(readNumbers(flags));
   const { cwd, env } = surface;
   const [file, input] = [flags.words[0] ?? defaultFleetFile(cwd), flags.text('input')];
   const home = mkdtempSync(join(tmpdir(), 'skein-soak-'));
@@ -34,35 +32,37 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const say = (line: string): void => surface.stderr.write(`${clean(line)}\n`);
   let [shownAt, isKept] = [0, false];
   try {
-    const run = await runSoak({
-      file,
-      input: input === null ? null : resolve(cwd, input),
-      home,
-      cwd,
-      env,
-      seconds: 60 * minutes,
-      rate,
-      kills,
-      signal: stopping.signal,
-      onStart: (fleet) =>
-        say(
-          `running the real handlers of ${fleet} on ${plural(Math.ceil(60 * minutes * rate), 'input')} in ${home}; Ctrl-C ends the run early`,
-        ),
-      onSample(sample) {
-        if (sample.seconds - shownAt < PROGRESS_SECONDS) return;
-        shownAt = sample.seconds;
-        say(progressOf(sample));
-      },
-    });
-    if (!run.ok) return fail(surface, json, run.problem);
-    const judged = verdictOf(run.value);
-    isKept = judged.verdict === 'failed' || flags.on('keep');
-    const { fleet, seconds, inputs, last, samples } = run.value;
-    const totals = { fleet, seconds, kills: run.value.kills, inputs, outputs: last?.outputs ?? 0, home: isKept ? home : null };
-    emit(surface, json, { schema: 'skein.soak.v1', ...judged, ...totals, samples }, () =>
-      [...describe(run.value, judged), ...(isKept ? keptLines(home) : [])].map(clean),
+    const run = unwrap(
+      await runSoak({
+        file,
+        input: input === null ? null : resolve(cwd, input),
+        home,
+        cwd,
+        env,
+        seconds: 60 * minutes,
+        rate,
+        kills,
+        signal: stopping.signal,
+        onStart: (fleet) =>
+          say(
+            `running the real handlers of ${fleet} on ${plural(Math.ceil(60 * minutes * rate), 'input')} in ${home}; Ctrl-C ends the run early`,
+          ),
+        onSample(sample) {
+          if (sample.seconds - shownAt < PROGRESS_SECONDS) return;
+          shownAt = sample.seconds;
+          say(progressOf(sample));
+        },
+      }),
     );
-    return EXIT[judged.verdict];
+    const judged = verdictOf(run);
+    isKept = judged.verdict === 'failed' || flags.on('keep');
+    const { fleet, seconds, inputs, last, samples } = run;
+    const totals = { fleet, seconds, kills: run.kills, inputs, outputs: last?.outputs ?? 0, home: isKept ? home : null };
+    return {
+      document: { schema: 'skein.soak.v1', ...judged, ...totals, samples },
+      text: () => [...describe(run, judged), ...(isKept ? keptLines(home) : [])].map(clean),
+      exit: EXIT[judged.verdict],
+    };
   } finally {
     stopListening();
     if (!isKept) rmSync(home, { recursive: true, force: true, maxRetries: 5 });

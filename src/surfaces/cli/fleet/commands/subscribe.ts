@@ -1,17 +1,17 @@
 /** `skein subscribe`: prints a fleet's outputs as JSON lines. The cursor passes an output once its line is written. */
 import { consume } from '../../../../features/fleet/subscriptions.ts';
-import { type Parsed, usage } from '../../../shared/flags.ts';
-import { type ExitCode, fail, type Surface, wantsJson } from '../../../shared/surface.ts';
+import { failure } from '../../../../platform/problem.ts';
+import type { Parsed } from '../../../shared/flags.ts';
+import type { ExitCode, Surface } from '../../../shared/surface.ts';
 import { typeNamed, withFleet } from '../running-fleet.ts';
 
 export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
-  const misuse = (what: string): ExitCode =>
-    fail(surface, wantsJson(surface, flags.on('json')), usage(what, 'skein help subscribe').problem);
+  const misuse = (what: string): Error => failure('usage', what, 'skein help subscribe');
   const [name, ...words] = flags.words;
   const from = flags.text('from') as 'earliest' | 'latest' | null;
-  if (name === undefined) return misuse('skein subscribe needs a name for the subscription, under which its cursor is stored');
+  if (name === undefined) throw misuse('skein subscribe needs a name for the subscription, under which its cursor is stored');
   if (from !== null && from !== 'earliest' && from !== 'latest')
-    return misuse(`--from is earliest or latest, not "${flags.text('from')}"`);
+    throw misuse(`--from is earliest or latest, not "${flags.text('from')}"`);
   return withFleet('subscribe', flags, surface, async (connection) => {
     const { name: fleet, outputs } = connection.fleet;
     const types: string[] = [];

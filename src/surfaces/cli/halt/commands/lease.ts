@@ -1,28 +1,28 @@
 /** `skein lease`: the halts of another machine hold here too, and nothing runs here for longer than two seconds without hearing from it. */
 import { existsSync } from 'node:fs';
 import { join, resolve } from 'node:path';
-import { type Parsed, usage } from '../../../shared/flags.ts';
+import { failure, ProblemError, unwrap } from '../../../../platform/problem.ts';
+import type { Parsed } from '../../../shared/flags.ts';
 import { keyOf } from '../halting.ts';
 import { refusalToLoosen } from '../../confirmation.ts';
 import { iso } from '../../../shared/summary.ts';
 import { openState } from '../../../shared/home.ts';
-import { emit, type ExitCode, fail, type Surface, wantsJson } from '../../../shared/surface.ts';
+import { type ExitCode, type Reply, type Surface, wantsJson } from '../../../shared/surface.ts';
 import { clean } from '../../../shared/terminal.ts';
 
 const FOLLOW = "skein lease follow 'ssh HOST skein lease serve --home /path/of/repository/.skein'";
 
-export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
+export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode | Reply> {
   const [what = 'nothing', where] = flags.words;
   const json = what !== 'serve' && wantsJson(surface, flags.on('json')); // its stdout belongs to the other end, which shows the words
-  const wrong = (why: string): ExitCode => fail(surface, json, usage(why, FOLLOW).problem);
-  if (!['follow', 'serve', 'end'].includes(what)) return wrong(`skein lease takes follow, serve or end, not ${what}`);
+  const wrong = (why: string): Error => failure('usage', why, FOLLOW);
+  if (!['follow', 'serve', 'end'].includes(what)) throw wrong(`skein lease takes follow, serve or end, not ${what}`);
   let home = flags.text('home');
   if (home === null) {
-    const here = await openState(flags, surface, { create: what === 'follow' });
-    if (!here.ok) return fail(surface, json, here.problem);
-    home = here.value.home;
+    const here = unwrap(await openState(flags, surface, { create: what === 'follow' }));
+    home = here.home;
   } else if (!existsSync((home = resolve(surface.cwd, home))) && what === 'serve') {
-    return wrong(`${home} does not exist`); // a record that nobody halts would be worse than none
+    throw wrong(`${home} does not exist`); // a record that nobody halts would be worse than none
   }
   const { endFollowing, followHalts, isFollowing, serveLeases } = await import('../../../../platform/index.ts');
   if (what === 'serve') {
@@ -30,32 +30,34 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
       await serveLeases(home, { readable: process.stdin, writable: process.stdout });
       return 0;
     } catch (error) {
-      return fail(surface, json, { kind: 'refused', what: (error as Error).message, details: [], next: '' });
+      throw failure('refused', (error as Error).message, '');
     }
   }
   if (what === 'end') {
-    if (!isFollowing(home)) return wrong('this machine does not follow another one');
+    if (!isFollowing(home)) throw wrong('this machine does not follow another one');
     const loosens = ['this machine will ignore the halts of the other machine and run without its lease'];
     const refused = await refusalToLoosen(flags, surface, loosens);
-    if (refused !== null) return fail(surface, json, refused);
+    if (refused !== null) throw new ProblemError(refused);
     const { refusal, over } = endFollowing(home, keyOf(flags, surface));
     if (refusal !== null) {
       const problem = { kind: 'refused', what: refusal.detail, details: [], next: 'skein operators' } as const;
-      return fail(surface, json, problem);
+      throw new ProblemError(problem);
     }
-    emit(surface, json, { schema: 'skein.lease-end.v1', over }, () => [
-      over
-        ? 'stopped following: only local halts apply now'
-        : 'confirmation recorded: the other operators must run the same command with their keys',
-    ]);
-    return 0;
+    return {
+      document: { schema: 'skein.lease-end.v1', over },
+      text: () => [
+        over
+          ? 'stopped following: only local halts apply now'
+          : 'confirmation recorded: the other operators must run the same command with their keys',
+      ],
+    };
   }
-  if (where === undefined) return wrong('`lease follow` requires a directory or a command');
+  if (where === undefined) throw wrong('`lease follow` requires a directory or a command');
   const other = resolve(surface.cwd, where);
-  if (!existsSync(other) && !where.includes(' ')) return wrong(`${where} is neither a directory nor a command`);
+  if (!existsSync(other) && !where.includes(' ')) throw wrong(`${where} is neither a directory nor a command`);
   const bound = flags.text('clock-bound');
   const clockBoundMs = bound === null ? Infinity : Number(bound);
-  if (!(clockBoundMs >= 0)) return wrong(`--clock-bound must be a number of milliseconds, not ${bound}`);
+  if (!(clockBoundMs >= 0)) throw wrong(`--clock-bound must be a number of milliseconds, not ${bound}`);
   const stop = new AbortController();
   const forget = surface.onSignal(() => stop.abort());
   const inside = join(other, '.skein');

@@ -12,15 +12,16 @@ import {
 } from '../../../../features/mesh/index.ts';
 import { targetWord } from '../../../../operations/mesh-targets.ts';
 import { meshPlace } from '../../../../platform/index.ts';
+import { failure, ProblemError, unwrap } from '../../../../platform/problem.ts';
 import { limitsOfNobody } from '../../../shared/limits.ts';
 import { portOf, settingsOf } from '../../config/config.ts';
-import { type Parsed, usage } from '../../../shared/flags.ts';
+import type { Parsed } from '../../../shared/flags.ts';
 import { askMesh, once, watchMesh } from '../client.ts';
 import { hint } from '../../../shared/nearest.ts';
 import { checkFlags } from '../member-flags.ts';
 import { windowsOf } from '../on-call.ts';
 import { saySentence } from '../sentence.ts';
-import { emit, type ExitCode, fail, styleOf, type Surface, wantsJson } from '../../../shared/surface.ts';
+import { emit, type ExitCode, styleOf, type Surface, wantsJson } from '../../../shared/surface.ts';
 
 const ACTIONS = [
   'status',
@@ -57,11 +58,10 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const json = wantsJson(surface, flags.on('json'));
   const [action = 'status', ...words] = flags.words;
   const [first] = words;
-  const checked = checkFlags(action, flags);
-  if (!checked.ok) return fail(surface, json, checked.problem);
+  unwrap(checkFlags(action, flags));
   switch (action) {
     case 'members':
-      if (first !== undefined) return fail(surface, json, usage(`unexpected argument "${first}"`, 'skein mesh members').problem);
+      if (first !== undefined) throw failure('usage', `unexpected argument "${first}"`, 'skein mesh members');
       return (await import('../members.ts')).listMembers(flags, surface);
     case 'act':
     case 'gather':
@@ -86,11 +86,7 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
     case 'conflicts': {
       const [type, hours, before] = [flags.text('type'), flags.text('hours'), flags.text('before')];
       if (hours !== null && !(Number(hours) > 0))
-        return fail(
-          surface,
-          json,
-          usage(`invalid --hours "${hours}": expected a positive number`, 'skein mesh conflicts --hours 24').problem,
-        );
+        throw failure('usage', `invalid --hours "${hours}": expected a positive number`, 'skein mesh conflicts --hours 24');
       const asked = {
         ...(first === undefined ? {} : { target: /^\d+$/.test(first) ? `agent/${first}` : (targetWord(first) ?? 'mesh') }),
         ...(type === null ? {} : { type }),
@@ -101,11 +97,7 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
     }
     case 'resolve':
       if (words.length < 2)
-        return fail(
-          surface,
-          json,
-          usage('resolve needs a conflict id and a note on how it was resolved', 'skein mesh conflicts --open').problem,
-        );
+        throw failure('usage', 'resolve needs a conflict id and a note on how it was resolved', 'skein mesh conflicts --open');
       return askMesh({ verb: 'resolve', target: words[0]!, text: words.slice(1).join(' ') }, flags, surface);
     case 'freeze':
     case 'thaw':
@@ -115,18 +107,10 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
     case 'add': {
       const count = Number(words[0] ?? 1_000);
       if (!Number.isInteger(count) || count < 1 || count > AGENTS_MAX)
-        return fail(
-          surface,
-          json,
-          usage(`invalid agent count "${words[0]}": expected 1 to ${AGENTS_MAX}`, 'skein mesh add 1000').problem,
-        );
+        throw failure('usage', `invalid agent count "${words[0]}": expected 1 to ${AGENTS_MAX}`, 'skein mesh add 1000');
       const agentClass = (flags.text('class') ?? 'A').toUpperCase();
       if (!/^[A-F]$/.test(agentClass))
-        return fail(
-          surface,
-          json,
-          usage(`invalid --class "${flags.text('class')}": expected A to F`, 'skein mesh add 1000 --class C').problem,
-        );
+        throw failure('usage', `invalid --class "${flags.text('class')}": expected A to F`, 'skein mesh add 1000 --class C');
       return askMesh({ verb: 'add', count, target: `class/${agentClass}`, existing: flags.on('existing') }, flags, surface);
     }
     case 'exclude':
@@ -136,17 +120,9 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
       const share = words.find((word) => /^\d+(\.\d+)?%$/.test(word));
       const target = targetWord(words.find((word) => word !== share)) ?? 'mesh';
       if (Number.parseFloat(share ?? '0') > 100)
-        return fail(
-          surface,
-          json,
-          usage(`cannot kill ${share} of the agents: the maximum is 100%`, 'skein mesh kill 1%').problem,
-        );
+        throw failure('usage', `cannot kill ${share} of the agents: the maximum is 100%`, 'skein mesh kill 1%');
       if (share === undefined && target === 'mesh')
-        return fail(
-          surface,
-          json,
-          usage('kill needs a percentage, a sector, a cluster, an agent or a host', 'skein mesh kill 1%').problem,
-        );
+        throw failure('usage', 'kill needs a percentage, a sector, a cluster, an agent or a host', 'skein mesh kill 1%');
       return askMesh(
         { verb: 'kill', target, ...(share === undefined ? {} : { count: Number.parseFloat(share) }) },
         flags,
@@ -155,7 +131,7 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
     }
     case 'jobs': {
       const job = Number(first ?? 0);
-      if (!Number.isInteger(job)) return fail(surface, json, usage(`invalid job number "${first}"`, 'skein mesh jobs').problem);
+      if (!Number.isInteger(job)) throw failure('usage', `invalid job number "${first}"`, 'skein mesh jobs');
       return askMesh(first === undefined ? { verb: 'jobs' } : { verb: 'job', job }, flags, surface);
     }
     case 'answer':
@@ -163,11 +139,10 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
       const job = Number(first);
       const text = words.slice(1).join(' ');
       if (!Number.isInteger(job) || (action === 'answer' && text === ''))
-        return fail(
-          surface,
-          json,
-          usage(`${action} needs a job number${action === 'answer' ? ' and an answer' : ''}`, `skein mesh ${action} 3 "yes"`)
-            .problem,
+        throw failure(
+          'usage',
+          `${action} needs a job number${action === 'answer' ? ' and an answer' : ''}`,
+          `skein mesh ${action} 3 "yes"`,
         );
       const name = surface.env['USER'] ?? 'operator';
       return askMesh({ verb: action, job, text, name }, flags, surface);
@@ -175,13 +150,10 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
     case 'on-call': {
       const windows = windowsOf(words.slice(1).join(' ') || 'always');
       if (first === undefined || windows === null)
-        return fail(
-          surface,
-          json,
-          usage(
-            'on-call needs a name and hours such as "mon-fri 9-17", "always" or "off"',
-            'skein mesh on-call ann "mon-fri 9:00-17:00"',
-          ).problem,
+        throw failure(
+          'usage',
+          'on-call needs a name and hours such as "mon-fri 9-17", "always" or "off"',
+          'skein mesh on-call ann "mon-fri 9:00-17:00"',
         );
       const capability = flags.text('capability');
       return askMesh(
@@ -200,17 +172,15 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
       return report(path(surface.cwd, first ?? 'mesh-report.html'), json, surface);
     case 'backup':
     case 'restore':
-      if (first === undefined)
-        return fail(surface, json, usage(`${action} needs a file`, `skein mesh ${action} mesh.backup`).problem);
+      if (first === undefined) throw failure('usage', `${action} needs a file`, `skein mesh ${action} mesh.backup`);
       if (action === 'restore' && !meshIsLive(meshPlace(surface.cwd))) return restore(path(surface.cwd, first), json, surface);
       return askMesh({ verb: action, text: path(surface.cwd, first) }, flags, surface);
     default: {
       if (flags.words.length === 1 && !action.includes(' ') && !/^(yes|yeah|no|nope|ok|okay|sure)\W*$/i.test(action))
-        return fail(
-          surface,
-          json,
-          usage(`unknown mesh command "${action}"${hint(action, ACTIONS)}`, `skein mesh [${ACTIONS.join('|')}], or a sentence`)
-            .problem,
+        throw failure(
+          'usage',
+          `unknown mesh command "${action}"${hint(action, ACTIONS)}`,
+          `skein mesh [${ACTIONS.join('|')}], or a sentence`,
         );
       return saySentence(flags, surface);
     }
@@ -218,10 +188,9 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
 }
 
 async function restore(file: string, json: boolean, surface: Surface): Promise<ExitCode> {
-  const done = await restoreBackup(file, join(meshPlace(surface.cwd), '.skein'));
-  if (!done.ok) return fail(surface, json, done.problem);
-  const { agents, records, started } = done.value;
-  emit(surface, json, { schema: 'skein.mesh-restore.v1', ...done.value }, (style) => [
+  const done = unwrap(await restoreBackup(file, join(meshPlace(surface.cwd), '.skein')));
+  const { agents, records, started } = done;
+  emit(surface, json, { schema: 'skein.mesh-restore.v1', ...done }, (style) => [
     `restored ${agents} agents and ${records} records`,
     `${style.paint('dim', 'next:')}  skein mesh up --agents ${started}`,
   ]);
@@ -229,11 +198,10 @@ async function restore(file: string, json: boolean, surface: Surface): Promise<E
 }
 
 async function report(file: string, json: boolean, surface: Surface): Promise<ExitCode> {
-  const answer = await callMesh(meshPlace(surface.cwd), { verb: 'report' });
-  if (!answer.ok) return fail(surface, json, answer.problem);
+  const answer = unwrap(await callMesh(meshPlace(surface.cwd), { verb: 'report' }));
   const { meshPage } = await import('../../../report/mesh-page.ts');
-  await writeFile(file, meshPage(answer.value.data as MeshReport));
-  emit(surface, json, { schema: 'skein.mesh-report.v1', file, synthetic: answer.value.synthetic === true }, () => [file]);
+  await writeFile(file, meshPage(answer.data as MeshReport));
+  emit(surface, json, { schema: 'skein.mesh-report.v1', file, synthetic: answer.synthetic === true }, () => [file]);
   return 0;
 }
 
@@ -242,41 +210,35 @@ async function up(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const place = meshPlace(surface.cwd);
   const agents = Number(flags.text('agents') ?? 30_000);
   if (!Number.isInteger(agents) || agents < 60 || agents > AGENTS_MAX)
-    return fail(
-      surface,
-      json,
-      usage(`invalid --agents "${flags.text('agents')}": expected 60 to ${AGENTS_MAX}`, 'skein mesh up --agents 30000').problem,
+    throw failure(
+      'usage',
+      `invalid --agents "${flags.text('agents')}": expected 60 to ${AGENTS_MAX}`,
+      'skein mesh up --agents 30000',
     );
   const hosts = Number(flags.text('hosts') ?? 2);
   if (!Number.isInteger(hosts) || hosts < 1 || hosts > 64)
-    return fail(
-      surface,
-      json,
-      usage(`invalid --hosts "${flags.text('hosts')}": expected 1 to 64`, 'skein mesh up --hosts 2').problem,
-    );
-  const port = portOf(flags);
-  if (!port.ok) return fail(surface, json, port.problem);
+    throw failure('usage', `invalid --hosts "${flags.text('hosts')}": expected 1 to 64`, 'skein mesh up --hosts 2');
+  const port = unwrap(portOf(flags));
   const work = flags.text('work') ?? 'none';
-  const programs = programsFor(flags.all('agent'), flags.all('pass-env'), {
-    cwd: surface.cwd,
-    path: surface.env['PATH'] ?? '',
-    env: surface.env,
-  });
-  if (!programs.ok) return fail(surface, json, programs.problem);
-  const settings = settingsOf(flags, surface.env, {});
-  if (!settings.ok) return fail(surface, json, settings.problem);
-  const meant = limitsOfNobody(flags, Object.keys(programs.value));
-  if (!meant.ok) return fail(surface, json, meant.problem);
-  const { agentsMax, costMax, allowances } = settings.value;
+  const programs = unwrap(
+    programsFor(flags.all('agent'), flags.all('pass-env'), {
+      cwd: surface.cwd,
+      path: surface.env['PATH'] ?? '',
+      env: surface.env,
+    }),
+  );
+  const settings = unwrap(settingsOf(flags, surface.env, {}));
+  unwrap(limitsOfNobody(flags, Object.keys(programs)));
+  const { agentsMax, costMax, allowances } = settings;
   const taken = { kind: 'refused', what: 'a mesh is already running here', details: [], next: 'skein status mesh' } as const;
-  if (meshIsLive(place)) return fail(surface, json, taken);
+  if (meshIsLive(place)) throw new ProblemError(taken);
   let end = (): void => {};
   const over = new Promise<void>((resolve) => (end = resolve));
   const server = await serveMesh(place, () => end()).catch((error: unknown) => {
     if (meshIsLive(place)) return null; // started in the same moment
     throw error;
   });
-  if (server === null) return fail(surface, json, taken);
+  if (server === null) throw new ProblemError(taken);
   try {
     const style = styleOf(surface, surface.stderr);
     surface.stderr.write(
@@ -287,22 +249,17 @@ async function up(flags: Parsed, surface: Surface): Promise<ExitCode> {
       hosts,
       work: /[./\\]/.test(work) ? path(surface.cwd, work) : work,
       home: join(place, '.skein'),
-      programs: programs.value,
+      programs,
       limits: { agentsMax: agentsMax.value, costMax: costMax.value, allowances },
       place: surface.cwd,
       ...(flags.text('tell') === null ? {} : { tell: flags.text('tell')! }),
     });
     let address: string | null = null;
     try {
-      if (port.value !== null) address = await live.listen(port.value);
+      if (port !== null) address = await live.listen(port);
     } catch (error) {
       await live.close();
-      return fail(surface, json, {
-        kind: 'missing',
-        what: (error as Error).message,
-        details: [],
-        next: 'skein mesh up --listen 0',
-      });
+      throw failure('missing', (error as Error).message, 'skein mesh up --listen 0');
     }
     server.up(live);
     const forget = surface.onSignal(() => end());

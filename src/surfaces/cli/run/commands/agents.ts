@@ -1,58 +1,50 @@
 /** `skein agents`: the card and reputation of each coding agent, the parts of one score, and resetting it. */
 import { HALF_LIFE_DAYS, WEIGHTS } from '../../../../features/run/reputation/score.ts';
 import type { AgentProfile } from '../../../../features/run/reputation/types.ts';
-import { type Parsed, usage } from '../../../shared/flags.ts';
+import { failure, unwrap } from '../../../../platform/problem.ts';
+import type { Parsed } from '../../../shared/flags.ts';
 import { hint } from '../../../shared/nearest.ts';
 import { iso } from '../../../shared/summary.ts';
-import { emit, type ExitCode, fail, skeinFile, type Surface, wantsJson } from '../../../shared/surface.ts';
+import { type Reply, skeinFile, type Surface } from '../../../shared/surface.ts';
 import { type Cell, clean, money, plural, type Style, table, wrap } from '../../../shared/terminal.ts';
 import { definedAgents } from '../../config/config.ts';
 
 const ACTIONS = ['list', 'show', 'reset'];
 
-export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
-  const json = wantsJson(surface, flags.on('json'));
-  const wrong = (what: string, next: string): ExitCode => fail(surface, json, usage(what, next).problem);
+export async function verb(flags: Parsed, surface: Surface): Promise<Reply> {
+  const wrong = (what: string, next: string): Error => failure('usage', what, next);
   const [action = 'list', name] = flags.words;
   if (!ACTIONS.includes(action))
-    return wrong(
+    throw wrong(
       `skein agents has no subcommand "${action}"${hint(action, ACTIONS)}`,
       'skein agents [list | show NAME | reset NAME]',
     );
-  if (action === 'list' && name !== undefined) return wrong('skein agents list takes no name', 'skein agents show NAME');
-  if (action !== 'list' && name === undefined) return wrong(`skein agents ${action} needs the name of an agent`, 'skein agents');
-  const here = await surface.openFleet(surface.cwd);
-  if (!here.ok) return fail(surface, json, here.problem);
+  if (action === 'list' && name !== undefined) throw wrong('skein agents list takes no name', 'skein agents show NAME');
+  if (action !== 'list' && name === undefined) throw wrong(`skein agents ${action} needs the name of an agent`, 'skein agents');
+  const here = unwrap(await surface.openFleet(surface.cwd));
   if (action === 'reset') {
-    const reset = await here.value.resetAgent(name!);
-    if (!reset.ok) return fail(surface, json, reset.problem);
-    const { attempts } = reset.value;
-    emit(surface, json, { schema: 'skein.agent-reset.v1', agent: name, attempts }, () => [
-      `agent ${clean(name!)} was reset; no longer counted: ${plural(attempts, 'attempt')}`,
-    ]);
-    return 0;
+    const { attempts } = unwrap(await here.resetAgent(name!));
+    return {
+      document: { schema: 'skein.agent-reset.v1', agent: name, attempts },
+      text: () => [`agent ${clean(name!)} was reset; no longer counted: ${plural(attempts, 'attempt')}`],
+    };
   }
-  const file = await skeinFile(here.value.repository);
-  if (!file.ok) return fail(surface, json, file.problem);
-  const listed = await here.value.agents(definedAgents(file.value));
-  if (!listed.ok) return fail(surface, json, listed.problem);
-  const { agents, unreadable } = listed.value;
+  const file = unwrap(await skeinFile(here.repository));
+  const { agents, unreadable } = unwrap(await here.agents(definedAgents(file)));
   const warnings = unreadable.map((line) => `not counted: ${clean(line)}`);
   if (action === 'list') {
-    emit(surface, json, { schema: 'skein.agents.v1', agents: agents.map(documentOf), unreadable }, (style) => [
-      ...listText(agents, style),
-      ...warnings,
-    ]);
-    return 0;
+    return {
+      document: { schema: 'skein.agents.v1', agents: agents.map(documentOf), unreadable },
+      text: (style) => [...listText(agents, style), ...warnings],
+    };
   }
   const names = agents.map((each) => each.name);
   const agent = agents.find((each) => each.name === name);
-  if (agent === undefined) return wrong(`there is no agent "${name}" in this repository${hint(name!, names)}`, 'skein agents');
-  emit(surface, json, { schema: 'skein.agent.v1', ...documentOf(agent), weights: WEIGHTS, unreadable }, (style) => [
-    ...detailText(agent, style),
-    ...warnings,
-  ]);
-  return 0;
+  if (agent === undefined) throw wrong(`there is no agent "${name}" in this repository${hint(name!, names)}`, 'skein agents');
+  return {
+    document: { schema: 'skein.agent.v1', ...documentOf(agent), weights: WEIGHTS, unreadable },
+    text: (style) => [...detailText(agent, style), ...warnings],
+  };
 }
 
 function documentOf(agent: AgentProfile): object {

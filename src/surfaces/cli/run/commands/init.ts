@@ -3,14 +3,15 @@ import { lstat, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { requestOf, settingsOf } from '../../config/config.ts';
 import { isOutsideGit } from '../../git-directory.ts';
+import { failure, unwrap } from '../../../../platform/problem.ts';
 import type { Parsed } from '../../../shared/flags.ts';
 import type { InitDocument } from '../../../shared/schema.ts';
 import { changedLines, skeinYaml } from '../../config/skein-yaml.ts';
-import { emit, type ExitCode, fail, type Surface, wantsJson } from '../../../shared/surface.ts';
+import { emit, type ExitCode, fail, type Reply, type Surface, wantsJson } from '../../../shared/surface.ts';
 
 const LINES_MAX = 40; // a person reads the first ones; --print has all
 
-export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
+export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode | Reply> {
   const writeStarter = async (): Promise<ExitCode> => (await import('../../fleet/starter.ts')).writeStarter(flags, surface);
   if (flags.on('fleet')) return writeStarter();
   const json = wantsJson(surface, flags.on('json'));
@@ -18,13 +19,10 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
   if (!opened.ok) return isOutsideGit(surface) ? writeStarter() : fail(surface, json, opened.problem);
   const fleet = opened.value;
   // As if nobody had said anything: neither a flag, nor a variable, nor a file that may be there already.
-  const settings = settingsOf(flags, {}, {});
-  if (!settings.ok) return fail(surface, json, settings.problem);
-  const request = requestOf(surface.cwd, flags, {}, {}, settings.value);
-  if (!request.ok) return fail(surface, json, request.problem);
-  const prepared = await fleet.prepare(request.value);
-  if (!prepared.ok) return fail(surface, json, prepared.problem);
-  const text = skeinYaml(prepared.value);
+  const settings = unwrap(settingsOf(flags, {}, {}));
+  const request = unwrap(requestOf(surface.cwd, flags, {}, {}, settings));
+  const prepared = unwrap(await fleet.prepare(request));
+  const text = skeinYaml(prepared);
   const path = join(fleet.repository, 'skein.yaml');
 
   if (flags.on('print')) {
@@ -38,30 +36,22 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
   } catch (error) {
     const { code, message } = error as NodeJS.ErrnoException;
     const there = (await lstat(path).catch(() => null)) !== null;
-    if (code !== 'EEXIST' && !there)
-      return fail(surface, json, {
-        kind: 'missing',
-        what: `skein.yaml cannot be written: ${message}`,
-        details: [],
-        next: 'skein init --print',
-      });
+    if (code !== 'EEXIST' && !there) throw failure('missing', `skein.yaml cannot be written: ${message}`, 'skein init --print');
     const changes = changedLines(await readFile(path, 'utf8').catch(() => ''), text);
     const more = changes.length > LINES_MAX ? [`and ${changes.length - LINES_MAX} more lines`] : [];
-    return fail(surface, json, {
-      kind: 'usage',
-      what: `${path} already exists, and skein init never overwrites it`,
-      details:
-        changes.length === 0
-          ? ['it is identical to the generated file']
-          : ['the generated file differs in these lines:', ...changes.slice(0, LINES_MAX), ...more],
-      next: 'skein init --print shows the generated file; rename yours to write it',
-    });
+    throw failure(
+      'usage',
+      `${path} already exists, and skein init never overwrites it`,
+      'skein init --print shows the generated file; rename yours to write it',
+      changes.length === 0
+        ? ['it is identical to the generated file']
+        : ['the generated file differs in these lines:', ...changes.slice(0, LINES_MAX), ...more],
+    );
   }
-  emit(surface, json, documentOf(path, true, text), () => [
-    `wrote ${path}`,
-    'It holds the detected defaults. Edit it, then run skein plan to see the effect.',
-  ]);
-  return 0;
+  return {
+    document: documentOf(path, true, text),
+    text: () => [`wrote ${path}`, 'It holds the detected defaults. Edit it, then run skein plan to see the effect.'],
+  };
 }
 
 function documentOf(path: string, written: boolean, text: string): InitDocument {

@@ -1,33 +1,39 @@
 /** `skein land`: checks the run's work again on today's HEAD and moves the checked-out branch; the only verb that does. */
 import { shellWord } from '../../../../core/kernel/shell-quote.ts';
 import { chosenRun } from '../../../../operations/run-names.ts';
+import { unwrap } from '../../../../platform/problem.ts';
 import type { Parsed } from '../../../shared/flags.ts';
 import { verdictRow } from '../report.ts';
 import { verdictOf } from '../../../shared/summary.ts';
-import { emit, type ExitCode, fail, type Surface, wantsJson } from '../../../shared/surface.ts';
+import type { Reply, Surface } from '../../../shared/surface.ts';
 import { clean, plural, table } from '../../../shared/terminal.ts';
 
-export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
-  const json = wantsJson(surface, flags.on('json'));
-  const here = await surface.openFleet(surface.cwd);
-  if (!here.ok) return fail(surface, json, here.problem);
-  const fleet = here.value;
-  const run = await chosenRun(fleet, flags.words[0]);
-  if (!run.ok) return fail(surface, json, run.problem);
+export async function verb(flags: Parsed, surface: Surface): Promise<Reply> {
+  const fleet = unwrap(await surface.openFleet(surface.cwd));
+  const run = unwrap(await chosenRun(fleet, flags.words[0]));
   const [dryRun, shown, by = ''] = [flags.on('dry-run'), flags.text('plan'), surface.env['SKEIN_ON_BEHALF_OF']];
-  const landed = await fleet.land(run.value, flags.words.slice(1), {
-    hooks: !flags.on('no-verify'),
-    ...(dryRun ? { dryRun } : {}),
-    ...(shown === null ? {} : { plan: shown }),
-    ...(by === '' ? {} : { by }),
-  });
-  if (!landed.ok) return fail(surface, json, landed.problem);
-  const { branch, how, from, to, tasks, verdicts, notes = [], plan } = landed.value;
-  const read = flags.words.length > 1 ? null : await fleet.read(run.value);
+  const {
+    branch,
+    how,
+    from,
+    to,
+    tasks,
+    verdicts,
+    notes = [],
+    plan,
+  } = unwrap(
+    await fleet.land(run, flags.words.slice(1), {
+      hooks: !flags.on('no-verify'),
+      ...(dryRun ? { dryRun } : {}),
+      ...(shown === null ? {} : { plan: shown }),
+      ...(by === '' ? {} : { by }),
+    }),
+  );
+  const read = flags.words.length > 1 ? null : await fleet.read(run);
   const left = read?.ok === true ? read.value.view.tasks.filter(({ spec, state }) => spec.given && state !== 'landed').length : 0;
   const document = {
     schema: 'skein.land.v1',
-    run: run.value,
+    run,
     branch,
     how,
     from,
@@ -37,28 +43,30 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
     notes,
     ...(dryRun ? { dryRun, plan: plan ?? null } : {}),
   };
-  emit(surface, json, document, (style) => {
-    const name = branch.replace('refs/heads/', '');
-    const move =
-      how === 'already there'
-        ? `already contains these changes, at ${to.slice(0, 9)}`
-        : `${from.slice(0, 9)}..${to.slice(0, 9)} (${how})`;
-    const last = dryRun
-      ? `nothing has moved; to land exactly ${tasks.join(', ')}: skein land ${[run.value, ...flags.words.slice(1)].join(' ')} --plan ${plan}`
-      : `to undo: ${undoCommand(name, from)}`;
-    return [
-      `${style.paint('strong', name)}  ${move}  ${style.paint('dim', plural(tasks.length, 'task'))}`,
-      ...table(
-        style,
-        verdicts.map((verdict) => verdictRow(verdictOf(verdict), '', style)),
-        [2],
-      ),
-      ...notes.map((note) => clean(note)),
-      ...(left === 0 ? [] : [`not included: ${plural(left, 'unfinished task')}; see skein status ${run.value}`]),
-      ...(how === 'already there' ? [] : ['', last]),
-    ];
-  });
-  return 0;
+  return {
+    document,
+    text: (style) => {
+      const name = branch.replace('refs/heads/', '');
+      const move =
+        how === 'already there'
+          ? `already contains these changes, at ${to.slice(0, 9)}`
+          : `${from.slice(0, 9)}..${to.slice(0, 9)} (${how})`;
+      const last = dryRun
+        ? `nothing has moved; to land exactly ${tasks.join(', ')}: skein land ${[run, ...flags.words.slice(1)].join(' ')} --plan ${plan}`
+        : `to undo: ${undoCommand(name, from)}`;
+      return [
+        `${style.paint('strong', name)}  ${move}  ${style.paint('dim', plural(tasks.length, 'task'))}`,
+        ...table(
+          style,
+          verdicts.map((verdict) => verdictRow(verdictOf(verdict), '', style)),
+          [2],
+        ),
+        ...notes.map((note) => clean(note)),
+        ...(left === 0 ? [] : [`not included: ${plural(left, 'unfinished task')}; see skein status ${run}`]),
+        ...(how === 'already there' ? [] : ['', last]),
+      ];
+    },
+  };
 }
 
 /** Unlike `git reset --keep`, this keeps what is staged and overwrites no ignored file. */

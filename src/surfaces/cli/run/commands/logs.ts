@@ -3,14 +3,14 @@ import type { Fleet } from '../../../../operations/repo/index.ts';
 import { chosenRun, runNumber } from '../../../../operations/run-names.ts';
 import { hostTarget } from '../../../../operations/targets.ts';
 import type { Outcome } from '../../../../platform/index.ts';
-import { unwrap } from '../../../../platform/problem.ts';
 import { operate } from '../../deployment.ts';
 import type { RunReading } from '../../../../features/run/index.ts';
 import { storedOutput } from '../../../../features/run/stored-output.ts';
 import { RunTranscripts, type Transcript, type TranscriptEvent } from '../../../../features/run/transcripts.ts';
+import { failure, unwrap } from '../../../../platform/problem.ts';
 import { type Parsed, usage } from '../../../shared/flags.ts';
 import { hint } from '../../../shared/nearest.ts';
-import { type ExitCode, fail, styleOf, type Surface, wantsJson } from '../../../shared/surface.ts';
+import { type ExitCode, styleOf, type Surface, wantsJson } from '../../../shared/surface.ts';
 import { outcomeText } from '../../../shared/summary-text.ts';
 import { clean } from '../../../shared/terminal.ts';
 import { eventLines } from '../transcript-text.ts';
@@ -53,7 +53,7 @@ export function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
 async function printRun({ repository }: Fleet, selected: Selection, flags: Parsed, surface: Surface): Promise<ExitCode> {
   const json = wantsJson(surface, flags.on('json'));
   if (flags.text('last') !== null)
-    return fail(surface, json, usage('--last applies to a fleet or flow, not to a run', 'skein logs FLEET --last N').problem);
+    throw failure('usage', '--last applies to a fleet or flow, not to a run', 'skein logs FLEET --last N');
   const { reading, task } = selected;
   const { run } = reading.view.run.spec;
   const follows = flags.on('follow');

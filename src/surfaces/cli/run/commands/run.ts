@@ -2,11 +2,12 @@
 import type { Prepared } from '../../../../features/run/index.ts';
 import type { Problem } from '../../../../platform/index.ts';
 import { portOf } from '../../config/config.ts';
+import { unwrap } from '../../../../platform/problem.ts';
 import type { Parsed } from '../../../shared/flags.ts';
 import { prepareFrom } from '../request.ts';
 import { failAlone, failRehearsed } from '../rehearsal.ts';
 import { superviseRun, watchOn } from '../supervise.ts';
-import { type ExitCode, fail, type Surface, wantsJson } from '../../../shared/surface.ts';
+import { type ExitCode, type Surface, wantsJson } from '../../../shared/surface.ts';
 import { plural } from '../../../shared/terminal.ts';
 
 export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
@@ -14,17 +15,15 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const ready = await prepareFrom(flags, surface);
   if (!ready.ok) return failAlone(flags, ready.problem, surface, json);
   const { fleet, prepared, settings } = ready.value;
-  const port = portOf(flags);
-  if (!port.ok) return fail(surface, json, port.problem);
+  const port = unwrap(portOf(flags));
   const nobody = noAgent(prepared, flags);
   if (nobody !== null) return failRehearsed(ready.value, nobody, surface, json);
 
   const watch = watchOn(surface);
   watch.plan(prepared);
-  const live = await fleet.start(prepared, { record: flags.on('record'), listen: port.value });
-  if (!live.ok) return fail(surface, json, live.problem);
+  const live = unwrap(await fleet.start(prepared, { record: flags.on('record'), listen: port }));
   const { agentsFound, notes } = prepared;
-  return superviseRun(live.value, watch, surface, { fleet, json, failOnOpen: settings.failOnOpen, agentsFound, notes });
+  return superviseRun(live, watch, surface, { fleet, json, failOnOpen: settings.failOnOpen, agentsFound, notes });
 }
 
 /** Tasks without anybody to do them: the programs found are named, not started, because they cost money. */

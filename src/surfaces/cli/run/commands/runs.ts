@@ -2,6 +2,7 @@
 import type { Fleet } from '../../../../operations/repo/index.ts';
 import type { RunRow } from '../../../../features/run/index.ts';
 import { chosenRun } from '../../../../operations/run-names.ts';
+import { failure, ProblemError, unwrap } from '../../../../platform/problem.ts';
 import { runsDocument } from '../../../shared/documents.ts';
 import { type Parsed, usage } from '../../../shared/flags.ts';
 import { hint } from '../../../shared/nearest.ts';
@@ -9,43 +10,36 @@ import { readRun } from '../../../shared/reading.ts';
 import { openTasks, report } from '../report.ts';
 import { stopReasonText } from '../../../shared/summary-text.ts';
 import { iso } from '../../../shared/summary.ts';
-import { emit, type ExitCode, fail, type Surface, wantsJson } from '../../../shared/surface.ts';
+import { emit, type ExitCode, type Reply, type Surface, wantsJson } from '../../../shared/surface.ts';
 import { bytes, type Cell, plural, type Style, table } from '../../../shared/terminal.ts';
 
 const ACTIONS = ['list', 'show', 'open', 'drop', 'prune'];
 const KEEP_RUNS = 20;
 const KEEP_DAYS = 7;
 
-export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
+export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode | Reply> {
   const json = wantsJson(surface, flags.on('json'));
   const action = flags.words[0] ?? 'list';
   if (!ACTIONS.includes(action)) {
     const wrong = usage(`skein runs has no subcommand "${action}"${hint(action, ACTIONS)}`, `skein runs [${ACTIONS.join('|')}]`);
-    return fail(surface, json, wrong.problem);
+    throw new ProblemError(wrong.problem);
   }
-  const here = await surface.openFleet(surface.cwd);
-  if (!here.ok) return fail(surface, json, here.problem);
-  const fleet = here.value;
+  const fleet = unwrap(await surface.openFleet(surface.cwd));
   if (action === 'list') return list(fleet, json, surface);
   if (action === 'prune') return prune(fleet, flags, json, surface);
   if (action === 'drop' && flags.words[1] === undefined)
-    return fail(surface, json, usage('skein runs drop needs the number of the run to remove', 'skein runs drop 12').problem);
-  const run = await chosenRun(fleet, flags.words[1]);
-  if (!run.ok) return fail(surface, json, run.problem);
+    throw failure('usage', 'skein runs drop needs the number of the run to remove', 'skein runs drop 12');
+  const run = unwrap(await chosenRun(fleet, flags.words[1]));
   if (action === 'drop') {
-    const dropped = await fleet.drop(run.value, { force: flags.on('force') });
-    if (!dropped.ok) return fail(surface, json, dropped.problem);
-    const document = { schema: 'skein.removed.v1', removed: [run.value], dryRun: false };
-    emit(surface, json, document, () => [`run ${run.value} removed, ${bytes(dropped.value.freedBytes)} freed`]);
-    return 0;
+    const dropped = unwrap(await fleet.drop(run, { force: flags.on('force') }));
+    const document = { schema: 'skein.removed.v1', removed: [run], dryRun: false };
+    return { document, text: () => [`run ${run} removed, ${bytes(dropped.freedBytes)} freed`] };
   }
-  const read = await readRun(fleet, run.value, surface);
-  if (!read.ok) return fail(surface, json, read.problem);
-  const { summary } = read.value;
+  const { summary } = unwrap(await readRun(fleet, run, surface));
   if (action === 'show') emit(surface, json, summary, (style) => report(summary, style));
   else {
     const tasks = summary.tasks.filter((task) => !['landed', 'blocked'].includes(task.state));
-    emit(surface, json, { schema: 'skein.open-tasks.v1', run: run.value, report: summary.report, tasks }, (style) =>
+    emit(surface, json, { schema: 'skein.open-tasks.v1', run, report: summary.report, tasks }, (style) =>
       openTasks(summary, style),
     );
   }
@@ -86,11 +80,7 @@ async function prune(fleet: Fleet, flags: Parsed, json: boolean, surface: Surfac
   const keep = whole('keep', KEEP_RUNS);
   const days = whole('days', KEEP_DAYS);
   if (Number.isNaN(keep) || Number.isNaN(days))
-    return fail(
-      surface,
-      json,
-      usage('--keep and --days take whole numbers', `skein runs prune --keep ${KEEP_RUNS} --days ${KEEP_DAYS}`).problem,
-    );
+    throw failure('usage', '--keep and --days take whole numbers', `skein runs prune --keep ${KEEP_RUNS} --days ${KEEP_DAYS}`);
   const dryRun = flags.on('dry-run');
   const removed = await fleet.prune({ keep, days, dryRun });
   const word = dryRun ? 'would be removed' : 'removed';

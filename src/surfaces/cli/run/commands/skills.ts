@@ -10,64 +10,61 @@ import {
   skillSite,
 } from '../../../../features/run/skills/proposals.ts';
 import { shellWord } from '../../../../core/kernel/shell-quote.ts';
-import { type Parsed, usage } from '../../../shared/flags.ts';
+import { failure, unwrap } from '../../../../platform/problem.ts';
+import type { Parsed } from '../../../shared/flags.ts';
 import { hint } from '../../../shared/nearest.ts';
-import { emit, type ExitCode, fail, type Surface, wantsJson } from '../../../shared/surface.ts';
+import type { Reply, Surface } from '../../../shared/surface.ts';
 import { clean, plural, type Style, wrap } from '../../../shared/terminal.ts';
 
 const ACTIONS = ['list', 'show', 'accept', 'reject'];
 
-export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
-  const json = wantsJson(surface, flags.on('json'));
-  const wrong = (what: string, next: string): ExitCode => fail(surface, json, usage(what, next).problem);
+export async function verb(flags: Parsed, surface: Surface): Promise<Reply> {
+  const wrong = (what: string, next: string): Error => failure('usage', what, next);
   const [action = 'list', name = ''] = flags.words;
   const directory = flags.text('dir');
   if (!ACTIONS.includes(action))
-    return wrong(`skein skills has no subcommand "${action}"${hint(action, ACTIONS)}`, `skein skills [${ACTIONS.join('|')}]`);
-  if (action === 'list' && name !== '') return wrong('skein skills list takes no name', 'skein skills show NAME');
-  if (action !== 'list' && name === '') return wrong(`skein skills ${action} needs the name of a skill`, 'skein skills');
+    throw wrong(`skein skills has no subcommand "${action}"${hint(action, ACTIONS)}`, `skein skills [${ACTIONS.join('|')}]`);
+  if (action === 'list' && name !== '') throw wrong('skein skills list takes no name', 'skein skills show NAME');
+  if (action !== 'list' && name === '') throw wrong(`skein skills ${action} needs the name of a skill`, 'skein skills');
   if (directory !== null && (action !== 'accept' || directory === ''))
-    return wrong('--dir takes a directory, and applies only to accept', 'skein skills accept NAME --dir .claude/skills');
-  const here = await surface.openFleet(surface.cwd);
-  if (!here.ok) return fail(surface, json, here.problem);
-  const site = skillSite(here.value.repository);
-  const listed = await listSkills(site);
-  if (!listed.ok) return fail(surface, json, listed.problem);
-  const { skills, unreadable } = listed.value;
+    throw wrong('--dir takes a directory, and applies only to accept', 'skein skills accept NAME --dir .claude/skills');
+  const here = unwrap(await surface.openFleet(surface.cwd));
+  const site = skillSite(here.repository);
+  const { skills, unreadable } = unwrap(await listSkills(site));
   if (action === 'list') {
-    emit(surface, json, { schema: 'skein.skills.v1', skills, unreadable }, (style) => [
-      ...listText(skills, style),
-      ...unreadable.map((line) => `not counted: ${clean(line)}`),
-    ]);
-    return 0;
+    return {
+      document: { schema: 'skein.skills.v1', skills, unreadable },
+      text: (style) => [...listText(skills, style), ...unreadable.map((line) => `not counted: ${clean(line)}`)],
+    };
   }
   const matches = skills.filter((each) => each.name.startsWith(name));
   const skill = matches.find((each) => each.name === name) ?? (matches.length === 1 ? matches[0] : undefined);
   if (skill === undefined) {
     const what = matches.length === 0 ? `there is no skill "${name}"` : `"${name}" is the start of ${matches.length} skill names`;
-    return wrong(what, 'skein skills');
+    throw wrong(what, 'skein skills');
   }
   if (action === 'show') {
-    const text = await readSkill(skill);
-    if (!text.ok) return fail(surface, json, text.problem);
-    emit(surface, json, { schema: 'skein.skill.v1', ...skill, text: text.value }, (style) => [
-      style.paint('dim', clean(relative(surface.cwd, skill.path))),
-      ...text.value.trimEnd().split(/\r?\n/).map(clean),
-    ]);
-    return 0;
+    const text = unwrap(await readSkill(skill));
+    return {
+      document: { schema: 'skein.skill.v1', ...skill, text },
+      text: (style) => [
+        style.paint('dim', clean(relative(surface.cwd, skill.path))),
+        ...text.trimEnd().split(/\r?\n/).map(clean),
+      ],
+    };
   }
-  const decided = await (action === 'accept'
-    ? acceptSkill(site, skill, directory ?? SKILLS_DIRECTORY)
-    : rejectSkill(site, skill));
-  if (!decided.ok) return fail(surface, json, decided.problem);
-  const written = decided.value;
+  const written = unwrap(
+    await (action === 'accept' ? acceptSkill(site, skill, directory ?? SKILLS_DIRECTORY) : rejectSkill(site, skill)),
+  );
   const state = written === null ? 'rejected' : 'accepted';
-  emit(surface, json, { schema: 'skein.skill-decision.v1', name: skill.name, state, written }, () => {
-    if (written === null) return [`${skill.name} is rejected and will not be proposed again`];
-    const path = clean(relative(surface.cwd, written));
-    return [`wrote ${path}`, `agents see it once it is committed: git add ${shellWord(dirname(path))} && git commit`];
-  });
-  return 0;
+  return {
+    document: { schema: 'skein.skill-decision.v1', name: skill.name, state, written },
+    text: () => {
+      if (written === null) return [`${skill.name} is rejected and will not be proposed again`];
+      const path = clean(relative(surface.cwd, written));
+      return [`wrote ${path}`, `agents see it once it is committed: git add ${shellWord(dirname(path))} && git commit`];
+    },
+  };
 }
 
 function listText(skills: readonly Skill[], style: Style): string[] {

@@ -3,59 +3,50 @@ import { chosenRun } from '../../../../operations/run-names.ts';
 import { readingsOf } from '../../config/config.ts';
 import { resolve } from 'node:path';
 import { shellWord } from '../../../../core/kernel/shell-quote.ts';
-import { type Parsed, usage } from '../../../shared/flags.ts';
+import { failure, unwrap } from '../../../../platform/problem.ts';
+import type { Parsed } from '../../../shared/flags.ts';
 import { taskOf } from '../../../shared/summary.ts';
-import { emit, type ExitCode, fail, type Surface, wantsJson } from '../../../shared/surface.ts';
+import type { Reply, Surface } from '../../../shared/surface.ts';
 import { clean, plural } from '../../../shared/terminal.ts';
 
-export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
-  const json = wantsJson(surface, flags.on('json'));
+export async function verb(flags: Parsed, surface: Surface): Promise<Reply> {
   const misuse = misuseOf(flags);
-  if (misuse !== null) return fail(surface, json, usage(misuse, 'skein task --help').problem);
-  const here = await surface.openFleet(surface.cwd);
-  if (!here.ok) return fail(surface, json, here.problem);
-  const chosen = await chosenRun(here.value, flags.text('run') ?? undefined);
-  if (!chosen.ok) return fail(surface, json, chosen.problem);
-  const run = chosen.value;
+  if (misuse !== null) throw failure('usage', misuse, 'skein task --help');
+  const here = unwrap(await surface.openFleet(surface.cwd));
+  const run = unwrap(await chosenRun(here, flags.text('run') ?? undefined));
   const [action, word = ''] = flags.words;
   const [file, id, wait] = [flags.text('from'), flags.text('id'), flags.on('wait')];
   if (file !== null) {
-    const readAs = readingsOf(flags);
-    if (!readAs.ok) return fail(surface, json, readAs.problem);
-    const added = await here.value.addTasks(run, file === '-' ? file : resolve(surface.cwd, file), {
-      wait,
-      readAs: readAs.value,
-    });
-    if (!added.ok) return fail(surface, json, added.problem);
-    const { tasks, skipped, notes } = added.value;
-    emit(
-      surface,
-      json,
-      { schema: 'skein.tasks-added.v1', run, tasks: tasks.map((task) => taskOf(run, task)), skipped, notes },
-      () => [
+    const readAs = unwrap(readingsOf(flags));
+    const { tasks, skipped, notes } = unwrap(
+      await here.addTasks(run, file === '-' ? file : resolve(surface.cwd, file), {
+        wait,
+        readAs,
+      }),
+    );
+    return {
+      document: { schema: 'skein.tasks-added.v1', run, tasks: tasks.map((task) => taskOf(run, task)), skipped, notes },
+      text: () => [
         `added ${plural(tasks.length - skipped.length, 'task')} to run ${run}${skipped.length === 0 ? '' : `; it already had ${skipped.length}`}`,
         ...notes.map((note) => `note: ${clean(note)}`),
         `next:  skein status ${run}`,
       ],
-    );
-    return 0;
+    };
   }
   const lists = { needs: flags.all('needs'), files: flags.all('files'), capabilities: flags.all('capability') };
-  const done = await (action === 'cancel'
-    ? here.value.cancelTask(run, word)
-    : here.value.addTask(
-        run,
-        { title: word, text: flags.text('text') ?? '', ...lists, ...(id === null ? {} : { id }) },
-        { wait },
-      ));
-  if (!done.ok) return fail(surface, json, done.problem);
-  const task = taskOf(run, done.value);
-  emit(surface, json, { schema: 'skein.task.v1', run, action, task }, () =>
-    action === 'cancel'
-      ? [`cancelled ${clean(task.id)} of run ${run}`]
-      : [`added ${task.id} to run ${run}`, `next:  skein logs ${run} ${shellWord(task.id)} --follow`],
+  const done = unwrap(
+    await (action === 'cancel'
+      ? here.cancelTask(run, word)
+      : here.addTask(run, { title: word, text: flags.text('text') ?? '', ...lists, ...(id === null ? {} : { id }) }, { wait })),
   );
-  return 0;
+  const task = taskOf(run, done);
+  return {
+    document: { schema: 'skein.task.v1', run, action, task },
+    text: () =>
+      action === 'cancel'
+        ? [`cancelled ${clean(task.id)} of run ${run}`]
+        : [`added ${task.id} to run ${run}`, `next:  skein logs ${run} ${shellWord(task.id)} --follow`],
+  };
 }
 
 function misuseOf(flags: Parsed): string | null {
