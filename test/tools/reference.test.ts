@@ -2,6 +2,7 @@ import { globSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { expect, test } from 'vitest';
+import { METRIC_HELP } from '../../src/core/protocol/metric-help.ts';
 import { LIMITS, SCHEMAS } from '../../src/surfaces/shared/index.ts';
 import { INTERNAL, SECTIONS } from '../../tools/reference/environment.ts';
 import { generatedFiles } from '../../tools/reference/files.ts';
@@ -22,6 +23,13 @@ test.each(Object.entries(generatedFiles()))('%s is up to date', (path, text) => 
 
 test('schema/ holds only generated files', () => {
   expect(readdirSync(join(ROOT, 'schema')).toSorted()).toEqual(Object.keys(SCHEMAS).toSorted());
+});
+
+test('every metric in the source has a help text', () => {
+  const areas = new Set(Object.keys(METRIC_HELP).map((name) => name.split('_')[0]));
+  const used = [...matchesIn('src', /(?<=['`]skein_)[a-z_]*[a-z](?=['`{])/g)].filter((name) => areas.has(name.split('_')[0]));
+  expect(used.length).toBeGreaterThan(50);
+  expect(used.filter((name) => !Object.hasOwn(METRIC_HELP, name))).toEqual([]);
 });
 
 test('the SKEIN_ variables in the source are exactly the documented and the internal ones', () => {

@@ -2,6 +2,8 @@
 import { SCHEMAS, schemaText } from '../../src/surfaces/shared/index.ts';
 import { cliPage } from './cli.ts';
 import { environmentPage } from './environment.ts';
+import { httpRoutesPage } from './http-routes.ts';
+import { metricsPage } from './metrics.ts';
 import { skeinYamlPage } from './skein-yaml.ts';
 
 export function generatedFiles(): Record<string, string> {
@@ -10,5 +12,7 @@ export function generatedFiles(): Record<string, string> {
     'docs/reference/cli.md': cliPage(),
     'docs/reference/skein-yaml.md': skeinYamlPage(),
     'docs/reference/environment.md': environmentPage(),
+    'docs/reference/http-routes.md': httpRoutesPage(),
+    'docs/reference/metrics.md': metricsPage(),
   };
 }

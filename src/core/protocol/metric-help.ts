@@ -1,7 +1,14 @@
 /** The `# HELP` and `# TYPE` lines of the Prometheus text format. */
 
 /** By name, without the prefix `skein_`. */
-const HELP: Readonly<Record<string, string>> = {
+export const METRIC_HELP: Readonly<Record<string, string>> = {
+  agent_awaiting_budget: 'Messages that are suspended until a budget has room',
+  agent_breaker_open: 'Is 1 while the circuit breaker of the agent is open',
+  agent_completed_total: 'Messages that the agent completed',
+  agent_dead_letters_total: 'Messages of the agent that became dead letters',
+  agent_failed_attempts_total: 'Attempts that failed',
+  agent_running: 'Handlers in progress',
+  agent_waiting: 'Messages in the queue of the agent',
   bus_away: 'Is 1 while the message bus is unreachable',
   bus_broken_connections_total: 'Connections between hosts that were rejected or broken',
   bus_undelivered_messages_total: 'Messages that the bus could not deliver',
@@ -15,7 +22,16 @@ const HELP: Readonly<Record<string, string>> = {
   cluster_nodes: 'Live nodes',
   cluster_partitions_acquired_total: 'Partitions that the node has opened',
   cluster_partitions_held: 'Partitions that the node has open',
-  cluster_partitions_unowned: 'Partitions without a node',
+  cluster_partitions_unowned: 'Partitions without a node, which needs attention if it stays above 0',
+  fleet_ended_works_total: 'Requests between shards that ended',
+  fleet_foreign_orders_total: 'Local commands that came from another host and were ignored',
+  fleet_late_offers_total: 'Offers that arrived after the work was assigned',
+  fleet_retaken_works_total: 'Work that was taken back from a shard',
+  fleet_stale_orders_total: 'Orders of a former leader that were ignored',
+  fleet_stale_outcomes_total: 'Outcomes from a shard that no longer held the work',
+  fleet_ungrown_total: 'Times that no shard could be added, because every name was in use',
+  fleet_unheard_shards_total: 'Heartbeats of shards that were not accepted',
+  fleet_unkept_deltas_total: 'State changes from other shards that were not stored',
   flow_approvals_waiting: 'Messages that wait for approval',
   flow_budget_exhausted: 'Is 1 while the budget is exhausted',
   flow_ms: 'Latency of an agent or of the whole flow',
@@ -24,16 +40,19 @@ const HELP: Readonly<Record<string, string>> = {
   flow_spent_tokens: 'Tokens used',
   flow_spent_usd: 'USD spent',
   halt_silent_hosts: 'Running hosts that have not acknowledged a halt',
+  host_clock_ahead_ms: 'How far the time of the host is ahead of the system clock',
   host_dead_letters_total: 'Messages that became dead letters',
   host_disk_full_total: 'Writes that failed because the disk was full',
   host_duplicate_messages_total: 'Messages that were recognised as duplicates',
   host_durable_ms: 'Commit latency of messages',
   host_durable_slo_ms: 'Target for the p95 commit latency of messages',
+  host_failed_commits_total: 'Commits that the store rejected',
   host_late_outcomes_total: 'Outcomes of activities that arrived too late to be used',
   host_loop_lag_p99_ms: 'Delay of the event loop, 99th percentile',
   host_refused_messages_total: 'Messages that the host rejected',
   host_room_failures_total: 'Errors after which an actor was reloaded',
   host_shed_messages_total: 'Low-priority messages that were shed under load',
+  host_store_failing: 'Is 1 while the store rejects commits',
   host_up: 'Is 0 for a host that is stopped, has failed or does not answer',
   inference_auction_credits_total: 'Credits that the winners of auctions paid',
   inference_auctions_total: 'Requests that were admitted by winning an auction',
@@ -51,6 +70,7 @@ const HELP: Readonly<Record<string, string>> = {
   inference_waiting: 'Queued requests',
   memory_conflicts_resolved_total: 'Conflicts that were resolved',
   memory_conflicts_total: 'Conflicts that were detected',
+  memory_cut_operations_total: 'Operations that compaction removed from the logs',
   memory_damaged_records_total: 'Stored records that could not be read',
   memory_peers: 'Known peers',
   memory_received_bytes_total: 'Bytes received from peers',
@@ -64,9 +84,17 @@ const HELP: Readonly<Record<string, string>> = {
   memory_sync_time_ms_total: 'Total duration of comparisons with peers',
   memory_synced_operations_total: 'Operations sent and received, without those in snapshots',
   memory_syncs_total: 'Comparisons of one scope with one peer',
+  memory_withheld_logs: 'Scopes in which a peer reports operations that it has not sent',
+  mesh_actions_total: 'Coordinated actions, by decision',
   mesh_agents: 'Agents of the mesh',
+  mesh_commits_outside_window_total: 'Members that acted outside the time window',
+  mesh_host_restarts_total: 'Restarts of worker threads',
   mesh_lost_permille: 'Lost agents per thousand',
+  mesh_member_outcomes_total: 'Outcomes of the members in coordinated actions',
+  mesh_mode_changes_total: 'Changes of the operating mode',
+  mesh_promotions_total: 'Agents that replaced the lead of their cluster',
   mesh_synthetic_agents: 'Agents that run no user code',
+  mesh_undelivered_messages_total: 'Messages that could not be delivered, by contract and reason',
   metrics_beyond_total: 'Sum of the counters beyond the limit on series',
   node_up: 'Is 0 for a node that does not answer',
   run_agents: 'Attempts in progress',
@@ -77,6 +105,7 @@ const HELP: Readonly<Record<string, string>> = {
   run_tokens_total: 'Tokens used, by agent',
   run_unknown_costs_total: 'Attempts whose cost is unknown',
   warden_restarts_total: 'Restarts of the process supervisor',
+  work_stale_outcomes_total: 'Outcomes of replaced activities that were ignored',
 };
 
 /** The two lines before the samples of `metric`. One that is not listed is described by the words of its name. */
@@ -85,10 +114,10 @@ export function metricHeader(metric: string): string {
   const [, measured = name, percent] = /^(.+)_p(\d\d)_ms$/.exec(name) ?? [];
   const quantile =
     percent === undefined ? undefined : `${helpOf(`${measured}_ms`)}, ${percent}th percentile of the last interval`;
-  const help = Object.hasOwn(HELP, name) || quantile === undefined ? helpOf(name) : quantile;
+  const help = Object.hasOwn(METRIC_HELP, name) || quantile === undefined ? helpOf(name) : quantile;
   return `# HELP ${metric} ${help}\n# TYPE ${metric} ${metric.endsWith('_total') ? 'counter' : 'gauge'}`;
 }
 
 function helpOf(name: string): string {
-  return Object.hasOwn(HELP, name) ? HELP[name]! : name.replace(/_(?:total|ms)$/, '').replaceAll('_', ' ');
+  return Object.hasOwn(METRIC_HELP, name) ? METRIC_HELP[name]! : name.replace(/_(?:total|ms)$/, '').replaceAll('_', ' ');
 }
