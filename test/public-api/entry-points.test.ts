@@ -57,3 +57,13 @@ it('deprecated names that load on first use behave like the originals', async ()
   expect([Extended, skein.Desk, Desk].map((type) => desk instanceof type)).toEqual([true, true, true]);
   expect(new skein.Desk({})).toBeInstanceOf(Desk);
 });
+
+it('starts threads in a program that Node evaluates as a module', async ({ annotate }) => {
+  await annotate('opens a mesh in a new process');
+  const program = `import { openMesh } from 'skein/mesh';
+const mesh = await openMesh({ agents: 20 });
+console.log((await mesh.ask('ready?', { sample: 3 })).result.answers.length > 0);
+await mesh.close();`;
+  const args = ['--conditions', 'skein-source', '--input-type=module', '-e', program];
+  expect(execFileSync(process.execPath, args, { cwd: import.meta.dirname, encoding: 'utf8' })).toBe('true\n');
+});

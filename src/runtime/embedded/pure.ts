@@ -7,6 +7,7 @@ import { extname } from 'node:path';
 import { Worker } from 'node:worker_threads';
 import { ActivityError } from './activity.ts';
 import { compileCache } from './compile-cache.ts';
+import { threadFlags } from './thread-flags.ts';
 
 export interface Question {
   readonly id: number;
@@ -62,6 +63,7 @@ export class PureThread {
     const worker = new Worker(new URL(`./pure-thread${extname(import.meta.url)}`, import.meta.url), {
       workerData: this.#functions.href,
       env: { ...process.env, ...compileCache() },
+      ...threadFlags(),
     });
     worker.unref(); // an idle thread keeps no finished program alive
     worker.on('message', (answer: Answer) => {

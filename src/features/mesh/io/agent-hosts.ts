@@ -13,6 +13,7 @@ import { openCrypto } from '../../../runtime/embedded/crypto/index.ts';
 import { machineMs } from './machine-time.ts';
 import { socketHome } from '../../../runtime/embedded/places.ts';
 import { SocketHub } from '../../../runtime/embedded/bus/socket-hub.ts';
+import { threadFlags } from '../../../runtime/embedded/thread-flags.ts';
 import { backoffMs } from '../../../core/structures/retry.ts';
 import { type AgentColumns, agentColumns } from './agent-columns.ts';
 import type { HostFigures, HostStart, LocalAnswer, LocalOrder } from './host-thread.ts';
@@ -294,6 +295,7 @@ export class AgentHosts {
       workerData,
       transferList: [port2],
       resourceLimits: { maxYoungGenerationSizeMb: YOUNG_MB },
+      ...threadFlags(),
     });
     line.worker = worker;
     line.answers = port1;

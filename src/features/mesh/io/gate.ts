@@ -7,6 +7,7 @@
 import { extname } from 'node:path';
 import { MessageChannel, type MessagePort, Worker } from 'node:worker_threads';
 import { compileCache } from '../../../runtime/embedded/compile-cache.ts';
+import { threadFlags } from '../../../runtime/embedded/thread-flags.ts';
 
 /** In the column of states. Every other value is left alone. */
 export const PARKED = 1;
@@ -75,6 +76,7 @@ export class Gate {
       workerData: { ...start, bell: this.#bell, port: port2 },
       transferList: [port2],
       env: { ...process.env, ...compileCache() },
+      ...threadFlags(),
     });
     this.#worker.unref();
     port1.unref();

@@ -5,6 +5,7 @@
 import { Worker } from 'node:worker_threads';
 import type { work } from '../../../../../core/contracts/index.ts';
 import { compileCache } from '../../../../../runtime/embedded/compile-cache.ts';
+import { threadFlags } from '../../../../../runtime/embedded/thread-flags.ts';
 import { readLoadFailures } from './crashes.ts';
 import { readFindings } from './findings.ts';
 import { readTests, type TestReport } from './tests.ts';
@@ -71,6 +72,7 @@ function start(): Worker {
   const own = import.meta.url;
   const worker = new Worker(new URL(`./reading-thread${own.slice(own.lastIndexOf('.'))}`, own), {
     env: { ...process.env, ...compileCache() },
+    ...threadFlags(),
   });
   worker.on('message', ({ id, reading }: { id: number; reading: Reading }) => {
     waiting.get(id)?.resolve(reading);
