@@ -50,6 +50,7 @@ export class Deployments {
   readonly #home: string;
   readonly #resources = new Resources();
   readonly #running = new Map<string, FleetConnection>();
+  readonly #lookups = new Map<string, Promise<FleetConnection | null>>();
 
   constructor(location: Location & { readonly home: string }) {
     [this.location, this.#home] = [location, location.home];
@@ -99,19 +100,30 @@ export class Deployments {
 
   /** A running fleet, embedded or in the cluster. Throws `SkeinError`: `not-found` if it is unknown, `not-running` if it is stopped. */
   async running(name: string): Promise<FleetConnection> {
-    const missing = new SkeinError('not-found', `there is no fleet "${name}" in ${this.#home}`);
-    if (!/^[a-z0-9-]{1,100}$/.test(name)) throw missing;
-    const here = await this.#inHome(name, 0).catch(() => null);
+    const missing = (): SkeinError => new SkeinError('not-found', `there is no fleet "${name}" in ${this.#home}`);
+    if (!/^[a-z0-9-]{1,100}$/.test(name)) throw missing();
+    const here = await this.#lookUp(name);
     if (here !== null) return here;
     const [address, fleets] = await Promise.all([this.#addressOf(name), import('../features/fleet/index.ts')]);
     if (address !== null)
       return (await this.#resources.get(`nodes ${name}`, () => fleets.connectToNodes(address, 0, RECONNECT_MS))).connection;
-    if (!existsSync(fleets.partitionDirectory(this.#home, name, 0))) throw missing;
+    if (!existsSync(fleets.partitionDirectory(this.#home, name, 0))) throw missing();
     return this.#inHome(name, RESTART_MS);
   }
 
   close(): Promise<void> {
     return this.#resources.close();
+  }
+
+  /** Requests that arrive during a lookup share it, because each costs an exchange with the fleet. */
+  #lookUp(name: string): Promise<FleetConnection | null> {
+    const lookup =
+      this.#lookups.get(name) ??
+      this.#inHome(name, 0)
+        .catch(() => null)
+        .finally(() => this.#lookups.delete(name));
+    this.#lookups.set(name, lookup);
+    return lookup;
   }
 
   /** Keeps one connection, which limits the concurrent exchanges of all requests, for as long as the fleet stays the same. */

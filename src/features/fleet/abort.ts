@@ -10,3 +10,6 @@ export function unlessAborted<T>(work: Promise<T>, signal: AbortSignal | undefin
     void work.then(resolve, reject).finally(() => signal.removeEventListener('abort', abort));
   });
 }
+
+/** The reason for aborting what a finished request leaves behind. The default reason would capture a stack trace each time. */
+export const REQUEST_ENDED: Error = new DOMException('the request has ended', 'AbortError');

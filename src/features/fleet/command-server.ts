@@ -5,6 +5,7 @@ import { FLOW_ROOM } from '../flow/core/index.ts';
 import type { Flow, FlowOutput, OnBehalf } from '../flow/index.ts';
 import { decodeValue } from '../flow/values.ts';
 import { listContracts } from './contract-list.ts';
+import { REQUEST_ENDED } from './abort.ts';
 import { answerFlags } from './flags/control.ts';
 import type { FlagStore } from './flags/store.ts';
 import type { MeshService } from './mesh/service.ts';
@@ -61,7 +62,7 @@ export class CommandServer {
     };
     const answer = await Promise.race([work().catch((error: unknown) => ({ error: encodeError(error) })), late.promise]);
     clearTimeout(timer);
-    ended.abort();
+    ended.abort(REQUEST_ENDED);
     return { ok: true, ...answer };
   }
 

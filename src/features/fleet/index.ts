@@ -52,3 +52,4 @@ export { type MessageHistory, readHistory } from './inspect/timeline.ts';
 export { loadValue, previewValue } from './inspect/values.ts';
 export { MessageClient, type MessageState } from './message-client.ts';
 export type { FlagControl, FlagStatus, SetFlagOptions } from './flags/control.ts';
+export { REQUEST_ENDED } from './abort.ts';

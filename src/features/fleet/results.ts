@@ -3,6 +3,7 @@ import { setMaxListeners } from 'node:events';
 import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
 import { FLOW_ROOM } from '../flow/core/index.ts';
 import type { Flow } from '../flow/index.ts';
+import { REQUEST_ENDED } from './abort.ts';
 import type { FleetConnection } from './connection.ts';
 import { fitting, isPassing, type Outcome } from './partition/requests.ts';
 import { decodeError, encodeError } from './wire.ts';
@@ -31,7 +32,7 @@ export async function endedResults(flow: Pick<Flow, 'host' | 'result'>, ids: rea
     await (wait ? Promise.race([...watches, sleep(POLL_MS, null, { signal })]) : Promise.all(watches));
     await nextTurn(); // for the other results of the same commit
   } finally {
-    stop.abort();
+    stop.abort(REQUEST_ENDED);
   }
   for (const [, outcome] of ended) if ('error' in outcome && isPassing(outcome.error)) throw decodeError(outcome.error);
   return fitting(ended);

@@ -1,6 +1,7 @@
 /** Turns the route table into a Hono app: authentication, validation, streams and errors. */
 import { Hono } from 'hono';
 import type { ContentfulStatusCode } from 'hono/utils/http-status';
+import { REQUEST_ENDED } from '../../features/fleet/abort.ts';
 import { assetOf, PAGE_POLICY } from '../console/index.ts';
 import type { Access } from './access/index.ts';
 import type { Person, Role } from './person.ts';
@@ -155,7 +156,7 @@ function lifetimeOf(http: Http, access: Access): AbortSignal {
   const timer = setInterval(() => void recheck(), RECHECK_MS);
   outgoing.once('close', () => {
     clearInterval(timer);
-    ended.abort();
+    ended.abort(REQUEST_ENDED);
   });
   return ended.signal;
 }

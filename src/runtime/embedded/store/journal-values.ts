@@ -18,7 +18,7 @@ export function withValueReferences<T extends JournalInput>(inputs: readonly T[]
     const ending = `,"value":${JSON.stringify(request.value)}}`;
     for (let index = next; index < writes.length; index++) {
       const { key, value } = writes[index]!;
-      if (value === null || !value.endsWith(ending) || !key.startsWith(request.key)) continue;
+      if (value === null || !key.startsWith(request.key) || !value.endsWith(ending)) continue;
       next = index + 1;
       const { value: _value, ...others } = request;
       return { valueIn: index, ...others };
