@@ -1,13 +1,10 @@
 /** Phrases about halts that every surface shares. */
 import { HALT_MODES } from '../core/protocol/halt-levels.ts';
+import { displayName } from '../platform/host-address.ts';
 import type { HaltRow } from '../platform/index.ts';
 
 export function haltWords({ id, scope, level, by, reason }: Record<'id' | 'scope' | 'level' | 'by' | 'reason', string>): string {
-  return `${id}: ${wholeOf(scope)} is ${level} by ${by}${reason === '' ? '' : `: ${reason}`}`;
-}
-
-export function wholeOf(scope: string): string {
-  return scope === 'global' ? 'everything' : scope;
+  return `${id}: ${displayName(scope)} is ${level} by ${by}${reason === '' ? '' : `: ${reason}`}`;
 }
 
 /** The command that ends a halt; '' = nothing does. */
@@ -15,7 +12,8 @@ export function endOf({ id, scope, level, there }: Pick<HaltRow, 'id' | 'scope' 
   const { liftedBy } = HALT_MODES[level];
   if (liftedBy === null) return '';
   if (!id.startsWith('halt/')) return 'skein lease follow PLACE'; // no order, but no lease
-  const ends = liftedBy === 'thaw' ? `skein thaw ${scope === 'global' ? 'all' : scope}` : `skein resume ${there ?? id}`;
+  const ends =
+    liftedBy === 'thaw' ? `skein thaw ${scope === 'global' ? 'all' : displayName(scope)}` : `skein resume ${there ?? id}`;
   return there === undefined ? ends : `${ends}, on the machine whose halts this one follows`;
 }
 

@@ -1,7 +1,7 @@
 /** Ordering, planning, listing and lifting halts. */
 import { HALT_SCOPES, isHaltScope } from '../core/protocol/halt-order.ts';
 import { freezesOf } from '../platform/halt/orders.ts';
-import { hostId } from '../platform/host-address.ts';
+import { hostId, storedName } from '../platform/host-address.ts';
 import type { HaltRequest, HaltRow, ResumeReport } from '../platform/index.ts';
 import { failure, unwrap } from '../platform/problem.ts';
 import type { Deployment } from './deployment.ts';
@@ -21,9 +21,8 @@ export type Confirm = (halts: readonly HaltRow[]) => Promise<void>;
 /** The scope that a word of the user names. No word means everything, because a stop that asks is too slow. */
 export function haltScope(word: string | undefined): string {
   if (word === undefined || word === 'all') return 'global';
-  const scope = word
+  const scope = storedName(word)
     .replace(/^(?=[1-9]\d{0,8}$)/, 'run/')
-    .replace(/^(?:fleet|flow)\//, 'host/flow/')
     .replace(/^agent:([^/]+)\//, 'agent/$1:') // not agent/<fleet>/<name>, which a halt of an agent called <fleet> would cover
     .replace(/^host:/, 'host/');
   if (isHaltScope(scope)) return scope;

@@ -1,6 +1,6 @@
 /** Finds the host that a word of the user names. */
 import { hint } from '../core/kernel/edit-distance.ts';
-import { hostId } from '../platform/host-address.ts';
+import { hostId, storedName } from '../platform/host-address.ts';
 import type { StoredHost } from '../platform/index.ts';
 import { failure, type ProblemError } from '../platform/problem.ts';
 
@@ -9,9 +9,9 @@ const NAMES_MAX = 20;
 /** Begins the name of the ledger of a fleet, a flow or a partition. */
 export const FLOW_HOST = 'host/flow/';
 
-/** `host/<realm>/<name>` as `skein verify --all` prints it; `fleet/<name>`, `flow/<name>` or only the name for a fleet or flow. */
+/** Takes a stored name, a display name, or only the name of a fleet or flow. */
 export function findHost(hosts: readonly StoredHost[], word: string): StoredHost | null {
-  const [, realm = 'flow', name = word.replace(/^(?:fleet|flow)\//, '')] = /^host\/([^/]+)\/(.+)$/s.exec(word) ?? [];
+  const [, realm = 'flow', name = word] = /^host\/([^/]+)\/(.+)$/s.exec(storedName(word)) ?? [];
   return hosts.find((host) => host.label === word || (host.realm === realm && host.id === hostId(realm, name))) ?? null;
 }
 

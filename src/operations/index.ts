@@ -6,7 +6,7 @@ export { planRetry, retryLetters } from './dead-letters.ts';
 export type { Deployment, DirectoryDeployment, FlowLedger, FlowLogs, Flows, StoredFleet, StoredPolicy } from './deployment.ts';
 export { Deployments, withDeployment } from './deployments.ts';
 export { inspectHosts } from './directory/hosts.ts';
-export { endOf, haltWords, participantName, wholeOf } from './halt-text.ts';
+export { endOf, haltWords, participantName } from './halt-text.ts';
 export {
   activeHalts,
   type Confirm,
@@ -22,10 +22,16 @@ export { type CombinedVerification, listLedgers, pruneHistory, readTimeline, req
 export { searchMessages, verifyEverything } from './history.ts';
 export { FLOW_HOST, fleetOfHost } from './host-names.ts';
 export { type ClusterSettings, findCluster, type Location, namesRun, openDirectory } from './location.ts';
+export { type Learned, learnIn, learnRequest, type Statement } from './memory/learn.ts';
+export { type Recalled, recallFrom } from './memory/recall.ts';
+export { chooseMemory, destinationOf, findScope, isOfFleet, isServed, learnFromRuns } from './memory/targets.ts';
+export { memoryFailure, selectMemories, wholeScope } from './memory/targets.ts';
+export { meshStatus } from './mesh-status.ts';
+export { namesMesh, targetWord } from './mesh-targets.ts';
 export { readReadiness, scrapeMetrics } from './monitoring.ts';
 export { Resources } from './resources.ts';
 export { chosenRun, runNumber } from './run-names.ts';
-export { connectToFleet, type RunningFleetLink } from './running-fleet.ts';
+export { connectToFleet, hasRunningFleet, type RunningFleetLink } from './running-fleet.ts';
 export type { DirectoryStatus, FleetStatus, HostRow, HostsStatus, NodeRow, Status } from './status.ts';
 export { explainTarget, haltTarget, hostTarget, ledgerTarget, type Target } from './targets.ts';
 export type { Explained, StoredApprovals, Verification } from './types.ts';

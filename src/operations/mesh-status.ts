@@ -19,7 +19,9 @@ export async function meshStatus(location: Location, word: string): Promise<Mesh
   if (!isOfFleet) return { numbered: unwrap(await callMesh(place, { verb: 'status', target })) };
   try {
     const link = await connectToFleet(home, cluster);
-    const members = await meshOf(link.connection).members().finally(() => link.close());
+    const members = await meshOf(link.connection)
+      .members()
+      .finally(() => link.close());
     return { fleet: link.connection.fleet.name, members };
   } catch (error) {
     throw error instanceof SkeinError ? failure('missing', error.message, 'skein mesh members') : error;

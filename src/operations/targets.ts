@@ -1,4 +1,5 @@
 /** What an operation is about. That decides whether it may run on a cluster, and on how much of one. */
+import { storedName } from '../platform/host-address.ts';
 
 export interface Target {
   /** `directory`: never a cluster. `database`: every fleet of a cluster. `fleet`: one of them. */
@@ -27,7 +28,7 @@ export function haltTarget(scope: string): Target {
 
 /** The ledgers of runs, meshes, policies and hosts other than flows are never in a cluster. */
 export function ledgerTarget(subject: string | null): Target {
-  const isLocal = /^(?:(?:run\/)?\d+$|policy$|mesh\/|host\/(?!flow\/))/.test(subject ?? '');
+  const isLocal = /^(?:(?:run\/)?\d+$|policy$|mesh\/|host\/(?!flow\/))/.test(storedName(subject ?? ''));
   return { reach: isLocal ? 'directory' : 'fleet', subject };
 }
 

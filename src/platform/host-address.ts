@@ -13,3 +13,20 @@ export function hostAddress(realm: string, name: string): string {
 export function hostId(realm: string, name: string): string {
   return /^[0-9a-f]{12}$/.test(name) ? name : createHash('sha256').update(`${realm}\n${name}`).digest('hex').slice(0, 12);
 }
+
+/** The name that people see for a ledger or a halt scope. Stored records and JSON documents keep the name of the host. */
+export function displayName(stored: string): string {
+  if (stored === 'global') return 'everything';
+  return stored
+    .replace(/^host\/flow\//, 'fleet/')
+    .replace(/^host\/memory\/fleet-([a-z\d-]+)$/, 'fleet/$1/memory')
+    .replace(/^host\/fleet\/fleet-([a-z\d-]+)$/, 'fleet/$1/shard');
+}
+
+/** Reverses `displayName` for the parts of a fleet. `flow/NAME` means the same as `fleet/NAME`. */
+export function storedName(word: string): string {
+  return word
+    .replace(/^fleet\/([a-z\d-]+)\/memory$/, 'host/memory/fleet-$1')
+    .replace(/^fleet\/([a-z\d-]+)\/shard$/, 'host/fleet/fleet-$1')
+    .replace(/^(?:fleet|flow)\//, 'host/flow/');
+}

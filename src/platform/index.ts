@@ -3,7 +3,7 @@ export { operatorKey, Halts, haltsIn, openHome, isHomeBusy } from './halt/halts.
 export type { Left } from './residence.ts';
 export { type KeptRecords, openKeptRecords } from './kept-records.ts';
 export { allHosts, CannotStart, type HostOptions, type HostPlan, type HostRule, openHost, type OpenHost } from './open-host.ts';
-export { hostAddress, hostId } from './host-address.ts';
+export { displayName, hostAddress, hostId, storedName } from './host-address.ts';
 export {
   endFollowing,
   followHalts,

@@ -31,7 +31,7 @@ it('explains, backs up, prunes, verifies and restores a flow outside git', async
 
   for (const [command, words] of [
     ['skein prune --older-than 30', 'takes a number with the unit'],
-    ['skein prune shpo --older-than 1d', 'hosts: host/flow/shop'],
+    ['skein prune shpo --older-than 1d', 'hosts: fleet/shop'],
     ['skein restore ../shop.backup --replace --home .', 'is not a state directory'],
   ]) {
     const { code, stdout, stderr } = await project.run(command); // oxlint-disable-line no-await-in-loop

@@ -57,7 +57,7 @@ export interface Drained {
 
 /** The part of a flow's options that does not depend on where it runs. */
 export interface FlowDefinition<O extends readonly Contract[] = readonly Contract[]> {
-  /** The flow's name. A flow called `desk` is `host/flow/desk` in `skein dlq` and `skein verify`. */
+  /** The flow's name. A flow called `desk` is `flow/desk` in `skein dlq` and `skein verify`. */
   readonly name: string;
   /** 1 to 64 agents. */
   readonly agents: readonly Agent[];

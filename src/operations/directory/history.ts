@@ -3,8 +3,10 @@ import { once } from 'node:events';
 import { existsSync } from 'node:fs';
 import { extname, join } from 'node:path';
 import { Worker } from 'node:worker_threads';
+import { storedName } from '../../platform/host-address.ts';
 import type { Explanation, Outcome } from '../../platform/index.ts';
 import { failure, unwrap } from '../../platform/problem.ts';
+import { FLOW_HOST } from '../host-names.ts';
 import type { EntryProofReport, FleetLedgers } from '../ledger/index.ts';
 import type { Fleet } from '../repo/index.ts';
 import { chosenRun } from '../run-names.ts';
@@ -51,7 +53,10 @@ export async function explain(runs: Fleet, subject: string, named: string | null
 }
 
 async function ledgerNamed(runs: Fleet, word: string | null): Promise<string> {
-  return word !== null && NOT_A_RUN.test(word) ? word : unwrap(await chosenRun(runs, word));
+  const name = word === null ? null : storedName(word);
+  if (name !== null && NOT_A_RUN.test(name)) return name;
+  const run = await chosenRun(runs, word);
+  return run.ok || name === null || !/^[a-z][^/]*$/i.test(name) ? unwrap(run) : FLOW_HOST + name;
 }
 
 async function verifyInThread(home: string, against: string | null): Promise<Outcome<FleetLedgers>> {

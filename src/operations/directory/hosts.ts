@@ -4,6 +4,7 @@ import { embeddedSource, readOutline } from '../../features/fleet/inspect/source
 import { readFlows } from '../../features/flow/inspect.ts';
 import { listMemories } from '../../features/memory/stored.ts';
 import { readShards } from '../../features/shards/inspect.ts';
+import { displayName } from '../../platform/host-address.ts';
 import { deadLettersOf } from '../../platform/dead-letters.ts';
 import { healthOf, type StoredHost } from '../../platform/home-hosts.ts';
 import type { HaltRow } from '../../platform/index.ts';
@@ -54,7 +55,7 @@ async function inspect(host: StoredHost): Promise<{ readonly row: HostRow; reado
   const deadLetters = countLetters(host);
   const attention = [
     ...attentionOfHost(host, health),
-    ...attentionOfLetters(name, deadLetters ?? 0, `skein dlq --run ${shellWord(name)}`),
+    ...attentionOfLetters(name, deadLetters ?? 0, `skein dlq --run ${shellWord(displayName(name))}`),
   ];
   // An exhausted budget has its own entry.
   for (const { rule, detail, runbook } of health?.alerts ?? [])

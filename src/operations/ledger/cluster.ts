@@ -1,5 +1,6 @@
 /** Explains messages and prunes history across the partitions of a fleet in PostgreSQL. */
 import { SkeinError } from '../../core/kernel/index.ts';
+import { storedName } from '../../platform/host-address.ts';
 import { refuse } from '../../platform/problem.ts';
 import type { Explanation, Outcome } from '../../platform/types.ts';
 import type { History, PruneRecord } from '../../core/ports/history.ts';
@@ -30,7 +31,7 @@ export interface Cluster extends CipherSource {
 }
 
 /**
- * All partitions that this process reaches, or the one with this name: `host/flow/shop/3` or `shop/3`. The name of the fleet alone
+ * All partitions that this process reaches, or the one with this name: `fleet/shop/3` or `shop/3`. The name of the fleet alone
  * means all.
  */
 export async function partitionsOf(
@@ -43,9 +44,9 @@ export async function partitionsOf(
   for (const database of databases) await migrateHistory(database);
   const all = await locatedHeads(databases, fleet.name, keys);
   if (name === null || name === fleet.name) return { ok: true, value: all };
-  const named = all.filter((head) => head.name === name || ledgerName(head) === name);
+  const named = all.filter((head) => head.name === name || ledgerName(head) === storedName(name));
   if (named.length > 0) return { ok: true, value: named };
-  const away = unreached.find((one) => one.partitions.includes(name) || unreachedLedgers([one]).has(name));
+  const away = unreached.find((one) => one.partitions.includes(name) || unreachedLedgers([one]).has(storedName(name)));
   if (away !== undefined) return refuse('missing', away.problem, [], 'skein doctor');
   return refuse('missing', `the fleet ${fleet.name} has no partition ${name}`, [], 'skein verify --all');
 }

@@ -1,5 +1,6 @@
 /** Deletes the old history of the hosts in a state directory, whether they are running or not. */
 import { statSync } from 'node:fs';
+import { displayName, storedName } from '../../platform/host-address.ts';
 import { askHost } from '../../platform/host-commands.ts';
 import { refuse } from '../../platform/problem.ts';
 import type { Outcome } from '../../platform/types.ts';
@@ -56,7 +57,7 @@ export async function pruneHosts(options: PruneOptions): Promise<Outcome<readonl
     // The policy ledger is the source of the active policy, and runs and meshes are checked against all of their entries.
     stores = [...storesOf(places, []).stores].filter(([name]) => name !== POLICY_LEDGER && !/^(?:run|mesh)\//.test(name));
     if (host !== null) {
-      const paths = [host, `host/flow/${host}`].map((name) => hostStore(places, name));
+      const paths = [storedName(host), `host/flow/${host}`].map((name) => hostStore(places, name));
       const named = stores.filter(([name, path]) => name === host || paths.includes(path));
       if (named.length === 0) return unknownHost(host, stores);
       stores = named;
@@ -75,7 +76,7 @@ function unknownHost(host: string, stores: readonly (readonly [string, string])[
   if (/^(?:run\/)?\d+$/.test(host)) return refuse('usage', 'a run is removed as a whole, not pruned', [], 'skein runs prune');
   if (host === POLICY_LEDGER || host.startsWith('mesh/'))
     return refuse('usage', `the ledger ${host} cannot be pruned: all of its entries stay in use`, [], 'skein prune --help');
-  const names = stores.map(([name]) => name).join(', ');
+  const names = stores.map(([name]) => displayName(name)).join(', ');
   return refuse(
     'missing',
     `this state directory has no host ${host}`,

@@ -113,7 +113,7 @@ export async function proveInCluster(
       'usage',
       '--proof requires the name of one partition',
       [],
-      `skein verify host/flow/${cluster.fleet.name} --proof ${index}`,
+      `skein verify fleet/${cluster.fleet.name} --proof ${index}`,
     );
   const proof = await proveEntry(head.database, head, index);
   return proof === null

@@ -2,7 +2,14 @@
 import { existsSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { hint } from '../../core/kernel/edit-distance.ts';
-import { findHolder, listMemories, type MemoryAccess, type MemoryTarget, memoryTargets, storedGroup } from '../../features/memory/index.ts';
+import {
+  findHolder,
+  listMemories,
+  type MemoryAccess,
+  type MemoryTarget,
+  memoryTargets,
+  storedGroup,
+} from '../../features/memory/index.ts';
 import { failure, ProblemError } from '../../platform/problem.ts';
 
 /** What the result of a write says about the memory that it went to. */
@@ -20,11 +27,20 @@ export function selectMemories(home: string, named: string | null): readonly Mem
   const host = [named, `fleet-${named}`].find((name) => names.includes(name));
   if (host !== undefined) return all.filter(({ options }) => options.host === host);
   const there = names.length === 0 ? '' : ` (named memories: ${names.join(', ')})`;
-  throw failure('usage', `there is no memory with the host name "${named}" in ${home}${hint(named, names)}${there}`, 'skein status');
+  throw failure(
+    'usage',
+    `there is no memory with the host name "${named}" in ${home}${hint(named, names)}${there}`,
+    'skein status',
+  );
 }
 
 /** The one memory that `action` is about. With `skipsPrograms`, the memory without a name is preferred to a program's own. */
-export function chooseMemory(home: string, targets: readonly MemoryTarget[], action: string, skipsPrograms: boolean): MemoryTarget {
+export function chooseMemory(
+  home: string,
+  targets: readonly MemoryTarget[],
+  action: string,
+  skipsPrograms: boolean,
+): MemoryTarget {
   // A fleet's memory is meant for its operator too.
   const candidates = skipsPrograms ? targets.filter((one) => one.options.host === undefined || isOfFleet(one)) : targets;
   if (candidates.length > 1 && candidates[0]!.options.host !== undefined) {

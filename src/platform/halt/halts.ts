@@ -18,6 +18,7 @@ import type { HaltAuthority, HaltOrder } from '../../core/protocol/index.ts';
 import { haltEpoch, haltId, HALTS_ONLY, withAncestors } from '../../core/protocol/halt-order.ts';
 import { LEASE_LIFE } from '../../core/protocol/lease-keeper.ts';
 import { KeysError } from '../../core/ports/keys.ts';
+import { displayName } from '../host-address.ts';
 import { changeOperators, freezesOf, onBehalfOf, operatorsOf, resumeHalt, rowOf } from './orders.ts';
 import { haltWithoutRecord, PENDING_ROW, recordPendingHalt } from './pending-halt.ts';
 import { refuse } from '../problem.ts';
@@ -217,10 +218,11 @@ export class Halts {
       }
       const { id, scope, level, by, reason, there } = rowOf(worst, log);
       const { liftedBy } = HALT_MODES[level];
-      const ends = liftedBy === 'thaw' ? `skein thaw ${scope === 'global' ? 'all' : scope}` : `skein resume ${there ?? id}`;
+      const ends =
+        liftedBy === 'thaw' ? `skein thaw ${scope === 'global' ? 'all' : displayName(scope)}` : `skein resume ${there ?? id}`;
       const next = liftedBy === null ? '' : there === undefined ? ends : `${ends}, on the followed machine`;
       const details = [`${id} by ${by}: ${reason === '' ? 'no reason given' : reason}`];
-      return { ok: true, value: { kind: 'policy', what: `${wholeOf(scope)} is ${level}: nothing can start`, details, next } };
+      return { ok: true, value: { kind: 'policy', what: `${displayName(scope)} is ${level}: nothing can start`, details, next } };
     });
     return asked.ok ? asked.value : asked.problem;
   }
@@ -319,14 +321,10 @@ export function silentHosts(register: HaltRegister, now: number): number {
 
 function wordsOf({ kind, level, scope, share, reason }: HaltOrder, ends: boolean): string {
   const why = reason === '' ? '' : `: ${reason}`;
-  if (kind === 'halt') return `${level} ${wholeOf(scope)}${why}`;
+  if (kind === 'halt') return `${level} ${displayName(scope)}${why}`;
   if (kind === 'stage') return `${share} % of agents may run${why}`;
   const over = share === 100 ? 'lifted' : `lifted, ${share} % of agents resume first`;
   return `${ends ? over : 'resume confirmed, waiting for other operators'}${why}`;
-}
-
-function wholeOf(scope: string): string {
-  return scope === 'global' ? 'everything' : scope;
 }
 
 /** Who has programs answers when they stopped, who has rooms when nothing new starts. */

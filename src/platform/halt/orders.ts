@@ -11,6 +11,7 @@ import {
 } from '../../core/protocol/halt-order.ts';
 import type { HaltAuthority, HaltInForce, HaltLog } from '../../core/protocol/index.ts';
 import type { HaltRegister, Operator } from '../../runtime/embedded/index.ts';
+import { displayName } from '../host-address.ts';
 import { refuse } from '../problem.ts';
 import type { Outcome } from '../types.ts';
 import type { HaltRow, OperatorsReport, ResumeReport } from './types.ts';
@@ -56,8 +57,13 @@ export function freezesOf(rows: readonly HaltRow[], scope: string): Outcome<read
   const freezes = rows.filter(({ level }) => HALT_MODES[level].liftedBy === 'thaw');
   const frozen = freezes.filter((row) => row.scope === scope);
   if (frozen.length > 0) return { ok: true, value: frozen };
-  const others = freezes.map((row) => `${row.id} froze ${row.scope}: skein thaw ${row.scope}`);
-  return refuse('refused', scope === 'global' ? 'there is no global freeze' : `${scope} is not frozen`, others, LIST);
+  const others = freezes.map((row) => `${row.id} froze ${displayName(row.scope)}: skein thaw ${displayName(row.scope)}`);
+  return refuse(
+    'refused',
+    scope === 'global' ? 'there is no global freeze' : `${displayName(scope)} is not frozen`,
+    others,
+    LIST,
+  );
 }
 
 /** Confirms that these operators take over. The key `mayHalt` can still halt, also if it is not among them. */

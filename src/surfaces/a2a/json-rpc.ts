@@ -80,7 +80,10 @@ async function readBody(request: IncomingMessage): Promise<string | null> {
   return Buffer.concat(parts).toString();
 }
 
-function errorResponse(id: unknown, error: RpcError): { readonly jsonrpc: '2.0'; readonly id: unknown; readonly error: RpcError } {
+function errorResponse(
+  id: unknown,
+  error: RpcError,
+): { readonly jsonrpc: '2.0'; readonly id: unknown; readonly error: RpcError } {
   return { jsonrpc: '2.0', id: id ?? null, error };
 }
 

@@ -76,7 +76,9 @@ export async function serveA2a(options: A2aOptions): Promise<Outcome<A2aServer>>
     const supportedInterfaces = [{ ...card.supportedInterfaces[0]!, url: advertised }];
     return http.json(sdk.AgentCard.toJSON({ ...card, supportedInterfaces }) as object);
   });
-  app.use(async (http, next) => (isAuthenticated(http.env.incoming) ? next() : http.body(null, 401, { 'WWW-Authenticate': 'Bearer' })));
+  app.use(async (http, next) =>
+    isAuthenticated(http.env.incoming) ? next() : http.body(null, 401, { 'WWW-Authenticate': 'Bearer' }),
+  );
   app.onError((_, http) => http.json(refusal(500, 'internal error'), 500));
   const restored = backend.value.start();
   const call = jsonRpcEndpoint(sdk, backend.value.handler);

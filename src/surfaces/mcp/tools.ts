@@ -13,7 +13,17 @@ import { namesMesh } from '../../operations/mesh-targets.ts';
 import { explainTarget, haltTarget, hostTarget, ledgerTarget } from '../../operations/targets.ts';
 import { locateHome } from '../../platform/home-location.ts';
 import { unwrap } from '../../platform/problem.ts';
-import { explanationDocument, haltDocument, learnedDocument, membersDocument, meshDocument, noMemoriesDocument, recalledDocument, runsDocument, verificationDocument } from '../shared/documents.ts';
+import {
+  explanationDocument,
+  haltDocument,
+  learnedDocument,
+  membersDocument,
+  meshDocument,
+  noMemoriesDocument,
+  recalledDocument,
+  runsDocument,
+  verificationDocument,
+} from '../shared/documents.ts';
 import { readReview, reviewDocument } from '../shared/review.ts';
 import { statusDocument } from '../shared/status-document.ts';
 import type { Surface } from '../shared/surface.ts';

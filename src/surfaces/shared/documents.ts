@@ -31,7 +31,11 @@ export function learnedDocument(learned: Learned): object {
 }
 
 export function recalledDocument(recalled: Recalled): object {
-  return { schema: 'skein.memory-recalled.v1', ...recalled, found: recalled.found.map((each) => ({ ...each, at: iso(each.at) })) };
+  return {
+    schema: 'skein.memory-recalled.v1',
+    ...recalled,
+    found: recalled.found.map((each) => ({ ...each, at: iso(each.at) })),
+  };
 }
 
 export function noMemoriesDocument(home: string): object {

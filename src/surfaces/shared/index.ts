@@ -72,7 +72,6 @@ export {
   iso,
   endOf,
   haltWords,
-  wholeOf,
   verdictOf,
   planDocument,
   taskOf,
@@ -103,6 +102,16 @@ export { errorLines } from './error-text.ts';
 export { type Activity, activityText, ActivityWatch, type AgentStep } from './agent-activity.ts';
 export { heldTasks } from './held-tasks.ts';
 export { stateText } from './summary-text.ts';
-export { explanationDocument, haltDocument, runsDocument, verificationDocument } from './documents.ts';
+export {
+  explanationDocument,
+  haltDocument,
+  learnedDocument,
+  membersDocument,
+  meshDocument,
+  noMemoriesDocument,
+  recalledDocument,
+  runsDocument,
+  verificationDocument,
+} from './documents.ts';
 export { flowDocument, runStatusDocument, statusDocument } from './status-document.ts';
 export { readReview, type Review, reviewDocument, waitingMessages } from './review.ts';

@@ -11,7 +11,7 @@ import { stopReasonText } from './summary-text.ts';
 import { formatDuration } from '../../core/kernel/duration.ts';
 import type { PlanDocument, RunSummary } from './schema.ts';
 
-export { endOf, haltWords, wholeOf } from '../../operations/halt-text.ts';
+export { endOf, haltWords } from '../../operations/halt-text.ts';
 
 const FAILURE_MAX = 1000; // enough for a last line or two; the whole output is kept with the run
 

@@ -174,7 +174,12 @@ describe('skein a2a', () => {
     ['an unknown method', 'application/json; charset=utf-8', '{"jsonrpc":"2.0","id":1,"method":"Nothing"}', 200, -32_601],
   ])('answers %s with a JSON-RPC error', async (_, type, sent, status, code) => {
     const headers = { 'content-type': type, authorization: `Bearer ${token}`, 'a2a-version': '1.0' };
-    const response = await fetch(url, { method: 'POST', headers, body: sent instanceof Blob ? sent.stream() : sent, duplex: 'half' });
+    const response = await fetch(url, {
+      method: 'POST',
+      headers,
+      body: sent instanceof Blob ? sent.stream() : sent,
+      duplex: 'half',
+    });
     expect([response.status, await response.json()]).toMatchObject([status, { jsonrpc: '2.0', error: { code } }]);
   });
 

@@ -115,6 +115,26 @@ describe('halt', () => {
     for (const target of ['agent/work', 'agent:desk/work', 'fleet/desk']) expect((await skein('halt', target)).code).toBe(0);
   });
 
+  test('text names a flow as commands accept it, never by its host', async () => {
+    const { flow } = await flowOf('desk');
+    await flow.send(Job, { does: 'fail' });
+    await flow.settled();
+    const commands = [
+      'verify',
+      'verify desk',
+      'verify fleet/desk',
+      'dlq',
+      'prune --older-than 1d',
+      'halt fleet/desk',
+      'halt --list',
+    ];
+    for (const command of commands) {
+      const printed = await text(...command.split(' '));
+      expect([command, printed]).toEqual([command, expect.stringContaining('fleet/desk')]);
+      expect(printed).not.toContain('host/');
+    }
+  });
+
   test('hosts of two realms with one name both answer', async () => {
     for (const realm of ['a', 'b']) await keep(openHost({ realm, name: 'same', home, rooms: [], peers: 'none' }));
     expect((await skein('halt')).answers.map(({ host }) => host).toSorted()).toEqual(['host/a/same', 'host/b/same']);
@@ -158,7 +178,7 @@ describe('inspection', () => {
       ],
       attention: [
         { kind: 'halt', next: 'skein thaw agent/work' },
-        { kind: 'dead-letters', next: 'skein dlq --run host/flow/desk' },
+        { kind: 'dead-letters', next: 'skein dlq --run fleet/desk' },
       ],
     });
     expect(await text('status')).toMatch(/needs attention.*FROZEN.*1 dead letter.*desk.*work.*memories.*notes +stopped/s);

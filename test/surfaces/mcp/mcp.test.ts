@@ -44,7 +44,10 @@ describe('skein mcp', () => {
       'halt',
     ]);
     expect(await call(client, 'recall', { question: 'harbour' })).toMatchObject({ error: false });
-    expect(await call(client, 'learn', { text: 'no value', fact: 'port' })).toMatchObject({ error: true, said: { kind: 'usage' } });
+    expect(await call(client, 'learn', { text: 'no value', fact: 'port' })).toMatchObject({
+      error: true,
+      said: { kind: 'usage' },
+    });
     expect(await call(client, 'status', { of: 'mesh' })).toMatchObject({ error: true, said: { kind: 'missing' } });
     expect(await call(client, 'learn', { text: 'the harbour test needs port 4', tags: ['tests'] })).toMatchObject({
       error: false,

@@ -1,4 +1,5 @@
 /** The post-mortem of a state directory, or of one run, fleet or host in it. */
+import { storedName } from '../../../platform/host-address.ts';
 import { refuse } from '../../../platform/problem.ts';
 import type { Outcome } from '../../../platform/types.ts';
 import { localLedgers, storedRuns } from '../sources.ts';
@@ -33,5 +34,5 @@ export async function localPostmortem(home: string, subject: string | null, peri
 /** A fleet has a flow of its name, and may have a shard and a memory named `fleet-NAME`. */
 function isLedgerOf(name: string, subject: string): boolean {
   const [host, own] = [/^host\/[^/]+\/(.+)$/.exec(name)?.[1], subject.replace(/^(?:fleet|flow)\//, '')];
-  return name === subject || name === `run/${subject}` || host === own || host === `fleet-${own}`;
+  return name === storedName(subject) || name === `run/${subject}` || host === own || host === `fleet-${own}`;
 }

@@ -29,7 +29,8 @@ function planLedger(database: DatabaseSync, owner: HostRow, before: number, open
   const archived = Number(stored?.['entries'] ?? 0);
   const blockBytesEach = Number(stored?.['bytes'] ?? 0) / Math.max(1, Number(stored?.['live']) || 0);
   const pruning = new LedgerPruning(before, open, {
-    bytesOf: ({ index, header, body }) => (index < archived ? blockBytesEach : header.length + body!.length + 2 * LEDGER_HASH_BYTES),
+    bytesOf: ({ index, header, body }) =>
+      index < archived ? blockBytesEach : header.length + body!.length + 2 * LEDGER_HASH_BYTES,
   });
   for (const row of new Segments(database, owner).rows(0)) {
     if (row.pruned) continue;

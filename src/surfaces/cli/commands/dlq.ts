@@ -3,6 +3,7 @@ import { findLetter, type LetterStores, planRetry, retryLetters } from '../../..
 import type { host } from '../../../core/contracts/index.ts';
 import { hostTarget } from '../../../operations/targets.ts';
 import type { RetryPlan } from '../../../features/fleet/index.ts';
+import { displayName } from '../../../platform/host-address.ts';
 import { failure, unwrap } from '../../../platform/problem.ts';
 import { errorLines } from '../../shared/error-text.ts';
 import { operate } from '../deployment.ts';
@@ -46,7 +47,7 @@ export async function verb(flags: Parsed, surface: Surface): Promise<Reply> {
     const done = unwrap(await store.settle(key, action === 'retry' ? 'retry' : 'drop', { from }));
     const words = {
       dropped: `${key} dropped and recorded in the ledger`,
-      'handed-in': `${key} resubmitted; skein dlq list --run ${run} shows it if it fails again`,
+      'handed-in': `${key} resubmitted; skein dlq list --run ${displayName(run)} shows it if it fails again`,
       noted: `${key} will be retried when ${nextOpening(run)}`,
     } as const;
     return {
@@ -94,12 +95,12 @@ async function retryAll(stores: LetterStores): Promise<Reply> {
 }
 
 function nextOpening(run: string): string {
-  return run.startsWith('host/') ? `${run} is opened again` : `the run resumes: skein resume ${run}`;
+  return run.startsWith('host/') ? `${displayName(run)} is opened again` : `the run resumes: skein resume ${run}`;
 }
 
 /** A host that is no run is called as `skein verify --all` calls it. */
 function nameOf(run: string): string {
-  return run.startsWith('host/') ? run : `run ${run}`;
+  return run.startsWith('host/') ? displayName(run) : `run ${run}`;
 }
 
 function withTimes(letter: host.DeadLetter): object {
@@ -150,6 +151,6 @@ function letterText(run: string, letter: host.DeadLetter, plan: RetryPlan | null
     ...shown.map((line) => clean(line)),
     '',
     ...(plan === null ? [] : [`On a retry: ${clean(plan.summary)}`]),
-    `skein dlq retry ${clean(key)} --run ${run}`,
+    `skein dlq retry ${clean(key)} --run ${displayName(run)}`,
   ];
 }

@@ -295,7 +295,7 @@ function flowText(flow: FlowReading, style: Style): string[] {
   const dead = Object.keys(flow.letters).length > 0;
   const next = [
     ...(trying === undefined ? [] : [`skein flow promote ${flow.name} ${trying.name} (or rollback)`]),
-    ...(dead ? [`skein dlq --run host/flow/${flow.name}`] : []),
+    ...(dead ? [`skein dlq --run flow/${flow.name}`] : []),
   ];
   return [
     `${style.paint('strong', clean(flow.name))}  ${stateOf(flow, style)}`,

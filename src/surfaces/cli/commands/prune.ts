@@ -1,6 +1,7 @@
 /** `skein prune`: deletes the old history of flows, shards, memories and other hosts. */
 import { pruneHistory } from '../../../operations/history.ts';
 import type { PrunedHost } from '../../../operations/ledger/prune.ts';
+import { displayName } from '../../../platform/host-address.ts';
 import { failure } from '../../../platform/problem.ts';
 import type { Parsed } from '../../shared/flags.ts';
 import { iso } from '../../shared/summary.ts';
@@ -45,14 +46,14 @@ function linesOf(host: PrunedHost, dryRun: boolean, style: Style): readonly stri
         ? 'nothing to prune'
         : done;
   return [
-    `  ${style.paint('strong', clean(name))}  ${result}`,
+    `  ${style.paint('strong', clean(displayName(name)))}  ${result}`,
     ...(keptOpen === 0 ? [] : [`    kept ${plural(keptOpen, 'entry', 'entries')} of open messages and dead letters`]),
     ...(keptDamaged === 0
       ? []
       : [
           style.paint(
             'alarm',
-            `    kept ${plural(keptDamaged, 'entry', 'entries')} as evidence of a change: skein verify ${clean(name)}`,
+            `    kept ${plural(keptDamaged, 'entry', 'entries')} as evidence of a change: skein verify ${clean(displayName(name))}`,
           ),
         ]),
     ...(note === null ? [] : [style.paint('dim', `    ${clean(note)}`)]),

@@ -2,6 +2,7 @@
 import type { LedgerReport } from '../../../features/run/index.ts';
 import type { ClusterLedgers, FleetLedgers } from '../../../operations/ledger/index.ts';
 import { ledgerTarget } from '../../../operations/targets.ts';
+import { displayName } from '../../../platform/host-address.ts';
 import { verificationDocument } from '../../shared/documents.ts';
 import type { Parsed } from '../../shared/flags.ts';
 import type { ExitCode, Surface, Reply } from '../../shared/surface.ts';
@@ -21,7 +22,7 @@ export function verb(flags: Parsed, surface: Surface): Promise<ExitCode | Reply>
       if (verified.of === 'cluster') return clusterText(verified.fleet, verified.report, style);
       if (verified.of === 'directory') return directoryText(verified.report, style);
       const { of, name, report } = verified;
-      return ledgerText(of === 'run' ? `run ${name}` : name === 'policy' ? 'policy ledger' : name, report, style);
+      return ledgerText(of === 'run' ? `run ${name}` : name === 'policy' ? 'policy ledger' : displayName(name), report, style);
     };
     return { document: verificationDocument(verified), text, exit: verified.report.sound ? 0 : 1 };
   });
@@ -67,7 +68,7 @@ function directoryText({ sound, root, ledgers, findings }: FleetLedgers, style: 
         : style.paint('alarm', 'verification failed: at least one ledger was changed or is missing'),
     ...ledgers.map(({ name, entries, witnessed, finding }) => {
       const seen = witnessed === 0 ? 'not countersigned' : `countersigned up to entry ${witnessed - 1}`;
-      return `  ${clean(name)}  ${plural(entries, 'entry', 'entries')}, ${finding === null ? seen : style.paint('alarm', clean(finding))}`;
+      return `  ${clean(displayName(name))}  ${plural(entries, 'entry', 'entries')}, ${finding === null ? seen : style.paint('alarm', clean(finding))}`;
     }),
     ...findings.map((finding) => `  ${style.paint('alarm', clean(finding))}`),
     ...(root === null ? [] : [`combined root  ${style.paint('dim', root)}`]),
@@ -90,7 +91,7 @@ function clusterText(
       : style.paint('alarm', `verification of the fleet ${fleet} ${failure}`),
     ...ledgers.map(({ name, entries, signed, witnessed, pruned, finding }) => {
       const state = `${signed} signed, ${witnessed} countersigned${pruned > 0 ? `, ${pruned} pruned` : ''}`;
-      return `  ${clean(name)}  ${plural(entries, 'entry', 'entries')}, ${finding === null ? state : style.paint('alarm', clean(finding))}`;
+      return `  ${clean(displayName(name))}  ${plural(entries, 'entry', 'entries')}, ${finding === null ? state : style.paint('alarm', clean(finding))}`;
     }),
     ...[...findings, ...unreached.map(({ problem }) => problem)].map((finding) => `  ${style.paint('alarm', clean(finding))}`),
     ...(uncheckedBlobs > 0 ? [`not checked without the fleet's key: ${plural(uncheckedBlobs, 'encrypted blob')}`] : []),

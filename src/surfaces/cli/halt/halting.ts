@@ -5,11 +5,12 @@ import { participantName } from '../../../operations/halt-text.ts';
 import { haltScope, type OrderedHalt, orderHalt } from '../../../operations/halts.ts';
 import type { Deployment } from '../../../operations/index.ts';
 import { haltTarget } from '../../../operations/targets.ts';
+import { displayName } from '../../../platform/host-address.ts';
 import type { HaltReport, HaltRow } from '../../../platform/index.ts';
 import { haltDocument } from '../../shared/documents.ts';
 import type { Parsed } from '../../shared/flags.ts';
 import { hint } from '../../shared/nearest.ts';
-import { endOf, iso, wholeOf } from '../../shared/summary.ts';
+import { endOf, iso } from '../../shared/summary.ts';
 import type { Surface, Reply } from '../../shared/surface.ts';
 import { clean, plural, type Style } from '../../shared/terminal.ts';
 import { operate } from '../deployment.ts';
@@ -76,7 +77,7 @@ export function rowText({ id, scope, level, by, reason, at, confirmed }: HaltRow
   const words = reason === '' ? '' : `: ${clean(reason)}`;
   const since = at === 0 ? '' : ` since ${iso(at)}`; // nobody knows when a row was written that nobody believes
   const half = confirmed.length === 0 ? '' : `  (resume confirmed by ${confirmed.join(', ')})`;
-  return `${style.paint('strong', id)}  ${style.paint('alarm', level)} ${clean(wholeOf(scope))}${since} by ${clean(by)}${words}${half}`;
+  return `${style.paint('strong', id)}  ${style.paint('alarm', level)} ${clean(displayName(scope))}${since} by ${clean(by)}${words}${half}`;
 }
 
 /** `nodes` counts those who were asked, if the halt is a cluster's. */
@@ -90,10 +91,12 @@ export function reportText(report: HaltReport, style: Style, nodes: string | nul
     ];
   }
   const lines = [
-    `${style.paint('strong', id)}  ${style.paint('alarm', level)} ${clean(wholeOf(scope))}  durable after ${durableMs} ms`,
+    `${style.paint('strong', id)}  ${style.paint('alarm', level)} ${clean(displayName(scope))}  durable after ${durableMs} ms`,
   ];
   if (answers.length === 0 && fenced === 0 && unknown === undefined)
-    lines.push(`nothing${scope === 'global' ? '' : ` in ${clean(scope)}`} is running: the halt blocks the next start`);
+    lines.push(
+      `nothing${scope === 'global' ? '' : ` in ${clean(displayName(scope))}`} is running: the halt blocks the next start`,
+    );
   for (const top of report.elsewhere ?? [])
     lines.push(
       style.paint(
@@ -102,9 +105,10 @@ export function reportText(report: HaltReport, style: Style, nodes: string | nul
       ),
     );
   if (unknown !== undefined) {
-    const there = unknown.length === 0 ? '' : ` (running: ${unknown.slice(0, NAMES_MAX).join(', ')})`;
-    const what = `nothing that is running matches ${scope}, so nothing was stopped${hint(scope, unknown)}${there}`;
-    lines.push(style.paint('alarm', clean(what)), `the halt still applies to anything that starts as ${clean(scope)}`);
+    const [asked, running] = [displayName(scope), unknown.map(displayName)];
+    const there = running.length === 0 ? '' : ` (running: ${running.slice(0, NAMES_MAX).join(', ')})`;
+    const what = `nothing that is running matches ${asked}, so nothing was stopped${hint(asked, running)}${there}`;
+    lines.push(style.paint('alarm', clean(what)), `the halt still applies to anything that starts as ${clean(asked)}`);
   } else if (acknowledgedMs !== null)
     lines.push(
       `${nodes ?? `all hosts${report.unreached === undefined ? '' : ' of this state directory'}`} acknowledged after ${acknowledgedMs} ms`,
@@ -113,13 +117,13 @@ export function reportText(report: HaltReport, style: Style, nodes: string | nul
     const remedy = name.startsWith('host/')
       ? 'it uses another state directory; run skein halt there'
       : `run skein halt --home ${name}${nodes === null ? '' : ' --local'}`;
-    lines.push(style.paint('alarm', clean(`  not stopped: ${name}: ${remedy}`)));
+    lines.push(style.paint('alarm', clean(`  not stopped: ${displayName(name)}: ${remedy}`)));
   }
   for (const { who, host, acknowledged, stopped, left, detail } of answers) {
     const said = acknowledged ? `acknowledged${detail === '' ? '' : `, ${detail}`}` : style.paint('alarm', detail);
     const names = stopped.length === 0 ? ', nothing to stop' : `, stopped ${stopped.slice(0, NAMES_MAX).map(labelOf).join(', ')}`;
     const more = stopped.length > NAMES_MAX ? ` and ${stopped.length - NAMES_MAX} more` : '';
-    lines.push(`  ${clean(host ?? participantName(who))}  ${said}${acknowledged ? names : ''}${more}`);
+    lines.push(`  ${clean(displayName(host ?? participantName(who)))}  ${said}${acknowledged ? names : ''}${more}`);
     for (const name of left) lines.push(`    ${style.paint('alarm', 'did not stop')}  ${clean(name)}`);
   }
   if (fenced > 0) lines.push(`killed ${plural(fenced, 'process group')} of hosts that did not answer`);

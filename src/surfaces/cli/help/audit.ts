@@ -111,7 +111,7 @@ export const AUDIT: Commands = {
       ...ON_CLUSTER_FLEET,
     },
     examples: [
-      ['skein dlq list --run host/flow/orders', 'List the dead letters of a flow'],
+      ['skein dlq list --run orders', 'List the dead letters of a fleet or flow'],
       ['skein dlq retry 3f9a1c07d2b4', 'Retry one'],
       ['skein dlq retry --all --run orders', 'Retry all of a flow'],
     ],

@@ -35,7 +35,7 @@ export function attentionLines(attention: readonly Attention[], fleets: readonly
   if (attention.length === 0) return ['nothing needs attention'];
   const named = (text: string): string =>
     text.replaceAll(
-      /host\/flow\/([^\s/:]+)(?=[\s:]|$)/g,
+      /(?<=\s)fleet\/([^\s/:]+)(?=[\s:]|$)/g,
       (_, name: string) => `${fleets.includes(name) ? 'fleet' : 'flow'}/${name}`,
     );
   const entries = attention.map(({ kind, subject, what, next }) => {

@@ -52,8 +52,7 @@ export async function asMember(action: string, target: Target, context: Context)
   if ((flags.text('scope') ?? 'universal') !== 'universal')
     return usage('--consensus applies only to the scope universal', 'leave out --scope');
   const request = learnRequest(readStatement(words, flags));
-  if (id !== null && request.subject === undefined)
-    return usage('--replaces requires --fact', "--fact 'refund limit = 200'");
+  if (id !== null && request.subject === undefined) return usage('--replaces requires --fact', "--fact 'refund limit = 200'");
   const options = { idempotencyKey: randomUUID(), ...(id === null ? {} : { replaces: id }) };
   return withMemory(member, async (opened) =>
     report(opened, await opened.propose(request, options, personAgent(target.options.realm))),

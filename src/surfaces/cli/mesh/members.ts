@@ -24,9 +24,7 @@ export function listMembers(flags: Parsed, surface: Surface): Promise<ExitCode> 
   return withFleet('mesh', flags, surface, async (connection, json) => {
     const { name: fleet } = connection.fleet;
     const members = await meshOf(connection).members();
-    emit(surface, json, membersDocument(fleet, members), (style) =>
-      memberLines(fleet, members, style),
-    );
+    emit(surface, json, membersDocument(fleet, members), (style) => memberLines(fleet, members, style));
     return 0;
   });
 }
