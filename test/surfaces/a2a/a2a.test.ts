@@ -171,7 +171,13 @@ describe('skein a2a', () => {
     ['an oversized request of unknown length', 'application/json', new Blob(['x'.repeat(2 ** 20 + 1)]), 413, -32_600],
     ['malformed JSON', 'application/json', '{"id":', 200, -32_700],
     ['another content type', 'text/plain', '{}', 200, -32_005],
-    ['an unknown method', 'application/json; charset=utf-8', '{"jsonrpc":"2.0","id":1,"method":"Nothing"}', 200, -32_601],
+    [
+      'an unknown method',
+      'application/json; charset=utf-8',
+      '{"jsonrpc":"2.0","id":1,"method":"Nothing","params":{}}',
+      200,
+      -32_601,
+    ],
   ])('answers %s with a JSON-RPC error', async (_, type, sent, status, code) => {
     const headers = { 'content-type': type, authorization: `Bearer ${token}`, 'a2a-version': '1.0' };
     const response = await fetch(url, {

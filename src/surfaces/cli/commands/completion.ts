@@ -1,7 +1,6 @@
 /** `skein completion`: prints a completion script. The output is the script even when piped. */
-import { failure } from '../../../platform/problem.ts';
-import type { Parsed } from '../../shared/flags.ts';
-import type { ExitCode, Surface } from '../../shared/surface.ts';
+import { type Parsed, usage } from '../../shared/flags.ts';
+import { type ExitCode, fail, type Surface } from '../../shared/surface.ts';
 import type { Commands } from '../help/command.ts';
 import { SHELLS } from '../help/completion.ts';
 
@@ -10,7 +9,7 @@ export async function verb(flags: Parsed, surface: Surface, commands: Commands):
   const [shell = ''] = flags.words;
   if (!Object.hasOwn(SHELLS, shell)) {
     const what = shell === '' ? 'skein completion needs a shell' : `no completion for the shell "${shell}"`;
-    throw failure('usage', `${what}: choose bash, zsh or fish`, 'skein help completion');
+    return fail(surface, json, usage(`${what}: choose bash, zsh or fish`, 'skein help completion').problem);
   }
   const script = SHELLS[shell]!(commands);
   surface.stdout.write(json ? `${JSON.stringify({ schema: 'skein.completion.v1', shell, script })}\n` : script);
