@@ -53,13 +53,13 @@ export async function liftHalt(
 /** Lifts the freezes of a scope. Other halts stay. */
 export async function thaw(
   deployment: Deployment,
-  { scope, ...signer }: Signer & { readonly scope: string },
+  { scope, reason = 'thaw', ...signer }: Signer & { readonly scope: string; readonly reason?: string | undefined },
   confirm?: Confirm,
 ): Promise<readonly ResumeReport[]> {
   const frozen = unwrap(freezesOf(await ownHalts(deployment, false), scope));
   await confirm?.(frozen);
   const ids = frozen.map(({ id }) => id);
-  return deployment.halts.resume(ids, 'thaw', signer);
+  return deployment.halts.resume(ids, reason.toWellFormed(), signer);
 }
 
 /** Whether the halt is one of a node's state directory, and not of its cluster. Each numbers its own, so it may also be both. */

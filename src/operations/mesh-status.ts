@@ -8,7 +8,7 @@ import { meshPlace } from '../platform/index.ts';
 import { failure, unwrap } from '../platform/problem.ts';
 import type { Location } from './location.ts';
 import { targetWord } from './mesh-targets.ts';
-import { connectToFleet, hasRunningFleet } from './running-fleet.ts';
+import { connectToFleet, hasRunningFleet, type RunningFleetLink } from './running-fleet.ts';
 
 export type MeshStatus = { readonly numbered: DeskAnswer } | { readonly fleet: string; readonly members: readonly MeshMember[] };
 
@@ -17,13 +17,13 @@ export async function meshStatus(location: Location, word: string): Promise<Mesh
   const home = unwrap(locateHome({ ...location, create: true }));
   const isOfFleet = target === 'mesh' && !meshIsLive(place) && (cluster.store !== undefined || (await hasRunningFleet(home)));
   if (!isOfFleet) return { numbered: unwrap(await callMesh(place, { verb: 'status', target })) };
+  let link: RunningFleetLink | null = null;
   try {
-    const link = await connectToFleet(home, cluster);
-    const members = await meshOf(link.connection)
-      .members()
-      .finally(() => link.close());
-    return { fleet: link.connection.fleet.name, members };
+    link = await connectToFleet(home, cluster);
+    return { fleet: link.connection.fleet.name, members: await meshOf(link.connection).members() };
   } catch (error) {
     throw error instanceof SkeinError ? failure('missing', error.message, 'skein mesh members') : error;
+  } finally {
+    await link?.close();
   }
 }

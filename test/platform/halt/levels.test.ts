@@ -11,7 +11,7 @@ import { hasCluster, useCluster } from '../../cluster/cluster.ts';
 import { NatsServer } from '../../runtime/nats/server.ts';
 
 const LEVELS = {
-  freeze: { order: ['freeze'], aborts: false, lift: ['thaw', '--yes'] },
+  freeze: { order: ['freeze'], aborts: false, lift: ['thaw', '--yes', '--reason', 'done'] },
   reduce: { order: ['reduce'], aborts: false, lift: ['resume', 'halt/1', '--yes'] },
   halt: { order: ['halt'], aborts: true, lift: ['resume', 'halt/1', '--yes'] },
   kill: { order: ['halt', '--kill'], aborts: true, lift: null },

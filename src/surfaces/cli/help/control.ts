@@ -70,7 +70,13 @@ export const CONTROL: Commands = {
     description: [
       'Ends the freeze of the target (default: `all`) after confirmation. A run that stopped during the freeze continues with `skein resume`.',
     ],
-    flags: { ...KEY, ...YES, ...HOME, ...ON_CLUSTER },
+    flags: {
+      reason: { type: 'string', value: 'TEXT', help: 'Reason for ending the freeze' },
+      ...KEY,
+      ...YES,
+      ...HOME,
+      ...ON_CLUSTER,
+    },
     examples: [['skein thaw all --yes', 'End a freeze from a script']],
     guide: 'guides/halt.md',
     load: () => import('../halt/commands/thaw.ts'),

@@ -2,7 +2,7 @@
 import type { MemoryOptions } from '../../../features/memory/index.ts';
 import { ProblemError } from '../../../platform/problem.ts';
 import { type Parsed, usage } from '../../shared/flags.ts';
-import type { ExitCode, Surface } from '../../shared/surface.ts';
+import type { ExitCode } from '../../shared/surface.ts';
 import { symbol } from '../../shared/terminal.ts';
 import type { Say } from './output.ts';
 
@@ -13,12 +13,7 @@ const SAID = {
   forged: 'invalid checkpoint: it is for another scope, or its signature does not match',
 } as const;
 
-export async function checkpoint(
-  options: MemoryOptions,
-  [word]: readonly string[],
-  flags: Parsed,
-  { surface, json, say }: { readonly surface: Surface; readonly json: boolean; readonly say: Say },
-): Promise<ExitCode> {
+export async function checkpoint(options: MemoryOptions, [word]: readonly string[], flags: Parsed, say: Say): Promise<ExitCode> {
   const { compareWithCheckpoint, memoryCheckpoint, personAgent } = await import('../../../features/memory/index.ts');
   const scope = flags.text('scope') ?? personAgent().replace(/^agent:[^/]+/, 'agent');
   const none = usage(`there is no scope ${scope} here`, 'skein memory scopes').problem;

@@ -124,7 +124,7 @@ async function run(
   const { options } = target;
   if (isMember) return asMember(action, target, { words, flags, surface, say });
   if (action === 'rekey') await refuseIfOpen(target, action);
-  if (action === 'serve') return done(await serve(options, flags, surface, json));
+  if (action === 'serve') return done(await serve(options, flags));
   if (action === 'sync') return done(await sync(options, words, flags, surface, json));
   if (action === 'rekey') return done(await rekey(options, say));
   if (!creates && targets.length === 0) {
@@ -137,7 +137,7 @@ async function run(
       ]),
     );
   }
-  if (action === 'checkpoint') return done(await checkpoint(options, words, flags, output));
+  if (action === 'checkpoint') return done(await checkpoint(options, words, flags, say));
   const others = targets.flatMap((one) => (one === target ? [] : (one.options.host ?? [])));
   const isUniversal = scope === null ? action !== 'share' && isOfFleet(target) : scope === 'universal';
   const destination = destinationOf(target, isUniversal && ['learn', 'import', 'share'].includes(action));

@@ -2,10 +2,10 @@
 import { type MemoryOptions, sharing, type Sharing, syncOverStream } from '../../../features/memory/index.ts';
 import { failure } from '../../../platform/problem.ts';
 import type { Parsed } from '../../shared/flags.ts';
-import type { ExitCode, Surface } from '../../shared/surface.ts';
+import type { ExitCode } from '../../shared/surface.ts';
 
 /** The other end of `skein memory sync`: speaks over its own stdin and stdout. */
-export async function serve(options: MemoryOptions, flags: Parsed, surface: Surface, json: boolean): Promise<ExitCode> {
+export async function serve(options: MemoryOptions, flags: Parsed): Promise<ExitCode> {
   if (process.stdout.isTTY) {
     const next = "skein memory sync 'ssh host skein memory serve --home DIR' (on the other machine)";
     throw failure('usage', 'skein memory serve is the remote end of a sync and cannot run in a terminal', next);

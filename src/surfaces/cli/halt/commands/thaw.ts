@@ -11,7 +11,7 @@ import { confirmation, liftedText } from '../lifting.ts';
 export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode | Reply> {
   const ofMesh = await freezeMesh('thaw', flags, surface);
   if (ofMesh !== null) return ofMesh;
-  const request = { scope: haltScope(flags.words[0]), key: keyOf(flags, surface) };
+  const request = { scope: haltScope(flags.words[0]), reason: flags.text('reason') ?? undefined, key: keyOf(flags, surface) };
   return operate(flags, surface, haltTarget(request.scope), async (deployment) => {
     const thawed = await thaw(deployment, request, confirmation(deployment, flags, surface));
     return { document: { schema: 'skein.thaw.v1', thawed }, text: (style) => liftedText(thawed, deployment, style) };

@@ -69,12 +69,12 @@ export async function verb(flags: Parsed, surface: Surface): Promise<Reply> {
 
 function listText(skills: readonly Skill[], style: Style): string[] {
   if (skills.length === 0) return ['no skills proposed: no failure has occurred in two tasks and been fixed by a retry'];
-  const lines = skills.flatMap(({ name, state, failure, tasks, fixed, runs }) => [
+  const lines = skills.flatMap(({ name, state, failure: cause, tasks, fixed, runs }) => [
     `${style.paint('strong', name)}  ${state}`,
-    ...(failure === null
+    ...(cause === null
       ? []
       : [
-          ...wrap(style, clean(failure), 2),
+          ...wrap(style, clean(cause), 2),
           style.paint('dim', `  ${plural(tasks, 'task')} in ${plural(runs.length, 'run')}, ${fixed} fixed by a retry`),
         ]),
   ]);
