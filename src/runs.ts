@@ -15,7 +15,15 @@ export type {
   LandReport,
   PublishOptions,
 } from './features/run/types.ts';
-export type { AddedTasks, AddTaskOptions, NewTask, TaskEditOptions } from './features/run/index.ts';
+export type {
+  AddedTasks,
+  AddTaskOptions,
+  NewTask,
+  Replied,
+  ReplyOptions,
+  TaskCheckout,
+  TaskEditOptions,
+} from './features/run/index.ts';
 export type { AgentList, AgentProfile, AgentReputation } from './features/run/reputation/types.ts';
 export type { DraftOptions, PlanDraft } from './features/run/drafting/types.ts';
 export type { HaltRequest, HaltReport } from './platform/halt/types.ts';

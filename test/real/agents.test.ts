@@ -85,6 +85,26 @@ describe.skipIf(!hasRealAgents).concurrent('real agent programs (needs root and 
     },
   );
 
+  it.for(['claude', 'codex'])(
+    '%s asks, and keeps its session through replies, also after its change has landed',
+    async (name, { expect }) => {
+      await using machine = await isolatedMachine({ uid: NOBODY, files: FILES });
+      const { model } = machine;
+      const [answered, followed] = [inOrder(READ, edit('+')), inOrder({ write: 'NOTES.md', content: 'add sums\n' })];
+      model.script = (request) => {
+        if (request.prompt.includes('Write a note')) return followed(request);
+        return request.prompt.includes('Use a plus') ? answered(request) : { say: 'Should it add or multiply?' };
+      };
+      const asked = await run(machine, name);
+      expect(asked.summary.tasks, asked.output).toMatchObject([{ state: 'needs-input', attempts: [{ outcome: 'asked' }] }]);
+      const replied = await skein(machine, 'reply', 'add', '-m', 'Use a plus');
+      expect([replied.code, model.requests.at(-1)!.prompts.length], replied.output).toEqual([0, 2]);
+      const again = await skein(machine, 'reply', 'add', '-m', 'Write a note');
+      expect([again.code, again.summary.landed, model.requests.at(-1)!.prompts.length], again.output).toEqual([0, 2, 3]);
+      expect(again.summary.used[0].tokens).toBe(model.tokensServed);
+    },
+  );
+
   it.for(RUNS.filter(({ name }) => !isRetried(name)))(
     '$name as $user edits, runs the tests, is charged once and leaves no hook',
     async ({ name, price, settings, uid }, { expect }) => {

@@ -27,6 +27,10 @@ export const SECTIONS: readonly Section[] = [
       ['SKEIN_MAX_COST', 'Budget of a run in USD; also read by `skein mesh up`', '20, counting known costs only'],
       ['SKEIN_MAX_COST_DAY', "Budget of all the repository's runs per 24 hours in USD", 'no limit'],
       ['SKEIN_FAIL_ON', '`open` has the effect of `--fail-on open`'],
+      [
+        'SKEIN_NOTIFY',
+        'Shell command or webhook URL that is [told](../guides/conversations.md#get-notified) when a task needs input or review',
+      ],
       ['SKEIN_PASS_ENV', 'Comma-separated names of variables to pass to agents and checks, in addition to `--pass-env`'],
       [
         'SKEIN_MODEL_BASE_URL',

@@ -61,6 +61,7 @@ const NUMBERS = [
   '108 work.intent.add-task.v1',
   '109 work.intent.cancel-task.v1',
   '110 work.intent.delivery.v1',
+  '111 work.intent.reply.v1',
   '200 fleet.event.offer.v1',
   '201 fleet.intent.need.v1',
   '202 fleet.intent.request.v1',

@@ -50,6 +50,7 @@ export const CATALOGUE: readonly (readonly [number: number, contract: Contract])
   [108, work.AddTaskIntent],
   [109, work.CancelTaskIntent],
   [110, work.DeliveryIntent],
+  [111, work.ReplyIntent],
 
   [200, fleet.OfferEvent],
   [201, fleet.NeedIntent],

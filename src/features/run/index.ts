@@ -12,6 +12,9 @@ export type {
   AddedTasks,
   AddTaskOptions,
   TaskEditOptions,
+  Replied,
+  ReplyOptions,
+  TaskCheckout,
   PublishOptions,
   PullRequest,
   ResumeLimits,
@@ -73,6 +76,9 @@ export { landRun } from './delivery/land-run.ts';
 export { type ChangedFile, changedFiles, filePatch } from './evidence/changed-files.ts';
 export { addTask, addTasks, cancelTask } from './delivery/edit-tasks.ts';
 export { sendSigned, personOf } from './delivery/signed-commands.ts';
+export { openTask, replyToTask } from './delivery/reply-to-task.ts';
+export { editedCheckouts, removeCheckouts } from './delivery/task-checkout.ts';
+export { Notifier } from './delivery/notifications.ts';
 export { publishRun } from './delivery/publish-run.ts';
 export { haltScopes } from './halt-scopes.ts';
 export { withGoalModules } from './goal-modules.ts';

@@ -52,6 +52,7 @@ const SIGNED_INTENTS: Readonly<Record<SignedVerb, Contract>> = {
   'add-task': work.AddTaskIntent,
   'cancel-task': work.CancelTaskIntent,
   delivery: work.DeliveryIntent,
+  reply: work.ReplyIntent,
 };
 
 /** Why the run is opened: it is new, it continues with these limits, or a person's decision or landing is to be recorded. */
@@ -248,6 +249,7 @@ export async function openLive(options: LiveOptions): Promise<LiveRun> {
         case 'review':
         case 'add-task':
         case 'cancel-task':
+        case 'reply':
         case 'delivery': {
           const data = { ...(request[request.verb] as object), run };
           if (!(await isProven(places, request.verb, data, request['proof'])))

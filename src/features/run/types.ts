@@ -222,6 +222,8 @@ export interface RunRequest {
   readonly access?: work.Access;
   /** Template for the messages of landed commits. */
   readonly commitMessage?: string;
+  /** False treats an agent's question as a failed attempt, instead of waiting for a reply. Default: true. */
+  readonly questions?: boolean;
   /** False runs agents and checks without a sandbox, like `--no-sandbox`. */
   readonly sandbox: boolean;
   /** True fails unless a full sandbox is available. Default: false. */
@@ -318,6 +320,33 @@ export interface NewTask {
   readonly capabilities?: readonly string[];
   /** Default: derived from the title. An id that the run already has is refused. */
   readonly id?: string;
+}
+
+/** Options of `Runs.reply`. */
+export interface ReplyOptions extends TaskEditOptions {
+  /** A reply with the same id is taken only once, so a call that was interrupted can be repeated. Default: a new id. */
+  readonly id?: string;
+  /** Whether the edits in the checkout of `Runs.open` are handed in. Default: true. */
+  readonly edits?: boolean;
+  /** If the run has to be resumed: the daily budget in millionths of a USD. */
+  readonly costDayMax?: number | null;
+}
+
+/** The result of `Runs.reply`. */
+export interface Replied {
+  /** The task that has the reply: a new follow-up if the named one had landed. */
+  readonly task: work.TaskRecord;
+  /** Whether edits were handed in with it. */
+  readonly edited: boolean;
+  /** The run, if it had ended and now continues in this process. */
+  readonly resumed: LiveRun | null;
+}
+
+/** The result of `Runs.open`. */
+export interface TaskCheckout {
+  readonly path: string;
+  /** It has edits that are not handed in yet, so it was left as it is. */
+  readonly hasEdits: boolean;
 }
 
 /** Options of `Fleet.addTask` and `Fleet.cancelTask`. */
@@ -438,7 +467,7 @@ export interface RunEvidence {
 }
 
 export type PullRequest =
-  | { readonly published: true; readonly url: string }
+  | { readonly published: true; readonly url: string; readonly updated?: true }
   | { readonly published: false; readonly why: string; readonly commands: readonly string[] };
 
 export interface ResumeOptions {

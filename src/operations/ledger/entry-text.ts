@@ -17,6 +17,8 @@ export function formatEntry(kind: string, body: Body | null): string {
   }
   const ofFlow = kind === 'decision' ? formatFlowDecision(body) : null;
   if (ofFlow !== null) return ofFlow;
+  if (kind === 'decision' && typeof body.reply === 'string' && typeof body.task === 'string')
+    return `reply by ${String(body.by)}${body.edit === null ? '' : ', with edits'}: ${formatValue(body.reply)}`;
   const isAttempt = typeof body.fence === 'number';
   const known = isAttempt ? formatAttempt(kind, body) : null;
   if (known !== null) return `attempt ${String(body.fence)} ${known}`;
@@ -45,6 +47,7 @@ function formatAttempt(kind: string, body: Body): string | null {
   const person = typeof by === 'string' ? ` by ${by}` : '';
   const remark = typeof comment === 'string' && comment !== '' ? ` ("${comment}")` : '';
   if (typeof body.routed === 'string') return `assigned to ${String(body.agent)}: ${String(body.detail)}`;
+  if (typeof body.question === 'string') return `asked: ${formatValue(body.question)}`;
   if (Array.isArray(held)) return `held for review${formatReasons(held)}`;
   if (Array.isArray(approved)) return `approved${person}${remark}${formatReasons(approved)}`;
   if (Array.isArray(refused)) return `rejected${person}${remark}${formatReasons(refused)}`;

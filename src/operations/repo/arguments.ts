@@ -81,6 +81,13 @@ const RULES: Readonly<Record<Method, Readonly<Record<string, OptionRule>>>> = {
   addTask: { run, task: newTask, options: adding },
   addTasks: { run, file: text, options: adding },
   cancelTask: { run, task: text, options: person },
+  reply: {
+    run,
+    task: text,
+    text,
+    options: is.optional(is.shape({ by: text, id: text, edits: is.boolean, costDayMax: is.nullable(count) })),
+  },
+  open: { run, task: text },
   land: { run, tasks: is.listOf(text), options },
   publish: { run, text: is.object, options },
   drop: { run, options: is.object },

@@ -100,6 +100,9 @@ function fleetAt(site: Site): Fleet {
     resume: async (run, limits, options) => (await starting()).resumeRun(site, run, limits, options),
     raised: async (run, limits) => (await starting()).limitsRaisedBy(site, run, limits),
     review: async (run, decision) => (await starting()).decideReview(site, run, decision),
+    reply: async (run, task, text, options = {}) => (await starting()).reply(site, run, task, text, options),
+    open: async (run, task) =>
+      (await import('../../features/run/delivery/reply-to-task.ts')).openTask({ ...site, ...siteOfRun(site, run) }, task),
     addTasks: async (run, file, options = {}) => (await editing()).addTasks(siteOfRun(site, run), run, file, options),
     addTask: async (run, task, options = {}) => (await editing()).addTask(siteOfRun(site, run), run, task, options),
     cancelTask: async (run, task, options = {}) => (await editing()).cancelTask(siteOfRun(site, run), run, task, options),

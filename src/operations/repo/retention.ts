@@ -8,6 +8,7 @@ import { removeRun } from '../../features/run/adapters/repository/remove.ts';
 import { rememberSpent } from '../../features/run/daily-budget.ts';
 import { keepHistory } from '../../features/run/reputation/reputation.ts';
 import { keepLessons } from '../../features/run/skills/lessons.ts';
+import { editedCheckouts, removeCheckouts } from '../../features/run/delivery/task-checkout.ts';
 import { refuse } from '../../platform/problem.ts';
 import type { Outcome } from '../../platform/types.ts';
 import type { RunRow } from '../../features/run/types.ts';
@@ -46,6 +47,7 @@ export async function dropRun(
     if (!(error instanceof ActivityError)) throw error;
     return refuse('refused', error.message, [], `fix the cause, then repeat skein runs drop ${run}`);
   }
+  await removeCheckouts(site, run);
   if (stored.ok) await rememberSpent(site.places.money, run, stored.value.view);
   await rm(site.places.workspaces(run), { recursive: true, force: true });
   await rm(site.places.runDirectory(run), { recursive: true, force: true });
@@ -66,6 +68,22 @@ async function checkDroppable(site: Site, run: string, force: boolean): Promise<
     const what = `run ${run} has ${held} ${held === 1 ? 'change that needs' : 'changes that need'} review`;
     return refuse('refused', what, [], `skein review ${run}, or skein runs drop ${run} --force`);
   }
+  const asking = stored.ok ? stored.value.view.tasks.find(({ state }) => state === 'needs-input') : undefined;
+  if (asking !== undefined && !force)
+    return refuse(
+      'refused',
+      `task ${asking.spec.id} of run ${run} needs input`,
+      [],
+      `skein reply ${run} ${asking.spec.id} -m TEXT, or skein runs drop ${run} --force`,
+    );
+  const edited = force ? [] : await editedCheckouts(site, run);
+  if (edited.length > 0)
+    return refuse(
+      'refused',
+      `a checkout of run ${run} has edits that were not handed in`,
+      edited,
+      `skein reply ${run} TASK, or skein runs drop ${run} --force`,
+    );
   const unmerged = await unlandedCommits(site.io, site.repository, run);
   if (unmerged > 0 && !force) {
     return refuse(

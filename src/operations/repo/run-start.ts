@@ -15,6 +15,8 @@ import type { Outcome, RaisedLimit } from '../../platform/types.ts';
 import type {
   LiveRun,
   Prepared,
+  Replied,
+  ReplyOptions,
   ResumeLimits,
   ResumeOptions,
   ReviewDecision,
@@ -91,6 +93,7 @@ export async function resumeRun(
   run: string,
   changed: ResumeLimits,
   { listen = null, key = null, machines = [] }: ResumeOptions = {},
+  message?: work.Reply,
 ): Promise<Outcome<LiveRun>> {
   const stored = await storedRun(site, run);
   if (!stored.ok) return stored;
@@ -118,6 +121,7 @@ export async function resumeRun(
       kind: 'resume',
       limits: now,
       standings,
+      ...(message === undefined ? {} : { reply: message }),
       ...(policy === null ? {} : { policy }),
       ...(await missingTipTree(site, view.run)),
     },
@@ -136,6 +140,19 @@ export async function decideReview(site: Site, run: string, decision: ReviewDeci
   const { reviewRun } = await import('../../features/run/delivery/review-run.ts');
   const open: ReviewSite['open'] = (view, review) => reopenRun(site, view, { kind: 'review', review });
   return reviewRun({ ...siteOfRun(site, run), open }, run, decision);
+}
+
+export async function reply(
+  site: Site,
+  run: string,
+  task: string,
+  text: string,
+  options: ReplyOptions,
+): Promise<Outcome<Replied>> {
+  const { replyToTask } = await import('../../features/run/delivery/reply-to-task.ts');
+  const limits = { agentsMax: null, attemptsMax: null, wallTimeMs: null, costMax: null, costDayMax: options.costDayMax ?? null };
+  const resume = (message: work.Reply): Promise<Outcome<LiveRun>> => resumeRun(site, run, limits, {}, message);
+  return replyToTask({ ...site, ...siteOfRun(site, run), resume }, run, task, text, options);
 }
 
 /** Opens a run that has ended, under its own limits, without starting an agent. */

@@ -26,6 +26,9 @@ import type {
   StartOptions,
   ResumeLimits,
   ReplayReport,
+  Replied,
+  ReplyOptions,
+  TaskCheckout,
 } from '../../features/run/types.ts';
 import type { Outcome, Explanation, DeadLetterDone, RaisedLimit } from '../../platform/types.ts';
 import type { DrillReport, HaltRow, HaltRequest, HaltReport, ResumeReport, OperatorsReport } from '../../platform/halt/types.ts';
@@ -109,9 +112,16 @@ export interface Runs {
   addTasks(run: string, file: string, options?: AddTaskOptions): Promise<Outcome<AddedTasks>>;
   /** Cancels one task of a live run for good: its agent is stopped, its change does not land, and its dependents are blocked. */
   cancelTask(run: string, task: string, options?: TaskEditOptions): Promise<Outcome<RunView['tasks'][number]>>;
+  /**
+   * Gives a task a message in any state, with the edits in its checkout; `text` may be empty if there are edits. Its agent continues its
+   * session. Resolves once the reply is durable. A run that has ended is resumed in this process, under its own limits.
+   */
+  reply(run: string, task: string, text: string, options?: ReplyOptions): Promise<Outcome<Replied>>;
+  /** Creates or updates a checkout of a task's work for a person to edit. `reply` hands the edits in. */
+  open(run: string, task: string): Promise<Outcome<TaskCheckout>>;
   /** Lands the run, or only some of its tasks, on the branch that is checked out. */
   land(run: string, tasks: readonly string[], options?: LandOptions): Promise<Outcome<LandReport>>;
-  /** Pushes the run's branch and opens a pull request with `gh`. Without `gh` or a remote, returns the commands to do so. */
+  /** Pushes the run's branch and opens or updates its pull request with `gh`. Without `gh` or a remote, returns the commands to do so. */
   publish(
     run: string,
     text: { readonly title: string; readonly body: string },

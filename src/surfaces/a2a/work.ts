@@ -321,6 +321,9 @@ function wordsOf({ type, agent, outcome, commit }: Heard): string {
 
 /** The caller cannot run Skein's commands, so a held change is explained and not only named. */
 function outcomeText({ run, tasks, exit }: RunSummary): string {
+  const asking = tasks.find(({ state }) => state === 'needs-input');
+  if (asking !== undefined)
+    return `The agent made no change, and asks:\n${asking.lastMessage}\nSend the task again with the answer, or ${asking.next}`;
   const held = tasks.find(({ state }) => state === 'held');
   if (held === undefined) return exit.why;
   return [

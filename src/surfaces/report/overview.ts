@@ -1,6 +1,6 @@
 /** The top of the report: headline, summary paragraph and status label. Pure. */
 import type { RunView } from '../../features/run/index.ts';
-import { costText, stopReasonText, tipVerdicts } from '../shared/summary-text.ts';
+import { awaitsPerson, costText, stopReasonText, tipVerdicts } from '../shared/summary-text.ts';
 import type { RunSummary } from '../shared/schema.ts';
 import { formatDuration } from '../../core/kernel/duration.ts';
 import { costAmount, plural } from '../shared/terminal.ts';
@@ -32,7 +32,7 @@ function headline(summary: RunSummary, view: RunView): string {
   const early =
     summary.phase === 'interrupted'
       ? 'Interrupted: '
-      : summary.phase === 'stopped' && summary.reason !== 'review'
+      : summary.phase === 'stopped' && !awaitsPerson(summary.reason)
         ? 'Stopped early: '
         : '';
   const text =

@@ -153,7 +153,7 @@ function pictures(data: ReportData, times: Timeline | null): Markup {
   const { summary } = data;
   const stateOf = (state: string): GraphNode['state'] => {
     if (state === 'landed') return 'landed';
-    if (state === 'open' || state === 'failed' || state === 'held') return 'left';
+    if (state === 'open' || state === 'failed' || state === 'held' || state === 'needs-input') return 'left';
     return ['preparing', 'working', 'taking', 'vetting', 'queued', 'landing'].includes(state) && summary.phase !== 'stopped'
       ? 'running'
       : 'waiting';

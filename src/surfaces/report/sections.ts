@@ -3,7 +3,7 @@ import { estimateIn } from '../../core/kernel/cost-estimate.ts';
 import type { RunEvidence } from '../../features/run/index.ts';
 import type { work } from '../../core/contracts/index.ts';
 import { type Credit, creditOf } from '../../features/run/reputation/credit.ts';
-import { checkStatusText, costText, whenLeft } from '../shared/summary-text.ts';
+import { awaitsPerson, checkStatusText, costText, whenLeft } from '../shared/summary-text.ts';
 import { clock, costAmount, plural } from '../shared/terminal.ts';
 import { formatDuration } from '../../core/kernel/duration.ts';
 import { titleBeside } from '../shared/titles.ts';
@@ -143,14 +143,15 @@ export function left(data: ReportData): Markup | null {
   const why = (task: Task): string => {
     if (task.state === 'open' && task.attempts.length === 0) return task.detail;
     if (task.state === 'open') return `open after ${plural(task.attempts.length, 'attempt')}`;
-    const waitsForReview = summary.reason === 'review' && task.state === 'waiting' && task.needs.length > 0;
+    const waitsForReview = awaitsPerson(summary.reason) && task.state === 'waiting' && task.needs.length > 0;
     if (task.state === 'blocked' || waitsForReview)
       return `waits for ${task.needs.filter((need) => states.get(need) !== 'landed').join(', ')}`;
     if (task.state === 'failed') return task.detail;
     if (task.state === 'held') return 'needs review';
+    if (task.state === 'needs-input') return `needs input: ${task.detail}`;
     return summary.phase === 'finished' ? task.state : whenLeft(summary);
   };
-  const resume = tasks.some((task) => !['open', 'blocked', 'failed', 'held'].includes(task.state));
+  const resume = tasks.some((task) => !['open', 'blocked', 'failed', 'held', 'needs-input'].includes(task.state));
   return markup`<section id="left">
     <h2>${onlyOffers(summary) ? 'Suggested tasks' : 'Not done'} <small>${plural(tasks.length, 'task')}</small></h2>
     <div class="scroll" tabindex="0" role="region" aria-label="Tasks that are not done">

@@ -4,6 +4,7 @@ import { chosenRun, runNumber } from '../../operations/run-names.ts';
 import type { Outcome } from '../../platform/index.ts';
 import type { RunView } from '../../features/run/index.ts';
 import type { work } from '../../core/contracts/index.ts';
+import { shellWord } from '../../core/kernel/shell-quote.ts';
 import { usage } from './flags.ts';
 import { stateText } from './summary-text.ts';
 import { hint } from './nearest.ts';
@@ -34,5 +35,6 @@ export async function heldTasks(fleet: Fleet, words: readonly string[]): Promise
   const other = tasks.find(({ state }) => state !== 'held');
   if (other === undefined) return { ok: true, value: { run: run.value, view, tasks, named: ids.length > 0 } };
   const what = `task ${other.spec.id} does not need review: it is ${stateText(other)}`;
-  return { ok: false, problem: { kind: 'refused', what, details: [], next: `skein review ${run.value}` } };
+  const details = [`to tell its agent something: skein reply ${run.value} ${shellWord(other.spec.id)} -m TEXT`];
+  return { ok: false, problem: { kind: 'refused', what, details, next: `skein review ${run.value}` } };
 }

@@ -101,7 +101,7 @@ export { changeNotes } from './change-notes.ts';
 export { errorLines } from './error-text.ts';
 export { type Activity, activityText, ActivityWatch, type AgentStep } from './agent-activity.ts';
 export { heldTasks } from './held-tasks.ts';
-export { stateText } from './summary-text.ts';
+export { awaitsPerson, stateText } from './summary-text.ts';
 export {
   explanationDocument,
   haltDocument,

@@ -6,6 +6,8 @@ import type { work } from '../../core/contracts/index.ts';
 export function nextStep(run: string, { spec, state, attempts, cancelledBy }: work.TaskRecord): string {
   if (cancelledBy !== undefined) return '';
   if (state === 'held') return `skein review ${run} ${shellWord(spec.id)}`;
+  const reply = `skein reply ${run} ${shellWord(spec.id)} -m TEXT`;
+  if (state === 'needs-input') return reply;
   const last = attempts.at(-1);
   if ((state !== 'open' && state !== 'failed') || last === undefined) return '';
   const logs = `skein logs ${run} ${shellWord(spec.id)}`;
@@ -17,7 +19,7 @@ export function nextStep(run: string, { spec, state, attempts, cancelledBy }: wo
     case 'outside-claim':
       return `add the file to the task's claims and start a new run, or ${retry}`;
     case 'empty-change':
-      return `${logs} shows the agent's output; reword the task, or ${retry}`;
+      return `${logs} shows the agent's output; give the agent a hint with ${reply}, or ${retry}`;
     case 'secret':
       return `withhold the variable from agents (--pass-env), or ${retry}`;
     case 'check-could-not-run':

@@ -41,13 +41,14 @@ const Attempt = Type.Object(
     fence: described("Fencing token of the attempt's lease. It increases with every attempt of the task.", Count),
     agent: Text,
     route: described('Why this agent got the attempt.', Type.Optional(Type.Object({ rule: Text, detail: Text }, closed))),
+    editedBy: described('The person who made this change in a checkout. No agent ran.', Type.Optional(Text)),
     machine: described('The remote worker that ran the attempt, as given to `--on`.', Type.Optional(Text)),
     tier: described(
       '1: the first attempt; 2: the same agent, with the error; 3: a fresh agent.',
       Type.Integer({ minimum: 1, maximum: 3 }),
     ),
     outcome: described(
-      'How the attempt ended. `refused` means that the change was rejected, and `held` that it needs review.',
+      'How the attempt ended. `refused` means that the change was rejected, `held` that it needs review, `asked` that the agent turned to a person, and `continued` that a reply came before it landed.',
       Type.Enum([
         'running',
         'candidate',
@@ -55,6 +56,8 @@ const Attempt = Type.Object(
         'held',
         'outscored',
         'nothing',
+        'asked',
+        'continued',
         'refused',
         'conflict',
         'interrupted',
@@ -90,7 +93,7 @@ const Task = Type.Object(
     goal: described('The goal that found the task; null if the user gave it.', orNull(Text)),
     rivals: Type.Array(Text),
     state: described(
-      '`landed` is done, `held` needs review, `open` has no attempts left, and `blocked` depends on a task that did not land.',
+      '`landed` is done, `held` needs review, `needs-input` waits for a reply, `open` has no attempts left, and `blocked` depends on a task that did not land.',
       Type.Enum([
         'waiting',
         'ready',
@@ -102,6 +105,7 @@ const Task = Type.Object(
         'landing',
         'landed',
         'held',
+        'needs-input',
         'open',
         'blocked',
         'failed',
@@ -148,6 +152,14 @@ const Task = Type.Object(
     regenerated: described(
       'For a landed task: the derived files that were regenerated in its commit. `files` has the first 20.',
       Type.Optional(Type.Object({ files: Type.Array(Text), filesTotal: Count }, closed)),
+    ),
+    messages: described(
+      'The questions of its agent and the replies of people, oldest first. The texts of old ones may be empty; the ledger has all.',
+      Type.Optional(Type.Array(Type.Object({ from: Type.Enum(['agent', 'person']), by: Text, text: Text, at: Time }, closed))),
+    ),
+    follows: described(
+      'For a task that a reply to a landed task added: the first task of that conversation.',
+      Type.Optional(Text),
     ),
     addedBy: described('Who added the task while the run was live.', Type.Optional(Text)),
     cancelledBy: described('Who cancelled the task. It ends in the state `failed`.', Type.Optional(Text)),

@@ -210,6 +210,10 @@ export const SkeinFile = Type.Object(
       'Template for the messages of landed commits, with the placeholders `{title}`, `{text}`, `{id}`, `{run}` and `{agent}`.',
       Line,
     ),
+    questions: option(
+      'Whether a task waits for a reply when its agent asks a question. With `false`, that is a failed attempt. Default: true.',
+      Type.Boolean(),
+    ),
     routing: option(
       'How tasks are assigned to several agents. Default: `adaptive`.',
       Type.Unsafe<RoutingStrategy>({ type: 'string', enum: [...ROUTING_STRATEGIES] }),

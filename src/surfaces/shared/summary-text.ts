@@ -6,6 +6,7 @@ import { costAmount, money, plural } from './terminal.ts';
 export type Task = RunSummary['tasks'][number];
 export type Verdict = Task['verdicts'][number];
 
+const REPLIES_SHOWN = 3;
 const STOP_REASONS: Readonly<Record<string, string>> = {
   time: 'time limit',
   budget: 'cost limit',
@@ -14,6 +15,7 @@ const STOP_REASONS: Readonly<Record<string, string>> = {
   quota: 'quota exhausted',
   login: 'login failed',
   review: 'waiting for review',
+  input: 'waiting for input',
   'baseline-failed': 'checks unusable',
   'landing-refused': 'landing blocked',
 };
@@ -21,6 +23,8 @@ const OUTCOMES: Readonly<Record<string, string>> = {
   refused: 'rejected',
   held: 'needs review',
   nothing: 'no change',
+  asked: 'needs input',
+  continued: 'continued after a reply',
   'agent-failed': 'agent failed',
 };
 const CHECK_STATUSES: Readonly<Record<string, string>> = { green: 'passed', red: 'failed', 'timed-out': 'timed out' };
@@ -28,6 +32,11 @@ const CHECK_STATUSES: Readonly<Record<string, string>> = { green: 'passed', red:
 /** The `reason` of a run in prose. Like the next two, it returns a value that needs no translation unchanged. */
 export function stopReasonText(reason: string): string {
   return STOP_REASONS[reason] ?? reason;
+}
+
+/** Whether a run with this `reason` has stopped because only a person can move it on. */
+export function awaitsPerson(reason: string): boolean {
+  return reason === 'review' || reason === 'input';
 }
 
 /** The `outcome` of an attempt in prose. */
@@ -46,8 +55,10 @@ export function goesOn({ run, halts, exit, reason, tasks }: RunSummary): string[
   // Who met a limit would meet it again: its words hold the command with a higher one.
   const [higher = `skein resume ${run}`] = /skein resume \d+(?: --(?!yes)[a-z-]+[ =][\w.=]+)+(?: --yes)?/.exec(exit.why) ?? [];
   const review = tasks.some(({ state }) => state === 'held') ? [`skein review ${run}`] : [];
-  const onlyReview = reason === 'review' && tasks.every(({ state }) => state !== 'ready' && state !== 'waiting');
-  return [...halts.map(({ ends }) => ends), ...review, ...(onlyReview ? [] : [higher])];
+  const replies = tasks.flatMap(({ state, next }) => (state === 'needs-input' ? [next!] : [])).slice(0, REPLIES_SHOWN);
+  const onlyReview =
+    awaitsPerson(reason) && tasks.every(({ state }) => state !== 'ready' && (state !== 'waiting' || reason === 'input'));
+  return [...halts.map(({ ends }) => ends), ...replies, ...review, ...(onlyReview ? [] : [higher])];
 }
 
 /** Of a task that nobody gave up. */
@@ -76,6 +87,7 @@ export function costText(cost: RunSummary['cost']): string {
 
 const STATE_LABELS: Partial<Record<work.TaskState, string>> = {
   held: 'needs review',
+  'needs-input': 'needs input',
   open: 'not done',
   taking: 'collecting',
   vetting: 'evaluating',

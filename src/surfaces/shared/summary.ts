@@ -122,10 +122,19 @@ export function exitOf(view: RunView, context: Pick<Context, 'failOnOpen' | 'int
       why: `${because(run, 'nothing more could land')}; resolve that, then run skein resume ${run.spec.run}`,
     };
   const held = tasks.filter(({ state }) => state === 'held').map(({ spec }) => spec.id);
-  if (held.length > 0) {
+  const asking = tasks.filter(({ state }) => state === 'needs-input');
+  if (held.length + asking.length > 0) {
     const failed = missing.filter(({ state }) => state === 'open' || state === 'failed');
     const review = `${held.join(', ')} ${held.length === 1 ? 'needs' : 'need'} review: skein review ${run.spec.run}`;
-    return { code: 1, why: failed.length === 0 ? review : `${notDoneText(failed)}; ${review}` };
+    const ids = asking.map(({ spec }) => spec.id);
+    const parts = [
+      ...(failed.length === 0 ? [] : [notDoneText(failed)]),
+      ...(ids.length === 0
+        ? []
+        : [`${ids.join(', ')} ${ids.length === 1 ? 'needs' : 'need'} input: ${nextStep(run.spec.run, asking[0]!)}`]),
+      ...(held.length === 0 ? [] : [review]),
+    ];
+    return { code: 1, why: parts.join('; ') };
   }
   const limited = missing.filter((task) => task.state === 'open' && task.attempts.at(-1)?.over !== undefined);
   if (limited.length > 0 && missing.every((task) => limited.includes(task) || task.state === 'blocked'))
@@ -266,7 +275,9 @@ function haltsOf({ run, tasks }: RunView, halts: readonly HaltRow[]): RunSummary
 
 /** Who used how much. One attempt that nobody knows the cost of makes the sum unknown; so do tokens that nobody reported. */
 function usedBy({ run, tasks }: RunView): RunSummary['used'] {
-  const attempts = tasks.flatMap((task) => task.attempts).filter(({ endedAt }) => endedAt !== null);
+  const attempts = tasks
+    .flatMap((task) => task.attempts)
+    .filter(({ endedAt, editedBy }) => endedAt !== null && editedBy === undefined);
   const reviewer = run.spec.reviewer?.name;
   const reviewers = reviewer !== undefined && run.used?.[reviewer] !== undefined ? [reviewer] : [];
   return [...new Set([...attempts.map(({ agent }) => agent), ...reviewers])].map((agent) => {
@@ -355,6 +366,7 @@ export function taskOf(run: string, task: work.TaskRecord): RunSummary['tasks'][
       agent: attempt.agent,
       ...(attempt.route === undefined ? {} : { route: attempt.route }),
       ...(attempt.machine === undefined ? {} : { machine: attempt.machine }),
+      ...(attempt.editedBy === undefined ? {} : { editedBy: attempt.editedBy }),
       tier: attempt.tier,
       outcome: attempt.outcome,
       startedAt: iso(attempt.startedAt),
@@ -381,6 +393,11 @@ export function taskOf(run: string, task: work.TaskRecord): RunSummary['tasks'][
     ...(task.regenerated === undefined ? {} : { regenerated: { ...task.regenerated, files: [...task.regenerated.files] } }),
     ...listed('flaky', task.flaky),
     ...listed('capabilities', spec.capabilities),
+    ...listed(
+      'messages',
+      task.messages?.map(({ from, by, text, at }) => ({ from, by, text, at: iso(at) })),
+    ),
+    ...(task.follows === undefined ? {} : { follows: task.follows }),
     ...(task.addedBy === undefined ? {} : { addedBy: task.addedBy }),
     ...(task.cancelledBy === undefined ? {} : { cancelledBy: task.cancelledBy }),
     ...(next === '' ? {} : { next }),

@@ -1,7 +1,7 @@
 // Reviews and lands a live run in the console. The tests build on each other.
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { git } from '../../features/run/repositories.ts';
-import { MARKUP, SECRET, startRun } from '../http/runs-fixture.ts';
+import { MARKUP, SECRET, startRun, WAIT } from '../http/runs-fixture.ts';
 import { type ConsolePage, noChromium, openConsole } from './harness.ts';
 
 describe.skipIf(noChromium)('with Chromium, the views of runs', { timeout: 240_000 }, () => {
@@ -99,11 +99,36 @@ describe.skipIf(noChromium)('with Chromium, the views of runs', { timeout: 240_0
     expect(await run.ledger()).toContainEqual(expect.objectContaining({ delivered: 'main', by: 'ada' }));
   });
 
+  it('answers a question from the inbox', async () => {
+    await run.fleet.addTask('1', { title: 'Ask', id: 'ask' });
+    await run.reaches('ask', 'needs-input');
+    await ui.checkView('/inbox?kind=question', { name: 'runs-question', shows: 'Which database' });
+    await showsAsText('.inbox-card');
+    await ui.press('Reply…');
+    await ui.page.getByLabel('Message').fill('Use staging');
+    await confirm('Reply');
+    await run.reaches('ask', 'landed', 2);
+    await ui.see('No questions');
+  });
+
   it('cancels a task', async () => {
     await ui.goto('/runs/1/tasks/slow');
     await ui.press('Cancel task…');
     await confirm('Cancel task');
     await run.live.ended;
     await ui.see('cancelled by ada');
+  });
+
+  it('replies to a task of a run that has ended, and shows the conversation', async () => {
+    await ui.goto('/runs/1/tasks/ask');
+    await ui.press('Reply…');
+    await ui.page.getByLabel('Message').fill('Once more');
+    await confirm('Reply');
+    await ui.see('Sent to ask.2', '.toasts');
+    await expect
+      .poll(async () => (await run.fleet.read('1')).value, WAIT)
+      .toMatchObject({ state: 'stored', view: { run: { landed: 4 } } });
+    await ui.checkView('/runs/1/tasks/ask.2', { name: 'runs-conversation', shows: 'Once more' });
+    expect(await run.ledger()).toContainEqual(expect.objectContaining({ reply: 'Once more', by: 'ada' }));
   });
 });

@@ -17,6 +17,7 @@ const AGENT = `case "$SKEIN_TASK" in
     mv old.txt 'new näme.txt'; printf '\\0\\1' > logo.bin; seq 1200 > long.txt; printf 'one 2 three' > words.txt
     rm docs; mkdir docs; echo inner > docs/a.md;;
   Slow*) seq -f 'line %g of a long transcript, which needs more than one page' 3000; echo waiting; while :; do sleep 0.2; done;;
+  Ask*) case "$SKEIN_TASK" in *staging*) echo staging >> answer.txt;; *) echo 'Which database for ${MARKUP}?';; esac;;
   Break*) echo bad > value;;
   Workflow*) echo 'name: other' > .github/workflows/other.yml;;
   *) echo x > "added-$$.txt";;

@@ -22,6 +22,8 @@ export interface WorkspacePayload {
   readonly run: string;
   readonly repository: string;
   readonly task: string;
+  /** The task whose directory it takes over, because agents find their sessions by directory. */
+  readonly follows?: string;
   readonly fence: number;
   readonly base: string;
   /** Commit of an earlier attempt whose change is put on top of `base`; dropped when it does not apply. */
@@ -52,6 +54,8 @@ export interface AgentPayload {
   readonly sandbox: RunSpec['sandbox'];
   /** True when the workspace holds the edits of an attempt that was interrupted, and this one continues it. */
   readonly continues?: boolean;
+  /** The questions and replies so far, as text for the agent. */
+  readonly conversation?: string;
   /** Set when the agent reviews the attempt `fence` instead of making it: its transcript is kept apart. */
   readonly role?: 'reviewer';
   /** Set when the task needs others. */
@@ -213,6 +217,7 @@ export interface VetResult {
 
 /** idempotent: removes the workspace of an attempt that is over. */
 export interface DiscardPayload {
+  readonly follows?: string;
   readonly run: string;
   readonly task: string;
   readonly fence: number;

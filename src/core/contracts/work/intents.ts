@@ -9,9 +9,37 @@ import { Limits, RunSpec, TaskSpec } from './specs.ts';
 
 /** `why`: what a person reads as the run's reason to stop. */
 const Control = Type.Object({ run: Name, why: Type.Optional(Type.String({ maxLength: 500 })) }, closed);
-/** `tipTree`: for a run of an older version, whose records do not have it. */
+
+export const REPLY_CHARS_MAX = 8000;
+const Reply = Type.Object(
+  {
+    run: Name,
+    task: Name,
+    /** The run takes a reply with this id only once. */
+    id: Name,
+    by: Name,
+    /** May be empty if there is an edit. */
+    text: Type.String({ maxLength: REPLY_CHARS_MAX }),
+    /** A commit with the person's own version of the change, its parent, and the task's `step` when it was made. */
+    edit: Type.Optional(Type.Object({ change: Sha, base: Sha, step: Count }, closed)),
+  },
+  closed,
+);
+export type Reply = Static<typeof Reply>;
+/** A person's message to a task of a live run. */
+export const ReplyIntent: Contract<Reply> = builtInContract('work.intent.reply.v1', Reply);
+
 const Resume = Type.Object(
-  { run: Name, limits: Limits, policy: Type.Optional(Policy), tipTree: Type.Optional(Sha), standings: Type.Optional(Standings) },
+  {
+    run: Name,
+    limits: Limits,
+    policy: Type.Optional(Policy),
+    /** For a run of an older version, whose records do not have it. */
+    tipTree: Type.Optional(Sha),
+    standings: Type.Optional(Standings),
+    /** The session is for this reply, so other tasks that were given up are not retried. */
+    reply: Type.Optional(Reply),
+  },
   closed,
 );
 export type Resume = Static<typeof Resume>;

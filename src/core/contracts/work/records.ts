@@ -55,6 +55,7 @@ export interface RunRecord {
     | 'quota'
     | 'login'
     | 'review'
+    | 'input'
     | 'baseline-failed'
     | 'landing-refused';
   /** More about the reason, for people. */
@@ -91,7 +92,8 @@ export interface RunRecord {
 
 /**
  * waiting (for needs) -> ready -> preparing -> working -> taking -> vetting -> queued (composing and checking) -> landing -> landed;
- * or held (its change needs review), open (given up until a resume), blocked (a task it needs is open), failed (corrupt input, or cancelled).
+ * or held (its change needs review), needs-input (its agent waits for a reply),
+ * open (given up until a resume), blocked (a task it needs is open), failed (corrupt input, or cancelled).
  */
 export type TaskState =
   | 'waiting'
@@ -104,6 +106,7 @@ export type TaskState =
   | 'landing'
   | 'landed'
   | 'held'
+  | 'needs-input'
   | 'open'
   | 'blocked'
   | 'failed';
@@ -116,13 +119,18 @@ export interface AttemptRecord {
   readonly route?: RouteReason;
   /** In a run with quarantine: the other agents whose edits it started from. */
   readonly coauthors?: readonly string[];
+  /** This person made the change, and no agent ran. `agent` is the one whose session the task keeps. */
+  readonly editedBy?: string;
   /** Where it ran, if not here. */
   readonly machine?: string;
   /** 1 first try, 2 the same agent again with its diff and the error, 3 a fresh agent with both failures. */
   readonly tier: 1 | 2 | 3;
   readonly startedAt: number;
   readonly endedAt: number | null;
-  /** candidate: vetted and waiting for its rivals; outscored: a rival's change landed; nothing: it had nothing to propose. */
+  /**
+   * candidate: vetted and waiting for its rivals; outscored: a rival's change landed; nothing: it had nothing to propose; asked: the agent
+   * turned to a person; continued: a reply came before its change had landed, and the next attempt goes on from it.
+   */
   readonly outcome:
     | 'running'
     | 'candidate'
@@ -130,6 +138,8 @@ export interface AttemptRecord {
     | 'held'
     | 'outscored'
     | 'nothing'
+    | 'asked'
+    | 'continued'
     | 'refused'
     | 'conflict'
     | 'interrupted'
@@ -152,7 +162,7 @@ export interface AttemptRecord {
   readonly filesTotal: number;
   /** The agent's last message. */
   readonly said?: string;
-  /** It was interrupted, and the next attempt continues its edits and its session. */
+  /** The next attempt continues its edits and its session, after an interruption or a reply. */
   readonly resumable?: boolean;
   /** The verdicts of `base`, where they are not those of the run's baseline. */
   readonly baseline?: BlobRef;
@@ -223,6 +233,19 @@ export interface LandingEntry {
   readonly found?: Pick<CheckResult, 'review' | 'untested' | 'verifiedBy' | 'newTests' | 'flaky' | 'next'>;
 }
 
+/** One message between a task's agent and a person. */
+export interface TaskMessage {
+  readonly from: 'agent' | 'person';
+  readonly by: string;
+  /** Empty if the person only handed in edits. */
+  readonly text: string;
+  readonly at: number;
+  /** Of a reply. */
+  readonly id?: string;
+  /** The attempt that wrote or received it. Missing while a reply waits for the next attempt. */
+  readonly fence?: number;
+}
+
 export interface TaskRecord {
   readonly spec: TaskSpec;
   /** Position by upward rank: smaller goes first. */
@@ -270,6 +293,14 @@ export interface TaskRecord {
   readonly escalated?: boolean;
   /** Who added it while the run was live. Its claims restrict it, but waive no review. */
   readonly addedBy?: string;
+  /** Oldest first. The texts of old ones are emptied to fit the record; the ledger has all. */
+  readonly messages?: readonly TaskMessage[];
+  /** A reply has come, and the task continues for it as soon as its running step has ended. */
+  readonly hasNewReply?: boolean;
+  /** A person's edits, which become the change of the next attempt. */
+  readonly edit?: { readonly change: string; readonly base: string; readonly by: string } | null;
+  /** Of a task that a reply to a landed one has added: the first task of that conversation. */
+  readonly follows?: string;
   /** Who cancelled it. It becomes `failed` as soon as its running step has ended. */
   readonly cancelledBy?: string;
   /** What its running agent or reviewer has reported so far. */

@@ -310,6 +310,8 @@ export const RunSpec = Type.Object(
     directory: Type.Optional(Directory),
     /** Template for the subject and body of landed commits, with `{title}`, `{text}`, `{id}`, `{run}` and `{agent}`. */
     commitMessage: Type.Optional(Type.String({ minLength: 1, maxLength: 4096 })),
+    /** An agent's question is treated as a failed attempt, and the task does not wait for an answer. */
+    questions: Type.Optional(Type.Literal(false)),
   },
   closed,
 );

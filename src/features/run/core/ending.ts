@@ -24,13 +24,14 @@ export function endingOf(
   if (mayLand && tasks.some(({ landing }) => landing !== null)) return null;
   const done: Ending = { phase: 'finished', reason: 'done', detail };
   const probing = probes.some(({ state }) => state === 'waiting');
+  const has = (wanted: work.TaskState): boolean => tasks.some(({ state }) => state === wanted);
+  const awaited = has('held') ? 'review' : has('needs-input') ? 'input' : null;
+  if (run.phase === 'draining' && reason !== 'review') return { phase: 'stopped', reason, detail };
   if (run.phase === 'draining')
-    return reason === 'review' && !probing && tasks.every(({ state }) => isOver(state))
-      ? done
-      : { phase: 'stopped', reason, detail };
+    return !probing && tasks.every(({ state }) => isOver(state)) ? done : { phase: 'stopped', reason: awaited ?? reason, detail };
   const open = tasks.filter(({ state }) => state === 'waiting' || state === 'ready');
   const idle = open.every(({ state }) => state === 'waiting');
-  if (idle && tasks.some(({ state }) => state === 'held')) return { phase: 'stopped', reason: 'review', detail };
+  if (idle && awaited !== null) return { phase: 'stopped', reason: awaited, detail };
   if (idle && gatedTasks(run, open).size > 0)
     return { phase: 'finished', reason: 'baseline-failed', detail: describeUnusable(run) };
   if (open.length === 0) return probing ? null : done;

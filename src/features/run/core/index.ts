@@ -52,3 +52,4 @@ export { sourceViews, type Syntax } from './screening/source-views.ts';
 export { withRustTests, withoutLiterals } from './screening/rust-tests.ts';
 export { pairTests, titleOf } from './landing/test-names.ts';
 export { ONLY_COMMENTS } from './landing/completion.ts';
+export { currentTask, hasReply, whyNoReply } from './conversation.ts';

@@ -1,6 +1,7 @@
 /** What the room asks of each activity, built from the records of the run. Checks and landings are in landing-queue.ts. */
 import { assert } from '../../../core/kernel/index.ts';
 import type { work } from '../../../core/contracts/index.ts';
+import { conversationText } from './conversation.ts';
 import { commitMessage } from './landing/commit-message.ts';
 import { guardsOf, tipInstallsOnline } from './landing/landing-queue.ts';
 import { attemptOf, lastAttempt } from './records.ts';
@@ -34,7 +35,12 @@ export function workspacePayload(
   const { fence, base } = lastAttempt(task);
   const { setup, sandbox } = run.spec;
   const installOnline = mayInstallOnline(run, task.spec) || (from === null && tipInstallsOnline(tasks));
-  return { ...placeOf(run), task: task.spec.id, fence, base, from, setup, sandbox, installOnline };
+  return { ...placeOf(run), task: task.spec.id, ...directoryOf(task), fence, base, from, setup, sandbox, installOnline };
+}
+
+/** A follow-up works in the directory of the task that it follows. */
+export function directoryOf({ follows }: work.TaskRecord): Pick<work.WorkspacePayload, 'follows'> {
+  return follows === undefined ? {} : { follows };
 }
 
 export function agentPayload(
@@ -52,6 +58,7 @@ export function agentPayload(
   // The tip has moved and conflicts with the interrupted edits, so the session describes files that are not there.
   const lost = before?.resumable === true && before.change !== null && !workspace.applied;
   const session = lost ? null : task.session;
+  const conversation = conversationText(task);
   return {
     ...placeOf(run),
     task: task.spec,
@@ -65,6 +72,7 @@ export function agentPayload(
     budget: attempt.budget ?? null,
     sandbox,
     continues: before?.resumable === true && (workspace.applied || session !== null),
+    ...(conversation === null ? {} : { conversation }),
     ...(task.spec.needs.length === 0 ? {} : { dependencies: dependenciesOf(task.spec, tasks) }),
     ...(agent.kind === 'model' ? { commits: { run: run.spec.base, attempt: attempt.base } } : {}),
   };
@@ -110,9 +118,10 @@ export function vetPayload(run: work.RunRecord, task: work.TaskRecord, taken: wo
 export function reviewerPayload(run: work.RunRecord, task: work.TaskRecord, budget: number | null): work.ReviewerPayload {
   const { reviewer, setup, sandbox } = run.spec;
   const { fence, base, change, patch } = lastAttempt(task);
+  const conversation = conversationText(task);
   return {
     ...placeOf(run),
-    task: task.spec,
+    task: conversation === null ? task.spec : { ...task.spec, text: `${task.spec.text}\n\n${conversation}` },
     fence,
     agent: reviewer!,
     budget,

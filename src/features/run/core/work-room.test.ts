@@ -501,3 +501,152 @@ describe('the record of a task', () => {
     expect(run.task().detail).toMatch(/😀$/u);
   });
 });
+
+describe('replying to a task', () => {
+  const EMPTY = { filesTotal: 0, violations: [{ rule: 'empty-change', detail: 'no change' }] };
+  const RED = { violations: [{ rule: 'check-failed', detail: 'red' }] };
+  const SESSION = { session: 's1' };
+  const message = (more = {}) => ({ task: 'a', id: 'r1', by: 'ada', text: 'use staging', ...more });
+  const reply = (run: Run, more = {}) =>
+    run.run.endedAt === null ? run.send(work.ReplyIntent, message(more)) : run.resume({ reply: message(more) });
+  const ask = (run: Run, taken = EMPTY) => run.work('a', taken, { ...SESSION, said: 'Which database?' });
+  const vet = (run: Run, id = 'a') => run.done(`vet/${id}`, { closed: [], more: 0, violations: [], failure: '' });
+  const finish = (run: Run, id = 'a') => [run.compose(id), run.check(id), run.land(id)];
+
+  it('a question spends no attempt, frees its slot, and is not asked again by a resume', () => {
+    const run = new Run({ tasks: [task('a'), task('b'), task('c', { needs: ['a'] })], limits: { ...LIMITS, agentsMax: 1 } });
+    ask(run);
+    expect(run.task()).toMatchObject({ state: 'needs-input', detail: 'Which database?', failures: 0 });
+    run.work('b');
+    finish(run, 'b');
+    expect([run.run.phase, run.run.reason, run.task('c').state]).toEqual(['stopped', 'input', 'waiting']);
+    run.resume();
+    expect([run.run.reason, run.task().attempts.length]).toEqual(['input', 1]);
+  });
+
+  it('a question is a failed attempt with questions: false', () => {
+    const run = new Run({ questions: false });
+    ask(run);
+    expect(run.task()).toMatchObject({ state: 'preparing', failures: 1 });
+  });
+
+  it('a question after a rejection keeps the diff, unless the agent edited again', () => {
+    const run = new Run();
+    run.work('a', RED);
+    ask(run, { patch: blob('a1') });
+    expect(run.task()).toMatchObject({ state: 'needs-input', failures: 1 });
+    reply(run);
+    expect(run.payload('workspace/a')).toMatchObject({ from: 'a2' });
+    ask(run, {});
+    expect(run.task().state).toBe('queued');
+  });
+
+  const working = (run: Run) => run.begin();
+  const endTurn = (run: Run) => [run.done('agent/a', ran(SESSION)), run.take(), vet(run)];
+  it.each([
+    ['working', working, endTurn],
+    ['vetting', (run) => [working(run), run.done('agent/a', ran(SESSION)), run.take()], vet],
+    ['queued', (run) => [run.work('a', {}, SESSION), run.compose()], () => {}],
+    ['held', (run) => run.hold(SESSION), () => {}],
+    ['open', (run) => run.work('a', RED, SESSION), () => {}],
+  ])('a task that is %s continues its diff and its session with the reply, also after a restart', (state, reach, goOn) => {
+    const run = new Run({ agents: [agent('one'), agent('two')], limits: { ...LIMITS, attemptsMax: 1 } });
+    reach(run);
+    expect(run.task().state).toBe(state);
+    reply(run);
+    run.restart();
+    goOn(run);
+    expect([run.payload('workspace/a')['from'], run.flights.has('land/a')]).toEqual(['a1', false]);
+    const conversation = expect.stringContaining('ada wrote:\nuse staging');
+    expect(run.begin()).toMatchObject({ agent: { name: 'one' }, session: 's1', conversation });
+    run.done('agent/a', ran());
+    run.take();
+    vet(run);
+    finish(run);
+    expect([run.task().state, run.task().attempts.length, run.run.phase]).toEqual(['landed', 2, 'finished']);
+  });
+
+  it('a reply before the agent starts needs no further attempt, and is taken once', () => {
+    const run = new Run();
+    reply(run);
+    reply(run);
+    run.work();
+    finish(run);
+    expect(run.task()).toMatchObject({ state: 'landed', attempts: [{ fence: 1 }], messages: [{ fence: 1 }] });
+  });
+
+  it.each([true, false])('a landed task gets a follow-up in its directory (the reply comes while it lands: %s)', (isEarly) => {
+    const run = new Run();
+    run.work('a', {}, SESSION);
+    run.compose();
+    run.check();
+    if (isEarly) reply(run);
+    run.land();
+    reply(run);
+    expect(run.payload('workspace/a.2')).toMatchObject({ follows: 'a', base: 'landed-a', from: null, fence: 2 });
+    expect(run.begin('a.2')).toMatchObject({ session: 's1', conversation: expect.stringContaining('use staging') });
+    reply(run, { id: 'r2', text: 'and log it' });
+    expect([run.task().state, run.task('a.2').messages!.length, run.task('a.3')]).toEqual(['landed', 2, undefined]);
+  });
+
+  it('an answer without a change is shown, and not retried', () => {
+    const run = new Run();
+    ask(run);
+    reply(run, { text: 'what are the options' });
+    run.work('a', EMPTY, { said: 'Staging and production.' });
+    expect(run.task()).toMatchObject({ state: 'needs-input', detail: 'Staging and production.' });
+  });
+
+  it('a reply unblocks the dependents of its task, and retries no other task', () => {
+    const run = new Run({ tasks: [task('a'), task('b'), task('c', { needs: ['a'] })], limits: { ...LIMITS, attemptsMax: 1 } });
+    run.work('a', RED);
+    run.work('b', RED);
+    reply(run);
+    expect(['a', 'b', 'c'].map((id) => run.task(id).state)).toEqual(['preparing', 'open', 'waiting']);
+  });
+
+  it('a task whose workspace cannot be made is given up again', () => {
+    const run = new Run();
+    ask(run);
+    reply(run);
+    run.end('workspace/a', { status: 'failed', detail: 'no disk', retryable: false });
+    expect([run.task().state, run.run.phase]).toEqual(['open', 'finished']);
+  });
+
+  it('a reply starts no agent beyond the budget, but edits cost nothing', () => {
+    const limits = { ...LIMITS, costMax: USD };
+    const run = new Run({ agents: [agent('one', { attemptPrice: USD })], limits });
+    run.work('a', EMPTY, { said: 'Which database?', cost: USD });
+    run.resume({ limits, reply: message() });
+    expect([run.run.reason, run.task().attempts.length]).toEqual(['budget', 1]);
+    run.resume({ limits, reply: message({ id: 'r2', text: '', edit: { change: 'mine', base: 'base', step: run.task().step } }) });
+    expect(run.payload('workspace/a')).toMatchObject({ from: 'mine' });
+  });
+
+  it.each([
+    ['', 'open'],
+    ['now fix it', 'preparing'],
+  ])('edits are screened without an agent; if they fail, the message "%s" leaves the task %s', (text, state) => {
+    const run = new Run();
+    ask(run);
+    const edit = { change: 'mine', base: 'older', step: run.task().step };
+    reply(run, { id: 'stale', text, edit: { ...edit, step: 0 } });
+    expect(run.task().state).toBe('needs-input');
+    reply(run, { text, edit });
+    expect(run.payload('workspace/a')).toMatchObject({ from: 'mine', base: 'older' });
+    run.done('workspace/a', { path: '/w', applied: true, ms: 1 });
+    run.take('a', RED);
+    expect(run.task()).toMatchObject({ state, session: 's1', edit: null });
+    expect(run.task().attempts[1]).toMatchObject({ editedBy: 'ada', outcome: 'refused', cost: 0 });
+  });
+
+  it('a long conversation fits the record, and keeps its newest messages', () => {
+    const run = new Run();
+    ask(run);
+    for (let i = 0; i < 60; i++) {
+      reply(run, { id: `r${i}`, text: `${i} `.padEnd(8000, '"') });
+      ask(run);
+    }
+    expect(run.task().messages!.at(-2)!.text).toMatch(/^59 /);
+  });
+});

@@ -24,6 +24,7 @@ import { Retries } from './room/retries.ts';
 import { Attempts } from './room/attempts.ts';
 import { Reviews } from './room/reviews.ts';
 import { Landing } from './room/landing.ts';
+import { Replies } from './room/replies.ts';
 import { Probes } from './room/probes.ts';
 import { Scheduler } from './room/scheduler.ts';
 import { TaskControl } from './room/task-control.ts';
@@ -54,6 +55,7 @@ export class WorkRoom implements Room<RoomInput, WorkQuestion, WorkView> {
     work.AddTaskIntent,
     work.CancelTaskIntent,
     work.DeliveryIntent,
+    work.ReplyIntent,
   ];
   readonly #state: RunState = new RunState();
   readonly #stopping: Stopping = new Stopping(this.#state);
@@ -65,6 +67,7 @@ export class WorkRoom implements Room<RoomInput, WorkQuestion, WorkView> {
   readonly #reviews: Reviews = new Reviews(this.#state, this.#stopping, this.#metering);
   readonly #landing: Landing = new Landing(this.#state, this.#stopping, this.#baselines, this.#retries, this.#reviews);
   readonly #control: TaskControl = new TaskControl(this.#state, this.#retries, this.#landing);
+  readonly #replies: Replies = new Replies(this.#state, this.#landing);
   readonly #probes: Probes = new Probes(this.#state);
   readonly #scheduler: Scheduler = new Scheduler(this.#state, this.#stopping, this.#retries, this.#attempts, this.#reviews);
 
@@ -123,8 +126,13 @@ export class WorkRoom implements Room<RoomInput, WorkQuestion, WorkView> {
         return this.#control.cancel(envelope.data as work.CancelTask);
       case work.DeliveryIntent.type:
         return this.#sessions.onDelivery(envelope.data as work.Delivery);
-      case work.ResumeIntent.type:
-        return this.#sessions.resume(envelope.data as work.Resume);
+      case work.ReplyIntent.type:
+        return this.#replies.receive(envelope.data as work.Reply);
+      case work.ResumeIntent.type: {
+        const resume = envelope.data as work.Resume;
+        this.#sessions.resume(resume);
+        return resume.reply && this.#replies.receive(resume.reply);
+      }
       case system.AlertEvent.type:
         return this.#sessions.onAlert(envelope.data as system.Alert);
     }
@@ -172,6 +180,7 @@ export class WorkRoom implements Room<RoomInput, WorkQuestion, WorkView> {
     const run = this.#state.run;
     if (run === null || !isActive(run) || run.baseline === null) return; // the baseline's outcome comes first, also for a stop
     this.#baselines.startIfDue();
+    this.#replies.advance();
     if (!isRemeasuring(run)) this.#landing.advance();
     this.#scheduler.startReady();
     this.#probes.startNext();

@@ -1,4 +1,4 @@
-/** `skein pr`: pushes a run's branch and opens a pull request for it. */
+/** `skein pr`: pushes a run's branch and opens or updates its pull request. */
 import { findOnPath } from '../adapters/agents/presets/presets.ts';
 import { asUser } from './as-user.ts';
 import type { Halts } from '../../../platform/halt/halts.ts';
@@ -35,13 +35,18 @@ export async function publishRun(
     );
   const since = await halts.refusal([`run/${run}`]);
   if (since !== null) return { ok: false, problem: since };
-  const made = await asUser(repository, ['gh', 'pr', 'create', ...flags, '--title', text.title, '--body-file', '-'], text.body);
+  const content = ['--title', text.title, '--body-file', '-'];
+  const created = await asUser(repository, ['gh', 'pr', 'create', ...flags, ...content], text.body);
+  // gh knows which open pull request has this head and base, also across forks, and names it.
+  const existing = created.exitCode === 0 ? undefined : /already exists:\s+(https?:\/\/\S+)/.exec(created.stderr.toString())?.[1];
+  const made = existing === undefined ? created : await asUser(repository, ['gh', 'pr', 'edit', existing, ...content], text.body);
   if (made.exitCode !== 0)
     return refuse(
       'missing',
-      `gh pr create failed with exit code ${made.exitCode}`,
+      `gh pr ${existing === undefined ? 'create' : 'edit'} failed with exit code ${made.exitCode}`,
       [made.stderr.toString().trim()],
       commands[1]!,
     );
+  if (existing !== undefined) return { ok: true, value: { published: true, url: existing, updated: true } };
   return { ok: true, value: { published: true, url: made.stdout.toString().trim().split('\n').at(-1) ?? '' } };
 }

@@ -192,6 +192,7 @@ export function requestOf(
       ...accessOf(flags, file),
       ...screening.value,
       ...(file['commit-message'] === undefined ? {} : { commitMessage: file['commit-message'] }),
+      ...(file.questions === undefined ? {} : { questions: file.questions }),
       sandbox: !flags.on('no-sandbox'),
       sandboxRequired: file.policies?.sandbox === 'full',
       goals: flags.all('goal'),

@@ -237,6 +237,38 @@ export const REVIEW: Commands = {
     guide: 'guides/review.md',
     load: () => import('../run/commands/reject.ts'),
   },
+  reply: {
+    usage: '[run] task',
+    argumentsMax: 2,
+    summary: "Answer a task's agent, or tell it what to change",
+    description: [
+      `Continues the agent's session with your message, whatever state the task is in. A task that has landed continues as a follow-up task. Edits in the checkout of \`skein open\` are handed in too, and need no message. ${NEWEST}`,
+      'If the run has ended, it continues in this process under its own limits, and ends like `skein resume`. Other tasks that are not done are not retried.',
+    ],
+    flags: {
+      message: { type: 'string', short: 'm', value: 'TEXT', help: 'The message for the agent' },
+      'no-edits': { type: 'boolean', help: "Do not hand in the edits in the task's checkout" },
+      id: { type: 'string', value: 'ID', help: 'Send the reply only once, however often the command is repeated' },
+    },
+    examples: [
+      ["skein reply migration -m 'Use staging'", 'Answer a question'],
+      ['skein reply 12 parser', 'Hand in your edits'],
+    ],
+    guide: 'guides/conversations.md',
+    load: () => import('../run/commands/reply.ts'),
+  },
+  open: {
+    usage: '[run] task',
+    argumentsMax: 2,
+    summary: "Get a checkout of a task's work to edit",
+    description: [
+      `Prints the path of a git worktree with the task's latest change. \`skein reply\` hands in your edits, which are screened and checked like an agent's. ${NEWEST}`,
+    ],
+    flags: {},
+    examples: [['skein open 12 parser', 'Look at the work of one task']],
+    guide: 'guides/conversations.md#edit-the-work-yourself',
+    load: () => import('../run/commands/open.ts'),
+  },
   land: {
     usage: '[run] [task...]',
     argumentsMax: 1000,
@@ -259,9 +291,9 @@ export const REVIEW: Commands = {
   pr: {
     usage: '[run]',
     argumentsMax: 1,
-    summary: 'Open a pull request for a run',
+    summary: 'Open or update the pull request of a run',
     description: [
-      `Pushes the run's branch and opens a pull request with the GitHub CLI, \`gh\`. Without \`gh\` or a remote, prints the title, the body and the commands to run. ${NEWEST}`,
+      `Pushes the run's branch and opens a pull request with the GitHub CLI, \`gh\`, or updates the title and body of the one that is open. Without \`gh\` or a remote, prints the title, the body and the commands to run. ${NEWEST}`,
     ],
     flags: {
       print: { type: 'boolean', help: 'Print the title and body; do not push' },

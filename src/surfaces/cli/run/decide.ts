@@ -100,9 +100,10 @@ async function summaryOf(fleet: Fleet, view: RunView, surface: Surface): Promise
 
 function nextOf({ run, tasks, endedAt }: RunSummary): string[] {
   const has = (...states: readonly string[]): boolean => tasks.some(({ state }) => states.includes(state));
-  const review = has('held') ? [`skein review ${run}`] : [];
+  const replies = tasks.flatMap(({ state, next }) => (state === 'needs-input' ? [next!] : []));
+  const review = [...replies, ...(has('held') ? [`skein review ${run}`] : [])];
   if (endedAt === null) return [...review, `skein status ${run}`];
-  if (has('ready', 'queued') || (!has('held') && has('waiting'))) return [...review, `skein resume ${run}`];
+  if (has('ready', 'queued') || (!has('held', 'needs-input') && has('waiting'))) return [...review, `skein resume ${run}`];
   const retry = has('open') ? [`skein resume ${run}`] : [];
   const land = has('held') || (has('open') && !has('landed')) ? [] : [`skein land ${run}`];
   return [...review, ...retry, ...land];

@@ -86,6 +86,8 @@ export function headLine(view: RunView, now: number, style: Style, label: string
   if (tasks.length > 0) parts.push(`${run.landed}/${tasks.length} landed`);
   const held = tasks.filter((task) => task.state === 'held').length;
   if (held > 0) parts.push(`${held} to review`);
+  const asking = tasks.filter((task) => task.state === 'needs-input').length;
+  if (asking > 0) parts.push(`${asking} to answer`);
   if (open > 0) parts.push(`${open} not done`);
   parts.push(time);
   if (tasks.length > 0) parts.push(cost);
@@ -208,6 +210,10 @@ export function newsBetween(before: RunView | null, after: RunView, style: Style
       news.push(style.paint('dim', clip(style, `${symbol(style, 'landed')} ${name} landed`, style.width)));
     if (task.state === 'held' && old?.state !== 'held') {
       const text = `${symbol(style, 'conflict')} ${clean(task.spec.id)} needs review: ${clean(task.detail)}`;
+      news.push(style.paint('conflict', clip(style, text, style.width)));
+    }
+    if (task.state === 'needs-input' && old?.state !== 'needs-input') {
+      const text = `${symbol(style, 'conflict')} ${clean(task.spec.id)} needs input: ${clean(task.detail)}`;
       news.push(style.paint('conflict', clip(style, text, style.width)));
     }
     if (task.state === 'open' && old?.state !== 'open') {

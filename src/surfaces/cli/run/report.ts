@@ -6,6 +6,7 @@ import { beside, type Cell, clean, clip, plural, type Style, symbol, table, wrap
 import { formatDuration } from '../../../core/kernel/duration.ts';
 import { titleBeside } from '../../shared/titles.ts';
 import {
+  awaitsPerson,
   checkStatusText,
   outcomeText,
   stopReasonText,
@@ -26,6 +27,8 @@ const WITHOUT_RULE: Record<Attempt['outcome'], string> = {
   held: 'needs review',
   outscored: 'another candidate scored higher',
   nothing: 'proposed no change',
+  asked: 'the agent needs input',
+  continued: 'continued after a reply',
   refused: 'no reason was recorded',
   conflict: 'conflicted with another change on the branch',
   interrupted: 'interrupted; does not count as an attempt',
@@ -46,6 +49,7 @@ export function report(summary: RunSummary, style: Style): string[] {
     if (tried.length > 0) lines.push(...landedPart(tried, style));
     lines.push(
       ...refusedPart(tasks, style),
+      ...inputPart(summary, style),
       ...heldPart(summary, style),
       ...openPart(summary, style),
       ...offeredPart(summary, style),
@@ -122,6 +126,18 @@ function messageLines(message: string | undefined, style: Style): string[] {
   if (lines.length <= 2 * MESSAGE_END_LINES + 1) return lines;
   const gap = `${symbol(style, 'ellipsis')} ${lines.length - 2 * MESSAGE_END_LINES} more lines: --json`;
   return [...lines.slice(0, MESSAGE_END_LINES), style.paint('dim', ' '.repeat(20) + gap), ...lines.slice(-MESSAGE_END_LINES)];
+}
+
+/** A question is shown whole, because it cannot be answered from a part of it. */
+function inputPart({ tasks }: RunSummary, style: Style): string[] {
+  const asking = tasks.filter(({ state }) => state === 'needs-input');
+  if (asking.length === 0) return [];
+  const lines = asking.flatMap((task) => [
+    ...heldLines({ ...task, lastMessage: '' }, style).slice(0, 1),
+    ...(task.lastMessage ?? '').split('\n').flatMap((line) => wrap(style, clean(line), 6)),
+    ...nextLine(task, style),
+  ]);
+  return ['', title(style, 'needs input', plural(asking.length, 'task')), ...lines];
 }
 
 function heldPart({ tasks }: RunSummary, style: Style): string[] {
@@ -237,7 +253,7 @@ function offeredPart({ tasks, agentsFound }: RunSummary, style: Style): string[]
 }
 
 function openPart(summary: RunSummary, style: Style): string[] {
-  const left = summary.tasks.filter((task) => task.state !== 'landed' && task.state !== 'held' && !isOffer(task));
+  const left = summary.tasks.filter((task) => !['landed', 'held', 'needs-input'].includes(task.state) && !isOffer(task));
   if (left.length === 0) return [];
   const rows = left.map((task): Cell[] => [
     task.state === 'blocked'
@@ -283,7 +299,7 @@ function forWhom(task: Task, summary: RunSummary): string {
       return clean(task.detail);
     default:
       if (summary.reason === 'baseline-failed') return 'not started';
-      if (summary.reason === 'review' && task.state === 'waiting' && task.needs.length > 0)
+      if (awaitsPerson(summary.reason) && task.state === 'waiting' && task.needs.length > 0)
         return `waiting for ${task.needs.filter((need) => state.get(need) !== 'landed').join(', ')}`;
       return summary.phase === 'stopped' || summary.phase === 'interrupted' ? whenLeft(summary) : task.state;
   }

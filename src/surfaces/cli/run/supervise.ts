@@ -4,6 +4,7 @@
  */
 import type { Fleet } from '../../../operations/repo/index.ts';
 import type { LiveRun, Prepared, RunView } from '../../../features/run/index.ts';
+import { Notifier } from '../../../features/run/delivery/notifications.ts';
 import { ActivityWatch } from '../../shared/agent-activity.ts';
 import { eventsBetween, eventWriter, newsEvent, planEvent, withSteps } from './events.ts';
 import { preamble } from './plan-text.ts';
@@ -145,6 +146,9 @@ export async function superviseRun(
   options: { fleet: Fleet; json: boolean; failOnOpen: boolean; agentsFound: Prepared['agentsFound']; notes: readonly string[] },
 ): Promise<ExitCode> {
   const exportTrace = traceSession(live.view(), surface);
+  const target = surface.env['SKEIN_NOTIFY'] ?? '';
+  const notifier = target === '' ? null : new Notifier(options.fleet.repository, live.run, target);
+  if (notifier !== null) live.onChange((changed) => notifier.see(changed));
   let view: RunView;
   try {
     view = await watch.follow(live, new ActivityWatch(options.fleet.repository, live.run));
@@ -157,7 +161,14 @@ export async function superviseRun(
   const meanwhile = (await live.meanwhile()).map((change) => `changed in your working tree during the run: ${change}`);
   const held = view.run.phase === 'stopped' ? await options.fleet.halts() : null;
   const halts = held?.ok === true ? held.value : [];
-  const notes = [...options.notes, ...unguarded(view), ...meanwhile, ...(await exportTrace(view))];
+  notifier?.see(view);
+  const notes = [
+    ...options.notes,
+    ...((await notifier?.close()) ?? []),
+    ...unguarded(view),
+    ...meanwhile,
+    ...(await exportTrace(view)),
+  ];
   const swarm = await swarmIn(view);
   const common = { versions: surface.versions, now: surface.now(), failOnOpen, agentsFound, notes, swarm };
   const ended = summarise(view, { ...common, interrupted: false, halts });

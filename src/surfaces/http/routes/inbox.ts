@@ -13,9 +13,10 @@ import { Conflict, CONFLICT_ROUTES, CONFLICTS } from './inbox-conflicts.ts';
 import { Source } from './inbox-sources.ts';
 import { readerOf } from './runs-data.ts';
 import { HeldChange, heldChanges } from './runs-held.ts';
+import { Question } from './runs-schemas.ts';
 
 /** By urgency, except that an alert of the severity `ticket` comes last. */
-const KINDS = ['unreadable', 'alert', 'halt', 'approval', 'change', 'dead-letter', 'conflict'] as const;
+const KINDS = ['unreadable', 'alert', 'halt', 'approval', 'question', 'change', 'dead-letter', 'conflict'] as const;
 
 function itemOf<K extends (typeof KINDS)[number], T extends TSchema>(kind: K, item: T) {
   const since = Type.Union([Type.String(), Type.Null()]);
@@ -27,6 +28,7 @@ const InboxItem = Type.Union([
   itemOf('alert', Alert),
   itemOf('halt', Halt),
   itemOf('approval', Approval),
+  itemOf('question', Question),
   itemOf('change', HeldChange),
   itemOf('dead-letter', LetterSummary),
   itemOf('conflict', Conflict),
@@ -39,6 +41,12 @@ const CHANGES = new Source<HeldChange>('the runs', 1000, async (context, reading
   for (const { row } of reader === null ? [] : await reader.digests(await reader.numbers()))
     if (row.phase === 'unreadable') reading.unreadable.push(`run ${row.run} could not be read: ${row.reason}`);
 });
+
+/** What cannot be read is reported with the held changes. */
+async function readQuestions(context: ApiContext): Promise<Question[]> {
+  const reader = await readerOf(context);
+  return reader === null ? [] : (await reader.digests(await reader.numbers())).flatMap(({ questions }) => questions);
+}
 
 export const INBOX_ROUTES: readonly Route[] = [
   route({
@@ -85,6 +93,7 @@ async function readInbox(context: ApiContext): Promise<InboxItem[]> {
     CONFLICTS.read(context),
   ]);
   const [alerts, halts, approvals, changes, letters, conflicts] = readings;
+  const questions = await readQuestions(context).catch(() => []);
   const unreadable = new Set(readings.flatMap((one) => one.unreadable));
   return [
     ...[...unreadable].map((detail): InboxItem => ({ kind: 'unreadable', id: detail, since: null, item: { detail } })),
@@ -96,6 +105,7 @@ async function readInbox(context: ApiContext): Promise<InboxItem[]> {
       item,
     })),
     ...approvals.items.map((item): InboxItem => ({ kind: 'approval', id: item.id, since: item.requestedAt, item })),
+    ...questions.map((item): InboxItem => ({ kind: 'question', id: `${item.run} ${item.task}`, since: item.since, item })),
     ...changes.items.map((item): InboxItem => ({ kind: 'change', id: `${item.run} ${item.task}`, since: item.since, item })),
     ...letters.items.map((item): InboxItem => ({ kind: 'dead-letter', id: `${item.host} ${item.key}`, since: item.at, item })),
     ...conflicts.items.map((item): InboxItem => ({

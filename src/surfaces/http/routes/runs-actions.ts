@@ -2,6 +2,8 @@
  * What a person can do to a run. Deciding and landing may open the run and execute its checks, so they run as commands in processes of
  * their own.
  */
+import { randomUUID } from 'node:crypto';
+import { setTimeout as sleep } from 'node:timers/promises';
 import type { Static } from 'typebox';
 import { Type } from '../../../core/protocol/index.ts';
 import { ApiError, unwrap } from '../errors.ts';
@@ -9,6 +11,7 @@ import { type Route, route } from '../route.ts';
 import { findRun, findTask, OF_RUN, OF_TASK, stateOf } from './runs-data.ts';
 import { Count, orNull, Text, Texts, Verdicts } from './runs-schemas.ts';
 
+const POLL_MS = 100;
 const closed = { additionalProperties: false } as const;
 const TaskState = Type.Object({ id: Text, state: Text, detail: Text });
 const Edited = Type.Object({ run: Text, task: TaskState });
@@ -75,6 +78,34 @@ export const RUN_ACTION_ROUTES: readonly Route[] = [
         throw new ApiError(422, 'invalid-request', added.problem.what, added.problem);
       const { spec, state, detail } = unwrap(added);
       return { run, task: { id: spec.id, state, detail } };
+    },
+  }),
+  route({
+    id: 'replyToTask',
+    method: 'POST',
+    path: '/runs/:run/tasks/:task/reply',
+    summary: "Send a message to a task's agent. A run that has ended continues under its own limits",
+    role: 'operator',
+    params: Type.Object(OF_TASK),
+    body: Type.Object(
+      {
+        text: Type.String({ pattern: '\\S', maxLength: 8000 }),
+        id: Type.Optional(Type.String({ pattern: '^[!-~]{1,100}$', description: 'A reply with the same id is taken only once' })),
+      },
+      closed,
+    ),
+    response: Edited,
+    async handle({ context, person, params, body: { text, id = randomUUID() }, signal }) {
+      const { run, task } = params;
+      await findTask(context, params);
+      // If it has to resume the run, the command lasts as long as the run does.
+      const command = context.command(person, ['reply', '--no-edits', `--id=${id}`, `--message=${text}`, '--', run, task]);
+      for (;;) {
+        await Promise.race([command.then(() => sleep(POLL_MS)), sleep(POLL_MS, null, { signal })]);
+        const { tasks } = (await findRun(context, run)).view;
+        const found = tasks.findLast(({ messages = [] }) => messages.some((message) => message.id === id));
+        if (found !== undefined) return { run, task: { id: found.spec.id, state: found.state, detail: found.detail } };
+      }
     },
   }),
   route({

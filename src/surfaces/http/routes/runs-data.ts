@@ -8,7 +8,7 @@ import { Type } from '../../../core/protocol/index.ts';
 import { iso } from '../../shared/summary.ts';
 import type { ApiContext } from '../context.ts';
 import { notFound, unwrap } from '../errors.ts';
-import type { HeldChange, RunRow } from './runs-schemas.ts';
+import type { HeldChange, Question, RunRow } from './runs-schemas.ts';
 
 export const OF_RUN = { run: Type.String({ pattern: '^[1-9][0-9]{0,8}$' }) };
 export const OF_TASK = { ...OF_RUN, task: Type.String() };
@@ -16,6 +16,7 @@ export const OF_TASK = { ...OF_RUN, task: Type.String() };
 interface Digest {
   readonly row: Static<typeof RunRow>;
   readonly held: readonly HeldChange[];
+  readonly questions: readonly Question[];
 }
 
 /** Null outside a git repository. */
@@ -53,7 +54,7 @@ export function isInterrupted({ view, live }: RunSnapshot): boolean {
 function digestOf(run: string, found: Outcome<RunSnapshot>): Digest {
   if (!found.ok) {
     const nothing = { title: '', startedAt: null, tasks: 0, landed: 0, held: 0, cost: 0 };
-    return { row: { run, phase: 'unreadable', reason: found.problem.what, ...nothing }, held: [] };
+    return { row: { run, phase: 'unreadable', reason: found.problem.what, ...nothing }, held: [], questions: [] };
   }
   const { run: record, tasks } = found.value.view;
   const held = tasks
@@ -62,6 +63,12 @@ function digestOf(run: string, found: Outcome<RunSnapshot>): Digest {
       const { agent, fence, change, filesTotal, endedAt, startedAt } = attempts.at(-1)!;
       const about = { run, task: spec.id, title: spec.title, agent, attempt: fence, change: change! };
       return { ...about, reasons: [...needsReview], filesTotal, since: iso(endedAt ?? startedAt) };
+    });
+  const questions = tasks
+    .filter(({ state }) => state === 'needs-input')
+    .map(({ spec, messages }) => {
+      const { by: agent, text: question, at } = messages!.at(-1)!;
+      return { run, task: spec.id, title: spec.title, agent, question, since: iso(at) };
     });
   const row = {
     run,
@@ -75,5 +82,5 @@ function digestOf(run: string, found: Outcome<RunSnapshot>): Digest {
     cost: record.unknownCosts > 0 ? ('unknown' as const) : record.spent,
     ...estimateIn(Object.values(record.used ?? {})),
   };
-  return { row, held };
+  return { row, held, questions };
 }

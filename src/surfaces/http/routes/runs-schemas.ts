@@ -72,6 +72,9 @@ export const Task = Type.Object({
   standing: Type.String({ description: 'Of a landed task: whether it is verified, and who approved it' }),
   addedBy: orNull(Text),
   cancelledBy: orNull(Text),
+  messages: Type.Array(Type.Object({ from: Type.Enum(['agent', 'person']), by: Text, text: Text, at: Text }), {
+    description: 'The questions of its agent and the replies of people, oldest first',
+  }),
   next: Text,
   attempts: Type.Array(
     Type.Object({
@@ -104,3 +107,6 @@ export const HeldChange = Type.Object({
   since: Text,
 });
 export type HeldChange = Static<typeof HeldChange>;
+
+export const Question = Type.Object({ run: Text, task: Text, title: Text, agent: Text, question: Text, since: Text });
+export type Question = Static<typeof Question>;

@@ -144,6 +144,7 @@ export const RUN_ROUTES: readonly Route[] = [
         notes: changeNotes(summary),
         addedBy: task.addedBy ?? null,
         cancelledBy: task.cancelledBy ?? null,
+        messages: summary.messages ?? [],
         next: summary.next ?? '',
         attempts: summary.attempts.map(
           ({ fence, agent, outcome, startedAt, durationMs, cost, change, filesTotal, violations, ...rest }, i) => {

@@ -73,6 +73,7 @@ export async function prepareLaunch(
         startedIn,
         shared,
         failures: payload.failures,
+        conversation: payload.conversation,
         ...payload.dependencies,
       },
       null,
@@ -138,14 +139,16 @@ function valuesOf(payload: work.AgentPayload, needs: AgentNeeds, scratch: string
   const { task, budget } = payload;
   const failure = failureText(payload.failures);
   const review = payload.role === 'reviewer' ? task.text : null;
+  const talk = payload.conversation === undefined ? '' : `\n\n${payload.conversation}`;
   return {
-    task: review ?? taskText(task),
+    task: review ?? taskText(task) + talk,
     files: filesText({ ...task, claims: claimsFromStart(payload) }),
     failure,
     workspace: payload.workspace,
     session: payload.session ?? '',
     prompt:
-      review ?? needs.prompt?.(task, failure) ?? promptText(task, failure, payload.continues === true, payload.dependencies),
+      review ??
+      (needs.prompt?.(task, failure) ?? promptText(task, failure, payload.continues === true, payload.dependencies)) + talk,
     scratch,
     usd: budget === null ? '' : (Math.floor(budget / 1e4) / 100).toFixed(2),
   };

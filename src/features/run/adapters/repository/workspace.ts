@@ -53,7 +53,7 @@ const CLONE_CONFIG: readonly string[] = [
 
 export function workspaceActivity(options: WorkspaceOptions): ActivityFunction<work.WorkspacePayload, work.WorkspaceResult> {
   return (payload, io) => {
-    const attempt = taskDirectory(options.places, payload.run, payload.task);
+    const attempt = taskDirectory(options.places, payload.run, payload.follows ?? payload.task);
     return inTurn(attempt, () => make(attempt, payload, io));
   };
 
@@ -103,7 +103,7 @@ export function workspaceActivity(options: WorkspaceOptions): ActivityFunction<w
 
 export function discardActivity(options: { readonly places: Places }): ActivityFunction<work.DiscardPayload, null> {
   return async (payload) => {
-    const attempt = taskDirectory(options.places, payload.run, payload.task);
+    const attempt = taskDirectory(options.places, payload.run, payload.follows ?? payload.task);
     await inTurn(attempt, async () => {
       if (ownerOf(attempt) <= payload.fence) await removeAttempt(attempt, options.places);
     });

@@ -11,7 +11,7 @@ const PLACEHOLDERS = ['title', 'text', 'id', 'run', 'agent'] as const;
 export interface CommitFacts {
   readonly run: Pick<work.RunSpec, 'run' | 'commitMessage'>;
   readonly task: work.TaskSpec;
-  readonly attempt: Pick<work.AttemptRecord, 'fence' | 'agent' | 'approval'>;
+  readonly attempt: Pick<work.AttemptRecord, 'fence' | 'agent' | 'approval' | 'editedBy'>;
 }
 
 /** What the checks said. It is known only after the commit was composed, so the commit that lands is a copy with this added. */
@@ -42,6 +42,7 @@ export function commitMessage({ run, task, attempt }: CommitFacts, verdict?: Com
     `Skein-Run: ${run.run}`,
     `Skein-Task: ${oneLine(task.id)} ${attempt.fence}`,
     `Skein-Agent: ${oneLine(attempt.agent)}`,
+    ...(attempt.editedBy === undefined ? [] : [`Skein-Edited-By: ${oneLine(attempt.editedBy)}`]),
     ...(verdict === undefined ? [] : verdictTrailers(verdict, attempt.approval?.by)),
   ];
   return `${plain(own.trim() === '' ? title : own.trim())}\n\n${trailers.join('\n')}\n`;

@@ -32,7 +32,9 @@ function quarantineReason(run: work.RunRecord, tasks: ReadonlyMap<string, work.T
   // The standing covers other runs only.
   let accepted = agent.standing?.landed ?? 0;
   for (const { attempts } of tasks.values())
-    accepted += attempts.filter((attempt) => attempt.outcome === 'landed' && attempt.agent === name).length;
+    accepted += attempts.filter(
+      (attempt) => attempt.outcome === 'landed' && attempt.agent === name && attempt.editedBy === undefined,
+    ).length;
   if (accepted >= quarantine) return [];
   return [{ kind: 'quarantine', detail: `${name} had ${accepted} of ${quarantine} accepted changes when it made this one` }];
 }

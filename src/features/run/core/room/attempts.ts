@@ -5,6 +5,7 @@ import type { work } from '../../../../core/contracts/index.ts';
 import type { Outcome } from '../../../../core/ports/index.ts';
 import { agentNamed, wordsOfOver } from '../../../../core/budget/allowance.ts';
 import { estimateIn } from '../../../../core/kernel/cost-estimate.ts';
+import { awaitsReply, unread, withRepliesRead } from '../conversation.ts';
 import { failureText } from '../landing/failure-text.ts';
 import { interruptedSpending, isFinal, spendingOf, wordsOf, wordsOfEnding } from '../outcomes.ts';
 import { agentPayload, takePayload, vetPayload, workspacePayload } from '../payloads.ts';
@@ -43,19 +44,22 @@ export class Attempts {
     const fence = task.fence + 1;
     const rivalled = this.#state.hasRivals(task);
     const round = rivalled ? roundOf(spec.agents, task) : null;
-    const base = round?.base ?? tip;
+    const { edit = null } = task;
+    const base = edit?.base ?? round?.base ?? tip;
     const before = task.attempts.at(-1);
     const resumed = before?.resumable === true ? before : null;
-    const from = (resumed ?? again)?.change ?? null;
+    const from = (edit ?? resumed ?? again)?.change ?? null;
     const baseline = base === tip ? tipBaseline?.blob : before?.baseline;
     const attempt = {
       ...newAttempt({ fence, agent, base, tier, budget }, this.#state.now),
       ...(baseline === undefined ? {} : { baseline }),
       ...(why === undefined ? {} : { route: why }),
       ...coauthorsField(run, agent, resumed ?? again),
+      ...(edit === null ? {} : { editedBy: edit.by, cost: 0 }),
     };
     // A session belongs to the agent that began it.
-    const session = (resumed !== null || (tier === 2 && !rivalled)) && before?.agent === agent ? task.session : null;
+    const continues = (resumed !== null || (tier === 2 && !rivalled)) && before?.agent === agent;
+    const session = continues || (before === undefined && task.follows !== undefined) ? task.session : null;
     const attempts = [...slim(task), attempt];
     const next: work.TaskRecord = {
       ...task,
@@ -80,9 +84,17 @@ export class Attempts {
     // While draining, an attempt that has not begun yet does not begin.
     if (this.#state.active.phase !== 'working' || task.cancelledBy !== undefined)
       return this.#abandon(task, { status: 'cancelled', detail: 'the run stopped before the agent began' });
+    if (lastAttempt(task).editedBy !== undefined) return this.take({ ...task, workspace: outcome.value.path, errors: 0 });
     const payload = agentPayload(this.#state.active, task, outcome.value, this.#state.tasks);
     this.#state.perform(
-      { ...task, state: 'working', workspace: payload.workspace, session: payload.session, errors: 0, metered: null },
+      {
+        ...withRepliesRead(task),
+        state: 'working',
+        workspace: payload.workspace,
+        session: payload.session,
+        errors: 0,
+        metered: null,
+      },
       'agent',
       'work.agent',
       'once',
@@ -171,7 +183,11 @@ export class Attempts {
       filesTotal,
       violations,
     };
-    const next = withAttempt(task, taken);
+    // A message that came with a person's edits is for the agent, which then continues from them.
+    const handedIn = attempt.editedBy === undefined ? {} : { edit: null, hasNewReply: unread(task).length > 0 };
+    const next = { ...withAttempt(task, taken), ...handedIn };
+    if (onlyEmpty(violations) && !this.#state.competes(task) && awaitsReply(this.#state.active, task, outcome.value))
+      return this.#retries.awaitReply(next, taken);
     if (mayHaveNothing(task.spec) && attempt.failure === '' && violations.length > 0 && onlyEmpty(violations))
       return this.#retries.noChangeFound(next, taken);
     if (violations.length > 0 || attempt.failure !== '') {

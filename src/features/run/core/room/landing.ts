@@ -178,7 +178,7 @@ export class Landing {
       const detail = `its change no longer applies: ${entry.conflicts.slice(0, 5).join(', ')}`;
       const next = { ...withAttempt(task, attempt), conflicts, landing: null };
       if (this.#state.hasRivals(task)) this.#retries.chooseNext({ ...next, detail });
-      else if (conflicts >= CONFLICTS_MAX) this.#retries.giveUp(next, 'open', detail);
+      else if (conflicts >= CONFLICTS_MAX || attempt.editedBy !== undefined) this.#retries.giveUp(next, 'open', detail);
       else this.#state.putTask({ ...next, state: 'ready', detail });
       return this.#decideHead();
     }

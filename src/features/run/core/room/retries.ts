@@ -4,6 +4,8 @@
  * Rivals take turns on one task from one base. Their best candidate is queued, and the next best follows if it is rejected.
  */
 import type { work } from '../../../../core/contracts/index.ts';
+import { withMessage } from '../conversation.ts';
+import { directoryOf } from '../payloads.ts';
 import { clip } from '../record-size.ts';
 import { lastAttempt, withAttempt } from '../records.ts';
 import { bestCandidate, failuresOfRivals, rivalsAgain, roundOf, share } from '../rivals.ts';
@@ -53,10 +55,30 @@ export class Retries {
         ? clip(failure.split('\n')[0] ?? '', DETAIL_MAX)
         : clip(`${violations[0].rule}: ${violations[0].detail}`, DETAIL_MAX);
     if (rivalled) return task.landing === null ? this.endTurn({ ...next, detail }) : this.chooseNext({ ...next, detail });
-    if (task.escalated === true) return this.giveUp(next, 'open', detail);
+    // No agent is paid to redo what a person handed in, unless they ask for that.
+    if (task.escalated === true || attempt.editedBy !== undefined) return this.giveUp(next, 'open', detail);
     if (failures < limits.attemptsMax) return this.#state.putTask({ ...next, state: 'ready', detail });
     if (seniorFor(this.#state.active.spec, task.spec) === undefined) return this.giveUp(next, 'open', detail);
     this.#state.putTask({ ...next, state: 'ready', detail, escalated: true });
+  }
+
+  /** The agent has turned to a person. That spends no attempt, and its edits and its session are kept for the reply. */
+  awaitReply(task: work.TaskRecord, before: work.AttemptRecord): void {
+    const { now } = this.#state;
+    const { agent, fence, said = '', filesTotal, change } = before;
+    const attempt = {
+      ...before,
+      outcome: 'asked' as const,
+      violations: [],
+      endedAt: now,
+      change: filesTotal === 0 ? null : change,
+    };
+    const next = withMessage(withAttempt(task, attempt), { from: 'agent', by: agent, text: said, at: now, fence });
+    this.discardWorkspace(task);
+    const detail = clip(said.replaceAll(/\s+/g, ' ').trim(), DETAIL_MAX);
+    this.#state.putTask({ ...next, state: 'needs-input', detail, errors: 0, workspace: null });
+    const body = { run: this.#state.active.spec.run, task: task.spec.id, fence, agent, question: said };
+    this.#state.effects.audit({ kind: 'decision', body });
   }
 
   /** The agent has no change to propose. That is not a failure, and a retry would not help. */
@@ -107,7 +129,7 @@ export class Retries {
 
   discardWorkspace(task: work.TaskRecord): void {
     const { fence } = lastAttempt(task);
-    const payload: work.DiscardPayload = { run: this.#state.active.spec.run, task: task.spec.id, fence };
+    const payload: work.DiscardPayload = { run: this.#state.active.spec.run, task: task.spec.id, fence, ...directoryOf(task) };
     this.#state.effects.perform(`discard/${task.spec.id}/${fence}`, {
       name: 'work.discard',
       kind: 'idempotent',

@@ -7,6 +7,7 @@ import type { Json, Millis } from '../../../../core/kernel/index.ts';
 import { assert } from '../../../../core/kernel/index.ts';
 import { work } from '../../../../core/contracts/index.ts';
 import type { Context, Effects, StoredRecord } from '../../../../core/ports/index.ts';
+import { unread } from '../conversation.ts';
 import { FailingAgents } from '../failing-agents.ts';
 import { guestsOf, TASKS_MAX } from '../found-tasks.ts';
 import { agentScopes, freeFor } from '../held.ts';
@@ -146,6 +147,8 @@ export class RunState {
 
   /** A discovered task never goes to an agent that was named for one of the user's tasks. */
   agentsFor(task: work.TaskRecord): readonly work.AgentSpec[] {
+    const author = this.authorFor(task);
+    if (author !== undefined) return [author];
     const agents = freeFor(this.active, eligibleAgents(this.active.spec, task), task.spec);
     if (task.spec.given || task.escalated === true || task.spec.rivals.length > 0) return agents;
     const free = new Set(
@@ -155,6 +158,12 @@ export class RunState {
       ),
     );
     return agents.filter(({ name, only }) => only !== null || free.has(name));
+  }
+
+  /** The agent whose session a reply continues. Undefined if no reply waits, or no agent has worked on the task. */
+  authorFor(task: work.TaskRecord): work.AgentSpec | undefined {
+    if (task.messages === undefined || (task.edit == null && unread(task).length === 0)) return undefined;
+    return this.active.spec.agents.find(({ name }) => name === task.attempts.at(-1)?.agent);
   }
 
   queued(): work.TaskRecord[] {

@@ -116,8 +116,13 @@ export class Scheduler {
   /** Starts the task with its preferred agent, or else with the best idle agent that may steal it. Returns that agent. */
   #startAttempt(task: work.TaskRecord, load: Load, estimate: () => Estimates): string | null {
     const agents = this.#state.agentsFor(task);
+    // A person's edits cost nothing, so no budget holds them up.
+    if (task.edit != null) return this.#start(task, nextTry(agents, task)!, null);
     if (agents.every(({ name }) => this.#occupied(name, load) !== null)) return null;
-    const [preferred, ...thieves] = routesOf(this.#state.active.spec, agents, task, estimate);
+    const [preferred, ...thieves] =
+      this.#state.authorFor(task) === undefined
+        ? routesOf(this.#state.active.spec, agents, task, estimate)
+        : [{ ...nextTry(agents, task)!, why: { rule: 'continued', detail: 'continues its session with a reply' } } as const];
     const admission = this.#admit(preferred!.agent, task, load);
     if (admission.kind === 'go') return this.#start(task, preferred!, admission.budget);
     // A limit that the user set stops the run. An agent that is broken stops it only when no other can do its work.

@@ -52,7 +52,7 @@ export class Sessions {
     this.#baselines.start(1);
   }
 
-  resume({ limits, policy, tipTree, standings }: work.Resume): void {
+  resume({ limits, policy, tipTree, standings, reply }: work.Resume): void {
     const run = this.#state.run;
     if (run === null) return;
     const deadline = this.#state.now + limits.wallTime;
@@ -88,6 +88,7 @@ export class Sessions {
     // The user may have applied the remedy since. A run of an older version has landed changes without advancing its baseline.
     if (run.baseline !== null && (tipTree !== undefined || tipBaselineOf(run).unusable.length > 0))
       this.#baselines.remeasure(run.tipTree ?? tipTree);
+    if (reply !== undefined) return;
     for (const task of this.#state.tasks.values()) {
       // A resume retries tasks that were given up. Their agents are told of the earlier failures.
       if (task.state === 'open')

@@ -26,7 +26,7 @@ export async function verb(flags: Parsed, surface: Surface): Promise<Reply> {
     document,
     text: (style) =>
       result.published
-        ? [result.url]
+        ? [result.updated === true ? `updated ${result.url}` : result.url]
         : [
             style.paint('strong', text.title),
             '',

@@ -42,6 +42,7 @@ const MARKS = {
   failed: 'open',
   blocked: 'blocked',
   held: 'conflict',
+  'needs-input': 'conflict',
 } as const satisfies Record<work.TaskState, string>;
 
 const AGENTS_SHOWN = 50;
@@ -98,17 +99,18 @@ export function statusText({ reading, summary }: Read, now: number, style: Style
   const tasks = view.tasks.slice(0, TASKS_SHOWN).map((task): Cell[] => [
     {
       text: symbol(style, MARKS[task.state]),
-      tone: task.state === 'held' ? 'conflict' : MARKS[task.state] === 'open' ? 'alarm' : 'dim',
+      tone: MARKS[task.state] === 'conflict' ? 'conflict' : MARKS[task.state] === 'open' ? 'alarm' : 'dim',
     },
     { text: clean(task.spec.id) },
     { text: titleBeside(task.spec.id, task.spec.title), tone: 'dim' },
-    { text: stateText(task), tone: ['open', 'failed', 'held'].includes(task.state) ? 'plain' : 'dim' },
+    { text: stateText(task), tone: ['open', 'failed', 'held', 'needs-input'].includes(task.state) ? 'plain' : 'dim' },
     { text: clean(task.detail), tone: 'dim' },
   ]);
   lines.push('', title(style, 'tasks', `${summary.landed} of ${view.tasks.length} landed`), ...table(style, tasks, [4, 2, 1]));
   if (view.tasks.length > TASKS_SHOWN) lines.push(style.paint('dim', `  and ${view.tasks.length - TASKS_SHOWN} more: --json`));
   const { run } = view.run.spec;
   if (view.tasks.some(({ state }) => state === 'held')) lines.push(`  to approve or reject: skein review ${run}`);
+  if (view.tasks.some(({ state }) => state === 'needs-input')) lines.push(`  to answer: skein reply ${run} TASK -m TEXT`);
   const activities = agents
     .toSorted((a, b) => Number(b.doing !== null) - Number(a.doing !== null))
     .slice(0, AGENTS_SHOWN)

@@ -21,6 +21,9 @@ import {
 } from '../ui.ts';
 import { type Halt, haltTitle, Resume } from './halt.ts';
 import { restartAction, retryAction, stackTrace, type Thrown } from './retry-action.ts';
+import { ReplyToTask } from './runs-actions.ts';
+
+type Question = Readonly<Record<'run' | 'task' | 'title' | 'agent' | 'question', string>>;
 
 interface Approval {
   readonly id: string;
@@ -88,6 +91,7 @@ export const CARDS: Readonly<Record<string, (props: Props<never>) => View>> = {
   alert: AlertCard,
   halt: HaltCard,
   approval: ApprovalCard,
+  question: QuestionCard,
   change: ChangeCard,
   'dead-letter': DeadLetterCard,
   conflict: ConflictCard,
@@ -280,6 +284,14 @@ function ConflictCard({ item: { memory, id, scope, about, question, sides }, sin
 }
 
 /** An approval is bound to the diff that was shown, so the buttons are beside the diff. */
+function QuestionCard({ item: { run, task, title, agent, question }, since }: Props<Question>): View {
+  const reply = keyed('a', html`<${ReplyToTask} run=${run} task=${task} isAsked />`);
+  const about = html`<span><a href=${link(path`/runs/${run}/tasks/${task}`)}>run ${run}</a>, asked by ${agent}</span>`;
+  return html`<${Card} label="Question" tone="review" title=${visible(title)} about=${about} since=${since} actions=${reply}>
+    <p class="runs-text"><${Clipped} text=${question} chars=${2000} /></p>
+  <//>`;
+}
+
 function ChangeCard({ item: { run, task, title, agent, filesTotal, reasons }, since }: Props<Change>): View {
   const review = keyed('a', html`<a class="button primary" href=${link(path`/runs/${run}/tasks/${task}`)}>Review the diff</a>`);
   const about = html`<span>run ${run}, ${plural(filesTotal, 'file')} changed by ${agent}</span>`;

@@ -35,6 +35,7 @@ interface Inbox extends Page<Item> {
 const COUNT_MS = 5000;
 const KINDS = new Map([
   ['approval', 'Approvals'],
+  ['question', 'Questions'],
   ['change', 'Held changes'],
   ['dead-letter', 'Dead letters'],
   ['conflict', 'Memory conflicts'],
@@ -74,7 +75,7 @@ function InboxView({ query }: ViewProps): View {
       ? html`<${Empty} title="Nothing is left on this page" />`
       : kind === ''
         ? html`<${Empty} title="Nothing needs you"
-            >Approvals, held changes, dead letters, memory conflicts, alerts and halts appear here.<//
+            >Approvals, questions, held changes, dead letters, memory conflicts, alerts and halts appear here.<//
           >`
         : html`<${Empty} title=${`No ${KINDS.get(kind)!.toLowerCase()}`} />`;
   const card = (one: Item): View =>

@@ -53,6 +53,19 @@ export function AddTask({ run, phase }: { readonly run: string; readonly phase: 
   />`;
 }
 
+export function ReplyToTask({ run, task, isAsked }: OfTask & { readonly isAsked: boolean }): View {
+  const body = html`<p>Its agent continues with your message. If the run has ended, it is resumed under its own limits.</p>
+    <label class="field">Message<textarea name="text" rows="5" maxlength="8000" required></textarea></label>`;
+  return html`<${Action}
+    label="Reply…"
+    role="operator"
+    kind=${isAsked ? 'primary' : undefined}
+    confirm=${{ title: `Reply to ${task}`, body }}
+    run=${(_: string, { text }: Fields) => api.post(path`/runs/${run}/tasks/${task}/reply`, { text })}
+    done=${(sent: Edited) => `Sent to ${sent.task.id}`}
+  />`;
+}
+
 export function CancelTask({ run, task }: OfTask): View {
   const confirm = {
     title: `Cancel ${task}?`,

@@ -23,7 +23,7 @@ import {
   type ViewProps,
   visible,
 } from '../ui.ts';
-import { CancelTask, Decide } from './runs-actions.ts';
+import { CancelTask, Decide, ReplyToTask } from './runs-actions.ts';
 import { Diff } from './runs-diff.ts';
 import { badge, Checks, formatCost, taskLink, toneOf, type Verdict } from './runs-labels.ts';
 import { Transcript } from './runs-transcript.ts';
@@ -58,6 +58,7 @@ interface Task {
   readonly standing: string;
   readonly addedBy: string | null;
   readonly cancelledBy: string | null;
+  readonly messages: readonly { readonly by: string; readonly text: string; readonly at: string }[];
   readonly next: string;
   readonly attempts: readonly Attempt[];
 }
@@ -86,7 +87,7 @@ export function TaskView({ params: { run, task: id }, query }: ViewProps<'run' |
   const body = (task: Task): View => {
     const { attempts } = task;
     const shown = attempts.find(({ attempt }) => String(attempt) === query['attempt']) ?? attempts.at(-1);
-    return html`<${Standing} task=${task} /><${Facts} of=${factsOf(run, task)} />
+    return html`<${Standing} task=${task} /><${Facts} of=${factsOf(run, task)} />${conversationOf(task)}
       <div class="columns">
         <${Table}
           label="Attempts"
@@ -106,6 +107,7 @@ export function TaskView({ params: { run, task: id }, query }: ViewProps<'run' |
       lede=${html`Task <code>${id}</code>`}
     >
       <a class="button" href=${link(path`/runs/${run}`, { around: id })}>Show in graph</a>
+      ${data?.cancelledBy === null && html`<${ReplyToTask} run=${run} task=${id} isAsked=${data.state === 'needs-input'} />`}
       ${mayCancel && html`<${CancelTask} run=${run} task=${id} />`}
     <//>
     <${Load} of=${found}>${body}<//>`;
@@ -129,6 +131,19 @@ function factsOf(run: string, { text, needs, files, addedBy, cancelledBy }: Task
     'Added by': addedBy,
     'Cancelled by': cancelledBy,
   };
+}
+
+function conversationOf({ messages }: Task): View | null {
+  const written = messages.filter(({ text }) => text !== '');
+  if (written.length === 0) return null;
+  return html`<${Panel} title="Conversation">
+    ${written.map(
+      ({ by, text, at }) =>
+        html`<p class="runs-text">
+          <span class="dim">${visible(by)}, <${Time} at=${at} />: </span><${Clipped} text=${text} chars=${2000} />
+        </p>`,
+    )}
+  <//>`;
 }
 
 function verdictOf({ attempt, verdicts, violations, failure, said }: Attempt): View | null {

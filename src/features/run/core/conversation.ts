@@ -1,0 +1,92 @@
+/** The messages between a task's agent and people. The actor decides by these rules, and its callers explain a refusal by them. */
+import type { work } from '../../../core/contracts/index.ts';
+import { TASKS_MAX } from './found-tasks.ts';
+import { isQuestion } from './questions.ts';
+import { ATTEMPTS_MAX } from './record-size.ts';
+import { isBusy } from './records.ts';
+import { rivalsOf } from './rivals.ts';
+
+/** The texts that a record keeps, and an agent is sent. */
+const KEPT_CHARS_MAX = 32_000;
+const UNREAD_CHARS_MAX = 24_000;
+const MESSAGES_MAX = 300;
+
+/** The task that a message to `id` reaches: after a reply to a landed task, that is its newest follow-up. */
+export function currentTask(tasks: readonly work.TaskRecord[], id: string): work.TaskRecord | undefined {
+  const first = tasks.find(({ spec }) => spec.id === id)?.follows ?? id;
+  return tasks.findLast(({ spec, follows }) => (follows ?? spec.id) === first);
+}
+
+export function hasReply({ messages = [] }: work.TaskRecord, id: string): boolean {
+  return messages.some((message) => message.id === id);
+}
+
+/** Null if the task takes this reply. `count` is the number of tasks in the run. */
+export function whyNoReply(
+  { spec: { agents, run } }: work.RunRecord,
+  count: number,
+  task: work.TaskRecord,
+  { text, edit }: Pick<work.Reply, 'text' | 'edit'>,
+): string | null {
+  const { spec, state, attempts, cancelledBy, messages = [] } = task;
+  const name = `task ${spec.id}`;
+  if (cancelledBy !== undefined) return `${name} was cancelled by ${cancelledBy}`;
+  if (spec.judge.length > 0 || rivalsOf(agents, spec).length > 0)
+    return `${name} belongs to a goal or to competing agents, so it has no conversation`;
+  if (!agents.some(({ only }) => only === null)) return `run ${run} was started without an agent`;
+  if (attempts.length >= ATTEMPTS_MAX || messages.length >= MESSAGES_MAX)
+    return `${name} has reached the limit of ${ATTEMPTS_MAX} attempts or ${MESSAGES_MAX} messages`;
+  if ((state === 'landed' || state === 'landing') && count >= TASKS_MAX)
+    return `run ${run} has ${TASKS_MAX} tasks, the limit for one run`;
+  if (charsOf(unread(task)) + text.length > UNREAD_CHARS_MAX)
+    return `${name} would have more than ${UNREAD_CHARS_MAX} characters of replies that its agent has not read`;
+  const isMoving = isBusy(task) || state === 'landing' || (task.edit != null && state !== 'open') || task.workspace !== null;
+  return edit !== undefined && (isMoving || edit.step !== task.step)
+    ? `${name} is being worked on, so it cannot take edits now`
+    : null;
+}
+
+/** The replies that no agent has received. */
+export function unread({ messages = [] }: work.TaskRecord): readonly work.TaskMessage[] {
+  return messages.filter(({ fence, text }) => fence === undefined && text !== '');
+}
+
+export function withMessage(task: work.TaskRecord, message: work.TaskMessage): work.TaskRecord {
+  let left = KEPT_CHARS_MAX;
+  const newestFirst = [message, ...(task.messages ?? []).toReversed()];
+  const kept = newestFirst.map((one) => ((left -= one.text.length) >= 0 ? one : { ...one, text: '' }));
+  return { ...task, messages: kept.toReversed() };
+}
+
+/** The last attempt starts with every reply so far. */
+export function withRepliesRead(task: work.TaskRecord): work.TaskRecord {
+  if (task.messages === undefined) return task;
+  return { ...task, hasNewReply: false, messages: task.messages.map((one) => ({ fence: task.fence, ...one })) };
+}
+
+/** Whether the last attempt made no edits of its own, and either asks something or answers a person. */
+export function awaitsReply(run: work.RunRecord, task: work.TaskRecord, taken: work.TakeResult): boolean {
+  const [attempt, before] = [task.attempts.at(-1)!, task.attempts.at(-2)];
+  const { said = '', failure, editedBy } = attempt;
+  if (run.spec.questions === false || !task.spec.given || failure !== '' || editedBy !== undefined || said.trim() === '')
+    return false;
+  if (taken.filesTotal > 0) return taken.patch?.sha256 === before?.patch?.sha256 && isQuestion(said);
+  return isQuestion(said) || (task.messages ?? []).some(({ from, fence }) => from === 'person' && fence === attempt.fence);
+}
+
+/** What the agent is told about the conversation; null if there is none. */
+export function conversationText({ messages = [], follows }: work.TaskRecord): string | null {
+  const parts = messages.flatMap(({ from, by, text }) =>
+    text === '' ? [] : [`${from === 'agent' ? 'The agent asked or answered' : `${by} wrote`}:\n${text}`],
+  );
+  if (!messages.some(({ from, text }) => from === 'person' && text !== '')) return null;
+  const landed = follows === undefined ? '' : 'The task itself is done, and its change is committed. ';
+  return [
+    `${landed}The conversation about this task follows, oldest first. Act on the latest replies; where they differ from the task, they apply.`,
+    ...parts,
+  ].join('\n\n');
+}
+
+function charsOf(messages: readonly work.TaskMessage[]): number {
+  return messages.reduce((sum, { text }) => sum + text.length, 0);
+}

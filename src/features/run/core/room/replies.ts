@@ -1,0 +1,88 @@
+/**
+ * Takes a person's reply to a task in any state. A running step ends first. Then the task's agent continues from its change and its
+ * session, so nothing lands that the reply has not reached. A task that has landed continues as a follow-up task.
+ */
+import type { work } from '../../../../core/contracts/index.ts';
+import { currentTask, hasReply, whyNoReply, withMessage } from '../conversation.ts';
+import { hasSecret, isActive, isBusy, isTaken, withAttempt } from '../records.ts';
+import type { Landing } from './landing.ts';
+import type { RunState } from './run-state.ts';
+
+const ID_CHARS_MAX = 190;
+
+export class Replies {
+  readonly #state: RunState;
+  readonly #landing: Landing;
+
+  constructor(state: RunState, landing: Landing) {
+    this.#state = state;
+    this.#landing = landing;
+  }
+
+  receive(reply: work.Reply): void {
+    const { run, now } = this.#state;
+    const tasks = [...this.#state.tasks.values()];
+    const task = currentTask(tasks, reply.task);
+    if (run === null || !isActive(run) || task === undefined) return;
+    if (tasks.some((one) => hasReply(one, reply.id)) || whyNoReply(run, tasks.length, task, reply) !== null) return;
+    const { id, by, text, edit } = reply;
+    const edited = edit === undefined ? {} : { edit: { change: edit.change, base: edit.base, by } };
+    this.#state.putTask({ ...withMessage(task, { from: 'person', by, text, at: now, id }), ...edited, hasNewReply: true });
+    const body = { run: run.spec.run, task: task.spec.id, by, reply: text, edit: edit?.change ?? null };
+    this.#state.effects.audit({ kind: 'decision', body });
+  }
+
+  /** Continues every task that has a new reply and no running step. Called after every input. */
+  advance(): void {
+    for (const task of this.#state.tasks.values()) {
+      if (task.hasNewReply !== true || task.cancelledBy !== undefined) continue;
+      if (task.state === 'landed') this.#followUp(task);
+      else if (!isBusy(task) && !isTaken(task) && task.state !== 'landing') this.#reopen(task.spec.id);
+    }
+  }
+
+  #reopen(id: string): void {
+    if (this.#state.tasks.get(id)!.landing !== null) this.#landing.withdraw(id);
+    const task = this.#state.tasks.get(id)!;
+    const last = task.attempts.at(-1);
+    const superseded = last?.outcome === 'running' || last?.outcome === 'held' ? { outcome: 'continued' as const } : {};
+    // An attempt that was interrupted without its edits has a session that describes files which are gone.
+    const resumable =
+      last !== undefined && !hasSecret(last.violations) && (last.outcome !== 'interrupted' || last.change !== null);
+    const endedAt = last?.endedAt ?? this.#state.now;
+    this.#state.putTask({
+      ...(last === undefined
+        ? task
+        : withAttempt(task, { ...last, ...superseded, endedAt, resumable: last.resumable === true || resumable })),
+      state: 'waiting',
+      detail: '',
+      hasNewReply: false,
+      landing: null,
+      needsReview: [],
+      reviewer: null,
+      failures: 0,
+      conflicts: 0,
+      interruptions: 0,
+      errors: 0,
+    });
+    // The scheduler blocks those again that need another task which is not done.
+    for (const other of this.#state.tasks.values())
+      if (other.state === 'blocked') this.#state.putTask({ ...other, state: 'waiting', detail: '' });
+  }
+
+  #followUp(task: work.TaskRecord): void {
+    const { spec, follows = spec.id, messages = [], edit = null, session, fence, addedBy } = task;
+    const taken = new Set([...this.#state.tasks.keys()].map((one) => one.toLowerCase()));
+    const idOf = (number: number): string => `${follows.slice(0, ID_CHARS_MAX)}.${number}`;
+    let number = 2;
+    while (taken.has(idOf(number).toLowerCase())) number += 1;
+    const [id, agent] = [idOf(number), task.attempts.at(-1)!.agent];
+    const added = this.#state.addTasks([{ ...spec, id, agent, needs: [spec.id], given: true, mends: null }]);
+    this.#state.putTask({ ...task, hasNewReply: false, edit: null });
+    if (added.tasks.length === 0) return;
+    // Its attempts are numbered on, because it uses the same directory.
+    const inherited = { follows, messages, edit, session, fence, ...(addedBy === undefined ? {} : { addedBy }) };
+    this.#state.putTask({ ...this.#state.tasks.get(id)!, ...inherited });
+    this.#state.effects.audit({ kind: 'decision', body: { run: this.#state.active.spec.run, follows, ...added } });
+  }
+}

@@ -1,0 +1,86 @@
+/** Tells a person, by a command or a webhook, that a task needs input or review. A marker file keeps a resume from telling it again. */
+import { appendFileSync, existsSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import type { work } from '../../../core/contracts/index.ts';
+import { messageOf } from '../../../core/kernel/index.ts';
+import { shellWord } from '../../../core/kernel/shell-quote.ts';
+import { placesOf } from '../../../runtime/embedded/places.ts';
+import type { RunView } from '../types.ts';
+import { asUser } from './as-user.ts';
+
+const TIMEOUT_MS = 10_000;
+
+export class Notifier {
+  readonly #repository: string;
+  readonly #target: string;
+  readonly #marker: string;
+  readonly #seen: Set<string>;
+  readonly #failures = new Set<string>();
+  #sending: Promise<void> = Promise.resolve();
+
+  /** `target` is an http or https URL, or a shell command. Either receives one JSON document. */
+  constructor(repository: string, run: string, target: string) {
+    [this.#repository, this.#target] = [repository, target];
+    this.#marker = join(placesOf(repository).runDirectory(run), 'notified');
+    this.#seen = new Set(existsSync(this.#marker) ? readFileSync(this.#marker, 'utf8').split('\n') : []);
+  }
+
+  /** Call it with every state of the run. */
+  see({ run, tasks }: RunView): void {
+    for (const task of tasks) {
+      if (task.state !== 'needs-input' && task.state !== 'held') continue;
+      const key = JSON.stringify([task.spec.id, task.step]);
+      if (this.#seen.has(key)) continue;
+      this.#seen.add(key);
+      this.#sending = this.#sending
+        .then(() => this.#send(JSON.stringify(this.#documentOf(run.spec.run, task))))
+        .then(() => appendFileSync(this.#marker, `${key}\n`))
+        .catch(
+          (error: unknown) =>
+            void this.#failures.add(`a notification failed, and is sent again on a resume: ${messageOf(error)}`),
+        );
+    }
+  }
+
+  /** Waits for what is being sent, and returns a sentence for each failure. */
+  async close(): Promise<readonly string[]> {
+    await this.#sending;
+    return [...this.#failures];
+  }
+
+  /** `text` is what chat services show. They would read markup in it, so the agent's words are in `message` only. */
+  #documentOf(run: string, { spec, state, detail, messages = [] }: work.TaskRecord): object {
+    const [task, isHeld] = [shellWord(spec.id), state === 'held'];
+    const next = isHeld ? `skein review ${run} ${task}` : `skein reply ${run} ${task} -m TEXT`;
+    return {
+      schema: 'skein.notification.v1',
+      text: `Task ${spec.id} of run ${run} needs ${isHeld ? 'review' : 'input'}: ${next}`,
+      repository: this.#repository,
+      run,
+      task: spec.id,
+      title: spec.title,
+      state,
+      message: isHeld ? detail : (messages.at(-1)?.text ?? detail),
+      next,
+    };
+  }
+
+  async #send(body: string): Promise<void> {
+    if (!/^https?:\/\//i.test(this.#target)) {
+      const { exitCode, ended, stderr } = await asUser(this.#repository, ['sh', '-c', this.#target], body, TIMEOUT_MS);
+      if (exitCode !== 0) throw new Error(`the command ended with ${exitCode ?? ended}: ${stderr.toString().trim().slice(-200)}`);
+      return;
+    }
+    const request = {
+      method: 'POST',
+      headers: { 'content-type': 'application/json' },
+      body,
+      signal: AbortSignal.timeout(TIMEOUT_MS),
+    };
+    // The error of fetch may quote the URL, which is often the webhook's secret.
+    const response = await fetch(this.#target, { ...request, redirect: 'error' }).catch(() => null);
+    await response?.body?.cancel();
+    if (response?.ok !== true)
+      throw new Error(response === null ? 'the webhook could not be reached' : `the webhook answered ${response.status}`);
+  }
+}

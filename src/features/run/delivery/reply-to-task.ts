@@ -1,0 +1,107 @@
+/** `skein reply` and `skein open`: gives a task a person's message and edits, in the run's process or by resuming the run. */
+import { randomUUID } from 'node:crypto';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { work } from '../../../core/contracts/index.ts';
+import { hint } from '../../../core/kernel/edit-distance.ts';
+import { currentTask, hasReply, whyNoReply } from '../core/conversation.ts';
+import { personOf, sendSigned, wellFormed } from './signed-commands.ts';
+import { type CheckoutSite, collectEdits, openCheckout } from './task-checkout.ts';
+import type { LiveRun, Replied, ReplyOptions, RunView, TaskCheckout } from '../types.ts';
+import { failure, ProblemError, unwrap } from '../../../platform/problem.ts';
+import type { Outcome } from '../../../platform/types.ts';
+import type { ReviewSite } from './review-run.ts';
+
+// A host that is starting or closing owns the store, but does not listen.
+const TRIES_MAX = 150;
+const RETRY_MS = 200;
+
+export interface ReplySite extends CheckoutSite, Pick<ReviewSite, 'read'> {
+  /** Starts a session for the reply. */
+  resume(reply: work.Reply): Promise<Outcome<LiveRun>>;
+}
+
+export function replyToTask(
+  site: ReplySite,
+  run: string,
+  task: string,
+  message: string,
+  options: ReplyOptions,
+): Promise<Outcome<Replied>> {
+  return outcomeOf(async () => {
+    const { id = randomUUID() } = options;
+    const text = wellFormed(message).trim();
+    if (text.length > work.REPLY_CHARS_MAX)
+      throw failure(
+        'usage',
+        `the reply has ${text.length} characters; the limit is ${work.REPLY_CHARS_MAX}`,
+        'shorten it, or point to a file',
+      );
+    if (!/^[!-~]{1,100}$/.test(id))
+      throw failure('usage', 'the id of a reply has 1 to 100 printable ASCII characters, without spaces', '');
+    const by = await personOf(site.repository, options.by);
+    let edits: Awaited<ReturnType<typeof collectEdits>> = null;
+    let resumed: LiveRun | null = null;
+    for (let tries = 0; tries < TRIES_MAX; tries++) {
+      const { view, live }: RunState = resumed === null ? unwrap(await site.read()) : { view: resumed.view(), live: true };
+      const current = findTask(view, task);
+      if (view.tasks.some((one) => hasReply(one, id))) {
+        await edits?.markHandedIn();
+        return { task: current, edited: edits !== null, resumed };
+      }
+      edits = options.edits === false ? null : await collectEdits(site, view.run, current);
+      if (text === '' && edits === null)
+        throw failure(
+          'usage',
+          `there is no message, and task ${task} has no new edits to hand in`,
+          `skein reply ${run} ${task} -m TEXT`,
+        );
+      const reply = { run, task, id, by, text, ...(edits === null ? {} : { edit: edits.edit }) };
+      const why = whyNoReply(view.run, view.tasks.length, current, reply);
+      if (why !== null) throw failure('refused', why, `skein status ${run}`);
+      if (live) await send(site, reply);
+      else {
+        const opened = await site.resume(reply);
+        // Another reply may have resumed the run meanwhile.
+        if (opened.ok || !unwrap(await site.read()).live) resumed = unwrap(opened);
+      }
+    }
+    throw failure('refused', `run ${run} did not take the reply`, `skein status ${run}`);
+  });
+}
+
+export function openTask(site: Omit<ReplySite, 'resume'>, task: string): Promise<Outcome<TaskCheckout>> {
+  return outcomeOf(async () => {
+    const { view } = unwrap(await site.read());
+    return openCheckout(site, view.run, findTask(view, task));
+  });
+}
+
+interface RunState {
+  readonly view: RunView;
+  readonly live: boolean;
+}
+
+async function send({ places }: ReplySite, reply: work.Reply): Promise<void> {
+  const answer = await sendSigned(places, 'reply', reply);
+  const detail =
+    answer.kind === 'no-answer' ? answer.detail : answer.kind === 'answer' && !answer.answer.ok ? answer.answer.detail : null;
+  // A run that has just ended rejects it, and is resumed in the next round.
+  if (detail !== null && !detail.endsWith('is closed')) throw failure('refused', detail, `skein status ${reply.run}`);
+  await sleep(answer.kind === 'answer' ? 20 : RETRY_MS);
+}
+
+function findTask({ run, tasks }: RunView, id: string): work.TaskRecord {
+  const task = currentTask(tasks, id);
+  if (task !== undefined) return task;
+  const ids = tasks.map(({ spec }) => spec.id);
+  throw failure('usage', `run ${run.spec.run} has no task ${id}${hint(id, ids)}`, `skein status ${run.spec.run}`);
+}
+
+async function outcomeOf<T>(operation: () => Promise<T>): Promise<Outcome<T>> {
+  try {
+    return { ok: true, value: await operation() };
+  } catch (error) {
+    if (!(error instanceof ProblemError)) throw error;
+    return { ok: false, problem: error.problem };
+  }
+}

@@ -1,0 +1,125 @@
+/**
+ * `skein open`: a git worktree with a task's work, for a person to edit. A ref marks what the checkout held when it was opened or last
+ * handed in. The edits since then are merged with the task's latest work, so neither side's changes are lost.
+ */
+import { existsSync } from 'node:fs';
+import { copyFile, mkdtemp, readdir, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import type { work } from '../../../core/contracts/index.ts';
+import { failure } from '../../../platform/problem.ts';
+import type { Places } from '../../../runtime/embedded/index.ts';
+import { commitOf, writeCommit } from '../adapters/repository/commits.ts';
+import { mergeTrees, runtimeGit } from '../adapters/repository/compose.ts';
+import { taskSlug } from '../adapters/repository/names.ts';
+import type { GitIo } from '../adapters/index.ts';
+import type { TaskCheckout } from '../types.ts';
+import { asUser } from './as-user.ts';
+
+export interface CheckoutSite {
+  readonly io: GitIo;
+  readonly repository: string;
+  readonly places: Places;
+}
+
+/** A person's version of a task's change. */
+export interface Edits {
+  readonly edit: NonNullable<work.Reply['edit']>;
+  /** Call it once the run has them. */
+  markHandedIn(): Promise<void>;
+}
+
+/** Creates the checkout, or brings one without edits up to date. */
+export async function openCheckout(site: CheckoutSite, run: work.RunRecord, task: work.TaskRecord): Promise<TaskCheckout> {
+  const { path, ref } = placeOf(site, run.spec.run, taskSlug(task.follows ?? task.spec.id));
+  const { commit } = latestWork(run, task);
+  if (existsSync(path)) {
+    if ((await editedTree(path, ref)) !== null) return { path, hasEdits: true };
+    await git(path, 'add', '--all'); // so that files which were handed in and are gone now are removed
+    await git(path, 'checkout', '--quiet', '--force', '--detach', commit);
+  } else await git(site.repository, 'worktree', 'add', '--quiet', '--force', '--detach', path, commit);
+  await git(site.repository, 'update-ref', ref, commit);
+  return { path, hasEdits: false };
+}
+
+/** Null if the task has no checkout, or that has no new edits. Throws `ProblemError` if they conflict with newer work. */
+export async function collectEdits(site: CheckoutSite, run: work.RunRecord, task: work.TaskRecord): Promise<Edits | null> {
+  const { io, repository, places } = site;
+  const { path, ref } = placeOf(site, run.spec.run, taskSlug(task.follows ?? task.spec.id));
+  const tree = existsSync(path) ? await editedTree(path, ref) : null;
+  if (tree === null) return null;
+  const options = await runtimeGit(io, places, { run: run.spec.run, repository });
+  const commit = (content: string, parent: string): Promise<string> =>
+    writeCommit(options.objects, commitOf({ tree: content, parent, message: 'edits\n', author: 'agent', time: 0 }));
+  const opened = await git(repository, 'rev-parse', '--verify', ref);
+  const [edited, latest] = [await commit(tree, opened), latestWork(run, task)];
+  const merged = await mergeTrees(io, options, { base: opened, onto: latest.commit, change: edited });
+  if (!merged.ok) {
+    const what = `your edits conflict with newer work on task ${task.spec.id}; nothing was sent`;
+    const next = `git -C ${path} stash --include-untracked, then skein open ${run.spec.run} ${task.spec.id}, then git -C ${path} stash pop`;
+    throw failure('refused', what, next, merged.conflicts);
+  }
+  const change = await commit(merged.tree, latest.base);
+  await git(repository, 'update-ref', `${ref}-edits`, change);
+  return {
+    edit: { change, base: latest.base, step: task.step },
+    markHandedIn: async () => void (await git(repository, 'update-ref', ref, edited)),
+  };
+}
+
+/** The paths of the run's checkouts that have edits which were not handed in. */
+export async function editedCheckouts(site: CheckoutSite, run: string): Promise<string[]> {
+  const all = await checkoutsOf(site, run);
+  const trees = await Promise.all(all.map(({ path, ref }) => editedTree(path, ref).catch(() => 'unknown')));
+  return all.flatMap(({ path }, i) => (trees[i] === null ? [] : [path]));
+}
+
+export async function removeCheckouts(site: CheckoutSite, run: string): Promise<void> {
+  for (const { path } of await checkoutsOf(site, run))
+    await asUser(site.repository, ['git', 'worktree', 'remove', '--force', path]);
+  await rm(placeOf(site, run, '').path, { recursive: true, force: true });
+}
+
+async function checkoutsOf(site: CheckoutSite, run: string): Promise<ReturnType<typeof placeOf>[]> {
+  const { path } = placeOf(site, run, '');
+  return existsSync(path) ? (await readdir(path)).map((slug) => placeOf(site, run, slug)) : [];
+}
+
+function placeOf({ places }: CheckoutSite, run: string, slug: string): { readonly path: string; readonly ref: string } {
+  return { path: join(places.home, 'checkouts', run, slug), ref: `refs/skein/${run}/${slug}/checkout` };
+}
+
+/** The newest change that has not landed, with its parent; or else the run's tip. */
+function latestWork({ tip }: work.RunRecord, task: work.TaskRecord): { readonly commit: string; readonly base: string } {
+  const last = task.state === 'landed' ? undefined : task.attempts.findLast(({ change }) => change !== null);
+  return last === undefined ? { commit: tip, base: tip } : { commit: last.change!, base: last.base };
+}
+
+/** The tree of the checkout's files, whether or not they are staged or committed. Null if it is the one that `ref` marks. */
+async function editedTree(path: string, ref: string): Promise<string | null> {
+  // Without its .git file, git would act on the repository around the checkout.
+  if (!existsSync(join(path, '.git')))
+    throw failure('refused', `${path} is no longer a git checkout`, 'move it away, then open the task again');
+  const scratch = await mkdtemp(join(tmpdir(), 'skein-index-'));
+  try {
+    const index = join(scratch, 'index');
+    await copyFile(await git(path, 'rev-parse', '--path-format=absolute', '--git-path', 'index'), index);
+    await gitWith([`GIT_INDEX_FILE=${index}`], path, ['add', '--all']);
+    const tree = await gitWith([`GIT_INDEX_FILE=${index}`], path, ['write-tree']);
+    return tree === (await git(path, 'rev-parse', `${ref}^{tree}`)) ? null : tree;
+  } finally {
+    await rm(scratch, { recursive: true, force: true });
+  }
+}
+
+function git(cwd: string, ...args: readonly string[]): Promise<string> {
+  return gitWith([], cwd, args);
+}
+
+/** With the user's filters, but without hooks: the checkout holds files that an agent wrote and nobody has reviewed. */
+async function gitWith(variables: readonly string[], cwd: string, args: readonly string[]): Promise<string> {
+  const own = ['-u', 'GIT_DIR', '-u', 'GIT_WORK_TREE', '-u', 'GIT_INDEX_FILE', ...variables];
+  const { exitCode, stdout, stderr } = await asUser(cwd, ['env', ...own, 'git', '-c', 'core.hooksPath=/dev/null', ...args]);
+  if (exitCode !== 0) throw failure('refused', `git ${args[0]} failed in ${cwd}`, '', [stderr.toString().trim()]);
+  return stdout.toString().trim();
+}

@@ -1,0 +1,17 @@
+/** Reads the arguments `[run] task`. */
+import type { Runs } from '../../../operations/repo/index.ts';
+import { chosenRun } from '../../../operations/run-names.ts';
+import { failure, unwrap } from '../../../platform/problem.ts';
+import type { Parsed } from '../../shared/flags.ts';
+import type { Surface } from '../../shared/surface.ts';
+
+export async function chosenTask(
+  command: string,
+  { words }: Parsed,
+  surface: Surface,
+): Promise<{ readonly runs: Runs; readonly run: string; readonly task: string }> {
+  const task = words.at(-1);
+  if (task === undefined) throw failure('usage', `skein ${command} needs the id of a task`, 'skein status');
+  const runs = unwrap(await surface.openFleet(surface.cwd));
+  return { runs, run: unwrap(await chosenRun(runs, words.at(-2))), task };
+}

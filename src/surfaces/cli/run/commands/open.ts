@@ -1,0 +1,21 @@
+/** `skein open`: gives the user a checkout of a task's work. */
+import { shellWord } from '../../../../core/kernel/shell-quote.ts';
+import { unwrap } from '../../../../platform/problem.ts';
+import type { Parsed } from '../../../shared/flags.ts';
+import type { Reply, Surface } from '../../../shared/surface.ts';
+import { clean } from '../../../shared/terminal.ts';
+import { chosenTask } from '../chosen-task.ts';
+
+export async function verb(flags: Parsed, surface: Surface): Promise<Reply> {
+  const { runs, run, task } = await chosenTask('open', flags, surface);
+  const { path, hasEdits } = unwrap(await runs.open(run, task));
+  const next = `skein reply ${run} ${shellWord(task)}`;
+  return {
+    document: { schema: 'skein.checkout.v1', run, task, path, hasEdits, next },
+    text: (style) => [
+      clean(path),
+      ...(hasEdits ? ['it has edits that are not handed in yet, so it was left as it is'] : []),
+      `${style.paint('dim', 'next:')}  edit the files there, then hand them in from this directory: ${clean(next)}`,
+    ],
+  };
+}

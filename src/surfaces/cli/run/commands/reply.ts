@@ -1,0 +1,35 @@
+/** `skein reply`: gives a task a message and the user's edits. If the run has ended, it continues in this process. */
+import { shellWord } from '../../../../core/kernel/shell-quote.ts';
+import { unwrap } from '../../../../platform/problem.ts';
+import type { Parsed } from '../../../shared/flags.ts';
+import { taskOf } from '../../../shared/summary.ts';
+import { type ExitCode, type Reply, skeinFile, type Surface, wantsJson } from '../../../shared/surface.ts';
+import { clean } from '../../../shared/terminal.ts';
+import { settingsOf } from '../../config/config.ts';
+import { chosenTask } from '../chosen-task.ts';
+import { superviseRun, watchOn } from '../supervise.ts';
+
+export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode | Reply> {
+  const { runs, run, task: id } = await chosenTask('reply', flags, surface);
+  const day = unwrap(await skeinFile(runs.repository)).limits?.['cost-day'];
+  const { costDayMax, failOnOpen } = unwrap(
+    settingsOf(flags, surface.env, day === undefined ? {} : { limits: { 'cost-day': day } }),
+  );
+  const [by = '', key] = [surface.env['SKEIN_ON_BEHALF_OF'], flags.text('id')];
+  const options = { by, edits: !flags.on('no-edits'), costDayMax: costDayMax.value, ...(key === null ? {} : { id: key }) };
+  const { task, edited, resumed } = unwrap(await runs.reply(run, id, flags.text('message') ?? '', options));
+  if (resumed !== null) {
+    const json = wantsJson(surface, flags.on('json'));
+    const notes = edited ? [`your edits were handed in for task ${task.spec.id}`] : [];
+    return superviseRun(resumed, watchOn(surface), surface, { fleet: runs, json, failOnOpen, agentsFound: [], notes });
+  }
+  const isWorking = unwrap(await runs.read(run)).view.run.phase !== 'draining';
+  const next = isWorking ? `skein logs ${run} ${shellWord(task.spec.id)} --follow` : `skein resume ${run}`;
+  return {
+    document: { schema: 'skein.reply.v1', run, task: taskOf(run, task), edited, next },
+    text: (style) => [
+      clean(`task ${task.spec.id} has your ${edited ? 'edits' : 'reply'}${isWorking ? '' : ', but the run is stopping'}`),
+      `${style.paint('dim', 'next:')}  ${clean(next)}`,
+    ],
+  };
+}

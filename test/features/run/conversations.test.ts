@@ -1,0 +1,149 @@
+/** Questions, replies, edits and pull requests, through the commands that a user types, with real git and real checks. */
+import { once } from 'node:events';
+import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { createServer } from 'node:http';
+import { dirname, join } from 'node:path';
+import { text as readAll } from 'node:stream/consumers';
+import { afterEach, expect, it, vi } from 'vitest';
+import { skein, typedHere } from './process.ts';
+import { git, repository } from './repositories.ts';
+
+const FILES = { value: 'good\n', notes: 'one\n' };
+const FLAGS = ['-m', 'Write the migration (id: m)', '--check', 'grep -q good value', '--no-sandbox'];
+/** Asks until it is told a word after USE, and then adds that word to a file. */
+const ASKING = `w=$(printf %s "$SKEIN_PROMPT" | sed -n 's/^USE //p' | tail -1); if [ -n "$w" ]; then echo $w >> notes; else echo 'Which database?'; fi`;
+const TIMEOUT = { timeout: 120_000 };
+
+afterEach(() => void vi.unstubAllEnvs());
+
+async function typed(top, ...args) {
+  const { code, stdout } = await typedHere(top, args);
+  return { ...JSON.parse(stdout), code };
+}
+
+async function expectProven(top) {
+  expect(await typed(top, 'verify', '1')).toMatchObject({ code: 0, findings: [] });
+  expect(await typed(top, 'replay', '1')).toMatchObject({ code: 0 });
+}
+
+it('a question is answered after the run has ended, and a landed task takes another reply', TIMEOUT, async () => {
+  const top = repository('reply', FILES);
+  const asked = await typed(top, 'run', ...FLAGS, '--agent', ASKING);
+  expect(asked).toMatchObject({ code: 1, reason: 'input', exit: { why: 'm needs input: skein reply 1 m -m TEXT' } });
+  expect(asked.tasks).toMatchObject([{ state: 'needs-input', attempts: [{ outcome: 'asked' }], lastMessage: 'Which database?' }]);
+  expect(await typed(top, 'runs', 'drop', '1')).toMatchObject({ code: 1, what: 'task m of run 1 needs input' });
+  expect(await typed(top, 'reply', 'm')).toMatchObject({ code: 2, what: expect.stringContaining('no message') });
+  expect(await typed(top, 'reply', 'n', '-m', 'x')).toMatchObject({ code: 2, what: expect.stringContaining('has no task n') });
+  expect(await typed(top, 'reply', 'm', '-m', 'x'.repeat(8001))).toMatchObject({ code: 2 });
+
+  await typed(top, 'halt');
+  expect(await typed(top, 'reply', 'm', '-m', 'USE halted')).toMatchObject({ code: 3 });
+  await typed(top, 'resume', 'halt/1', '--yes');
+
+  expect(await typed(top, 'reply', 'm', '-m', 'USE staging', '--id', 'first')).toMatchObject({ code: 0, landed: 1 });
+  expect(await typed(top, 'reply', 'm', '-m', 'USE staging', '--id', 'first')).toMatchObject({ code: 0, task: { id: 'm' } });
+  const again = await typed(top, 'reply', '1', 'm', '-m', 'USE production');
+  expect(again).toMatchObject({ code: 0, tasks: [{ id: 'm' }, { id: 'm.2', follows: 'm', state: 'landed' }] });
+  expect(git(top, 'show', 'skein/1:notes')).toBe('one\nstaging\nproduction');
+  const steps = (await typed(top, 'explain', 'm')).steps.map(({ what }) => what).join('\n');
+  expect(steps).toMatch(/asked: .*Which database[^]*reply by .*USE staging/);
+  await expectProven(top);
+  expect(await typed(top, 'land')).toMatchObject({ code: 0, tasks: ['m', 'm.2'] });
+});
+
+it('a reply reaches a working agent before its change lands, and survives a crash', TIMEOUT, async () => {
+  const top = repository('reply-live', FILES);
+  const gate = join(dirname(top), 'gate');
+  const agent = `while [ ! -e ${gate} ]; do sleep 0.1; done; echo edited >> notes; ${ASKING} > /dev/null`;
+  const first = skein(top, ['run', ...FLAGS, '--agent', agent]);
+  await first.event(({ state }) => state === 'working');
+  const sent = await skein(top, ['reply', 'm', '-m', 'USE staging']).ended;
+  expect(sent.document).toMatchObject({
+    schema: 'skein.reply.v1',
+    task: { state: 'working', messages: [{ text: 'USE staging' }] },
+  });
+  first.kill('SIGKILL');
+  await first.ended;
+  const resumed = skein(top, ['resume']);
+  await resumed.event(({ type }) => type === 'attempt-started');
+  writeFileSync(gate, '');
+  const { code, document } = await resumed.ended;
+  expect([code, document.landed, git(top, 'show', 'skein/1:notes')]).toEqual([0, 1, 'one\nedited\nstaging']);
+});
+
+it("a person's edits are checked like any change, merged with newer work, and never dropped", TIMEOUT, async () => {
+  const top = repository('open', { ...FILES, 'hooks/post-checkout': '#!/bin/sh\ntouch "$PWD/hook-ran"\n' });
+  git(top, 'update-index', '--chmod=+x', 'hooks/post-checkout');
+  git(top, 'commit', '-qm', 'Make the hook executable');
+  git(top, 'checkout', '--', 'hooks');
+  await typed(top, 'run', ...FLAGS, '--agent', `echo bad > value; ${ASKING} > /dev/null`, '--max-attempts', '1');
+  git(top, 'config', 'core.hooksPath', join(top, 'hooks'));
+  const { path } = await typed(top, 'open', '1', 'm');
+  expect([readFileSync(join(path, 'value'), 'utf8'), existsSync(join(path, 'hook-ran'))]).toEqual(['bad\n', false]);
+
+  writeFileSync(join(path, 'mine'), 'new\n');
+  expect(await typed(top, 'open', 'm')).toMatchObject({ path, hasEdits: true });
+  expect(await typed(top, 'runs', 'drop', '1')).toMatchObject({ code: 1, details: [path] });
+  await typed(top, 'reply', 'm', '--no-edits', '-m', 'USE agent');
+  const red = await typed(top, 'reply', 'm');
+  expect(red).toMatchObject({ code: 1, tasks: [{ state: 'open', attempts: [{}, {}, { editedBy: expect.any(String) }] }] });
+  expect(await typed(top, 'reply', 'm')).toMatchObject({ code: 2 });
+
+  writeFileSync(join(path, 'notes'), 'other\n');
+  expect(await typed(top, 'reply', 'm')).toMatchObject({ code: 1, details: ['notes'] });
+  writeFileSync(join(path, 'notes'), 'one\n');
+  writeFileSync(join(path, 'value'), 'good\n');
+  expect(await typed(top, 'reply', 'm')).toMatchObject({ code: 0, landed: 1, used: [{ attempts: 2 }] });
+  expect(['mine', 'notes'].map((file) => git(top, 'show', `skein/1:${file}`))).toEqual(['new', 'one\nagent']);
+  expect(git(top, 'log', '-1', '--format=%B', 'skein/1')).toContain('Skein-Edited-By: ');
+  await expectProven(top);
+
+  expect(await typed(top, 'open', 'm')).toMatchObject({ hasEdits: false });
+  mkdirSync(join(path, '.github/workflows'), { recursive: true });
+  writeFileSync(join(path, '.github/workflows/ci.yml'), 'name: ci\n');
+  expect((await typed(top, 'reply', 'm')).tasks[1]).toMatchObject({ id: 'm.2', state: 'held' });
+  expect(await typed(top, 'runs', 'drop', '1', '--force')).toMatchObject({ code: 0 });
+  expect([existsSync(path), git(top, 'worktree', 'list').split('\n').length]).toEqual([false, 1]);
+});
+
+it('a person is notified once, by a webhook or a command, and again only after a failure', TIMEOUT, async () => {
+  const top = repository('notify', FILES);
+  const posted = [];
+  const server = createServer((request, response) => {
+    void readAll(request).then((body) => response.writeHead(posted.push(JSON.parse(body)) === 1 ? 500 : 200).end());
+  }).listen(0, '127.0.0.1');
+  await once(server, 'listening');
+  try {
+    vi.stubEnv('SKEIN_NOTIFY', `http://127.0.0.1:${server.address().port}/secret`);
+    const { notes } = await typed(top, 'run', ...FLAGS, '--agent', ASKING);
+    expect(notes).toContainEqual(expect.stringContaining('the webhook answered 500'));
+    await typed(top, 'resume');
+    await typed(top, 'resume');
+    const notification = { run: '1', task: 'm', state: 'needs-input', message: 'Which database?' };
+    expect(posted).toMatchObject([notification, notification]);
+  } finally {
+    server.close();
+  }
+  vi.stubEnv('SKEIN_NOTIFY', 'cat > ../notification');
+  await typed(top, 'reply', 'm', '-m', 'guess');
+  expect(JSON.parse(readFileSync(join(top, '../notification'), 'utf8'))).toMatchObject({ next: 'skein reply 1 m -m TEXT' });
+});
+
+it('publishing again updates the open pull request', TIMEOUT, async () => {
+  const top = repository('pr-again', FILES);
+  const outside = dirname(top);
+  git(outside, 'init', '-q', '--bare', 'origin.git');
+  git(top, 'remote', 'add', 'origin', join(outside, 'origin.git'));
+  const url = 'https://example.invalid/pull/1';
+  const exists = `printf 'a pull request for branch "skein/1" into branch "main" already exists:\\n${url}\\n' >&2; exit 1`;
+  const gh = `#!/bin/sh\nif [ $2 = create ] && [ -e ../body ]; then ${exists}; fi\necho "$2 $3" >> ../calls; cat > ../body; echo ${url}\n`;
+  writeFileSync(join(outside, 'gh'), gh, { mode: 0o755 });
+  vi.stubEnv('PATH', `${outside}:${process.env.PATH}`);
+  await typed(top, 'run', ...FLAGS, '--agent', 'echo edited >> notes');
+  expect(await typed(top, 'pr')).toMatchObject({ code: 0, url });
+  await typed(top, 'reply', 'm', '-m', 'once more');
+  expect(await typed(top, 'pr')).toMatchObject({ code: 0, url, updated: true });
+  expect(readFileSync(join(outside, 'calls'), 'utf8')).toBe(`create --head\nedit ${url}\n`);
+  expect(readFileSync(join(outside, 'body'), 'utf8')).toContain('| m.2');
+  expect(git(join(outside, 'origin.git'), 'rev-parse', 'skein/1')).toBe(git(top, 'rev-parse', 'skein/1'));
+});
