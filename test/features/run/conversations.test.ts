@@ -85,7 +85,7 @@ it("a person's edits are checked like any change, merged with newer work, and ne
   expect(await typed(top, 'open', 'm')).toMatchObject({ path, hasEdits: true });
   expect(await typed(top, 'runs', 'drop', '1')).toMatchObject({ code: 1, details: [path] });
   await typed(top, 'reply', 'm', '--no-edits', '-m', 'USE agent');
-  const red = await typed(top, 'reply', 'm');
+  const red = await typed(path, 'reply', 'm');
   expect(red).toMatchObject({ code: 1, tasks: [{ state: 'open', attempts: [{}, {}, { editedBy: expect.any(String) }] }] });
   expect(await typed(top, 'reply', 'm')).toMatchObject({ code: 2 });
 

@@ -12,6 +12,8 @@ export async function chosenTask(
 ): Promise<{ readonly runs: Runs; readonly run: string; readonly task: string }> {
   const task = words.at(-1);
   if (task === undefined) throw failure('usage', `skein ${command} needs the id of a task`, 'skein status');
-  const runs = unwrap(await surface.openFleet(surface.cwd));
-  return { runs, run: unwrap(await chosenRun(runs, words.at(-2))), task };
+  // A checkout of `skein open` is a working tree of its own, but means the run that it belongs to.
+  const [, top = surface.cwd, ofCheckout] = /^(.+)\/\.skein\/checkouts\/(\d+)\//.exec(surface.cwd) ?? [];
+  const runs = unwrap(await surface.openFleet(top));
+  return { runs, run: unwrap(await chosenRun(runs, words.at(-2) ?? ofCheckout)), task };
 }

@@ -15,7 +15,7 @@ export async function verb(flags: Parsed, surface: Surface): Promise<Reply> {
     text: (style) => [
       clean(path),
       ...(hasEdits ? ['it has edits that are not handed in yet, so it was left as it is'] : []),
-      `${style.paint('dim', 'next:')}  edit the files there, then hand them in from this directory: ${clean(next)}`,
+      `${style.paint('dim', 'next:')}  edit the files there, then hand them in: ${clean(next)}`,
     ],
   };
 }
