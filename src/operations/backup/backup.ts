@@ -4,7 +4,7 @@
  * seal them. Reads what is there, writes the file, and nothing else.
  */
 import { randomBytes } from 'node:crypto';
-import { copyFileSync, existsSync, lstatSync, mkdirSync, readFileSync, readdirSync, rmSync } from 'node:fs';
+import { copyFileSync, existsSync, lstatSync, mkdirSync, readFileSync, readdirSync, rmSync, symlinkSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { utf8 } from '../../core/kernel/index.ts';
 import { StoreError } from '../../core/ports/index.ts';
@@ -271,6 +271,8 @@ class Backup {
     if (staged === null) return null;
     // A restore finds each ledger by its name. There is none where a host never finished opening its store.
     if (name === undefined) return lookAtStore(staged) === null ? null : this.#leave(path, 'the store has no known ledger');
+    // A run is verified together with its blobs, which are not staged: they never change.
+    if (name.startsWith('run/')) symlinkSync(join(this.#places.home, blobsBeside(path)), join(dirname(staged), 'blobs'));
     const { sound, entries, finding } = judged(this.#staged, name, staged);
     this.#ledgers.push({ name, sound, entries, finding });
     if (!sound && !this.#witnessed.includes(name)) {

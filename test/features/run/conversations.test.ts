@@ -24,6 +24,10 @@ async function typed(top, ...args) {
 async function expectProven(top) {
   expect(await typed(top, 'verify', '1')).toMatchObject({ code: 0, findings: [] });
   expect(await typed(top, 'replay', '1')).toMatchObject({ code: 0 });
+  const backup = join(dirname(top), 'backup');
+  expect(await typed(top, 'backup', backup)).toMatchObject({ code: 0, ledgers: [{ sound: true, finding: null }], left: [] });
+  git(dirname(top), 'clone', '-q', top, 'copy');
+  expect(await typed(join(dirname(top), 'copy'), 'restore', backup)).toMatchObject({ code: 0 });
 }
 
 it('a question is answered after the run has ended, and a landed task takes another reply', TIMEOUT, async () => {
