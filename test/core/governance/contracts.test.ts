@@ -61,6 +61,7 @@ it('hosts and policies that know the released edition of a work contract accept 
   const {
     tipTree: _,
     standings: _standings,
+    reply: _reply,
     ...properties
   } = (work.ResumeIntent.schema as ReturnType<typeof Type.Object>).properties;
   const released = defineContract(work.ResumeIntent.type, Type.Object(properties, closed));
