@@ -34,6 +34,7 @@ regenerate:
   paths: [docs/api.md]
 routing: adaptive
 commit-message: 'fix({id}): {title}'
+questions: true
 scopes: [client/acme]
 
 sandbox:

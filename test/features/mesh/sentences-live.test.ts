@@ -66,7 +66,8 @@ test('questions about people, jobs, broadcasts and the last hour are answered fr
   const { data } = await say('do it');
   const { committed } = data.result.phases[0];
   expect(await frozen()).toEqual([]);
-  expect((await say('who got the last broadcast?')).text).toMatch(new RegExp(`old API" at .*\n${committed} of 560 invited`));
+  const title = committed === 0 ? 'broadcast.*' : 'old API"'; // a broadcast that is too late to be sent has no recorded text
+  expect((await say('who got the last broadcast?')).text).toMatch(new RegExp(`${title} at .*\n${committed} of 560 invited`));
   expect((await say('what happened in the last hour?')).text).toMatch(/: 1 operation, .*\n1 broadcast/);
   expect((await say('add 30 agents of class C')).text).toContain('would add 30 agents of class C');
   expect(mesh.size).toBe(600);
