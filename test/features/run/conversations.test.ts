@@ -46,6 +46,7 @@ it('a question is answered after the run has ended, and a landed task takes anot
 
   expect(await typed(top, 'reply', 'm', '-m', 'USE staging', '--id', 'first')).toMatchObject({ code: 0, landed: 1 });
   expect(await typed(top, 'reply', 'm', '-m', 'USE staging', '--id', 'first')).toMatchObject({ code: 0, task: { id: 'm' } });
+  expect(await typed(top, 'reply', 'm', '-m', 'USE other', '--id', 'first')).toMatchObject({ code: 1, kind: 'refused' });
   const again = await typed(top, 'reply', '1', 'm', '-m', 'USE production');
   expect(again).toMatchObject({ code: 0, tasks: [{ id: 'm' }, { id: 'm.2', follows: 'm', state: 'landed' }] });
   expect(git(top, 'show', 'skein/1:notes')).toBe('one\nstaging\nproduction');

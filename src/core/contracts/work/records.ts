@@ -129,7 +129,7 @@ export interface AttemptRecord {
   readonly endedAt: number | null;
   /**
    * candidate: vetted and waiting for its rivals; outscored: a rival's change landed; nothing: it had nothing to propose; asked: the agent
-   * turned to a person; continued: a reply came before its change had landed, and the next attempt goes on from it.
+   * needs input; continued: a reply arrived before its change landed, and the next attempt starts from that change.
    */
   readonly outcome:
     | 'running'

@@ -1,4 +1,4 @@
-/** Recognises an agent's last message that asks for something before the work can go on. */
+/** Detects whether an agent's last message is a question or a request for input. */
 
 /** How many sentences at the end are read. A question is often followed by its options. */
 const SENTENCES_READ = 12;

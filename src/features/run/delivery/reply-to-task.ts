@@ -45,6 +45,10 @@ export function replyToTask(
       const { view, live }: RunState = resumed === null ? unwrap(await site.read()) : { view: resumed.view(), live: true };
       const current = findTask(view, task);
       if (view.tasks.some((one) => hasReply(one, id))) {
+        const stored = current.messages?.find((one) => one.id === id);
+        // The text of an old message may have been emptied.
+        if (stored === undefined || (stored.text !== '' && stored.text !== text))
+          throw failure('refused', `nothing was sent: another reply of run ${run} has the id ${id}`, 'use a new id');
         await edits?.markHandedIn();
         return { task: current, edited: edits !== null, resumed };
       }
