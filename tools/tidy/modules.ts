@@ -8,7 +8,7 @@ const SERVICES = ['core/budget', 'core/governance', 'core/host'];
 /** The features whose API a feature may import. */
 const FEATURE_IMPORTS: Readonly<Record<string, readonly string[]>> = {
   fleet: ['flow', 'shards', 'memory', 'mesh'],
-  run: ['memory'],
+  run: ['memory', 'forges'],
 };
 const FEATURE_PARTS = ['contracts', 'core', 'io', 'goals', 'adapters', 'trust'];
 /** Parts that other features and the operations may import. They import no feature themselves. */

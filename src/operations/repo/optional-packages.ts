@@ -6,6 +6,8 @@ export const EXTRAS: readonly { readonly gives: string; readonly packages: reado
   { gives: 'memory sync through Redis', packages: ['@redis/client'] },
   { gives: 'skein mcp', packages: ['@modelcontextprotocol/server'] },
   { gives: 'skein a2a', packages: ['@a2a-js/sdk'] },
+  { gives: 'tickets and pull requests on GitHub', packages: ['@octokit/rest'] },
+  { gives: 'tickets on Linear', packages: ['@linear/sdk'] },
   { gives: 'OIDC sign-in', packages: ['openid-client'] },
   { gives: 'passkeys', packages: ['@simplewebauthn/server'] },
   {

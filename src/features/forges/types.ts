@@ -1,0 +1,105 @@
+/**
+ * What Skein needs from a ticket tracker and from a forge. Every write is idempotent, so it can be repeated after a crash. A failed
+ * request rejects with `ForgeError`.
+ */
+
+/** Text with everyone who had a hand in it. */
+export interface Authored {
+  readonly text: string;
+  /** The account that wrote it, followed by those that edited it. An unknown or deleted account is the empty string. */
+  readonly authors: readonly string[];
+}
+
+/** A comment on a ticket or a pull request, or a submitted review. Skein's own comments are never listed. */
+export interface Comment extends Authored {
+  /** Unique among all comments of the ticket and its pull request. */
+  readonly id: string;
+  /** When it became visible, in milliseconds since the epoch. */
+  readonly at: number;
+  /** For a comment on a line of the diff. */
+  readonly path?: string;
+  readonly line?: number;
+  /** For a review. Its text may be empty. */
+  readonly review?: 'approved' | 'changes-requested' | 'commented';
+}
+
+/** A ticket. `text` is its description, and `authors` also covers its title. */
+export interface Ticket extends Authored {
+  /** How people refer to it, such as `12` or `ENG-12`. */
+  readonly id: string;
+  readonly title: string;
+  readonly url: string;
+  /** It is open and has the label. */
+  readonly isActive: boolean;
+  /** The account that last added the label. */
+  readonly labelledBy: string;
+  /** The open tickets that block it. */
+  readonly blockers: readonly string[];
+  /** Oldest first. */
+  readonly comments: readonly Comment[];
+  /** The line by which a pull request refers to it, such as `Closes #12`. */
+  readonly reference: string;
+}
+
+/** A source of tickets. */
+export interface Tracker {
+  /** A version for each active ticket, by id. It changes with the ticket, its comments and its open blockers. */
+  versions(): Promise<ReadonlyMap<string, string>>;
+  /** Null if the ticket does not exist any more. */
+  read(id: string): Promise<Ticket | null>;
+  /** Creates or updates the ticket's one comment from Skein with this key. A key has letters, digits and hyphens. */
+  comment(id: string, key: string, markdown: string): Promise<void>;
+  /** Closes the ticket as completed, unless it is closed. */
+  complete(id: string): Promise<void>;
+}
+
+/** A CI job or commit status. */
+export interface CommitCheck {
+  readonly name: string;
+  readonly state: 'pending' | 'passed' | 'failed';
+  readonly summary: string;
+  readonly url: string;
+}
+
+/** A pull request as its forge has it now. */
+export interface ForgePullRequest {
+  readonly number: number;
+  readonly url: string;
+  readonly state: 'open' | 'merged' | 'closed';
+  /** The commit that it proposes. */
+  readonly head: string;
+  /** True if it conflicts with its base; null while the forge has not decided. */
+  readonly hasConflict: boolean | null;
+  /** The newest result of each check on `head`. */
+  readonly checks: readonly CommitCheck[];
+  /** Its conversation, reviews and line comments, oldest first. */
+  readonly comments: readonly Comment[];
+}
+
+/** The content of a pull request. */
+export interface PullRequestDraft {
+  /** The branch that it proposes. */
+  readonly branch: string;
+  /** The owner of the fork that has `branch`. Default: the repository itself has it. */
+  readonly fork?: string;
+  readonly base: string;
+  readonly title: string;
+  readonly body: string;
+}
+
+/** One repository on a service that hosts pull requests. */
+export interface Forge {
+  /** A version for each open pull request from a branch with this prefix, by branch. It changes with anything that `read` returns. */
+  versions(branchPrefix: string): Promise<ReadonlyMap<string, string>>;
+  read(number: number): Promise<ForgePullRequest>;
+  /** Opens the pull request, or updates the open one of that branch. What people added to its title or description stays. */
+  publish(draft: PullRequestDraft): Promise<{ readonly number: number; readonly url: string; readonly isNew: boolean }>;
+  /** The end of a failed check's log, or null if the forge has none. */
+  log(head: string, check: string): Promise<string | null>;
+  /** Merges it only if its head is still `head`. Resolves with null once it is merged, and otherwise with the forge's reason. */
+  merge(number: number, head: string): Promise<string | null>;
+  /** Closes it without merging, unless it is closed. */
+  close(number: number): Promise<void>;
+  /** Variables that let one git process fetch and push over HTTP with the token. */
+  gitEnvironment(): Promise<Readonly<Record<string, string>>>;
+}
