@@ -1,5 +1,5 @@
 /** `docs/reference/skein-yaml.md`, from the file's schema. */
-import { AGENTS, SkeinFile } from '../../src/surfaces/shared/index.ts';
+import { AGENTS, SkeinFile } from '../../src/features/run/config/index.ts';
 import { code, fenced, page, table } from './markdown.ts';
 
 /** The part of JSON Schema that `skein.yaml` uses. */
@@ -82,7 +82,7 @@ const HEAD = ['Key', 'Type', 'Description', 'Default'];
 export function skeinYamlPage(): string {
   const file = SkeinFile as unknown as Schema;
   const { checks, sandbox, limits, policies } = file.properties!;
-  return page('skein.yaml', 'src/surfaces/shared/skein-file.ts and tools/reference/skein-yaml.ts', [
+  return page('skein.yaml', 'src/features/run/config/skein-file.ts and tools/reference/skein-yaml.ts', [
     'An optional file at the root of the repository. `skein init` writes a commented template, and `skein plan` shows the effective settings. [Flags](cli.md) take precedence over [environment variables](environment.md), which take precedence over this file. An unknown key or an invalid value is an error that names its line.',
     'For validation and completion in an editor, use the [JSON Schema](../../schema/skein-yaml.v1.json).',
     '## Example',

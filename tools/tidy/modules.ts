@@ -10,7 +10,7 @@ const FEATURE_IMPORTS: Readonly<Record<string, readonly string[]>> = {
   fleet: ['flow', 'shards', 'memory', 'mesh'],
   run: ['memory', 'forges'],
 };
-const FEATURE_PARTS = ['contracts', 'core', 'io', 'goals', 'adapters', 'trust'];
+const FEATURE_PARTS = ['contracts', 'core', 'io', 'goals', 'config', 'adapters', 'trust'];
 /** Parts that other features and the operations may import. They import no feature themselves. */
 const TRUST = 'features/memory/trust';
 const ADAPTERS = 'features/run/adapters';
@@ -57,7 +57,7 @@ export function mayImport(from: string, to: string): boolean {
   if (layer === 'platform') return isBelowPlatform;
   if (layer === 'surfaces') {
     if (toLayer === 'surfaces') return (SURFACE_IMPORTS[name] ?? ['shared']).includes(toName);
-    const isApi = toPart === undefined || toPart === 'goals';
+    const isApi = toPart === undefined || toPart === 'goals' || toPart === 'config';
     return to === 'platform' || ((toLayer === 'features' || toLayer === 'operations') && isApi);
   }
   if ((layer !== 'features' && layer !== 'operations') || from === TRUST) return false;
@@ -66,10 +66,10 @@ export function mayImport(from: string, to: string): boolean {
   if (part === 'core') return to === 'core/budget';
   if (part === 'io' || part === 'adapters') return to === 'core/host' || toLayer === 'runtime' || to === ADAPTERS;
   if (isBelowPlatform || to === 'platform' || to === ADAPTERS) return true;
-  if (toLayer === layer && toName === name) return toPart !== 'goals';
+  if (toLayer === layer && toName === name) return toPart !== 'goals' && toPart !== 'config';
   if (layer === 'features')
     return toLayer === layer && (FEATURE_IMPORTS[name] ?? []).includes(toName) && (toPart === undefined || toPart === 'core');
-  if (toLayer === 'features') return toPart === undefined;
+  if (toLayer === 'features') return toPart === undefined || toPart === 'config';
   return toLayer === layer && toPart === undefined && OPERATION_CHAIN.indexOf(toName) > OPERATION_CHAIN.indexOf(name);
 }
 

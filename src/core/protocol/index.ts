@@ -211,3 +211,4 @@ export { type KeyFact, KeyHistory } from './key-history.ts';
 export { metricHeader } from './metric-help.ts';
 export { type TaskReading, READINGS } from './task-readings.ts';
 export { abortsWork, HALT_MODES, haltedState, type HaltMode, type WorkPhase } from './halt-levels.ts';
+export { described } from './described.ts';

@@ -81,8 +81,6 @@ export {
   findingOf,
   swarmIn,
 } from './summary.ts';
-export { parseSkeinFile, SkeinFile, type AgentEntry, AGENTS } from './skein-file.ts';
-export { allowancesOf, limitsOfNobody } from './limits.ts';
 export { readRun, type Read } from './reading.ts';
 export {
   costText,

@@ -3,8 +3,8 @@
  * never removed or given another meaning; anything else is a new version. Money in micro-units of USD, time in ms or ISO 8601.
  */
 import { type Static, type TSchema, Type } from 'typebox';
-import { described } from './described.ts';
-import { SkeinFile } from './skein-file.ts';
+import { described } from '../../core/protocol/described.ts';
+import { SkeinFile } from '../../features/run/config/skein-file.ts';
 
 const closed = { additionalProperties: false } as const;
 const Text = Type.String();

@@ -2,13 +2,11 @@
  * What a verb may touch: two streams, the clock, signals, the environment. And the discipline of output: exactly one JSON
  * document on stdout when it is no terminal or with --json, else text; everything on the way goes to stderr.
  */
-import { readFile } from 'node:fs/promises';
-import { join } from 'node:path';
+import type { SkeinFile } from '../../features/run/config/index.ts';
 import type { OpenFleet } from '../../operations/repo/index.ts';
 import type { GoalPack } from '../../features/run/index.ts';
 import type { Outcome, Problem, ProblemError } from '../../platform/index.ts';
 import type { ProblemDocument, RunSummary } from './schema.ts';
-import type { SkeinFile } from './skein-file.ts';
 import { clean, type Style, styleFor } from './terminal.ts';
 
 export interface Terminal {
@@ -106,15 +104,7 @@ export function fail(surface: Surface, json: boolean, given: Problem, more: Pick
   return EXIT[given.kind];
 }
 
-/** What the repository says of itself, empty where there is none. Only who needs it asks: a halt or `status` does not depend on it. */
+/** Loaded on demand: a halt or `status` does not depend on it. */
 export async function skeinFile(repository: string): Promise<Outcome<SkeinFile>> {
-  let text: string;
-  try {
-    text = await readFile(join(repository, 'skein.yaml'), 'utf8');
-  } catch (error) {
-    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return { ok: true, value: {} };
-    const what = `cannot read skein.yaml: ${(error as Error).message}`;
-    return { ok: false, problem: { kind: 'missing', what, details: [], next: 'make the file readable, or remove it' } };
-  }
-  return (await import('./skein-file.ts')).parseSkeinFile(text);
+  return (await import('../../features/run/config/read.ts')).skeinFile(repository);
 }

@@ -8,7 +8,7 @@ import type { Prepared } from '../../../features/run/index.ts';
 import type { work } from '../../../core/contracts/index.ts';
 import { requestOf, settingsOf } from './config.ts';
 import { parseFlags, RUN } from '../../shared/flags.ts';
-import { parseSkeinFile } from '../../shared/skein-file.ts';
+import { parseSkeinFile } from '../../../features/run/config/skein-file.ts';
 import { changedLines, SCHEMA_PATH, skeinYaml } from './skein-yaml.ts';
 
 const published = JSON.parse(readFileSync(new URL('../../../../schema/skein-yaml.v1.json', import.meta.url), 'utf8')) as TSchema;

@@ -7,7 +7,7 @@ import type { Parsed } from '../../shared/flags.ts';
 import { emit, EXIT, type ExitCode, skeinFile, type Surface } from '../../shared/surface.ts';
 import { clean, costAmount, plural, type Style } from '../../shared/terminal.ts';
 import { requestOf, settingsOf } from '../config/config.ts';
-import { limitsOfNobody } from '../../shared/limits.ts';
+import { limitsOfNobody } from '../../../features/run/config/limits.ts';
 
 /** They select or place the work of a run. */
 const RUN_ONLY = ['message', 'goal', 'on', 'allow', 'hold', 'quarantine', 'reviewer', 'routing', 'senior'];

@@ -4,10 +4,10 @@ import type { Fleet } from '../../../operations/repo/index.ts';
 import type { Outcome } from '../../../platform/index.ts';
 import type { Prepared } from '../../../features/run/index.ts';
 import { withGoalModules } from '../../../features/run/goal-modules.ts';
-import { limitsOfNobody } from '../../shared/limits.ts';
+import { limitsOfNobody } from '../../../features/run/config/limits.ts';
 import { requestOf, type Settings, settingsOf } from '../config/config.ts';
 import type { Parsed } from '../../shared/flags.ts';
-import type { SkeinFile } from '../../shared/skein-file.ts';
+import type { SkeinFile } from '../../../features/run/config/skein-file.ts';
 import { skeinFile, type Surface } from '../../shared/surface.ts';
 
 export interface Ready {

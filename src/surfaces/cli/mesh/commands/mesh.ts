@@ -13,7 +13,7 @@ import {
 import { targetWord } from '../../../../operations/mesh-targets.ts';
 import { meshPlace } from '../../../../platform/index.ts';
 import { failure, ProblemError, unwrap } from '../../../../platform/problem.ts';
-import { limitsOfNobody } from '../../../shared/limits.ts';
+import { limitsOfNobody } from '../../../../features/run/config/limits.ts';
 import { portOf, settingsOf } from '../../config/config.ts';
 import type { Parsed } from '../../../shared/flags.ts';
 import { askMesh, once, watchMesh } from '../client.ts';

@@ -1,7 +1,7 @@
 /** `skein resume`: ends a halt by its id; or a new sitting of a run that stopped or whose process died; limits that are not given stay as they were. */
 import { chosenRun } from '../../../../operations/run-names.ts';
 import { ProblemError, unwrap } from '../../../../platform/problem.ts';
-import { limitsOfNobody } from '../../../shared/limits.ts';
+import { limitsOfNobody } from '../../../../features/run/config/limits.ts';
 import { portOf, settingsOf } from '../../config/config.ts';
 import { type Parsed, usage } from '../../../shared/flags.ts';
 import { keyOf } from '../../halt/halting.ts';

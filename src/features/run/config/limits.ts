@@ -3,11 +3,11 @@
  * `limits:` of an agent in skein.yaml. Amounts are numbers, with k, M or G where that is shorter; money is in USD. Pure.
  */
 import type { Static, TSchema } from 'typebox';
-import type { Allowances, Outcome } from '../../platform/index.ts';
-import { checking, Type } from '../../core/protocol/schema.ts';
-import { described } from './described.ts';
-import { type Parsed, usage } from './flags.ts';
-import { hint } from './nearest.ts';
+import type { Allowances, Outcome } from '../../../platform/index.ts';
+import { checking, Type } from '../../../core/protocol/schema.ts';
+import { described } from '../../../core/protocol/described.ts';
+import { type Overrides, usage } from './overrides.ts';
+import { hint } from '../../../core/kernel/edit-distance.ts';
 
 const Amount = Type.Union([Type.Number({ minimum: 0 }), Type.String({ pattern: '^[0-9]+(\\.[0-9]+)?[kMG]?$', maxLength: 20 })]);
 const amounts = (defaults: Readonly<Record<'tokens' | 'memory' | 'processes' | 'files', string>>) => ({
@@ -62,7 +62,7 @@ interface Written {
 const LIMIT = /^([A-Za-z][\w.-]*)\.([a-z]+)=(.*)$/;
 
 /** A limit for an agent that is not there would hold nobody. */
-export function limitsOfNobody(flags: Parsed, agents: readonly string[]): Outcome<null> {
+export function limitsOfNobody(flags: Overrides, agents: readonly string[]): Outcome<null> {
   for (const text of flags.all('limit')) {
     const who = LIMIT.exec(text)![1]!;
     const known = ['run', 'each', ...agents];
@@ -73,7 +73,7 @@ export function limitsOfNobody(flags: Parsed, agents: readonly string[]): Outcom
 }
 
 /** The command line goes before the file, one amount at a time. */
-export function allowancesOf(flags: Parsed, file: Written): Outcome<Allowances> {
+export function allowancesOf(flags: Overrides, file: Written): Outcome<Allowances> {
   const said = new Map<string, Record<string, number | string>>();
   const of = (who: string): Record<string, number | string> => {
     const known = said.get(who) ?? {};

@@ -4,14 +4,14 @@
  */
 import type { Static, TSchema } from 'typebox';
 import { isMap as isMapNode, LineCounter, parseDocument } from 'yaml';
-import type { Outcome, Problem } from '../../platform/index.ts';
-import { HALT_SCOPES } from '../../core/protocol/halt-order.ts';
-import { FLAG_KINDS, type FlagKind, REVIEW_KINDS, type ReviewKind } from '../../core/protocol/review-kinds.ts';
-import { ROUTING_STRATEGIES, type RoutingStrategy } from '../../core/protocol/routing-strategies.ts';
-import { checking, Type } from '../../core/protocol/schema.ts';
-import { described } from './described.ts';
+import type { Outcome, Problem } from '../../../platform/index.ts';
+import { HALT_SCOPES } from '../../../core/protocol/halt-order.ts';
+import { FLAG_KINDS, type FlagKind, REVIEW_KINDS, type ReviewKind } from '../../../core/protocol/review-kinds.ts';
+import { ROUTING_STRATEGIES, type RoutingStrategy } from '../../../core/protocol/routing-strategies.ts';
+import { checking, Type } from '../../../core/protocol/schema.ts';
+import { described } from '../../../core/protocol/described.ts';
 import { AgentAmounts, EachAmounts, RunAmounts } from './limits.ts';
-import { hint } from './nearest.ts';
+import { hint } from '../../../core/kernel/edit-distance.ts';
 
 const closed = { additionalProperties: false } as const;
 const Line = Type.String({ minLength: 1, maxLength: 4096 });

@@ -1,11 +1,11 @@
 /** The settings for quarantine, held flags and derived files, from the command line and `skein.yaml`. */
-import type { RunRequest } from '../../../features/run/index.ts';
+import type { RunRequest } from '../types.ts';
 import type { Outcome } from '../../../platform/index.ts';
 import { FLAG_KINDS } from '../../../core/protocol/review-kinds.ts';
-import { type Parsed, usage } from '../../shared/flags.ts';
-import type { SkeinFile } from '../../shared/skein-file.ts';
+import { type Overrides, usage } from './overrides.ts';
+import type { SkeinFile } from './skein-file.ts';
 
-export function screeningOf(flags: Parsed, file: SkeinFile): Outcome<Pick<RunRequest, 'hold' | 'quarantine' | 'regenerate'>> {
+export function screeningOf(flags: Overrides, file: SkeinFile): Outcome<Pick<RunRequest, 'hold' | 'quarantine' | 'regenerate'>> {
   const named = [...flags.all('hold').flatMap((list) => list.split(',').map((kind) => kind.trim())), ...(file.hold ?? [])];
   const wrong = named.find((name) => !FLAG_KINDS.some((kind) => kind === name));
   if (wrong !== undefined) return usage(`--hold: "${wrong}" is not a flag`, `use one of ${FLAG_KINDS.join(', ')}`);

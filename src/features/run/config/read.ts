@@ -1,0 +1,18 @@
+/** Reads `skein.yaml`. Its parser is loaded only where there is such a file. */
+import { readFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import type { Outcome } from '../../../platform/types.ts';
+import type { SkeinFile } from './skein-file.ts';
+
+/** Empty if the repository has none. */
+export async function skeinFile(repository: string): Promise<Outcome<SkeinFile>> {
+  let text: string;
+  try {
+    text = await readFile(join(repository, 'skein.yaml'), 'utf8');
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return { ok: true, value: {} };
+    const what = `cannot read skein.yaml: ${(error as Error).message}`;
+    return { ok: false, problem: { kind: 'missing', what, details: [], next: 'make the file readable, or remove it' } };
+  }
+  return (await import('./skein-file.ts')).parseSkeinFile(text);
+}

@@ -1,0 +1,331 @@
+/**
+ * The environment, the flags and `skein.yaml` become one request: flags > SKEIN_* > file > defaults. The file says which
+ * agents exist; only the command line (or SKEIN_AGENT) says which are used, because they cost money. Pure: values in, values out.
+ */
+import type { Static } from 'typebox';
+import type { AgentChoice, CheckChoice, Origin, ResumeLimits, RunRequest } from '../types.ts';
+import type { GoalPack } from '../goal-types.ts';
+import type { Allowances, Outcome } from '../../../platform/index.ts';
+import { NO_TIME_LIMIT_MS } from '../../../core/kernel/duration.ts';
+import { REVIEW_KINDS, type ReviewKind } from '../../../core/protocol/review-kinds.ts';
+import { ROUTING_STRATEGIES } from '../../../core/protocol/routing-strategies.ts';
+import { type TaskReading, READINGS } from '../../../core/protocol/task-readings.ts';
+import { allowancesOf } from './limits.ts';
+import { type Overrides, usage } from './overrides.ts';
+import type { AgentEntry, AGENTS, SkeinFile } from './skein-file.ts';
+import { screeningOf } from './screening.ts';
+
+export interface Sourced<T> {
+  readonly value: T;
+  readonly from: Origin;
+}
+
+export interface Settings {
+  readonly agentsMax: Sourced<number | null>;
+  readonly attemptsMax: Sourced<number | null>;
+  readonly wallTimeMs: Sourced<number | null>;
+  /** Micro-units. */
+  readonly costMax: Sourced<number | null>;
+  readonly costDayMax: Sourced<number | null>;
+  readonly allowances: Allowances;
+  readonly failOnOpen: boolean;
+}
+
+type Env = Readonly<Record<string, string | undefined>>;
+
+interface Limit {
+  readonly flag: string;
+  readonly whole: boolean;
+  readonly min: number;
+  readonly max: number;
+  readonly scale: number;
+}
+const LIMIT = {
+  agentsMax: { flag: 'max-agents', whole: true, min: 1, max: 1024, scale: 1 },
+  attemptsMax: { flag: 'max-attempts', whole: true, min: 1, max: 100, scale: 1 },
+  wallTimeMs: { flag: 'max-minutes', whole: false, min: 0.01, max: 7 * 24 * 60, scale: 60_000 },
+  costMax: { flag: 'max-cost', whole: false, min: 0, max: 1_000_000, scale: 1_000_000 },
+  costDayMax: { flag: 'max-cost-day', whole: false, min: 0, max: 1_000_000, scale: 1_000_000 },
+} as const satisfies Record<Exclude<keyof ResumeLimits, 'allowances'>, Limit>;
+
+/** Limits from flags, environment and file; what nobody set stays null and is decided by the runtime. */
+export function settingsOf(flags: Overrides, env: Env, file: SkeinFile): Outcome<Settings> {
+  const read = (limit: Limit, fromFile: number | undefined): Outcome<Sourced<number | null>> => {
+    const variable = `SKEIN_${limit.flag.replaceAll('-', '_').toUpperCase()}`;
+    const places: [string, string | null | undefined, Origin][] = [
+      [`--${limit.flag}`, flags.text(limit.flag), 'flag'],
+      [variable, env[variable] === '' ? undefined : env[variable], 'environment'],
+    ];
+    for (const [where, text, from] of places) {
+      if (text === null || text === undefined) continue;
+      if (limit === LIMIT.wallTimeMs && text === 'none') return { ok: true, value: { value: NO_TIME_LIMIT_MS, from } };
+      const number = /^\d+(\.\d+)?$/.test(text) ? Number(text) : Number.NaN;
+      const wanted = `${limit.whole ? 'a whole number' : 'a number'} from ${limit.min} to ${limit.max}`;
+      if (!(number >= limit.min && number <= limit.max) || (limit.whole && !Number.isInteger(number)))
+        return usage(
+          `${where} is "${text}", which is not ${wanted}`,
+          `for example ${where}${from === 'flag' ? ' ' : '='}${example(limit)}`,
+        );
+      return { ok: true, value: { value: Math.round(number * limit.scale), from } };
+    }
+    if (fromFile !== undefined) return { ok: true, value: { value: Math.round(fromFile * limit.scale), from: 'skein.yaml' } };
+    return { ok: true, value: { value: null, from: 'default' } };
+  };
+  const limits = file.limits ?? {};
+  const agentsMax = read(LIMIT.agentsMax, limits.agents);
+  if (!agentsMax.ok) return agentsMax;
+  const attemptsMax = read(LIMIT.attemptsMax, limits.attempts);
+  if (!attemptsMax.ok) return attemptsMax;
+  const wallTimeMs = read(LIMIT.wallTimeMs, limits.minutes);
+  if (!wallTimeMs.ok) return wallTimeMs;
+  const costMax = read(LIMIT.costMax, limits.cost);
+  if (!costMax.ok) return costMax;
+  const costDayMax = read(LIMIT.costDayMax, limits['cost-day']);
+  if (!costDayMax.ok) return costDayMax;
+  const ofAgents = Object.fromEntries(Object.entries(file.agents ?? {}).map(([name, agent]) => [name, agent.limits]));
+  const allowances = allowancesOf(flags, { run: limits.run, each: limits.each, agents: ofAgents });
+  if (!allowances.ok) return allowances;
+  const failOn = flags.text('fail-on') ?? env.SKEIN_FAIL_ON ?? file.policies?.['fail-on'] ?? '';
+  if (!['', 'open'].includes(failOn)) return usage(`--fail-on accepts only "open", not "${failOn}"`, '--fail-on open');
+  return {
+    ok: true,
+    value: {
+      agentsMax: agentsMax.value,
+      attemptsMax: attemptsMax.value,
+      wallTimeMs: wallTimeMs.value,
+      costMax: costMax.value,
+      costDayMax: costDayMax.value,
+      allowances: allowances.value,
+      failOnOpen: failOn === 'open',
+    },
+  };
+}
+
+function example(limit: Limit): string {
+  return limit.flag.startsWith('max-cost') ? '2.50' : limit.flag === 'max-minutes' ? '10' : '4';
+}
+
+export function requestOf(
+  cwd: string,
+  flags: Overrides,
+  env: Env,
+  file: SkeinFile,
+  settings: Settings,
+  packs: readonly GoalPack[] = [],
+): Outcome<RunRequest> {
+  const defined = new Map(Object.entries(file.agents ?? {}));
+  const asked = flags.all('agent').length > 0 ? flags.all('agent') : env.SKEIN_AGENT === undefined ? [] : [env.SKEIN_AGENT];
+  const agents: AgentChoice[] = [];
+  const price = tokenPrice(flags.text('model-price'));
+  if (!price.ok) return price;
+  const choiceOf = (spec: string): AgentChoice => ({
+    ...agentChoice(unused(nameOf(spec), agents), spec, defined.get(spec), env, price.value),
+    ...(file.prices === undefined ? {} : { prices: file.prices }),
+  });
+  for (const spec of asked.filter((text) => text !== '')) agents.push(choiceOf(spec));
+  const reviewer = flags.text('reviewer');
+  const senior = flags.text('senior');
+  const strategy = flags.text('routing') ?? file.routing;
+  const routing = ROUTING_STRATEGIES.find((name) => name === strategy);
+  if (strategy !== undefined && routing === undefined)
+    return usage(`--routing: "${strategy}" is not a routing strategy`, `use one of ${ROUTING_STRATEGIES.join(', ')}`);
+  if (senior !== null && (senior === '' || agents.length === 0))
+    return usage(
+      '--senior needs an agent to escalate to, and --agent one to escalate from',
+      'for example --agent codex --senior claude',
+    );
+  const allow = allowOf(flags, file);
+  if (!allow.ok) return allow;
+  const screening = screeningOf(flags, file);
+  if (!screening.ok) return screening;
+  const readAs = readingsOf(flags);
+  if (!readAs.ok) return readAs;
+  const directory = flags.text('directory');
+  const passEnv = [...flags.all('pass-env'), ...(env.SKEIN_PASS_ENV ?? '').split(',').filter((name) => name !== '')];
+  const wrong = passEnv.find((name) => !/^[A-Za-z_][A-Za-z0-9_]*$/.test(name));
+  if (wrong !== undefined)
+    return usage(
+      `--pass-env takes the name of a variable, not "${wrong}"`,
+      'give only the name; the value is read from your environment',
+    );
+  return {
+    ok: true,
+    value: {
+      cwd,
+      tasksFile: flags.words[0] ?? null,
+      messages: flags.all('message'),
+      ...(readAs.value.length === 0 ? {} : { readAs: readAs.value }),
+      ...(directory === null ? {} : { directory }),
+      agents,
+      agentsDefined: [...defined.keys()].filter((name) => !asked.includes(name) && name !== senior),
+      checks: checksOf(flags.all('check'), file),
+      setup: file.setup ?? null,
+      scopes: file.scopes ?? [],
+      agentsMax: settings.agentsMax.value,
+      checksMax: file.limits?.checks ?? null,
+      attemptsMax: settings.attemptsMax.value,
+      wallTimeMs: settings.wallTimeMs.value,
+      costMax: settings.costMax.value,
+      costDayMax: settings.costDayMax.value,
+      allowances: settings.allowances,
+      machines: flags.all('on'),
+      passEnv: [...new Set(passEnv)],
+      ...(allow.value.length === 0 ? {} : { allow: allow.value }),
+      ...(reviewer === null ? {} : { reviewer: choiceOf(reviewer) }),
+      ...(routing === undefined ? {} : { routing }),
+      ...(senior === null ? {} : { senior: agents[asked.filter((text) => text !== '').indexOf(senior)] ?? choiceOf(senior) }),
+      ...accessOf(flags, file),
+      ...screening.value,
+      ...(file['commit-message'] === undefined ? {} : { commitMessage: file['commit-message'] }),
+      ...(file.questions === undefined ? {} : { questions: file.questions }),
+      sandbox: !flags.on('no-sandbox'),
+      sandboxRequired: file.policies?.sandbox === 'full',
+      goals: flags.all('goal'),
+      mutants: flags.on('mutants'),
+      packs,
+    },
+  };
+}
+
+export function readingsOf(flags: Overrides): Outcome<readonly TaskReading[]> {
+  const named = flags.all('read-as').flatMap((list) => list.split(',').map((word) => word.trim()));
+  const wrong = named.find((name) => !READINGS.some((reading) => reading === name));
+  if (wrong !== undefined) return usage(`--read-as: "${wrong}" is not a reading`, `use one of ${READINGS.join(', ')}`);
+  return { ok: true, value: READINGS.filter((reading) => named.includes(reading)) };
+}
+
+function allowOf(flags: Overrides, file: SkeinFile): Outcome<readonly ReviewKind[]> {
+  const named = [...flags.all('allow').flatMap((list) => list.split(',').map((kind) => kind.trim())), ...(file.allow ?? [])];
+  const wrong = named.find((name) => !REVIEW_KINDS.some((kind) => kind === name));
+  if (wrong !== undefined) return usage(`--allow: "${wrong}" is not a kind of change`, `use one of ${REVIEW_KINDS.join(', ')}`);
+  return { ok: true, value: REVIEW_KINDS.filter((kind) => named.includes(kind)) };
+}
+
+function accessOf(flags: Overrides, { sandbox = {} }: SkeinFile): Pick<RunRequest, 'access'> {
+  const read = [...new Set([...flags.all('sandbox-read'), ...(sandbox.read ?? [])])];
+  const files = [...new Set([...flags.all('sandbox-file'), ...(sandbox.files ?? [])])];
+  const services = [...new Set([...flags.all('sandbox-service'), ...(sandbox.services ?? []).map(String)])];
+  return read.length + files.length + services.length === 0 ? {} : { access: { read, files, services } };
+}
+
+function checksOf(flags: readonly string[], file: SkeinFile): CheckChoice[] | null {
+  const plain = { name: null, directory: '', kind: null, timeoutMs: null };
+  if (flags.length > 0) return flags.map((command) => ({ ...plain, command, source: '--check' }));
+  if (file.checks === undefined) return null;
+  return file.checks.map((entry) => {
+    const check = typeof entry === 'string' ? { command: entry } : entry;
+    return {
+      name: check.name ?? null,
+      command: check.command,
+      directory: check.directory ?? '',
+      kind: check.kind ?? null,
+      timeoutMs: check.minutes === undefined ? null : Math.round(check.minutes * 60_000),
+      ...(check.junit === undefined ? {} : { junit: check.junit }),
+      ...(check.sarif === undefined ? {} : { sarif: check.sarif }),
+      ...(check['sarif-level'] === undefined ? {} : { sarifLevel: check['sarif-level'] }),
+      source: 'skein.yaml checks',
+    };
+  });
+}
+
+const micros = (usd: number): number => Math.round(usd * 1_000_000);
+
+/** Every agent that `skein.yaml` defines, whether or not a run selects it. */
+export function definedAgents({ agents = {} }: SkeinFile): AgentChoice[] {
+  return Object.entries(agents).map(([name, entry]) => agentChoice(name, name, entry, {}, null));
+}
+
+function agentChoice(
+  name: string,
+  spec: string,
+  entry: AgentEntry | undefined,
+  env: Env,
+  flagPrice: Parameters<typeof modelOf>[2],
+): AgentChoice {
+  return {
+    name,
+    spec: entry === undefined ? spec : programOf(entry),
+    args: entry !== undefined && 'args' in entry ? (entry.args ?? []) : [],
+    passEnv: entry?.['pass-env'] ?? [],
+    timeoutMs: entry?.minutes === undefined ? null : Math.round(entry.minutes * 60_000),
+    attemptPrice: typeof entry?.price === 'number' ? micros(entry.price) : null,
+    model: modelOf(entry, env, flagPrice),
+    scopes: entry?.scopes ?? [],
+    ...(entry !== undefined && 'state' in entry && entry.state !== undefined ? { state: entry.state } : {}),
+    ...(entry?.capabilities === undefined ? {} : { capabilities: entry.capabilities }),
+    ...(entry?.description === undefined ? {} : { description: entry.description }),
+  };
+}
+
+function programOf(entry: AgentEntry): string {
+  if ('preset' in entry) return entry.preset;
+  return 'model' in entry ? `model:${entry.model}` : `sh:${entry.command}`;
+}
+
+/** The file is about this agent, the variable about all of them: the file wins where it says something. */
+function modelOf(entry: AgentEntry | undefined, env: Env, flagPrice: TokenPrice | null): NonNullable<AgentChoice['model']> {
+  const own: Partial<Static<typeof AGENTS.model>> = entry !== undefined && 'model' in entry ? entry : {};
+  const { price } = own;
+  const declared = typeof price === 'object' ? inMicros(price) : null;
+  return {
+    baseUrl: own.baseUrl ?? (env.SKEIN_MODEL_BASE_URL === '' ? null : (env.SKEIN_MODEL_BASE_URL ?? null)),
+    apiKeyEnv: own.apiKeyEnv ?? null,
+    price: flagPrice ?? declared,
+    steps: own.steps ?? null,
+    tokens: own.tokens ?? null,
+    ...(own.context === undefined ? {} : { context: own.context }),
+  };
+}
+
+type TokenPrice = NonNullable<NonNullable<AgentChoice['model']>['price']>;
+
+function inMicros({
+  input,
+  output,
+  cacheRead,
+  cacheWrite,
+}: Pick<TokenPrice, 'input' | 'output'> & Partial<Record<'cacheRead' | 'cacheWrite', number | undefined>>): TokenPrice {
+  return {
+    input: micros(input),
+    output: micros(output),
+    ...(cacheRead === undefined ? {} : { cacheRead: micros(cacheRead) }),
+    ...(cacheWrite === undefined ? {} : { cacheWrite: micros(cacheWrite) }),
+  };
+}
+
+function tokenPrice(text: string | null): Outcome<TokenPrice | null> {
+  if (text === null) return { ok: true, value: null };
+  const [input = 0, output = 0, cacheRead, cacheWrite] = text.split('/').map(Number);
+  if (/^\d{1,6}(?:\.\d+)?(?:\/\d{1,6}(?:\.\d+)?){1,3}$/.test(text))
+    return { ok: true, value: inMicros({ input, output, cacheRead, cacheWrite }) };
+  return usage(
+    `--model-price is "${text}", but must be INPUT/OUTPUT in USD per million tokens, optionally followed by /CACHE_READ/CACHE_WRITE`,
+    'for example --model-price 0.25/2',
+  );
+}
+
+/** Two of the same program are told apart by a number. */
+function unused(name: string, agents: readonly AgentChoice[]): string {
+  const taken = (candidate: string): boolean => agents.some((agent) => agent.name === candidate);
+  let candidate = name;
+  for (let i = 2; taken(candidate); i++) candidate = `${name}-${i}`;
+  return candidate;
+}
+
+/** What a run calls an agent: its word, or the program of its command. */
+function nameOf(spec: string): string {
+  if (spec.startsWith('recorded:')) return 'recorded';
+  if (spec.startsWith('model:')) return nameOf(`sh:${spec.slice('model:'.length)}`);
+  const program =
+    spec
+      .replace(/^(?:sh|acp):/, '')
+      .trim()
+      .split(/\s+/)[0] ?? 'agent';
+  return (
+    program
+      .split('/')
+      .at(-1)!
+      .replaceAll(/[^\w.-]/g, '')
+      .slice(0, 40) || 'agent'
+  );
+}
