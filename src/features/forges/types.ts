@@ -103,3 +103,19 @@ export interface Forge {
   /** Variables that let one git process fetch and push over HTTP with the token. */
   gitEnvironment(): Promise<Readonly<Record<string, string>>>;
 }
+
+export type ForgeKind = 'github' | 'gitea';
+
+/** What every client knows about its use of the service. */
+export interface ServiceClient {
+  /** The token's account, in lower case. */
+  account(): Promise<string>;
+  /** The poll interval at which the latest `versions()` calls use 8 % of the service's hourly limit. 0 if it has none. */
+  minimumIntervalMs(): number;
+}
+
+/** A repository's pull requests and issues. */
+export interface ForgeClient extends Forge, ServiceClient {
+  /** The issues with this label. Keep the result, because it caches between polls. */
+  tickets(label: string): Tracker;
+}

@@ -1,0 +1,245 @@
+/**
+ * The HTTP layer below every client, also below the SDKs. It alone holds the token, and it owns timeouts, redirects, rate limits and
+ * the classification of failures. It never retries.
+ */
+import { readFileSync } from 'node:fs';
+import { messageOf } from '../../core/kernel/index.ts';
+import { ForgeError } from './errors.ts';
+
+const TIMEOUT_MS = 60_000;
+const REDIRECTS_MAX = 5;
+const HOUR_MS = 3_600_000;
+/** GitHub asks for at least a minute, and then exponentially more, when a response names no time. */
+const PAUSE_MS = 60_000;
+const HOURLY_SHARE_MAX = 0.08;
+const LOG_CHARACTERS_MAX = 6000;
+const PAGES_MAX = 2000;
+/** Infixes of the `x-ratelimit-*` headers, each with the remainder that means exhaustion. A Linear query costs up to 10,000 points. */
+const QUOTAS = { '': 0, 'requests-': 0, 'endpoint-requests-': 0, 'complexity-': 10_000 };
+
+/** A token, or the file that holds it, with the variable that named it. */
+export type TokenSource = { readonly variable: string } & ({ readonly file: string } | { readonly value: string });
+
+export interface Reply {
+  readonly status: number;
+  readonly headers: Headers;
+  readonly text: string;
+  /** Null if the body is empty. */
+  readonly json: unknown;
+}
+
+export class Connection {
+  /** The server's clock at its latest response, to the second. */
+  serverTimeMs = 0;
+  readonly #name: string;
+  readonly #source: TokenSource;
+  readonly #authorization: (token: string) => string;
+  readonly #hourlyShares = new Map<string, number>();
+  #pausedUntil = 0;
+  #pauses = 0;
+
+  /** `name` stands for the service in errors. */
+  constructor(name: string, source: TokenSource, authorization: (token: string) => string) {
+    this.#name = name;
+    this.#source = source;
+    this.#authorization = authorization;
+  }
+
+  token(): string {
+    const source = this.#source;
+    let token: string;
+    try {
+      token = ('file' in source ? readFileSync(source.file, 'utf8') : source.value).trim();
+    } catch (cause) {
+      // Without the path, which may be a token that was put into the wrong variable.
+      throw new ForgeError('token', `cannot read the file in ${source.variable} (${(cause as { code: string }).code})`);
+    }
+    if (/^[!-~]+$/.test(token)) return token;
+    throw new ForgeError('token', `${source.variable} does not give a token: expected one word of ASCII characters`);
+  }
+
+  /** Resolves with a success or a refusal of the service. Rejects for a rate limit, a bad token and an outage. */
+  send(url: string, init: RequestInit = {}): Promise<Reply> {
+    return this.#exchange(url, init, false);
+  }
+
+  /** `send` for an SDK. */
+  readonly fetch = async (url: string, init: RequestInit): Promise<Response> => {
+    const { status, headers, text } = await this.send(url, init);
+    return new Response(text === '' ? null : text, { status, headers });
+  };
+
+  /** The end of a log, or null if it is gone. Follows a redirect to a storage host, without the token. */
+  async downloadLog(url: string): Promise<string | null> {
+    const reply = await this.#exchange(url, {}, true);
+    if (reply.status === 404 || reply.status === 410) return null;
+    if (reply.status >= 400) throw this.refusal('the download of a log', reply);
+    return reply.text;
+  }
+
+  refusal(what: string, { status, json }: Pick<Reply, 'status' | 'json'>): ForgeError {
+    return this.error('refused', `refused ${what} (${status}): ${describeBody(json)}`);
+  }
+
+  /** `what` continues the name of the service, and may quote it. */
+  error(code: ForgeError['code'], what: string, retryAfterMs?: number): ForgeError {
+    const advice = code === 'token' ? `: put a valid token in ${this.#source.variable}` : '';
+    return new ForgeError(code, `${this.#name} ${what.replaceAll(this.token(), '[token]')}${advice}`, retryAfterMs);
+  }
+
+  /** Records which part of the hourly limit the latest poll of `list` cost. */
+  recordPoll(list: string, hourlyShare: number): void {
+    this.#hourlyShares.set(list, hourlyShare);
+  }
+
+  minimumIntervalMs(): number {
+    const share = [...this.#hourlyShares.values()].reduce((sum, each) => sum + each, 0);
+    return Math.round((share / HOURLY_SHARE_MAX) * HOUR_MS);
+  }
+
+  async #exchange(url: string, init: RequestInit, isLog: boolean): Promise<Reply> {
+    if (Date.now() < this.#pausedUntil) throw this.#rateLimitError();
+    const token = this.token();
+    const timeout = new AbortController();
+    const timer = setTimeout(() => timeout.abort(new Error(`no response within ${TIMEOUT_MS / 1000} s`)), TIMEOUT_MS);
+    let response: Response;
+    let text: string;
+    try {
+      response = await this.#follow(new URL(url), { ...init, signal: timeout.signal }, token, isLog);
+      text = isLog && response.ok ? await readLogEnd(response) : await response.text();
+    } catch (error) {
+      if (error instanceof ForgeError) throw error;
+      const cause = messageOf((error as Error).cause ?? error) || messageOf(error);
+      throw this.error('unavailable', `cannot be reached: ${cause.replaceAll(token, '[token]')}`);
+    } finally {
+      clearTimeout(timer);
+    }
+    const { status, headers } = response;
+    if (isLog && (response.ok || status === 404)) return { status, headers, text, json: null };
+    if (!response.ok) text = text.replaceAll(token, '[token]');
+    return this.#classify({ status, headers, text, json: parseJson(text) });
+  }
+
+  async #follow(first: URL, init: RequestInit, token: string, isLog: boolean): Promise<Response> {
+    let url = first;
+    for (let redirects = 0; redirects <= REDIRECTS_MAX; redirects++) {
+      const headers = new Headers(init.headers);
+      if (url.origin === first.origin) headers.set('authorization', this.#authorization(token));
+      const response = await fetch(url, { ...init, headers, redirect: 'manual' });
+      const location = response.headers.get('location');
+      if (response.status < 300 || response.status >= 400 || location === null) return response;
+      await response.body?.cancel();
+      url = new URL(location, url);
+      if (url.origin !== first.origin && !(isLog && ['https:', first.protocol].includes(url.protocol)))
+        throw this.error('refused', `redirects to ${url.origin}, which does not get the token: check the server's address`);
+    }
+    throw this.error('unavailable', `redirects more than ${REDIRECTS_MAX} times`);
+  }
+
+  #classify(reply: Reply): Reply {
+    const { status, headers, json } = reply;
+    this.serverTimeMs = Date.parse(headers.get('date') ?? '') || Date.now();
+    const isLimited =
+      status === 429 ||
+      graphqlErrors(json).some(({ kind }) => /RATE_?LIMIT/i.test(kind)) ||
+      (status === 403 &&
+        (headers.has('retry-after') ||
+          headers.get('x-ratelimit-remaining') === '0' ||
+          /rate limit|abuse detection/i.test(describeBody(json))));
+    const waitMs = requestedWaitMs(headers, this.serverTimeMs, isLimited);
+    if (isLimited || waitMs !== undefined) {
+      const pauseMs = Math.min(waitMs ?? PAUSE_MS * 2 ** this.#pauses++, HOUR_MS + PAUSE_MS);
+      this.#pausedUntil = Math.max(this.#pausedUntil, Date.now() + pauseMs);
+    }
+    if (isLimited) throw this.#rateLimitError();
+    if (status === 401) throw this.error('token', 'does not accept the token');
+    if (status >= 500 || status === 408) throw this.error('unavailable', `is unavailable (${status})`, waitMs);
+    if (json === undefined || (status >= 300 && status < 400))
+      throw this.error('unavailable', `sent a response that is not JSON (${status}): check its address, and any proxy before it`);
+    this.#pauses = 0;
+    return reply;
+  }
+
+  #rateLimitError(): ForgeError {
+    const waitMs = Math.max(1, this.#pausedUntil - Date.now());
+    return new ForgeError('rate-limit', `${this.#name} accepts no requests for ${Math.ceil(waitMs / 1000)} s`, waitMs);
+  }
+}
+
+/** Every item of a list. `readPage` gets the cursor that the page before returned; a null cursor ends the list. */
+export async function collectPages<Item, Cursor>(
+  readPage: (cursor: Cursor | null) => Promise<readonly [items: readonly Item[], next: Cursor | null]>,
+): Promise<Item[]> {
+  const all: Item[] = [];
+  for (let pages = 0, cursor: Cursor | null = null; pages < PAGES_MAX; pages++) {
+    const [items, next] = await readPage(cursor);
+    for (const item of items) all.push(item);
+    if (next === null) return all;
+    cursor = next;
+  }
+  throw new ForgeError('refused', `a list has more than ${PAGES_MAX} pages`);
+}
+
+/** A page of a GraphQL connection. */
+export interface Page<Node> {
+  readonly nodes: readonly (Node | null)[];
+  readonly pageInfo: { readonly hasNextPage: boolean; readonly endCursor: string | null };
+}
+export const PAGE_INFO = 'pageInfo { hasNextPage endCursor }';
+
+/** Every node of a GraphQL connection. `first` is its first page, if an earlier query had it. */
+export function collectNodes<Node>(readPage: (after: string | null) => Promise<Page<Node>>, first?: Page<Node>): Promise<Node[]> {
+  return collectPages<Node, string>(async (after) => {
+    const { nodes, pageInfo } = after === null && first !== undefined ? first : await readPage(after);
+    return [nodes.filter((node) => node !== null), pageInfo.hasNextPage ? pageInfo.endCursor : null];
+  });
+}
+
+/** `kind` joins the fields in which GitHub and Linear classify an error. */
+export function graphqlErrors(json: unknown): { kind: string; message: string; path: string }[] {
+  type Entry = { type?: string; message?: string; path?: string[]; extensions?: { code?: string; type?: string } } | null;
+  const errors = (json as { errors?: unknown } | null | undefined)?.errors;
+  return (Array.isArray(errors) ? (errors as Entry[]) : []).map((error) => ({
+    kind: [error?.type, error?.extensions?.code, error?.extensions?.type].join(' '),
+    message: error?.message ?? JSON.stringify(error),
+    path: error?.path?.join('.') ?? '',
+  }));
+}
+
+/** The service's own words in the body of a refusal. */
+export function describeBody(json: unknown): string {
+  const { message } = (json ?? {}) as { message?: string };
+  return [message, ...graphqlErrors(json).map((error) => error.message)].filter(Boolean).join('; ') || 'no reason given';
+}
+
+/** A cut log starts with an ellipsis. */
+export function logEnd(text: string): string {
+  return text.length <= LOG_CHARACTERS_MAX ? text : `…${text.slice(1 - LOG_CHARACTERS_MAX)}`.toWellFormed();
+}
+
+async function readLogEnd({ body }: Response): Promise<string> {
+  let text = '';
+  for await (const chunk of body?.pipeThrough(new TextDecoderStream()) ?? []) text = logEnd(text + chunk);
+  return text;
+}
+
+function parseJson(text: string): unknown {
+  try {
+    return text === '' ? null : JSON.parse(text);
+  } catch {
+    return undefined;
+  }
+}
+
+/** Times are compared with the server's clock, so a wrong local clock does not matter. */
+function requestedWaitMs(headers: Headers, serverTimeMs: number, isLimited: boolean): number | undefined {
+  const retryAfter = headers.get('retry-after') ?? '';
+  const waits = [/^\d+$/.test(retryAfter) ? Number(retryAfter) * 1000 : Date.parse(retryAfter) - serverTimeMs];
+  for (const [quota, exhausted] of Object.entries(QUOTAS)) {
+    const remaining = Number(headers.get(`x-ratelimit-${quota}remaining`) ?? NaN);
+    const reset = Number(headers.get(`x-ratelimit-${quota}reset`) ?? NaN);
+    if (remaining <= (isLimited ? exhausted : 0)) waits.push((quota === '' ? reset * 1000 : reset) - serverTimeMs);
+  }
+  const known = waits.filter(Number.isFinite);
+  return known.length === 0 ? undefined : Math.max(1000, ...known);
+}

@@ -1,0 +1,119 @@
+/** Requests to one repository through Gitea's REST API, and what its issues and pull requests have in common. */
+import { collectPages, type Connection, type Reply } from './connection.ts';
+import { commentKey } from './markers.ts';
+import type { Comment } from './types.ts';
+
+const PAGE_SIZE = 50;
+const ACTIONS_USER_ID = -2;
+
+export interface GiteaText {
+  readonly id: number;
+  readonly body: string;
+  readonly user: { readonly id: number; readonly login: string } | null;
+  /** Set for text that was migrated from another service. `user` is then not its author. */
+  readonly original_author?: string;
+  readonly created_at: string;
+  readonly updated_at: string;
+}
+
+export class GiteaApi {
+  readonly connection: Connection;
+  /** `owner/name` */
+  readonly repository: string;
+  readonly #root: string;
+  #pageSize: number | undefined;
+  #identity: { readonly token: string; readonly account: string } | undefined;
+
+  constructor(connection: Connection, server: string, repository: string) {
+    this.connection = connection;
+    this.repository = repository;
+    this.#root = `${server}/api/v1`;
+  }
+
+  url(path: string): string {
+    return `${this.#root}/repos/${this.repository}${path}`;
+  }
+
+  /** Rejects for a refusal, unless its status is `expected`. */
+  request(method: string, path: string, body?: object, expected: readonly number[] = []): Promise<Reply> {
+    return this.#send(method, this.url(path), body, expected);
+  }
+
+  async get<T>(path: string): Promise<T> {
+    return this.#content<T>(await this.request('GET', path));
+  }
+
+  /** Null if it does not exist. Gitea also answers 404 when the token cannot see the repository, which is an error. */
+  async find<T>(path: string): Promise<T | null> {
+    const reply = await this.request('GET', path, undefined, [404]);
+    if (reply.status !== 404) return this.#content<T>(reply);
+    await this.get('/issues?limit=1');
+    return null;
+  }
+
+  /**
+   * Every item of a list. `field` names the array in a response that is an object. Gitea removes hidden items after paging, so a short
+   * page need not be the last; a list with `hasGaps` also lacks a total, and ends with an empty page.
+   */
+  async list<T>(path: string, options: { field?: string; hasGaps?: boolean; isOptional?: boolean } = {}): Promise<T[]> {
+    const size = (this.#pageSize ??= await this.#readPageSize());
+    return collectPages<T, number>(async (cursor) => {
+      const page = cursor ?? 1;
+      const query = `${path.includes('?') ? '&' : '?'}limit=${size}&page=${page}`;
+      const reply = await this.request('GET', path + query, undefined, options.isOptional === true ? [404] : []);
+      if (reply.status === 404) return [[], null];
+      const json = options.field === undefined ? reply.json : this.#content<Record<string, unknown>>(reply)[options.field];
+      const items = (json ?? []) as T[];
+      if (!Array.isArray(items)) throw this.connection.error('unavailable', `sent no list for ${path}`);
+      const total = Number(reply.headers.get('x-total-count'));
+      const hasMore = options.hasGaps === true ? items.length > 0 : items.length >= size || page * size < total;
+      return [items, hasMore ? page + 1 : null];
+    });
+  }
+
+  async account(): Promise<string> {
+    const token = this.connection.token();
+    if (this.#identity?.token === token) return this.#identity.account;
+    const user = this.#content<GiteaText['user']>(await this.#send('GET', `${this.#root}/user`));
+    this.#identity = { token, account: authorOf({ user }) };
+    return this.#identity.account;
+  }
+
+  /** The conversation of an issue or a pull request, with the key of each comment that is Skein's. This list has no pages. */
+  async comments(number: number | string): Promise<(GiteaText & { readonly key: string | undefined })[]> {
+    const account = await this.account();
+    const comments = await this.get<GiteaText[]>(`/issues/${number}/comments`);
+    return comments.map((each) => ({ ...each, key: authorOf(each) === account ? commentKey(each.body) : undefined }));
+  }
+
+  async othersComments(number: number): Promise<Comment[]> {
+    return (await this.comments(number)).filter(({ key }) => key === undefined).map(toComment);
+  }
+
+  async #readPageSize(): Promise<number> {
+    const settings = this.#content<{ max_response_items: number }>(await this.#send('GET', `${this.#root}/settings/api`));
+    return Math.min(PAGE_SIZE, settings.max_response_items);
+  }
+
+  async #send(method: string, url: string, body?: object, expected: readonly number[] = []): Promise<Reply> {
+    const headers = { accept: 'application/json', 'content-type': 'application/json' };
+    const reply = await this.connection.send(url, { method, headers, body: body === undefined ? null : JSON.stringify(body) });
+    if (reply.status < 400 || expected.includes(reply.status)) return reply;
+    throw this.connection.refusal(`${method} ${new URL(url).pathname}`, reply);
+  }
+
+  #content<T>({ json, status }: Reply): T {
+    if (json === null) throw this.connection.error('unavailable', `sent an empty response (${status})`);
+    return json as T;
+  }
+}
+
+/** Gitea's API does not reveal who edited a text. */
+export function authorOf({ user, original_author = '' }: Pick<GiteaText, 'user' | 'original_author'>): string {
+  if (user?.id === ACTIONS_USER_ID) return `${user.login.toLowerCase()}[bot]`;
+  return user === null || user.id <= 0 || original_author !== '' ? '' : user.login.toLowerCase();
+}
+
+export function toComment(text: GiteaText): Comment {
+  return { id: `comment-${text.id}`, text: text.body, authors: [authorOf(text)], at: Date.parse(text.created_at) };
+}

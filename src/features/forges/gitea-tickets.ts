@@ -1,0 +1,88 @@
+/** Gitea's issues as tickets. */
+import { authorOf, type GiteaApi, type GiteaText } from './gitea-api.ts';
+import { markComment, normalize } from './markers.ts';
+import type { Ticket, Tracker } from './types.ts';
+import { VersionCache } from './version-cache.ts';
+
+interface Issue extends GiteaText {
+  readonly number: number;
+  readonly title: string;
+  readonly html_url: string;
+  readonly state: string;
+  readonly comments: number;
+  readonly labels: readonly { readonly name: string }[] | null;
+  readonly pull_request?: object | null;
+  readonly repository: { readonly id: number; readonly full_name: string } | null;
+}
+
+interface TimelineEvent extends GiteaText {
+  readonly type: string;
+  readonly label: { readonly name: string } | null;
+}
+
+export function giteaTickets(api: GiteaApi, label: string): Tracker {
+  const isLabel = (each: { name: string } | null): boolean => each?.name.toLowerCase() === label.toLowerCase();
+  const isActive = (issue: Issue): boolean => issue.state === 'open' && (issue.labels ?? []).some(isLabel);
+  const find = async (id: string): Promise<Issue | null> => (/^[1-9]\d*$/.test(id) ? api.find<Issue>(`/issues/${id}`) : null);
+
+  async function describe(issue: Issue): Promise<Ticket> {
+    const path = `/issues/${issue.number}`;
+    const events = await api.list<TimelineEvent>(`${path}/timeline`, { hasGaps: true });
+    // The list is missing in a repository that has dependencies switched off.
+    const dependencies = await api.list<Issue>(`${path}/dependencies`, { isOptional: true });
+    const labelled = events.findLast((event) => event.type === 'label' && event.body === '1' && isLabel(event.label));
+    return {
+      id: String(issue.number),
+      title: issue.title,
+      text: issue.body,
+      url: issue.html_url,
+      authors: [...new Set([issue, ...events.filter(({ type }) => type === 'change_title')].map(authorOf))],
+      isActive: isActive(issue),
+      labelledBy: labelled === undefined ? '' : authorOf(labelled),
+      blockers: dependencies
+        .filter(({ state }) => state !== 'closed')
+        .map(({ repository, number }) =>
+          repository?.id === issue.repository?.id ? String(number) : `${repository?.full_name ?? 'hidden'}#${number}`,
+        ),
+      comments: issue.comments === 0 ? [] : await api.othersComments(issue.number),
+      reference: `Closes #${issue.number}`,
+    };
+  }
+
+  const cache = new VersionCache<Issue>(
+    ({ title, body, comments }) => [title, body, comments],
+    async (issue) => {
+      const ticket = await describe(issue).catch(async (error: unknown) => {
+        // Gitea answers 500 for the timeline of an issue that has just been deleted.
+        if ((await find(String(issue.number))) !== null) throw error;
+        return null;
+      });
+      const blockers = ticket?.blockers ?? [];
+      return { content: ticket, isWaiting: blockers.length > 0, dependsOn: blockers.map(Number) };
+    },
+  );
+
+  return {
+    async versions() {
+      // Gitea splits the filter at commas, and ignores it for an unknown label and for an organisation's.
+      const filter = label.includes(',') ? '' : `&labels=${encodeURIComponent(label)}`;
+      const issues = await api.list<Issue>(`/issues?state=open&type=issues${filter}`);
+      const versions = await cache.poll(issues.filter(isActive), api.connection.serverTimeMs);
+      return new Map(versions.map(([issue, version]) => [String(issue.number), version]));
+    },
+    async read(id) {
+      const issue = await find(id);
+      return issue === null || (issue.pull_request ?? null) !== null ? null : describe(issue);
+    },
+    async comment(id, key, markdown) {
+      const body = markComment(key, markdown);
+      if ((await find(id)) === null) throw api.connection.error('refused', `has no issue ${id} in ${api.repository}`);
+      const own = (await api.comments(id)).find((each) => each.key === key);
+      if (own === undefined) await api.request('POST', `/issues/${id}/comments`, { body });
+      else if (normalize(own.body) !== normalize(body)) await api.request('PATCH', `/issues/comments/${own.id}`, { body });
+    },
+    async complete(id) {
+      if ((await find(id))?.state === 'open') await api.request('PATCH', `/issues/${id}`, { state: 'closed' });
+    },
+  };
+}

@@ -1,0 +1,188 @@
+/** Pull requests on Gitea. */
+import { type Connection, describeBody } from './connection.ts';
+import { authorOf, GiteaApi, type GiteaText, toComment } from './gitea-api.ts';
+import { giteaTickets } from './gitea-tickets.ts';
+import { publish, type PullRequestWriter, versionsByBranch } from './publish.ts';
+import type { Comment, CommitCheck, ForgeClient, ForgePullRequest } from './types.ts';
+import { VersionCache } from './version-cache.ts';
+
+/** Gitea reports `mergeable: false` for a conflict, and also during its check for one. A check normally ends within this time. */
+const CONFLICT_CHECK_MS = 10_000;
+/** For this long after a change, CI may yet start or be run again. */
+const RECENT_MS = 30 * 60_000;
+const REVIEW_STATES: Readonly<Record<string, Comment['review']>> = {
+  APPROVED: 'approved',
+  REQUEST_CHANGES: 'changes-requested',
+  COMMENT: 'commented',
+};
+
+interface Branch {
+  /** The name, which `ref` loses once the branch is deleted. */
+  readonly label: string;
+  readonly sha: string;
+  readonly repo_id: number;
+  readonly repo: { readonly owner: { readonly login: string }; readonly default_merge_style: string } | null;
+}
+
+interface Pull extends GiteaText {
+  readonly number: number;
+  readonly title: string;
+  readonly html_url: string;
+  readonly state: 'open' | 'closed';
+  readonly merged: boolean;
+  readonly mergeable: boolean;
+  readonly draft: boolean;
+  readonly merge_base: string;
+  readonly head: Branch;
+  readonly base: Branch;
+}
+
+interface Review extends GiteaText {
+  readonly state: string;
+  readonly dismissed: boolean;
+  readonly comments_count: number;
+  readonly submitted_at: string;
+}
+
+type LineComment = GiteaText & { readonly path: string; readonly position: number; readonly original_position: number };
+type Status = Readonly<Record<'context' | 'status' | 'description' | 'target_url', string>>;
+
+export function openGitea(connection: Connection, server: string, repository: string): Omit<ForgeClient, 'gitEnvironment'> {
+  const api = new GiteaApi(connection, server, repository);
+  const caches = new Map<string, VersionCache<Pull>>();
+  const unmergeable = new Map<number, { readonly commits: string; readonly sinceMs: number }>();
+  // A page can hold null for a pull request that Gitea fails to load.
+  const listOpen = async (): Promise<Pull[]> =>
+    (await api.list<Pull | null>('/pulls?state=open&sort=oldest')).filter((pull) => pull !== null);
+  const isFromFork = ({ head, base }: Pull): boolean => head.repo_id !== base.repo_id;
+
+  function hasConflict({ number, state, mergeable, draft, merge_base, head, base }: Pull): boolean | null {
+    // A draft is never mergeable, and a branch that contains its base cannot conflict.
+    if (mergeable || draft || state !== 'open' || merge_base === base.sha) {
+      unmergeable.delete(number);
+      return mergeable ? false : null;
+    }
+    const commits = head.sha + base.sha;
+    if (unmergeable.get(number)?.commits !== commits) unmergeable.set(number, { commits, sinceMs: Date.now() });
+    return Date.now() - unmergeable.get(number)!.sinceMs >= CONFLICT_CHECK_MS ? true : null;
+  }
+
+  async function readChecks(head: string): Promise<CommitCheck[]> {
+    const statuses = await api.list<Status>(`/commits/${encodeURIComponent(head)}/status`, { field: 'statuses' });
+    return statuses
+      .map(({ context, status, description, target_url }): CommitCheck => {
+        const state = status === 'pending' ? 'pending' : status === 'success' || status === 'skipped' ? 'passed' : 'failed';
+        const url = target_url.startsWith('/') ? new URL(server).origin + target_url : target_url;
+        return { name: context, state, summary: description, url };
+      })
+      .toSorted((a, b) => (a.name < b.name ? -1 : 1));
+  }
+
+  async function readReviews(number: number): Promise<Comment[]> {
+    const comments: Comment[] = [];
+    for (const each of await api.list<Review>(`/pulls/${number}/reviews`)) {
+      const review = REVIEW_STATES[each.state];
+      if (review === undefined) continue;
+      const at = Date.parse(each.submitted_at);
+      const lines = each.comments_count === 0 ? [] : await api.get<LineComment[]>(`/pulls/${number}/reviews/${each.id}/comments`);
+      // `submitted_at` is when the review was started, which can be long before others could see it.
+      const visibleAt = Math.max(at, ...lines.map((line) => Date.parse(line.created_at)));
+      for (const line of lines.toSorted((a, b) => a.id - b.id))
+        comments.push({ ...toComment(line), at: visibleAt, path: line.path, line: line.position || line.original_position });
+      comments.push({
+        ...toComment(each),
+        id: `review-${each.id}`,
+        at: visibleAt,
+        review: each.dismissed ? 'commented' : review,
+      });
+    }
+    return comments;
+  }
+
+  async function describe(pull: Pull): Promise<ForgePullRequest> {
+    return {
+      number: pull.number,
+      url: pull.html_url,
+      state: pull.merged ? 'merged' : pull.state,
+      head: pull.head.sha,
+      hasConflict: hasConflict(pull),
+      checks: pull.head.sha === '' ? [] : await readChecks(pull.head.sha),
+      comments: [...(await api.othersComments(pull.number)), ...(await readReviews(pull.number))].toSorted((a, b) => a.at - b.at),
+    };
+  }
+
+  const createCache = (): VersionCache<Pull> =>
+    new VersionCache<Pull>(
+      ({ head, mergeable, draft }) => [head.sha, mergeable, draft],
+      async (listed) => {
+        // Gitea postpones the conflict check of an inactive pull request until someone requests it singly.
+        const pull = listed.mergeable ? listed : await api.get<Pull>(`/pulls/${listed.number}`);
+        const content = await describe(pull);
+        const isWaiting =
+          (content.hasConflict === null && !pull.draft) ||
+          content.checks.some(({ state }) => state === 'pending') ||
+          connection.serverTimeMs - Date.parse(pull.updated_at) < RECENT_MS;
+        return { content, isWaiting };
+      },
+    );
+
+  const writer: PullRequestWriter = {
+    owner: repository.split('/')[0]!,
+    async find(branch) {
+      const account = await api.account();
+      return (await listOpen())
+        .filter(({ head }) => head.label === branch)
+        .map((pull) => ({
+          ...pull,
+          url: pull.html_url,
+          base: pull.base.label,
+          fork: isFromFork(pull) ? (pull.head.repo?.owner.login ?? '') : null,
+          isOwn: authorOf(pull) === account,
+        }));
+    },
+    create: async (fields) => (await api.request('POST', '/pulls', fields)).json as Pull,
+    update: (number, fields) => api.request('PATCH', `/pulls/${number}`, fields),
+  };
+
+  return {
+    account: () => api.account(),
+    minimumIntervalMs: () => 0,
+    tickets: (label) => giteaTickets(api, label),
+    publish: (draft) => publish(writer, draft),
+    read: async (number) => describe(await api.get<Pull>(`/pulls/${number}`)),
+    async versions(prefix) {
+      const account = await api.account();
+      const open = await listOpen();
+      for (const number of unmergeable.keys()) if (!open.some((pull) => pull.number === number)) unmergeable.delete(number);
+      const own = open.filter((pull) => pull.head.label.startsWith(prefix) && (!isFromFork(pull) || authorOf(pull) === account));
+      if (!caches.has(prefix)) caches.set(prefix, createCache());
+      const versions = await caches.get(prefix)!.poll(own, connection.serverTimeMs);
+      return versionsByBranch(versions.map(([pull, version]) => [pull.head.label, version]));
+    },
+    async log(head, check) {
+      const url = (await readChecks(head)).find(({ name }) => name === check)?.url ?? '';
+      const [jobPath] = /\/actions\/runs\/\d+\/jobs\/\d+$/.exec(url) ?? [];
+      if (jobPath === undefined) return null;
+      const query = `/actions/runs?head_sha=${encodeURIComponent(head)}`;
+      for (const run of await api.list<{ id: number }>(query, { field: 'workflow_runs', isOptional: true })) {
+        const jobs = await api.list<{ id: number; html_url: string }>(`/actions/runs/${run.id}/jobs`, { field: 'jobs' });
+        const job = jobs.find(({ html_url }) => html_url.endsWith(jobPath));
+        if (job !== undefined) return connection.downloadLog(api.url(`/actions/jobs/${job.id}/logs`));
+      }
+      return null;
+    },
+    async merge(number, head) {
+      const pull = await api.get<Pull>(`/pulls/${number}`);
+      if (pull.merged) return null;
+      if (pull.state === 'closed') return 'the pull request is closed';
+      if (pull.head.sha !== head) return `the head of the pull request is now ${pull.head.sha}`;
+      const fields = { Do: pull.base.repo?.default_merge_style ?? 'merge', head_commit_id: head };
+      const { status, json } = await api.request('POST', `/pulls/${number}/merge`, fields, [405, 409]);
+      return status < 400 || (await api.get<Pull>(`/pulls/${number}`)).merged ? null : describeBody(json);
+    },
+    async close(number) {
+      if ((await api.get<Pull>(`/pulls/${number}`)).state === 'open')
+        await api.request('PATCH', `/pulls/${number}`, { state: 'closed' });
+    },
+  };
+}

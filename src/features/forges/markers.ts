@@ -1,0 +1,72 @@
+/** The HTML comments by which Skein recognises its own text in descriptions and comments. */
+import { createHash } from 'node:crypto';
+import { ForgeError } from './errors.ts';
+
+/** Gitea cuts titles at 255 characters and GitHub refuses longer ones. The rest is room for a person's prefix. */
+const TITLE_CHARACTERS_MAX = 220;
+const BLOCK = /<!-- skein:begin ([0-9a-f]+) ([\w-]*) -->((?:(?!<!-- skein:begin ).)*?)<!-- skein:end -->/s;
+/** Only at the very start, so that a quotation of the comment does not match. */
+const COMMENT_MARKER = /^<!-- skein:comment ([A-Za-z0-9-]+) -->/;
+
+export interface Description {
+  readonly title: string;
+  readonly body: string;
+}
+
+/**
+ * The title and body to give a pull request. Skein's text stands between two markers, and what people wrote around it stays. If they
+ * edited between the markers, their version is kept below the new text. A title keeps their additions, or stays if they rewrote it.
+ */
+export function mergeDescription(existing: Description | null, draft: Description): Description {
+  const characters = Array.from(draft.title.toWellFormed().replace(/\s+/g, ' ').trim());
+  const isLong = characters.length > TITLE_CHARACTERS_MAX;
+  const title = isLong ? `${characters.slice(0, TITLE_CHARACTERS_MAX - 1).join('')}…` : characters.join('');
+  const text = normalize(isLong ? `${characters.join('')}\n\n${draft.body}` : draft.body).replaceAll(
+    '<!-- skein:',
+    '<!-- skein ',
+  );
+  const begin = `<!-- skein:begin ${digest(text)} ${Buffer.from(title).toString('base64url')} -->`;
+  const block = `${begin}\n\n${text}\n\n<!-- skein:end -->`;
+  if (existing === null) return { title, body: block };
+
+  const found = BLOCK.exec(existing.body);
+  if (found === null) {
+    const theirs = normalize(existing.body);
+    return { title: existing.title, body: theirs === '' || theirs === text ? block : `${existing.body}\n\n${block}` };
+  }
+  const [whole, written, encodedTitle, inside] = found as unknown as [string, string, string, string];
+  const isEdited = digest(normalize(inside)) !== written;
+  let replacement = block;
+  if (written === digest(text)) replacement = `${begin}${inside}<!-- skein:end -->`;
+  else if (isEdited && normalize(inside) !== '')
+    replacement += `\n\n---\n\nAn earlier description, as edited:\n\n${inside.trim()}`;
+  const previousTitle = Buffer.from(encodedTitle, 'base64url').toString();
+  return {
+    title: previousTitle === '' ? existing.title : existing.title.replace(previousTitle, () => title),
+    body: existing.body.slice(0, found.index) + replacement + existing.body.slice(found.index + whole.length),
+  };
+}
+
+export function markComment(key: string, markdown: string): string {
+  return `<!-- skein:comment ${checkKey(key)} -->\n\n${normalize(markdown)}`;
+}
+
+/** The key in a comment's marker. Anyone can copy a marker, so the caller also checks the author. */
+export function commentKey(body: string): string | undefined {
+  return COMMENT_MARKER.exec(body)?.[1];
+}
+
+export function checkKey(key: string): string {
+  if (/^[A-Za-z0-9-]+$/.test(key)) return key;
+  throw new ForgeError('refused', `${JSON.stringify(key)} is not a comment key: use letters, digits and hyphens`);
+}
+
+/** Text as it comes back from a service or a browser's form. */
+export function normalize(text: string): string {
+  return text.toWellFormed().replaceAll('\r\n', '\n').trim();
+}
+
+/** 64 bits of a hash, in hexadecimal. */
+export function digest(value: unknown): string {
+  return createHash('sha256').update(JSON.stringify(value)).digest('hex').slice(0, 16);
+}

@@ -1,0 +1,112 @@
+/** Finds the server, the repository and the token, and loads the client. Only the remote and the environment can name a server. */
+import { resolve } from 'node:path';
+import { messageOf } from '../../core/kernel/index.ts';
+import { failure } from '../../platform/problem.ts';
+import { isLoopback } from '../../runtime/embedded/http-guard.ts';
+import { Connection, type TokenSource } from './connection.ts';
+import type { ForgeClient, ForgeKind } from './types.ts';
+
+type Environment = Readonly<Record<string, string | undefined>>;
+
+/** The variables that hold a token or lead to one. No agent or check may see them. */
+export const FORGE_SECRET_VARIABLES: readonly string[] = [
+  'SKEIN_FORGE_TOKEN',
+  'SKEIN_FORGE_TOKEN_FILE',
+  'GITHUB_TOKEN',
+  'GH_TOKEN',
+  'GITEA_TOKEN',
+  'LINEAR_API_KEY',
+  'LINEAR_API_KEY_FILE',
+];
+
+/**
+ * The client for the repository at `remoteUrl`. It sends no request yet. `SKEIN_FORGE_URL` overrides the server and
+ * `SKEIN_FORGE_REPOSITORY` the name. The token comes from the file `SKEIN_FORGE_TOKEN_FILE`, which is read for each request, else from
+ * `SKEIN_FORGE_TOKEN`, else from the service's usual variable. Rejects with `ProblemError`.
+ */
+export async function openForge(options: {
+  readonly kind: ForgeKind;
+  readonly remoteUrl: string;
+  readonly env: Environment;
+}): Promise<ForgeClient> {
+  const { kind, remoteUrl } = options;
+  const env = { ...options.env };
+  const { server, repository } = locateRepository(remoteUrl, env);
+  const { host } = new URL(server);
+  if (kind !== 'gitea') throw failure('usage', 'GitHub is not supported yet', '');
+  const source = findToken(env, ['SKEIN_FORGE_TOKEN_FILE', 'SKEIN_FORGE_TOKEN', 'GITEA_TOKEN'], host);
+  const connection = connect(`Gitea at ${host}`, source, (token) => `token ${token}`);
+  const client = (await import('./gitea.ts')).openGitea(connection, server, repository);
+  return { ...client, gitEnvironment: async () => gitEnvironment(server, connection.token(), env) };
+}
+
+/** `server` is the address of the web pages, without a final slash. Errors do not quote the remote, which may hold a password. */
+export function locateRepository(remoteUrl: string, env: Environment): { server: string; repository: string } {
+  const scpLike = /^(?:[^@/]+@)?(\[[^\]]+\]|[^:/@]{2,}):(?!\/\/)\/?(.*)$/.exec(remoteUrl.trim());
+  const parsed = URL.parse(scpLike === null ? remoteUrl : `ssh://${scpLike[1]}/${scpLike[2]}`);
+  const remote = parsed?.hostname === '' ? null : parsed;
+  const segments = (remote?.pathname ?? '').replace(/(\.git)?\/*$/, '').split('/');
+  const repository = env.SKEIN_FORGE_REPOSITORY || segments.slice(-2).join('/');
+  if (!/^(?!\.+\/)[\w.-]+\/(?!\.+$)[\w.-]+$/.test(repository)) {
+    const origin = env.SKEIN_FORGE_REPOSITORY ? 'SKEIN_FORGE_REPOSITORY' : "the remote's URL";
+    throw failure('usage', `${origin} does not name a repository`, 'set SKEIN_FORGE_REPOSITORY to OWNER/NAME');
+  }
+  let url: URL | null = null;
+  if (env.SKEIN_FORGE_URL) url = parseServer('SKEIN_FORGE_URL', env.SKEIN_FORGE_URL);
+  else if (remote?.protocol === 'http:' || remote?.protocol === 'https:') {
+    url = new URL(remote.origin + segments.slice(0, -2).join('/'));
+    if (url.protocol === 'http:' && !isLoopback(url.hostname)) {
+      const next = `use an https remote, or set SKEIN_FORGE_URL=${url.href} to allow it`;
+      throw failure('usage', `the token would travel to ${url.host} unencrypted`, next);
+    }
+  } else if (remote !== null) url = URL.parse(`https://${remote.hostname}`);
+  if (url === null)
+    throw failure('usage', "the remote's URL does not name a server", 'set SKEIN_FORGE_URL to the address of the forge');
+  const origin = url.origin.replace(/^https:\/\/(?:ssh|www|api)\.github\.com$/, 'https://github.com');
+  return { server: origin + url.pathname.replace(/(\/api\/v[13])?\/*$/, ''), repository };
+}
+
+function parseServer(variable: string, text: string): URL {
+  const url = URL.parse(text);
+  if (url !== null && /^https?:$/.test(url.protocol) && url.username + url.password + url.search + url.hash === '') return url;
+  throw failure('usage', `${variable} is not an http or https URL without credentials or a query`, `correct ${variable}`);
+}
+
+/** The first variable names a file. */
+function findToken(env: Environment, variables: readonly string[], service: string): TokenSource {
+  const variable = variables.find((name) => env[name]);
+  if (variable === undefined) throw failure('missing', `there is no token for ${service}`, `set one of ${variables.join(', ')}`);
+  return variable === variables[0] ? { variable, file: resolve(env[variable]!) } : { variable, value: env[variable]! };
+}
+
+function connect(name: string, source: TokenSource, authorization: (token: string) => string): Connection {
+  const connection = new Connection(name, source, authorization);
+  try {
+    connection.token();
+  } catch (error) {
+    throw failure('missing', messageOf(error), `correct ${source.variable}`);
+  }
+  return connection;
+}
+
+/** Settings for this server only, after those that the environment already has. */
+function gitEnvironment(server: string, token: string, env: Environment): Record<string, string> {
+  const inherited = Array.from({ length: Number(env.GIT_CONFIG_COUNT) || 0 }, (_, i) => [
+    env[`GIT_CONFIG_KEY_${i}`] ?? '',
+    env[`GIT_CONFIG_VALUE_${i}`] ?? '',
+  ]);
+  const settings = [
+    ...inherited,
+    [`http.${server}/.extraHeader`, `Authorization: Basic ${btoa(`x-access-token:${token}`)}`],
+    // After a redirect, git would send the header to the new host.
+    [`http.${server}/.followRedirects`, 'false'],
+  ];
+  return Object.fromEntries([
+    ['GIT_TERMINAL_PROMPT', '0'],
+    ['GIT_CONFIG_COUNT', String(settings.length)],
+    ...settings.flatMap(([key, value], i) => [
+      [`GIT_CONFIG_KEY_${i}`, key],
+      [`GIT_CONFIG_VALUE_${i}`, value],
+    ]),
+  ]) as Record<string, string>;
+}

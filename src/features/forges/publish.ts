@@ -1,0 +1,60 @@
+/** Decides which pull request is Skein's, and opens or updates it. The same on every forge. */
+import { ForgeError } from './errors.ts';
+import { type Description, mergeDescription, normalize } from './markers.ts';
+import type { Forge, PullRequestDraft } from './types.ts';
+
+export interface OpenPullRequest extends Description {
+  readonly number: number;
+  readonly url: string;
+  readonly base: string;
+  /** The owner of the repository that has its branch, if that is a fork. */
+  readonly fork: string | null;
+  /** The token's account opened it. */
+  readonly isOwn: boolean;
+}
+
+export interface PullRequestWriter {
+  /** The repository's owner. */
+  readonly owner: string;
+  /** The open pull requests from branches of this name, in any fork. */
+  find(branch: string): Promise<readonly OpenPullRequest[]>;
+  create(fields: Description & { head: string; base: string }): Promise<{ number: number; html_url: string }>;
+  update(number: number, fields: Partial<Description> & { base?: string }): Promise<unknown>;
+}
+
+export async function publish(writer: PullRequestWriter, draft: PullRequestDraft): ReturnType<Forge['publish']> {
+  const { branch, base } = draft;
+  const fork = draft.fork === undefined || draft.fork.toLowerCase() === writer.owner.toLowerCase() ? null : draft.fork;
+  const find = async (): Promise<OpenPullRequest | undefined> => {
+    const open = (await writer.find(branch)).filter((each) => each.fork?.toLowerCase() === fork?.toLowerCase());
+    // Someone else may propose the same branch for another base.
+    return open.find((each) => each.base === base) ?? open.find((each) => each.isOwn);
+  };
+  let existing = await find();
+  if (existing === undefined) {
+    try {
+      const head = fork === null ? branch : `${fork}:${branch}`;
+      const created = await writer.create({ ...mergeDescription(null, draft), head, base });
+      return { number: created.number, url: created.html_url, isNew: true };
+    } catch (error) {
+      // An earlier request, whose response was lost, may have finished in between.
+      if (error instanceof ForgeError && error.code === 'refused') existing = await find();
+      if (existing === undefined) throw error;
+    }
+  }
+  const { title, body } = mergeDescription(existing, draft);
+  const changes = {
+    ...(title === existing.title ? {} : { title }),
+    ...(normalize(body) === normalize(existing.body) ? {} : { body }),
+    ...(base === existing.base ? {} : { base }),
+  };
+  if (Object.keys(changes).length > 0) await writer.update(existing.number, changes);
+  return { number: existing.number, url: existing.url, isNew: false };
+}
+
+/** One version for each branch, which covers all of its pull requests. */
+export function versionsByBranch(pullRequests: readonly (readonly [branch: string, version: string])[]): Map<string, string> {
+  const versions = new Map<string, string>();
+  for (const [branch, version] of pullRequests) versions.set(branch, (versions.get(branch) ?? '') + version);
+  return versions;
+}

@@ -1,0 +1,74 @@
+/**
+ * Versions for a service whose lists do not show every change. An item is read again when its entry in the list changes. Besides,
+ * each poll reads a bounded number of items that are waiting for something, and a few of the others, both in rotation.
+ */
+import { digest } from './markers.ts';
+
+const WAITING_PER_POLL = 20;
+const OTHERS_PER_POLL = 10;
+const CONCURRENCY = 4;
+/** Timestamps have whole seconds, so a second change within this time can leave the list as it was. */
+export const TIMESTAMP_RESOLUTION_MS = 2000;
+
+export interface Reading {
+  /** Everything that the version covers. Null if the item has left the list. */
+  readonly content: unknown;
+  readonly isWaiting: boolean;
+  /** Numbers of other items whose arrival in the list, or departure from it, changes this one. */
+  readonly dependsOn?: readonly number[];
+}
+
+interface Listed {
+  readonly number: number;
+  readonly updated_at: string;
+}
+
+interface Entry extends Omit<Reading, 'content'> {
+  readonly version: string | null;
+  /** Null while the list cannot be trusted to show the next change. */
+  readonly stamp: string | null;
+}
+
+export class VersionCache<Item extends Listed> {
+  /** The least recently read comes first. */
+  readonly #entries = new Map<number, Entry>();
+  readonly #fingerprint: (item: Item) => unknown;
+  readonly #read: (item: Item) => Promise<Reading>;
+
+  constructor(fingerprint: (item: Item) => unknown, read: (item: Item) => Promise<Reading>) {
+    this.#fingerprint = fingerprint;
+    this.#read = read;
+  }
+
+  /** `listedAtMs` is the server's time before it sent the list. What was read before a failure stays cached. */
+  async poll(items: readonly Item[], listedAtMs: number): Promise<(readonly [Item, string])[]> {
+    const listed = new Map(items.map((item) => [item.number, item]));
+    const stamp = (item: Item, dependsOn: readonly number[] = []): string =>
+      digest([item.updated_at, this.#fingerprint(item), dependsOn.map((number) => listed.has(number))]);
+    const due = [...listed.values()].filter(({ number }) => !this.#entries.has(number));
+    let [waiting, others] = [0, 0];
+    for (const [number, entry] of this.#entries) {
+      const item = listed.get(number);
+      if (item === undefined) this.#entries.delete(number);
+      else if (entry.stamp !== stamp(item, entry.dependsOn)) due.push(item);
+      else if (entry.isWaiting ? waiting++ < WAITING_PER_POLL : others++ < OTHERS_PER_POLL) due.push(item);
+    }
+    const work = async (): Promise<void> => {
+      for (let item = due.shift(); item !== undefined; item = due.shift()) {
+        const { content, ...reading } = await this.#read(item);
+        const isSettled = content !== null && listedAtMs - Date.parse(item.updated_at) >= TIMESTAMP_RESOLUTION_MS;
+        this.#entries.delete(item.number);
+        this.#entries.set(item.number, {
+          ...reading,
+          version: content === null ? null : digest(content),
+          stamp: isSettled ? stamp(item, reading.dependsOn) : null,
+        });
+      }
+    };
+    await Promise.all(Array.from({ length: CONCURRENCY }, work)).finally(() => due.splice(0));
+    return [...listed.values()].flatMap((item) => {
+      const version = this.#entries.get(item.number)?.version ?? null;
+      return version === null ? [] : [[item, version] as const];
+    });
+  }
+}

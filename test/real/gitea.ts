@@ -1,0 +1,268 @@
+/** A real Gitea on loopback, with SQLite and everything switched off that would contact another host. */
+import { execFile, spawn, spawnSync } from 'node:child_process';
+import { once } from 'node:events';
+import { chmodSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { type AddressInfo, connect, createServer } from 'node:net';
+import { userInfo } from 'node:os';
+import { join } from 'node:path';
+import { setTimeout as delay } from 'node:timers/promises';
+import { promisify } from 'node:util';
+import type { IsolatedMachine } from './isolated-machine.ts';
+
+/** For `it.skipIf(!hasGitea)`. Begin the title with "with Gitea", which test/allowed-skips.txt lists. */
+export const hasGitea: boolean = spawnSync('sh', ['-c', 'command -v gitea']).status === 0;
+
+const PASSWORD = 'dummy-password';
+const SCOPES = ['write:repository', 'write:issue', 'read:user'];
+
+/** Its first connection to the socket says that it listens. */
+const RELAY = `
+const net = require('node:net');
+net.createServer((inner) => {
+  const outer = net.connect(process.argv[1]);
+  for (const socket of [inner, outer]) socket.on('error', () => (inner.destroy(), outer.destroy()));
+  inner.pipe(outer).pipe(inner);
+}).listen(Number(process.argv[2]), '127.0.0.1', () => net.connect(process.argv[1]).end());`;
+
+export interface GiteaUser {
+  readonly name: string;
+  /** Has only the scopes that Skein documents. */
+  readonly token: string;
+  /** A request below /api/v1 as this user. Rejects unless it succeeds. */
+  // oxlint-disable-next-line typescript/no-explicit-any -- tests read what they need from Gitea's responses
+  api<T = any>(method: string, path: string, body?: object): Promise<T>;
+}
+
+export interface Gitea extends AsyncDisposable {
+  readonly url: string;
+  readonly admin: GiteaUser;
+  user(name: string): Promise<GiteaUser>;
+  /** A public repository. Its branch `main` has a README, unless it `isEmpty`. */
+  repository(
+    owner: GiteaUser,
+    name: string,
+    options?: { writers?: readonly GiteaUser[]; isEmpty?: boolean; isPrivate?: boolean },
+  ): Promise<GiteaRepository>;
+  /** Makes `url` reachable in the machine's network namespace too. */
+  forwardInto(machine: IsolatedMachine): Promise<void>;
+}
+
+export class GiteaRepository {
+  /** For git. It has no credentials. */
+  readonly remoteUrl: string;
+  /** `/repos/OWNER/NAME`, for `api`. */
+  readonly path: string;
+  readonly owner: GiteaUser;
+  readonly name: string;
+  readonly #labels = new Map<string, Promise<{ id: number }>>();
+
+  constructor(url: string, owner: GiteaUser, name: string) {
+    this.remoteUrl = `${url}/${owner.name}/${name}.git`;
+    this.path = `/repos/${owner.name}/${name}`;
+    this.owner = owner;
+    this.name = name;
+  }
+
+  /** For a test's own pushes. */
+  remoteUrlAs(user: GiteaUser): string {
+    return this.remoteUrl.replace('//', `//${user.name}:${user.token}@`);
+  }
+
+  /** Resolves with its number. Gitea ignores the labels of someone who cannot write. */
+  async issue(by: GiteaUser, title: string, body = '', labels: readonly string[] = []): Promise<number> {
+    const ids = await Promise.all(labels.map((name) => this.#labelId(name)));
+    return (await by.api('POST', `${this.path}/issues`, { title, body, labels: ids })).number;
+  }
+
+  async label(by: GiteaUser, number: number, name: string): Promise<void> {
+    await by.api('POST', `${this.path}/issues/${number}/labels`, { labels: [await this.#labelId(name)] });
+  }
+
+  async unlabel(by: GiteaUser, number: number, name: string): Promise<void> {
+    await by.api('DELETE', `${this.path}/issues/${number}/labels/${await this.#labelId(name)}`);
+  }
+
+  /** Changes an issue or a pull request. */
+  async edit(by: GiteaUser, number: number, fields: { title?: string; body?: string; state?: 'open' | 'closed' }): Promise<void> {
+    await by.api('PATCH', `${this.path}/issues/${number}`, fields);
+  }
+
+  async block(number: number, blocker: number): Promise<void> {
+    const fields = { owner: this.owner.name, repo: this.name, index: blocker };
+    await this.owner.api('POST', `${this.path}/issues/${number}/dependencies`, fields);
+  }
+
+  /** On an issue or a pull request. Resolves with the comment's id. */
+  async comment(by: GiteaUser, number: number, body: string): Promise<number> {
+    return (await by.api('POST', `${this.path}/issues/${number}/comments`, { body })).id;
+  }
+
+  comments(number: number): Promise<{ id: number; body: string; user: { login: string }; updated_at: string }[]> {
+    return this.owner.api('GET', `${this.path}/issues/${number}/comments`);
+  }
+
+  async review(
+    by: GiteaUser,
+    number: number,
+    event: 'APPROVED' | 'REQUEST_CHANGES' | 'COMMENT' | 'PENDING',
+    body: string,
+    lines: readonly { path: string; line: number; body: string }[] = [],
+  ): Promise<number> {
+    const comments = lines.map((each) => ({ path: each.path, new_position: each.line, body: each.body }));
+    return (await by.api('POST', `${this.path}/pulls/${number}/reviews`, { event, body, comments })).id;
+  }
+
+  async status(
+    commit: string,
+    context: string,
+    state: 'pending' | 'success' | 'failure' | 'error',
+    description = '',
+  ): Promise<void> {
+    await this.owner.api('POST', `${this.path}/statuses/${commit}`, { context, state, description });
+  }
+
+  /** Writes one file on `branch`, which starts from `from` if that is given. Resolves with the commit. */
+  async commit(by: GiteaUser, branch: string, file: string, content: string, from?: string): Promise<string> {
+    const path = `${this.path}/contents/${file}`;
+    const existing = await by.api('GET', `${path}?ref=${from ?? branch}`).catch(() => null);
+    const fields = { branch: from ?? branch, new_branch: branch, content: Buffer.from(content).toString('base64') };
+    return (await by.api(existing === null ? 'POST' : 'PUT', path, { ...fields, sha: existing?.sha })).commit.sha;
+  }
+
+  async #labelId(name: string): Promise<number> {
+    if (!this.#labels.has(name))
+      this.#labels.set(name, this.owner.api('POST', `${this.path}/labels`, { name, color: '#336699' }));
+    return (await this.#labels.get(name)!).id;
+  }
+}
+
+/** `settings` are further lines of app.ini. @example await using gitea = await startGitea(); */
+export async function startGitea(settings = ''): Promise<Gitea> {
+  const top = mkdtempSync('/var/tmp/skein-gitea-');
+  const probe = createServer().listen(0, '127.0.0.1');
+  await once(probe, 'listening');
+  const { port } = probe.address() as AddressInfo;
+  await once(probe.close(), 'close');
+  const url = `http://127.0.0.1:${port}`;
+  const config = join(top, 'app.ini');
+  mkdirSync(join(top, 'data'));
+  writeFileSync(config, `${configuration(top, port)}\n${settings}\n`);
+  const env = { PATH: process.env.PATH, HOME: top, USER: userInfo().username, GITEA_WORK_DIR: top };
+  // The shell ends Gitea when its stdin closes, so it cannot outlive the test.
+  const script = 'exec 3<&0; gitea web --config "$1" > "$2" 2>&1 & pid=$!; (read -r _ <&3; kill -9 $pid) & wait $pid';
+  const server = spawn('sh', ['-c', script, 'sh', config, join(top, 'log')], { env, stdio: ['pipe', 'ignore', 'ignore'] });
+  const exited = once(server, 'exit');
+  const stops: (() => unknown)[] = [];
+  const dispose = async (): Promise<void> => {
+    for (const stop of stops) await stop();
+    server.stdin.end();
+    await exited;
+    rmSync(top, { recursive: true, force: true, maxRetries: 10 });
+  };
+
+  const request = (authorization: string): GiteaUser['api'] => {
+    return async (method, path, body) => {
+      const headers = { authorization, 'content-type': 'application/json' };
+      const response = await fetch(`${url}/api/v1${path}`, { method, headers, ...(body && { body: JSON.stringify(body) }) });
+      const text = await response.text();
+      if (!response.ok) throw new Error(`${method} ${path}: ${response.status} ${text}`);
+      return text === '' ? null : JSON.parse(text);
+    };
+  };
+  const signIn = async (name: string): Promise<GiteaUser> => {
+    const api = request(`Basic ${btoa(`${name}:${PASSWORD}`)}`);
+    return { name, api, token: (await api('POST', `/users/${name}/tokens`, { name: 'skein', scopes: SCOPES })).sha1 };
+  };
+
+  let admin: GiteaUser;
+  try {
+    while (!(await fetch(`${url}/api/healthz`).catch(() => null))?.ok) {
+      if (server.exitCode !== null) throw new Error(`Gitea did not start: ${readFileSync(join(top, 'log'), 'utf8')}`);
+      await delay(100);
+    }
+    const account = ['--username', 'operator', '--password', PASSWORD, '--email', 'operator@example.invalid', '--admin'];
+    await promisify(execFile)('gitea', ['admin', 'user', 'create', '--config', config, ...account], { env });
+    admin = await signIn('operator');
+  } catch (error) {
+    await dispose();
+    throw error;
+  }
+
+  return {
+    url,
+    admin,
+    async user(name) {
+      const fields = { username: name, password: PASSWORD, email: `${name}@example.invalid`, must_change_password: false };
+      await admin.api('POST', '/admin/users', fields);
+      return signIn(name);
+    },
+    async repository(owner, name, { writers = [], isEmpty = false, isPrivate = false } = {}) {
+      await owner.api('POST', '/user/repos', { name, auto_init: !isEmpty, default_branch: 'main', private: isPrivate });
+      const repository = new GiteaRepository(url, owner, name);
+      for (const writer of writers)
+        await owner.api('PUT', `${repository.path}/collaborators/${writer.name}`, { permission: 'write' });
+      return repository;
+    },
+    async forwardInto(machine) {
+      const socket = join(machine.home, '..', `gitea-${port}.sock`);
+      const bridge = createServer((inner) => {
+        const outer = connect(port, '127.0.0.1');
+        for (const each of [inner, outer]) each.on('error', () => (inner.destroy(), outer.destroy()));
+        inner.pipe(outer).pipe(inner);
+      });
+      await once(bridge.listen(socket), 'listening');
+      chmodSync(socket, 0o666);
+      const stop = new AbortController();
+      const relay = machine.run(['node', '-e', RELAY, socket, String(port)], stop.signal);
+      stops.push(() => (stop.abort(), bridge.close(), relay));
+      const failed = await Promise.race([once(bridge, 'connection').then(() => null), relay]);
+      if (failed !== null) throw new Error(`the relay to Gitea did not start: ${failed.stderr}`);
+    },
+    [Symbol.asyncDispose]: dispose,
+  };
+}
+
+function configuration(top: string, port: number): string {
+  return `
+RUN_USER = ${userInfo().username}
+I_AM_BEING_UNSAFE_RUNNING_AS_ROOT = true
+WORK_PATH = ${top}
+[server]
+HTTP_ADDR = 127.0.0.1
+HTTP_PORT = ${port}
+ROOT_URL = http://127.0.0.1:${port}/
+DISABLE_SSH = true
+OFFLINE_MODE = true
+[database]
+DB_TYPE = sqlite3
+PATH = ${top}/data/gitea.db
+SQLITE_JOURNAL_MODE = WAL
+SQLITE_TIMEOUT = 30000
+[security]
+INSTALL_LOCK = true
+PASSWORD_HASH_ALGO = pbkdf2$2$50
+DISABLE_WEBHOOKS = true
+[oauth2]
+ENABLED = false
+[picture]
+DISABLE_GRAVATAR = true
+ENABLE_FEDERATED_AVATAR = false
+[cron]
+ENABLED = false
+[cron.update_checker]
+ENABLED = false
+[mirror]
+ENABLED = false
+[packages]
+ENABLED = false
+[repository]
+DISABLE_MIGRATIONS = true
+[indexer]
+ISSUE_INDEXER_TYPE = db
+[queue]
+TYPE = channel
+[git.config]
+core.fsync = none
+[log]
+LEVEL = Warn`;
+}
