@@ -8,6 +8,8 @@ export type {
   LedgerReport,
   LiveProcess,
   LiveRun,
+  Merged,
+  MergeOptions,
   NewTask,
   AddedTasks,
   AddTaskOptions,
@@ -80,6 +82,7 @@ export { openTask, replyToTask } from './delivery/reply-to-task.ts';
 export { editedCheckouts, removeCheckouts } from './delivery/task-checkout.ts';
 export { Notifier } from './delivery/notifications.ts';
 export { publishRun } from './delivery/publish-run.ts';
+export { pullRequestText } from './delivery/pull-request-text.ts';
 export { haltScopes } from './halt-scopes.ts';
 export { withGoalModules } from './goal-modules.ts';
 export { prefixesOf, resultLines, resultsOf } from './context/run-context.ts';

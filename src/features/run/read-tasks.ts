@@ -1,4 +1,4 @@
-/** The tasks of a run, from its task file or folder and its `-m` messages. */
+/** The tasks of a run, from its task file or folder, its `-m` messages and the tasks that a program gives. */
 import { isUtf8 } from 'node:buffer';
 import { createReadStream, readdirSync, readFileSync, statSync } from 'node:fs';
 import { stat } from 'node:fs/promises';
@@ -21,7 +21,7 @@ const FOLDER_BYTES_MAX = 32 * 1024 * 1024;
 
 /** `otherIds`: tasks of a live run that those of the file may need. `directory`: the run's, relative to the top of the repository. */
 export async function readTasks(
-  request: Pick<RunRequest, 'cwd' | 'tasksFile' | 'messages' | 'readAs'>,
+  request: Pick<RunRequest, 'cwd' | 'tasksFile' | 'messages' | 'readAs' | 'tasks'>,
   otherIds: readonly string[] = [],
   directory = '',
 ): Promise<Outcome<Tasks>> {
@@ -78,6 +78,15 @@ export async function readTasks(
     }
     list.push(...parsed.tasks);
     notes.push(...parsed.notes);
+  }
+  for (const { id, title, text, needs, files: claims, capabilities } of request.tasks ?? []) {
+    const { taskFromFields } = await import('./core/task-list/task-file.ts');
+    const ids = list.map((task) => task.id);
+    if (id !== undefined && ids.includes(id)) return refuse('usage', `two tasks have the id ${id}`, [], 'give each its own id');
+    const fields = { id, title: title.toWellFormed(), text: text?.toWellFormed(), needs, claims, capabilities };
+    const parsed = taskFromFields(fields, ids, directory);
+    if (!parsed.ok) return refuse('usage', parsed.problems.map(({ what }) => what).join('; '), [], parsed.problems[0]!.todo);
+    list.push(...parsed.tasks);
   }
   return { ok: true, value: { list, notes } };
 }

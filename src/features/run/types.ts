@@ -176,6 +176,10 @@ export interface RunRequest {
   readonly directory?: string;
   /** Additional tasks, one per string. */
   readonly messages: readonly string[];
+  /** Additional tasks in plain text: no attributes are read from a title or text. Each may need the tasks before it. */
+  readonly tasks?: readonly NewTask[];
+  /** The commit to start from, and the branch that the work is meant for. Default: HEAD and the branch that is checked out. */
+  readonly base?: { readonly commit: string; readonly branch: string };
   /** The agents that work on the tasks. */
   readonly agents: readonly AgentChoice[];
   /** Names of agents that are configured but not selected. They only improve error messages. */
@@ -306,7 +310,7 @@ export interface ReviewDecision {
   readonly by?: string;
 }
 
-/** A task for `Fleet.addTask`. It uses the run's agents, checks and limits. */
+/** A task for `Runs.addTask` or `RunRequest.tasks`. It uses the run's agents, checks and limits. */
 export interface NewTask {
   /** What to do, in one line. It is plain text: parentheses name no attributes. */
   readonly title: string;
@@ -339,6 +343,22 @@ export interface Replied {
   /** Whether edits were handed in with it. */
   readonly edited: boolean;
   /** The run, if it had ended and now continues in this process. */
+  readonly resumed: LiveRun | null;
+}
+
+/** Options of `Runs.merge`. */
+export interface MergeOptions extends Omit<ReplyOptions, 'edits'> {
+  /** The task whose agent resolves conflicts. Default: the last one that changed a conflicting file, or else the last one that landed. */
+  readonly task?: string;
+  /** If the run has to be resumed: its cost limit from now on, in millionths of a USD. Default: unchanged. */
+  readonly costMax?: number | null;
+}
+
+/** The result of `Runs.merge`. */
+export interface Merged {
+  /** The run whose branch gets the commit. */
+  readonly run: string;
+  /** The run, if it had ended and now continues in this process. Null if it is live, or has the commit or the request already. */
   readonly resumed: LiveRun | null;
 }
 

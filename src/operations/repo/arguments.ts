@@ -30,6 +30,14 @@ const newTask = is.shape({
   capabilities: is.listOf(text),
   id: text,
 });
+const branch = is.rule('a branch name', (value) => typeof value === 'string' && /^[^\s\p{Cc}-][^\s\p{Cc}]{0,199}$/u.test(value));
+const base = is.optional(is.shape({ commit: is.required(text), branch: is.required(branch) }));
+const runRequest: OptionRule = (value, name) => {
+  const given = (value ?? {}) as { readonly tasks?: unknown; readonly base?: unknown };
+  return (
+    is.object(value, name) ?? is.optional(is.listOf(newTask))(given.tasks, `${name}.tasks`) ?? base(given.base, `${name}.base`)
+  );
+};
 const adding = is.optional(is.shape({ by: text, wait: is.boolean, readAs: is.listOf(text) }));
 const choice: OptionRule = (value, name) => {
   const { name: agent, spec, args, capabilities = [], description = '' } = (value ?? {}) as Record<string, unknown>;
@@ -59,7 +67,7 @@ const RULES: Readonly<Record<Method, Readonly<Record<string, OptionRule>>>> = {
     key: maybeText,
   },
   drill: {},
-  prepare: { request: is.object },
+  prepare: { request: runRequest },
   draft: { request: is.object, options: drafting },
   start: { prepared: is.object, options },
   resume: { run, limits: is.object, options },

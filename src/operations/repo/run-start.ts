@@ -32,7 +32,7 @@ const RUNS_KEPT = 20;
 const DAYS_KEPT = 7;
 
 export async function prepareRun(site: Site, request: RunRequest): Promise<Outcome<Prepared>> {
-  const opened = await openRepository(site.io, site.repository);
+  const opened = await openRepository(site.io, site.repository, request.base);
   if (!opened.ok) return refuse('missing', opened.message, [], opened.todo);
   const { prepare } = await import('../../features/run/prepare.ts');
   return prepare(site.io, opened, request, (agents) => withReputations(site, agents));

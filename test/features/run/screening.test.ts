@@ -2,7 +2,6 @@
 import { writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { pullRequestText } from '../../../src/surfaces/cli/run/pull-request.ts';
 import type { RunSummary } from '../../../src/surfaces/shared/schema.ts';
 import { typedHere } from './process.ts';
 import { git, repository } from './repositories.ts';
@@ -67,7 +66,7 @@ describe('flags', { timeout: 120_000 }, () => {
     expect(task(done, 'call').flagged).toEqual([{ kind: 'network-call', detail: 'a.js:1 calls fetch (api.acme.io)' }]);
     expect(task(done, 'pom').needsReview).toEqual([{ kind: 'new-dependency', detail: 'pom.xml adds g:a' }]);
     expect(task(done, 'plain').flagged).toBeUndefined();
-    expect(pullRequestText(done).body).toContain('- call: network-call: a.js:1 calls fetch (api.acme.io)');
+    expect((await typed(top, 'pr', '--print')).body).toContain('- call: network-call: a.js:1 calls fetch (api.acme.io)');
   });
 });
 

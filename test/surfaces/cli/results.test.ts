@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { pullRequestText } from '../../../src/surfaces/cli/run/pull-request.ts';
+import { pullRequestText } from '../../../src/features/run/delivery/pull-request-text.ts';
 import { reportPage } from '../../../src/surfaces/report/page.ts';
 import { dataOf, rich } from '../report/runs.ts';
 import { attempt, fleetOf, skein, T0, task, view } from './fake.ts';
@@ -33,10 +33,23 @@ test('the JSON, the report and the pull request show them too, with the message 
     completion,
     lastMessage: QUESTION,
   });
-  const { body } = pullRequestText(data.summary);
+  const { body } = pullRequestText(run);
   expect(body).toContain(completion);
   expect(body).toContain(`\n\`\`\`\`text\n${QUESTION}\n\`\`\`\`\n`);
   const page = reportPage(data);
   expect(page).toContain(completion);
   expect(page).toContain('&lt;b&gt;Which rules should it follow?');
+});
+
+test("a pull request for one task has its description, follow-ups and cost, and refers to nothing by a user's words", () => {
+  const parse = task('parse', 'Closes #7 for @ada at https://example.invalid', { attempts: [attempt({ cost: 250_000 })] });
+  const asked = { ...parse, spec: { ...parse.spec, text: `<!-- end --> ${'x'.repeat(32_000)}` } };
+  const again = task('parse.2', 'Again', { follows: 'parse', attempts: [attempt({ cost: 500_000 })] });
+  const others = Array.from({ length: 1000 }, (_, at) => ({ ...asked, spec: { ...asked.spec, id: `other-${at}` } }));
+  const { title, body } = pullRequestText(view([asked, ...others, again]), 'parse.2');
+  expect(title).toBe(parse.spec.title);
+  expect(body).toMatch(/^## Description\n\nparse:\n\n```text\nCloses #7[^]*\| parse\.2: Again \|[^]*Cost: \$0\.75\./);
+  expect(body.replace(/```text[^]*?```/, '')).not.toMatch(/#7|@ada|:\/\/|other-/);
+  expect(body).not.toContain('<!--');
+  expect(pullRequestText(view(others)).body.length).toBeLessThan(60_000);
 });

@@ -69,18 +69,27 @@ export async function locateRepository(io: GitIo, cwd: string): Promise<(Reposit
   return 'error' in repository ? noRepository(repository.error, cwd) : { ...repository, ok: true };
 }
 
-export async function openRepository(io: GitIo, cwd: string): Promise<OpenRepository | NoRepository> {
+/** With `base`, that commit stands in for HEAD, and the working tree is not read. */
+export async function openRepository(
+  io: GitIo,
+  cwd: string,
+  base?: { readonly commit: string; readonly branch: string },
+): Promise<OpenRepository | NoRepository> {
   const found = await locateRepository(io, cwd);
   if (!found.ok) return found;
   const { top, gitDir, commonDir, objectFormat } = found;
   const asUser = { cwd: top, asUser: true };
+  const start = base === undefined ? 'HEAD' : await commitNamed(io, top, base.commit);
+  if (start === null) return no(`${top} has no commit ${base!.commit}`, 'fetch it first');
   const [head, status, config, shallow] = await Promise.all([
-    git(io, ['rev-parse', 'HEAD^{commit}', 'HEAD^{tree}', '--branches=skei[n]'], asUser), // without a pattern it means skein/*
-    git(
-      io,
-      ['status', '--porcelain=v2', '--branch', '-z', '--untracked-files=normal', '--ignore-submodules=all', '--no-renames'],
-      asUser,
-    ),
+    git(io, ['rev-parse', `${start}^{commit}`, `${start}^{tree}`, '--branches=skei[n]'], asUser), // without a pattern it means skein/*
+    base !== undefined
+      ? { out: `# branch.head ${base.branch}` }
+      : git(
+          io,
+          ['status', '--porcelain=v2', '--branch', '-z', '--untracked-files=normal', '--ignore-submodules=all', '--no-renames'],
+          asUser,
+        ),
     git(io, ['config', '--get-regexp', '^(core\\.sparsecheckout|extensions\\.partialclone|remote\\..*\\.promisor)$'], asUser),
     stat(join(commonDir, 'shallow')).then(
       () => true,
@@ -130,6 +139,13 @@ export async function openRepository(io: GitIo, cwd: string): Promise<OpenReposi
     objectFormat,
     notes,
   };
+}
+
+/** The id of the commit that a revision such as `origin/main` names, or null. */
+export async function commitNamed(io: GitIo, top: string, revision: string): Promise<string | null> {
+  if (revision.includes('\0')) return null;
+  const args = ['rev-parse', '--verify', '--quiet', '--end-of-options', `${revision}^{commit}`];
+  return /^([0-9a-f]+)\n$/.exec((await git(io, args, { cwd: top, asUser: true })).out)?.[1] ?? null;
 }
 
 /** What agents will find differently from the user's tree because of a git filter. `entries`: lines of `ls-tree`. */

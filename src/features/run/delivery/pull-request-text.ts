@@ -1,0 +1,153 @@
+/** The title and Markdown body of a pull request, from the records of a run. What users and agents wrote stays plain text. */
+import { stripVTControlCharacters } from 'node:util';
+import type { work } from '../../../core/contracts/index.ts';
+import { completionText } from '../../../core/protocol/completion.ts';
+import type { RunView } from '../types.ts';
+
+const VIOLATIONS_SHOWN = 3; // per attempt
+const FILES_SHOWN = 5;
+const TITLE_CHARS_MAX = 100;
+/** GitHub refuses a body of more than 65,536 characters, and people add to it. */
+const LIST_CHARS_MAX = 5000;
+const QUOTED_CHARS_MAX = 12_000;
+const STATUSES: Readonly<Record<string, string>> = { green: 'passed', red: 'failed', 'timed-out': 'timed out' };
+
+type Task = work.TaskRecord;
+
+/**
+ * Describes the landed work of a run, or of one `task` with its follow-ups: what was asked, what changed, the evidence and the cost.
+ * `verdicts` are those of the proposed commit, if that is not one of the run.
+ */
+export function pullRequestText(
+  { run, tasks: all }: RunView,
+  task?: string,
+  verdicts?: readonly work.VerdictSummary[],
+): { title: string; body: string } {
+  const first = all.find(({ spec }) => spec.id === task)?.follows ?? task;
+  const tasks = all.filter(({ spec, follows }) => task === undefined || (follows ?? spec.id) === first);
+  const landed = tasks.filter(({ state }) => state === 'landed');
+  const asked = landed.filter(({ follows }) => follows === undefined);
+  const more = `\`skein runs show ${run.spec.run}\``;
+  const section = (heading: string, items: readonly string[], charsMax = LIST_CHARS_MAX, lead: string[] = []): string[] => {
+    let chars = 0;
+    const shown = items.filter((item) => (chars += item.length + 1) <= charsMax);
+    const rest = shown.length === items.length ? [] : ['', `${items.length - shown.length} more: ${more}`];
+    return items.length === 0 ? [] : [`## ${heading}`, '', ...lead, ...shown, ...rest, ''];
+  };
+  const quoted = (heading: string, of: readonly Task[], textOf: (one: Task) => string): string[] => {
+    const blocks = of.flatMap((one) => (textOf(one).trim() === '' ? [] : `${cell(one.spec.id)}:\n\n${fenced(textOf(one))}\n`));
+    return section(heading, blocks, QUOTED_CHARS_MAX);
+  };
+  const listed = (of: readonly Task[], linesOf: (one: Task) => readonly string[]): string[] =>
+    of.flatMap((one) => linesOf(one).map((line) => `- ${cell(one.spec.id)}: ${cell(line)}`));
+  const checked = landed.filter((one) => one.verdicts.length > 0);
+  const checks = (verdicts ?? (checked.find(({ commit }) => commit === run.tip) ?? checked.at(-1))?.verdicts ?? []).map(
+    checkLine,
+  );
+  const header = ['| task | agent | files | lines | commit | result |', '|---|---|---|---|---|---|'];
+  const open = tasks.filter(({ state }) => state !== 'landed').map(({ spec }) => `- ${cell(spec.id)}`);
+  const body = [
+    ...quoted('Description', asked, ({ spec }) => (spec.text.includes(spec.title) ? spec.text : `${spec.title}\n\n${spec.text}`)),
+    ...section('What changed', landed.map(rowOf), LIST_CHARS_MAX, header),
+    ...quoted('Last messages of the agents', landed, (one) => winnerOf(one)?.said ?? ''),
+    ...section('Checks', checks.length === 0 ? ['- none ran'] : checks),
+    ...section(
+      'Changes that needed review',
+      listed(landed, ({ accepted = [] }) => accepted.map(reasonText)),
+    ),
+    ...section('Flags and derived files', listed(landed, notesOf)),
+    ...section(
+      'Flaky tests (failed, then passed on a retry)',
+      listed(tasks, ({ flaky = [] }) => flaky),
+    ),
+    ...section('Rejected attempts', [...new Set(tasks.flatMap(rejectionsOf))]),
+    ...section('Not included', open),
+    `Cost: ${costText(run, task === undefined ? null : tasks)}. Sandbox: ${run.spec.sandbox}. Only the checks listed above were run.`,
+  ];
+  const titles = asked.map(({ spec }) => oneLine(spec.title));
+  const title = titles.length === 1 ? titles[0]! : `${titles.length} tasks: ${titles.join('; ')}`;
+  return { title: shortened(title, TITLE_CHARS_MAX), body: `${body.join('\n')}\n` };
+}
+
+function winnerOf({ attempts }: Task): work.AttemptRecord | undefined {
+  return attempts.findLast(({ outcome }) => outcome === 'landed');
+}
+
+function rowOf(task: Task): string {
+  const { spec, commit, verdicts, verifiedBy = [], newTests, accepted = [] } = task;
+  const { agent = '', files = [], filesTotal = 0, approval } = winnerOf(task) ?? {};
+  const [added, removed] = (['added', 'removed'] as const).map((key) => files.reduce((sum, file) => sum + file[key], 0));
+  const kinds = accepted.length === 0 ? '' : ` (${[...new Set(accepted.map(({ kind }) => kind))].join(', ')})`;
+  const review = approval !== undefined ? `; approved by ${approval.by}${kinds}` : kinds && `; allowed in advance${kinds}`;
+  const result = `${completionText(verdicts, verifiedBy, newTests)}${review}`;
+  const name = spec.id === spec.title ? spec.id : `${spec.id}: ${spec.title}`;
+  return `| ${cell(name)} | ${cell(agent)} | ${filesTotal} | +${added} -${removed} | ${commit?.slice(0, 9)} | ${cell(result)} |`;
+}
+
+function checkLine({ check, status, passed }: work.VerdictSummary): string {
+  const tests = passed === 0 ? '' : ` (${passed} ${passed === 1 ? 'test' : 'tests'} passed)`;
+  return `- ${cell(check)}: ${STATUSES[status] ?? status}${tests}`;
+}
+
+function reasonText({ kind, detail }: work.ReviewReason): string {
+  return `${kind}: ${detail}`;
+}
+
+function notesOf(task: Task): string[] {
+  const accepted = new Set(task.accepted?.map(reasonText));
+  const flags = (winnerOf(task)?.flagged ?? []).map(reasonText).filter((flag) => !accepted.has(flag));
+  const { files = [], filesTotal = 0 } = task.regenerated ?? {};
+  const more = filesTotal > FILES_SHOWN ? ` and ${filesTotal - FILES_SHOWN} more` : '';
+  return filesTotal === 0 ? flags : [...flags, `regenerated: ${files.slice(0, FILES_SHOWN).join(', ')}${more}`];
+}
+
+function rejectionsOf({ spec, attempts }: Task): string[] {
+  return attempts.flatMap(({ agent, violations }) =>
+    violations.slice(0, VIOLATIONS_SHOWN).map(({ rule, detail }, at) => {
+      const more = at === VIOLATIONS_SHOWN - 1 ? violations.length - VIOLATIONS_SHOWN : 0;
+      return `- ${cell(spec.id)} by ${cell(agent)}: ${rule}: ${cell(shortened(detail, 300))}${more > 0 ? ` (and ${more} more)` : ''}`;
+    }),
+  );
+}
+
+/** Of these tasks, or with null of the whole run. */
+function costText(run: work.RunRecord, tasks: readonly Task[] | null): string {
+  const attempts = tasks?.flatMap((task) => task.attempts).filter(({ endedAt }) => endedAt !== null);
+  const spent = attempts?.reduce((sum, { cost, reviewCost = 0 }) => sum + (cost ?? 0) + reviewCost, 0) ?? run.spent;
+  const unknown = attempts?.filter(({ cost }) => cost === null).length ?? run.unknownCosts;
+  const isEstimate = (attempts ?? Object.values(run.used ?? {})).some((part) => part.isEstimate === true);
+  const { costMax } = run.spec.limits;
+  const known = `${dollars(spent)}${isEstimate ? ' (estimated)' : ''}`;
+  const cap = costMax === null || tasks !== null ? '' : ` of ${dollars(costMax)}`;
+  if (unknown === 0) return `${known}${cap}`;
+  return `unknown${cap}: ${unknown} ${unknown === 1 ? 'attempt' : 'attempts'} reported no cost (known: ${known})`;
+}
+
+function dollars(micros: number): string {
+  return `$${micros === 0 || micros >= 10_000 ? (micros / 1e6).toFixed(2) : (micros / 1e6).toPrecision(2)}`;
+}
+
+/** A code block, where words link to nothing, mention nobody, close no issue, and cannot imitate the comments that mark Skein's part. */
+function fenced(whole: string): string {
+  const lines = whole.replaceAll('\t', '    ').split(/\r?\n/);
+  const text = shortened(lines.map(oneLine).join('\n').trim(), QUOTED_CHARS_MAX / 2).replaceAll('<!--', '<\u200B!--');
+  const fence = '`'.repeat(Math.max(2, ...(text.match(/`+/g) ?? []).map(({ length }) => length)) + 1);
+  return `${fence}text\n${text}\n${fence}`;
+}
+
+/** Text inside a Markdown table or list: it forms no markup, HTML or link, and refers to no person or issue. */
+export function cell(text: string): string {
+  return oneLine(text)
+    .replaceAll('&', '&amp;')
+    .replaceAll('<', '&lt;')
+    .replaceAll(/[\\|`*[\]~]/g, '\\$&')
+    .replaceAll(/(?<![\w.+-])@(?=\w)|[#!](?=\d)|:(?=\/\/)/g, '$&&#8203;');
+}
+
+function oneLine(text: string): string {
+  return stripVTControlCharacters(text).replaceAll(/[\p{Cc}\p{Cf}\u2028\u2029]+/gu, ' ');
+}
+
+function shortened(text: string, max: number): string {
+  return text.length <= max ? text : `${text.slice(0, max - 3).replace(/\p{Cs}$/u, '')}...`;
+}
