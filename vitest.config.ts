@@ -38,7 +38,7 @@ const SLOW = [
   'test/features/run/routing/{added-tasks,machines}.test.ts',
   'test/features/shards/shards.test.ts',
   'test/features/simulate/command.test.ts',
-  'test/features/run/context/run.test.ts',
+  'test/features/run/context/{memory,run}.test.ts',
   'test/core/governance/{alerts,contracts,run}.test.ts',
   'test/platform/halt/fleet.test.ts',
   'test/runtime/bus/{members,moves,refused,socket-bus}.test.ts',

@@ -13,6 +13,8 @@ export type Step =
   | { readonly read: string }
   | { readonly write: string; readonly content: string }
   | { readonly run: string }
+  /** A call of one of Skein's memory tools. */
+  | { readonly memory: 'recall' | 'propose'; readonly input: object }
   | { readonly say: string }
   | { readonly refuse: 'login' | 'rate-limit' | 'overloaded' | 'quota' }
   /** The request is never answered. */
@@ -78,14 +80,14 @@ export class ScriptedModel {
     const id = `scripted${(this.#answers += 1)}`;
     // aider has no tools: it takes files from the answer.
     const listing = isAider && 'write' in step ? { say: `${step.write}\n\`\`\`\n${step.content}\`\`\`\n` } : null;
-    const reply = 'say' in step ? step : (listing ?? toolCall(step, request));
+    const reply = 'say' in step ? step : (listing ?? ('memory' in step ? memoryCall(step, request) : toolCall(step, request)));
     if (request.api === 'anthropic') answerAnthropic(request, reply, id, response);
     else if (request.api === 'openai') answerOpenAi(reply, id, response);
     else answerGemini(reply, url.includes('stream'), response);
   }
 }
 
-type Reply = { readonly say: string } | { readonly tool: string; readonly input: object };
+type Reply = { readonly say: string } | { readonly tool: string; readonly input: object; readonly namespace?: string };
 
 function apiOf(url: string): ModelRequest['api'] | null {
   if (url.includes('/messages')) return 'anthropic';
@@ -144,6 +146,14 @@ function toolCall(
   return { tool: names.write, input: { [path]: join(directory, step.write), content: step.content } };
 }
 
+/** Codex offers the tools of an MCP server in a namespace, and the others with the server's name in theirs. */
+function memoryCall({ memory, input }: Extract<Step, { memory: string }>, { tools }: ModelRequest): Reply {
+  const tool = tools.find((name) => /skein.memory/.test(name) && name.endsWith(memory));
+  return tool === undefined
+    ? { tool: memory, input, namespace: tools.find((name) => /skein.memory/.test(name)) }
+    : { tool, input };
+}
+
 function patchCommand(path: string, content: string): string {
   const lines = content.replace(/\n$/, '').replaceAll(/^/gm, '+');
   return `apply_patch <<'PATCH'\n*** Begin Patch\n*** Add File: ${path}\n${lines}\n*** End Patch\nPATCH`;
@@ -185,7 +195,13 @@ function answerOpenAi(reply: Reply, id: string, response: ServerResponse): void 
   const item =
     'say' in reply
       ? { type: 'message', id: `msg_${id}`, role: 'assistant', content: [{ type: 'output_text', text: reply.say }] }
-      : { type: 'function_call', call_id: `call_${id}`, name: reply.tool, arguments: JSON.stringify(reply.input) };
+      : {
+          type: 'function_call',
+          call_id: `call_${id}`,
+          name: reply.tool,
+          namespace: reply.namespace,
+          arguments: JSON.stringify(reply.input),
+        };
   const usage = { input_tokens: TOKENS.input, output_tokens: TOKENS.output, total_tokens: TOKENS.input + TOKENS.output };
   sendEvents(response, [
     { type: 'response.created', response: { id } },

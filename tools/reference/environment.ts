@@ -26,6 +26,7 @@ export const SECTIONS: readonly Section[] = [
       ['SKEIN_MAX_ATTEMPTS', 'Failed attempts after which a task is left open', '3'],
       ['SKEIN_MAX_COST', 'Budget of a run in USD; also read by `skein mesh up`', '20, counting known costs only'],
       ['SKEIN_MAX_COST_DAY', "Budget of all the repository's runs per 24 hours in USD", 'no limit'],
+      ['SKEIN_AGENT_MEMORY', '`off` keeps coding agents from [sharing memory](../guides/memory.md#coding-agents)', 'on'],
       ['SKEIN_FAIL_ON', '`open` has the effect of `--fail-on open`'],
       [
         'SKEIN_NOTIFY',
@@ -147,7 +148,7 @@ export const SECTIONS: readonly Section[] = [
   {
     title: 'Set for agent commands',
     introduction:
-      'Each value except the first is also a placeholder of the [agent command](../guides/agents.md), such as `{task}`.',
+      'Each value except the first and the last three is also a placeholder of the [agent command](../guides/agents.md), such as `{task}`.',
     variables: [
       ['SKEIN_TASK_FILE', 'Path of a JSON file with the whole task'],
       ['SKEIN_TASK', "The task's title and text"],
@@ -158,6 +159,12 @@ export const SECTIONS: readonly Section[] = [
       ['SKEIN_SCRATCH', 'A temporary directory outside the clone'],
       ['SKEIN_SESSION', 'The agent session that a retry continues; empty if there is none'],
       ['SKEIN_USD', "The attempt's budget in USD; empty if there is none"],
+      [
+        'SKEIN_MCP_COMMAND',
+        'Path of a program that serves the [memory tools](../guides/memory.md#coding-agents) over MCP on its standard streams',
+      ],
+      ['SKEIN_MCP_CONFIG', 'Path of a JSON file that names this program under `mcpServers`'],
+      ['SKEIN_MEMORY_SOCKET', 'The socket through which this program and `skein memory` reach the run'],
     ],
   },
   {

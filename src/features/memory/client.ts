@@ -27,7 +27,7 @@ import type { CheckedOptions } from './options.ts';
 import { MemoryRefused } from './errors.ts';
 import type { EmbeddingStatus } from './io/index.ts';
 import { withShortText } from './io/recall/long-query.ts';
-import { type Erasure, erasureReport, forgetMemories } from './forget.ts';
+import { type Erasure, erasureReport, forgetMemories, repeating } from './forget.ts';
 
 import type { MemoryIdentity } from './keys.ts';
 import type { MemoryRecords } from './records.ts';
@@ -39,7 +39,7 @@ import type { MemoryEntry } from './transfer/entries.ts';
 import { type ExportOptions, type ExportResult, exportMemories, exportedEntries } from './transfer/export.ts';
 import { type ImportOptions, type ImportResult, type ImportSource, importMemories } from './transfer/import.ts';
 import { TransferStore } from './transfer/store.ts';
-import { pendingDirectory, readUnlearned, type Unlearned } from './unlearned.ts';
+import { pendingDirectory, readUnlearned, removeProposals, type Unlearned } from './unlearned.ts';
 
 const SYNC_EVERY_MS = 30_000;
 const DRAIN_MS = 5000;
@@ -70,6 +70,7 @@ export class Memory {
   readonly #settled: () => Promise<void>;
   readonly #scrubbed: () => Promise<void>;
   readonly #unlearned: () => Promise<readonly Unlearned[]>;
+  readonly #home: string;
   readonly #transfers: TransferStore;
   readonly #proposals: Proposals;
   /** The calls of other processes that are in progress. */
@@ -97,6 +98,7 @@ export class Memory {
     this.#settled = opened.settled;
     this.#scrubbed = opened.scrubbed;
     this.#unlearned = opened.plan.unlearned ?? (() => readUnlearned(pendingDirectory(opened.plan.home, identity.name)));
+    this.#home = opened.plan.home;
     this.identity = identity;
     this.agent = agent;
     this.#host = opened.host;
@@ -234,7 +236,9 @@ export class Memory {
    * replicas follow at the next sync, and encryption keys are rotated on `close`. `reason` stays in the ledger.
    */
   async erase(id: string, reason?: string): Promise<readonly string[]> {
+    const text = typeof id === 'string' ? this.#records.engram(id)?.text : undefined;
     await this.#requests.request(memory.EraseIntent, { id, ...(reason === undefined ? {} : { reason }) });
+    if (text !== undefined) await removeProposals(this.#home, repeating([text]));
     await this.settled().then(this.#scrubbed);
     return erasureReport(this.#records, id).kept.map((each) => each.id);
   }
@@ -243,7 +247,7 @@ export class Memory {
   forget(ids: readonly string[], reason?: string): Promise<Erasure> {
     const finished = (): Promise<void> => this.settled().then(this.#scrubbed);
     const say = (data: Asked<typeof memory.EraseIntent>): Promise<memory.MemoryAnswer> => this.say(memory.EraseIntent, data);
-    return forgetMemories({ records: this.#records, say, finished, unlearned: this.#unlearned }, ids, reason);
+    return forgetMemories({ home: this.#home, records: this.#records, say, finished, unlearned: this.#unlearned }, ids, reason);
   }
 
   /** Resolves an open conflict on every replica. The ledger names `person`, if given, beside this memory's agent. */

@@ -96,9 +96,14 @@ export async function reachMemory(options: MemoryOptions, idleMs: number | null 
     ...(Object.fromEntries(methods) as Pick<MemoryAccess, (typeof METHODS)[number] | 'recallRecords'>),
     agent,
     card,
-    async say(contract, data, by = contract.type === memory.LearnIntent.type ? personAgent(options.realm) : agent) {
+    async say(
+      contract,
+      data,
+      by = contract.type === memory.LearnIntent.type ? personAgent(options.realm) : agent,
+      key = randomUUID(),
+    ) {
       const copy = copyJson(data, `${contract.type} was rejected (invalid): its data`, Infinity);
-      return (await connection.call('say', [contract.type, copy, by, randomUUID()])) as memory.MemoryAnswer;
+      return (await connection.call('say', [contract.type, copy, by, key])) as memory.MemoryAnswer;
     },
     close: () => connection.close(),
   };

@@ -4,7 +4,7 @@ import type { memory } from '../../core/contracts/index.ts';
 import { checkArgument, is } from '../../core/kernel/index.ts';
 import { ERASURE_TABLE, type ErasureReport, type KeptMemory } from './core/index.ts';
 import type { MemoryRecords } from './records.ts';
-import type { Unlearned } from './unlearned.ts';
+import { removeProposals, type Unlearned } from './unlearned.ts';
 
 const ID = /^[0-9a-f]{16}\.[0-9a-z]{1,7}$/;
 const QUOTE_CHARS_MIN = 20; // a shorter text occurs in other memories by chance
@@ -27,6 +27,7 @@ export interface Erasure {
 }
 
 interface Eraser {
+  readonly home: string;
   readonly records: MemoryRecords;
   readonly say: (request: { id: string; reason?: string }) => Promise<memory.MemoryAnswer>;
   /** Resolves when the copies are erased and the files are scrubbed. */
@@ -55,6 +56,7 @@ export async function forgetMemories(eraser: Eraser, given: readonly string[], r
   const isLeft = ({ id, reason: why }: KeptMemory): boolean => why === 'refused' || records.engram(id) !== null;
   const kept = new Map([...reports.flatMap((each) => each.kept), ...refused].filter(isLeft).map((each) => [each.id, each]));
   const gone = new Map(erased.flatMap((id) => (texts.get(id) == null ? [] : [[id, texts.get(id)!] as const])));
+  await removeProposals(eraser.home, repeating([...gone.values()]));
   const pending = await pendingWithText(eraser, gone);
   const repeated = withText(records, [...gone.values()]);
   return {
@@ -97,7 +99,7 @@ function withText(records: MemoryRecords, texts: readonly string[]): readonly st
 }
 
 /** Returns the test of whether a text is one of these, or quotes one. */
-function repeating(texts: readonly string[]): (text: string) => boolean {
+export function repeating(texts: readonly string[]): (text: string) => boolean {
   const whole = new Set(texts.map(comparable));
   const quotes = [...whole].filter(({ length }) => length >= QUOTE_CHARS_MIN);
   return (text) => {

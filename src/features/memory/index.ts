@@ -16,7 +16,7 @@ export type { Embeddings, EmbeddingsOptions } from './embeddings.ts';
 export type { EmbeddingModel, EmbeddingStatus } from './io/index.ts';
 export { MemoryRefused } from './errors.ts';
 export type { MemoryOptions, MemoryPlan } from './options.ts';
-export { hasMemory, MEMORY_REALM } from './location.ts';
+export { hasMemory, MEMORY_REALM, proposalsDirectory } from './location.ts';
 export { type Card, readCard } from './card.ts';
 export { compareWithCheckpoint, memoryCheckpoint } from './checkpoint.ts';
 export { type StreamSync, type SyncHooks, syncOverStream, type SyncProgress } from './stream-sync.ts';

@@ -4,6 +4,11 @@ import { join } from 'node:path';
 
 export const MEMORY_REALM = 'memory';
 
+/** What the attempts of coding agents proposed, by run, until their changes land. */
+export function proposalsDirectory(home: string): string {
+  return join(home, 'memory', 'proposals');
+}
+
 export function hasMemory(home: string): boolean {
   return existsSync(join(home, 'memory', 'host'));
 }

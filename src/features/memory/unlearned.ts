@@ -1,6 +1,7 @@
 /** The requests of a fleet's `ctx.learn` that wait beside its memory. An erasure does not change them, so it has to list them. */
-import { readdir, readFile } from 'node:fs/promises';
+import { readdir, readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
+import { proposalsDirectory } from './location.ts';
 
 export interface Unlearned {
   /** Where it is, for people. */
@@ -24,6 +25,13 @@ export async function readUnlearned(directory: string): Promise<Unlearned[]> {
     if (json !== null) found.push({ place, text: textIn(json) });
   }
   return found;
+}
+
+/** Deletes what coding agents have proposed with an erased text, which would otherwise come back when their change lands. */
+export async function removeProposals(home: string, repeats: (text: string) => boolean): Promise<void> {
+  for (const run of (await pendingFiles(proposalsDirectory(home))).filter((name) => /^\d+$/.test(name)))
+    for (const { place, text } of await readUnlearned(join(proposalsDirectory(home), run)))
+      if (repeats(text)) await rm(place, { force: true });
 }
 
 function textIn(json: string): string {

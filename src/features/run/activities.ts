@@ -30,13 +30,20 @@ export function pureThread(): PureThread {
 }
 
 export function workTable(options: WorkTableOptions): WorkTable {
-  const { places, pure, services, say } = options;
+  const { places, pure, services, say, askMemory } = options;
   const { checks, baseline, check } = runChecks(options);
   const named = confiner(options);
   const workspace = preparedWorkspace(options);
   const secrets = new PassedSecrets(options.passEnv, options.agents ?? []);
   const mask = (text: string): string => secrets.mask(text);
-  const agent = transcribed(agentActivity({ ...agentNeeds(options), briefing: briefings(mask) }), places, mask);
+  // Checked where the agent runs, because a remote worker passes secrets of its own.
+  const memory: WorkTableOptions['askMemory'] =
+    askMemory &&
+    (async (payload, request) =>
+      request.verb === 'propose' && typeof request['text'] === 'string' && mask(request['text']) !== request['text']
+        ? { ok: false, detail: 'the text contains a secret: propose it without that value' }
+        : askMemory(payload, request));
+  const agent = transcribed(agentActivity({ ...agentNeeds(options), briefing: briefings(mask), memory }), places, mask);
   const take = screenedTake(options);
   const derived = regenerating({ places, pure, checks, mask }, baseline);
   const lookers = (repository: string): ProbeNeeds => ({

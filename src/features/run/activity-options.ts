@@ -1,6 +1,7 @@
 /** What the activities of a run are given when the run starts or resumes. */
 import type { work } from '../../core/contracts/index.ts';
 import type { ActivityFunction, Places, PureThread } from '../../runtime/embedded/index.ts';
+import type { AskMemory } from './adapters/agents/needs.ts';
 import type { Meter } from './adapters/index.ts';
 import type { Services } from './io/index.ts';
 import type { RunNews } from './types.ts';
@@ -25,4 +26,6 @@ export interface WorkTableOptions {
   /** Every agent of the run, the reviewer included. */
   readonly agents?: readonly work.AgentSpec[];
   readonly onUsage?: OnUsage;
+  /** Without it, agents have no memory. */
+  readonly askMemory?: AskMemory;
 }

@@ -28,6 +28,7 @@ export type {
   StartOptions,
   ReplayReport,
   AgentChoice,
+  AgentMemory,
   CheckChoice,
   Origin,
   RunNews,
@@ -69,6 +70,9 @@ export { workFor } from './remote/worker.ts';
 export { swarmOf } from './swarm.ts';
 export { rehearse, type Rehearsal, type RehearsalResult, type AtLeast, type Spread } from './rehearse.ts';
 export { REHEARSAL_MODEL, type RehearsalModel } from './rehearsal-model.ts';
+export { attemptSocket, callMemoryTool, serveMemoryTools } from './context/attempt-memory.ts';
+export { learnLeftovers, learnPending } from './context/learn-pending.ts';
+export { runsThatUsed } from './context/pending-memories.ts';
 export { forgetRuns, rememberRuns } from './run-memory.ts';
 export { storedOutput } from './stored-output.ts';
 export { lastEvents, RunTranscripts, type Transcript, type TranscriptEvent } from './transcripts.ts';

@@ -30,7 +30,7 @@ import { openCheckoutPool } from './adapters/repository/checkout-pool.ts';
 import { removeInBackground } from './adapters/repository/remove-tree.ts';
 import { Neighbours, services, type Services } from './io/index.ts';
 import { join } from 'node:path';
-import type { LiveProcess, LiveRun, RunNews, RunView } from './types.ts';
+import type { AgentMemory, LiveProcess, LiveRun, RunNews, RunView } from './types.ts';
 import { execOfGoalServices } from './goal-programs.ts';
 import { pureThread, type WorkTable, workTable } from './activities.ts';
 import { StagedAgents, watchRun } from '../../platform/halt/halt-watch.ts';
@@ -42,6 +42,8 @@ import { CannotStart } from '../../platform/open-host.ts';
 import { isProven, type SignedVerb } from './delivery/signed-commands.ts';
 import { reviewerActivity } from './verification/reviewer.ts';
 import { WorkHost } from './work-host.ts';
+import { SharedMemory } from './context/shared-memory.ts';
+import { PassedSecrets } from './workspace/passed-secrets.ts';
 import { RunWatch } from './watch.ts';
 
 /** The loop's delay is how much later than this its timer fires. Every millisecond would take 2 % of a core for days, this a third. */
@@ -80,6 +82,8 @@ export interface LiveOptions {
   readonly listen?: number | null;
   /** Others that work for it; closed with it. */
   readonly machines?: Machines | null;
+  /** In place of the repository's memory. */
+  readonly memory?: AgentMemory | undefined;
 }
 
 /** Rejects with `StoreError` `busy` when another process holds the run. */
@@ -153,6 +157,16 @@ export async function openLive(options: LiveOptions): Promise<LiveRun> {
       return host.say(work.UsageIntent, reported).catch(() => undefined);
     };
     const onWait = (wait: work.Wait): Promise<void> => host.say(work.WaitIntent, wait);
+    const secrets = new PassedSecrets(options.passEnv, options.agents);
+    const memory = new SharedMemory({
+      places,
+      repository,
+      run,
+      view: () => host.view(),
+      mask: (text) => secrets.mask(text),
+      supplied: options.memory,
+    });
+    const askMemory = memory.answer.bind(memory);
     const local = workTable({
       places,
       passEnv: options.passEnv,
@@ -163,6 +177,7 @@ export async function openLive(options: LiveOptions): Promise<LiveRun> {
       access: options.access,
       agents: options.agents,
       onUsage,
+      askMemory,
     });
     const host: WorkHost = new WorkHost({
       places,
@@ -171,10 +186,10 @@ export async function openLive(options: LiveOptions): Promise<LiveRun> {
       table: after(
         connected.promise,
         repository,
-        elsewhere(local, machines, { halts, scopes, limits: options.limits, onUsage, onWait, staged }, (table) =>
+        elsewhere(local, machines, { halts, scopes, limits: options.limits, onUsage, askMemory, onWait, staged }, (table) =>
           watched(table, staged, onWait),
         ),
-        reviewerActivity(local),
+        memory.withObjections(reviewerActivity(local)),
       ),
       atOnce: { 'work.check': options.limits.checksMax, 'work.agent': agentsMax + (options.limits.agentsElsewhere ?? 0) },
       halts,
@@ -187,7 +202,9 @@ export async function openLive(options: LiveOptions): Promise<LiveRun> {
     });
     // The store first: it says for certain whether another process holds this run. A warden connected before would clean up after it.
     await host.open();
+    opened.unshift(() => memory.close()); // after the agents have ended
     opened.push(() => host.close());
+    host.onChange((view) => memory.onChange(view));
     const record = join(places.workspaces(run), 'processes.jsonl');
     const warden = await orCannotStart(
       connectWarden({
@@ -254,7 +271,9 @@ export async function openLive(options: LiveOptions): Promise<LiveRun> {
           const data = { ...(request[request.verb] as object), run };
           if (!(await isProven(places, request.verb, data, request['proof'])))
             return { ok: false, detail: "the decision was not made with this run's key" };
+          if (request.verb === 'review') await memory.beforeReview(data as work.Review);
           await host.say(SIGNED_INTENTS[request.verb], data);
+          if (request.verb === 'review') void memory.learn();
           return { ok: true };
         }
         default:
@@ -267,6 +286,7 @@ export async function openLive(options: LiveOptions): Promise<LiveRun> {
     const control = await orCannotStart(serving);
     opened.push(() => control.close());
     const { beginning } = options;
+    if (beginning.kind === 'review') await memory.beforeReview(beginning.review);
     if (beginning.kind === 'start') await host.say(work.RunIntent, beginning.spec);
     else if (beginning.kind === 'review') await host.say(work.ReviewIntent, beginning.review);
     else if (beginning.kind === 'delivery') await host.say(work.DeliveryIntent, beginning.delivery);
@@ -283,7 +303,7 @@ export async function openLive(options: LiveOptions): Promise<LiveRun> {
     opened.push(() => watching.close());
     host.awaitSettled();
     const before = await seen;
-    const ended = finish(host, places, run, closeAll);
+    const ended = finish(host, places, run, closeAll).then((view) => memory.addTo(view));
     const quietly = (saying: Promise<void>): void => void saying.catch(() => {}); // the run ended before it could hear it
     return {
       run,

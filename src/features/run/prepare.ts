@@ -17,6 +17,7 @@ import {
   resolveAgent,
   userPath,
 } from './adapters/index.ts';
+import { mcpNotes } from './adapters/agents/memory/access.ts';
 import { placeholderNotes } from './adapters/agents/shell-line.ts';
 import { NO_TIME_LIMIT_MS } from '../../core/kernel/duration.ts';
 import { shellWord } from '../../core/kernel/shell-quote.ts';
@@ -212,6 +213,7 @@ export async function prepare(
     ...placed.value.notes,
     ...agents.value.flatMap((agent) => modelNote(agent) ?? []),
     ...spec.agents.flatMap((agent) => (agent.only === null ? placeholderNotes(agent) : [])),
+    ...mcpNotes(agents.value),
     ...hiddenLoginNotes(spec, process.env),
     ...opened.notes,
     ...detected.notes,

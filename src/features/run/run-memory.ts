@@ -6,13 +6,13 @@
  */
 import { createHash } from 'node:crypto';
 import { existsSync } from 'node:fs';
-import { mkdir, readdir, readFile, writeFile } from 'node:fs/promises';
+import { mkdir, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { memory, type work } from '../../core/contracts/index.ts';
 import { placesOf, readStore } from '../../runtime/embedded/index.ts';
 import type { Durations } from './core/index.ts';
 import type { Memory } from '../memory/client.ts';
-import { hasMemory, MEMORY_REALM } from '../memory/location.ts';
+import { hasMemory, MEMORY_REALM, proposalsDirectory } from '../memory/location.ts';
 import { viewOf } from './projection.ts';
 import type { RunView } from './types.ts';
 
@@ -73,6 +73,7 @@ export function factsOf({ run, tasks }: RunView): readonly RunFact[] {
 export async function forgetRuns(repository: string): Promise<void> {
   const { home } = placesOf(repository);
   (await import('../memory/open.ts')).forgetMemory({ home });
+  await rm(proposalsDirectory(home), { recursive: true, force: true });
   const last = Math.max(0, ...(await runNumbers(home)));
   if (last === 0) return;
   await mkdir(join(home, 'memory'), { recursive: true, mode: 0o700 });

@@ -2,7 +2,7 @@
  * A run as the surfaces hold it: started or resumed in this process, or read from outside. Surfaces never see rooms;
  * they see records after they were committed.
  */
-import type { work } from '../../core/contracts/index.ts';
+import type { memory, work } from '../../core/contracts/index.ts';
 import type { GoalPack } from './goal-types.ts';
 import type { Allowances } from '../../platform/types.ts';
 
@@ -14,6 +14,24 @@ export interface RunView {
   readonly tasks: readonly work.TaskRecord[];
   /** The programs with which goals search for work, and their findings. */
   readonly probes: readonly work.ProbeRecord[];
+  /** Only in `LiveRun.ended`, and not stored: what the session added to memory, and why it could not use the memory. */
+  readonly memory?: { readonly remembered: readonly RememberedMemory[]; readonly notes: readonly string[] };
+}
+
+/** A landed change's proposal, or a reviewer's reason. */
+export interface RememberedMemory {
+  readonly id: string;
+  readonly task: string;
+  /** `coding/NAME` or `reviewer/NAME`. */
+  readonly author: string;
+  readonly text: string;
+}
+
+/** The memory that the agents of a run share. `reader` and `author` are agent paths without a realm, such as `coding/claude`. */
+export interface AgentMemory {
+  recall(request: memory.RecallRequest, reader: string): Promise<memory.Recalled>;
+  /** Resolves with the memory's id once it is durable. A repeated `key` stores nothing. */
+  learn(request: memory.LearnRequest, author: string, key: string): Promise<string>;
 }
 
 /** Whether a fleet pays for the tasks that a run found, and why. */

@@ -26,7 +26,7 @@ import type { WorkTable, WorkTableOptions } from './activity-options.ts';
 
 const OWNER = 'worker.json';
 
-export interface UnrecordedOptions extends Pick<WorkTableOptions, 'passEnv' | 'onUsage' | 'access' | 'agents'> {
+export interface UnrecordedOptions extends Pick<WorkTableOptions, 'passEnv' | 'onUsage' | 'askMemory' | 'access' | 'agents'> {
   readonly limits: work.Limits;
   /** Halt scopes that stop it, besides its own. */
   readonly scopes?: readonly string[];

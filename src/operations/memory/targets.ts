@@ -67,9 +67,10 @@ export async function isServed({ options, stored }: MemoryTarget): Promise<boole
 /** Adds what the repository's runs have shown since. While a program has the memory open, that is left for a later request. */
 export async function learnFromRuns(home: string): Promise<void> {
   if (basename(home) !== '.skein' || !existsSync(join(home, 'runs'))) return;
+  const { learnLeftovers, rememberRuns } = await import('../../features/run/index.ts');
+  await learnLeftovers(dirname(home));
   const stored = listMemories(home).find(({ host }) => host === null) ?? null;
   if (await isServed({ options: { home }, stored })) return;
-  const { rememberRuns } = await import('../../features/run/index.ts');
   await rememberRuns(dirname(home)).catch((error: unknown) => {
     if ((error as { readonly code?: string }).code !== 'busy') throw error; // a program opened it meanwhile
   });

@@ -7,6 +7,7 @@ import type { GitIo } from '../../features/run/adapters/index.ts';
 import { direct } from '../../runtime/embedded/exec.ts';
 import { placesOf } from '../../runtime/embedded/places.ts';
 import { locateRepository } from '../../features/run/adapters/repository/open.ts';
+import type { AgentMemory } from '../../features/run/types.ts';
 import { Halts } from '../../platform/halt/halts.ts';
 import { refuse } from '../../platform/problem.ts';
 import type { Outcome } from '../../platform/types.ts';
@@ -81,6 +82,11 @@ const sites = new WeakMap<Fleet, Site>();
 export function actingFor(fleet: Fleet, person: string): Fleet {
   const site = sites.get(fleet);
   return site === undefined ? fleet : fleetAt({ ...site, halts: new Halts(site.places, person) });
+}
+
+/** The same repository, where every run that is started, resumed, replied to or reviewed uses `memory` in place of the repository's. */
+export function usingMemory(runs: Fleet, memory: AgentMemory): Fleet {
+  return fleetAt({ ...sites.get(runs)!, memory });
 }
 
 function fleetAt(site: Site): Fleet {

@@ -1,5 +1,7 @@
 /** Removes runs: one on request, or all that are old enough. */
 import { rm } from 'node:fs/promises';
+import { join } from 'node:path';
+import { proposalsDirectory } from '../../features/memory/location.ts';
 import { ActivityError } from '../../runtime/embedded/activity.ts';
 import { callHost } from '../../runtime/embedded/control/host-file.ts';
 import { emptyClaim } from '../../features/run/adapters/repository/claims.ts';
@@ -50,6 +52,7 @@ export async function dropRun(
   await removeCheckouts(site, run);
   if (stored.ok) await rememberSpent(site.places.money, run, stored.value.view);
   await rm(site.places.workspaces(run), { recursive: true, force: true });
+  await rm(join(proposalsDirectory(site.places.home), run), { recursive: true, force: true });
   await rm(site.places.runDirectory(run), { recursive: true, force: true });
   forgetLedger(site.places.witness, `run/${run}`);
   return { ok: true, value: { freedBytes: used.usedBytes } };

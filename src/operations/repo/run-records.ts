@@ -16,7 +16,7 @@ import { refuse } from '../../platform/problem.ts';
 import { viewOf } from '../../features/run/projection.ts';
 import { sizeOf } from '../../features/run/disk-space.ts';
 import type { Outcome, Problem } from '../../platform/types.ts';
-import type { LiveProcess, RunEvidence, RunReading, RunRow, RunView } from '../../features/run/types.ts';
+import type { AgentMemory, LiveProcess, RunEvidence, RunReading, RunRow, RunView } from '../../features/run/types.ts';
 import type { ReviewSite } from '../../features/run/delivery/review-run.ts';
 import { gaugesOf } from '../../features/run/gauges.ts';
 
@@ -29,6 +29,8 @@ export interface Site {
   readonly hasGit: boolean;
   readonly places: Places;
   readonly halts: Halts;
+  /** What agents use in place of the repository's memory. */
+  readonly memory?: AgentMemory;
 }
 
 export interface StoredRun {

@@ -176,7 +176,7 @@ async function openRun(site: Site, options: LiveOptions): Promise<Outcome<LiveRu
   const { openLive, RunIsLive } = await import('../../features/run/live.ts');
   const { CannotStart } = await import('../../platform/open-host.ts');
   try {
-    return { ok: true, value: await openLive(options) };
+    return { ok: true, value: await openLive({ ...options, memory: site.memory }) };
   } catch (error) {
     await options.machines?.close();
     if (error instanceof RunIsLive || (error instanceof StoreError && error.code === 'busy')) {

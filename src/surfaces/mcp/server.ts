@@ -1,6 +1,7 @@
 /** The MCP server, on standard input and output. A call is an operation, goes to a fleet, or starts a run in a process of its own. */
 import type { CallToolResult, ServerContext } from '@modelcontextprotocol/server';
 import type { MessageClient } from '../../features/fleet/index.ts';
+import { serveMemoryTools } from '../../features/run/context/attempt-memory.ts';
 import type { Outcome } from '../../platform/index.ts';
 import { ProblemError } from '../../platform/problem.ts';
 import { Calls, parsed, tasksOf } from '../shared/calls.ts';
@@ -19,18 +20,21 @@ export interface McpOptions extends ToolContext {
   readonly runFlags: readonly string[] | null;
   /** The fleet whose contracts become tools. */
   readonly fleet?: MessageClient | undefined;
+  /** The memory socket of the attempt that it runs in. The client then gets only the memory tools of a coding agent. */
+  readonly attempt?: string | null;
   /** The environment of the commands. */
   readonly env?: NodeJS.ProcessEnv;
 }
 
 /** Starts serving. `close` also stops the commands that are still running. */
 export async function serveMcp(options: McpOptions): Promise<Outcome<{ close(): Promise<void> }>> {
-  const { surface, runFlags, fleet, env } = options;
+  const { surface, runFlags, fleet, env, attempt = null } = options;
   const sdk = await load();
   if (sdk === null) {
     const what = 'skein mcp needs the package @modelcontextprotocol/server, which is not installed';
     return { ok: false, problem: { kind: 'missing', what, details: [], next: 'npm install @modelcontextprotocol/server@2' } };
   }
+  if (attempt !== null) return { ok: true, value: await serveMemoryTools(attempt) };
   const { McpServer, fromJsonSchema, serveStdio } = sdk;
   const calls = new Calls(surface.cwd);
   // One at a time, because both may open the same memory.

@@ -324,6 +324,12 @@ export const RunSummary = Type.Object(
       ),
     ),
     probes: described('The probes that looked for work, in order, with their findings.', Type.Array(Probe)),
+    remembered: Type.Optional(
+      described(
+        "What this session added to memory: proposals of landed changes, and reviewers' reasons. Only in the output of the command that ran it.",
+        Type.Array(Type.Object({ id: Text, task: Text, author: Text, text: Text }, closed)),
+      ),
+    ),
     notes: Type.Array(Text),
     report: described('Path of the HTML report that is written when the run ends; null if there is none.', orNull(Text)),
     exit: described('The exit code and its explanation.', Type.Object({ code: Exit, why: Text }, closed)),

@@ -83,7 +83,8 @@ export function summarise(view: RunView, context: Context): RunSummary {
     tasks: view.tasks.map((task) => taskOf(spec.run, task)),
     swarm: swarmDocument(context.swarm ?? null),
     probes: view.probes.map(probeOf),
-    notes: [...context.notes],
+    ...listed('remembered', view.memory?.remembered),
+    notes: [...context.notes, ...(view.memory?.notes ?? [])],
     report: context.report ?? null,
     exit: halt === undefined ? exitOf(view, context) : { code: 3, why: haltWords(halt) },
   };

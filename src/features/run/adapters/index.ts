@@ -115,3 +115,8 @@ export { table, type Table } from './environment/install/files.ts';
 export { editableHook, hookIntoCopy, installHookCommand } from './environment/languages-editable.ts';
 export type { LandRefusal } from './repository/onto.ts';
 export { OWN_CODE, VERSION, seeing, surveyor, type Surveyed, viewOf } from './sandbox-paths.ts';
+export { taskText } from './agents/command.ts';
+export { mcpNotes, memoriesText, type MemoryNote } from './agents/memory/access.ts';
+export { serveMemoryTools } from './agents/memory/mcp-server.ts';
+export { callMemoryTool, PROPOSAL_CHARS_MAX, QUESTION_CHARS_MAX } from './agents/memory/tools.ts';
+export type { AskMemory } from './agents/needs.ts';

@@ -8,6 +8,7 @@ import type { work } from '../../../core/contracts/index.ts';
 import type { StagedAgents } from '../../../platform/halt/halt-watch.ts';
 import { haltId } from '../../../core/protocol/index.ts';
 import type { ActivityFunction, ActivityIo, HaltRegister } from '../../../runtime/embedded/index.ts';
+import type { AskMemory } from '../adapters/agents/needs.ts';
 import { takePack } from '../adapters/index.ts';
 import type { WorkTable } from '../activities.ts';
 import type { OnUsage } from '../activity-options.ts';
@@ -28,6 +29,7 @@ export interface Elsewhere {
   /** The slots of this machine. */
   readonly staged: Pick<StagedAgents, 'hasSlot'>;
   readonly onUsage: OnUsage;
+  readonly askMemory: AskMemory;
   readonly onWait: (wait: work.Wait) => Promise<void>;
 }
 
@@ -41,7 +43,7 @@ interface Clone {
 export function elsewhere(
   table: WorkTable,
   machines: Machines | null,
-  { halts, scopes, limits, staged, onUsage, onWait }: Elsewhere,
+  { halts, scopes, limits, staged, onUsage, askMemory, onWait }: Elsewhere,
   here: (table: WorkTable) => WorkTable,
 ): WorkTable {
   const local = here(table);
@@ -66,7 +68,12 @@ export function elsewhere(
     const recording: Promise<void>[] = [];
     // The edits of an interrupted attempt stay on that machine, so its session cannot be continued.
     const used = (usage: work.AgentUsage): void => void recording.push(onUsage(payload, { ...usage, session: null }));
-    const trying = machine.try({ workspace: request, agent: payload, limits }, io, { halted, isStolen, onUsage: used });
+    const trying = machine.try({ workspace: request, agent: payload, limits }, io, {
+      halted,
+      isStolen,
+      onUsage: used,
+      askMemory: (asked) => askMemory(payload, asked),
+    });
     const tried = await trying.catch(async (error: unknown) => {
       await Promise.all(recording);
       throw error;

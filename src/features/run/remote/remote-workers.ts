@@ -12,6 +12,8 @@ import {
   type ActivityIo,
   type CommandStream,
   commandStream,
+  type ControlAnswer,
+  type ControlRequest,
   InterruptedError,
 } from '../../../runtime/embedded/index.ts';
 import { packOf } from '../adapters/index.ts';
@@ -34,13 +36,13 @@ interface Supervision {
   /** Whether another machine takes it over. Asked until its agent starts. */
   readonly isStolen: () => boolean;
   readonly onUsage: (usage: work.AgentUsage) => void;
+  readonly askMemory: (request: ControlRequest) => Promise<ControlAnswer>;
 }
 
-interface Trying {
+interface Trying extends Pick<Supervision, 'onUsage' | 'askMemory'> {
   readonly resolve: (ended: Ended, body: Buffer) => void;
   readonly reject: (error: Error) => void;
   readonly onReady: () => void;
-  readonly onUsage: (usage: work.AgentUsage) => void;
 }
 
 interface Connected {
@@ -89,6 +91,8 @@ export class Machine {
         const trying = this.#trying.get(message.id);
         if (message.do === 'ready') return trying?.onReady();
         if (message.do === 'usage') return trying?.onUsage(message.usage);
+        if (message.do === 'memory')
+          return void trying?.askMemory(message.request).then((answer) => line.say({ do: 'answer', call: message.call, answer }));
         this.#trying.delete(message.id);
         trying?.resolve(message, body);
       },
@@ -135,7 +139,7 @@ export class Machine {
   async try(
     { workspace, agent, limits }: Pick<ToWorker & { do: 'try' }, 'workspace' | 'agent' | 'limits'>,
     io: ActivityIo,
-    { halted, isStolen, onUsage }: Supervision,
+    { halted, isStolen, onUsage, askMemory }: Supervision,
   ): Promise<{ readonly done: FromWorker & { do: 'done' }; readonly body: Buffer } | null> {
     const { line, tips, confirms } = this.#connected!;
     const id = this.#next++;
@@ -150,7 +154,13 @@ export class Machine {
       line.say({ do: 'go', id });
     };
     // It holds a slot until the worker answers, also once it is stolen: a machine that hangs gets nothing more.
-    this.#trying.set(id, { resolve: (message, body) => ended.resolve([message, body]), reject: ended.reject, onReady, onUsage });
+    this.#trying.set(id, {
+      resolve: (message, body) => ended.resolve([message, body]),
+      reject: ended.reject,
+      onReady,
+      onUsage,
+      askMemory,
+    });
     const watching = setInterval(() => {
       if (why !== '') return;
       if ((why = halted()) !== '') return stop();

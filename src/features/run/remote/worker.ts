@@ -8,6 +8,8 @@ import type { work } from '../../../core/contracts/index.ts';
 import {
   ActivityError,
   type ActivityIo,
+  type ControlAnswer,
+  type ControlRequest,
   detectSandbox,
   direct,
   InterruptedError,
@@ -15,6 +17,7 @@ import {
   placesOf,
   type TwoWay,
 } from '../../../runtime/embedded/index.ts';
+import type { AskMemory } from '../adapters/agents/needs.ts';
 import { packOf, takePack, tipsOf } from '../adapters/index.ts';
 import { MachineLine } from '../io/index.ts';
 import { AGENT_MEMORY_BYTES } from '../prepare.ts';
@@ -36,6 +39,7 @@ export type ToWorker =
       readonly confirm?: boolean;
     }
   | { readonly do: 'go'; readonly id: number }
+  | { readonly do: 'answer'; readonly call: number; readonly answer: ControlAnswer }
   | { readonly do: 'stop'; readonly id: number };
 
 /** What it hears. */
@@ -54,6 +58,8 @@ export type FromWorker =
   | { readonly do: 'ready'; readonly id: number }
   /** What a running agent has used so far. */
   | { readonly do: 'usage'; readonly id: number; readonly usage: work.AgentUsage }
+  /** A request to the run's memory, which gets an `answer`. */
+  | { readonly do: 'memory'; readonly id: number; readonly call: number; readonly request: ControlRequest }
   /** With what the agent printed (`printed` bytes), its transcript (`transcript` bytes) and the pack of its change. */
   | {
       readonly do: 'done';
@@ -91,6 +97,8 @@ export async function workFor(
   const at = new Map<number, AbortController>();
   /** Lets an attempt that waits for `go` continue. */
   const confirmations = new Map<number, () => void>();
+  const answers = new Map<number, (answer: ControlAnswer) => void>();
+  let calls = 0;
   const trying = new Set<Promise<void>>();
   let kept: Promise<void> = Promise.resolve();
   const gone = Promise.withResolvers<void>();
@@ -99,6 +107,7 @@ export async function workFor(
     (message, pack) => {
       if (message.do === 'stop') return at.get(message.id)?.abort();
       if (message.do === 'go') return confirmations.get(message.id)?.();
+      if (message.do === 'answer') return answers.get(message.call)?.(message.answer);
       if (message.do === 'keep') {
         kept = kept
           .catch(() => {}) // who needed that one said so, and it is sent again
@@ -124,6 +133,14 @@ export async function workFor(
     if (id !== undefined) line.say({ do: 'usage', id, usage });
   };
 
+  const askMemory: AskMemory = async ({ workspace }, request) => {
+    const [id, call] = [ids.get(workspace), (calls += 1)];
+    if (id === undefined) return { ok: false, detail: 'the attempt has ended' };
+    const answered = new Promise<ControlAnswer>((resolve) => answers.set(call, resolve));
+    line.say({ do: 'memory', id, call, request });
+    return answered.finally(() => answers.delete(call));
+  };
+
   const confirmed = async (id: number, signal: AbortSignal): Promise<void> => {
     const { promise, resolve } = Promise.withResolvers<void>();
     confirmations.set(id, resolve);
@@ -140,7 +157,7 @@ export async function workFor(
     const here = { run, repository: top };
     try {
       let host = hosts.get(run);
-      if (host === undefined) hosts.set(run, (host = openUnrecordedRun(top, run, { limits, passEnv, onUsage })));
+      if (host === undefined) hosts.set(run, (host = openUnrecordedRun(top, run, { limits, passEnv, onUsage, askMemory })));
       const { table, io: always } = await host;
       const io: ActivityIo = { ...always, signal, idempotencyKey: `${run}/${id}` };
       await bases.catch((cause: Error) => {

@@ -39,6 +39,13 @@ function reviewPrompt({ title, text }: work.TaskSpec, patch: Buffer): string {
   ].join('\n\n');
 }
 
+/** The reason of a reviewer that judged the change and held it; null if it passed the change or gave no verdict. */
+export function objectionOf(result: work.ReviewerResult): string | null {
+  const { ended, exitCode, said, tail, touched, provider, hold } = result;
+  const isVerdict = VERDICT.test((said ?? tail).trim().split('\n').at(-1)!);
+  return isVerdict && ended === 'exit' && exitCode === 0 && touched.length === 0 && provider === undefined ? hold : null;
+}
+
 /** Only a reviewer that ends normally with a passing verdict on its last line lets a change through. */
 export function holdOf({ ended, exitCode, said, tail, touched }: work.AgentResult): string | null {
   if (touched.length > 0) return `it changed the repository: ${touched.join(', ')}`;

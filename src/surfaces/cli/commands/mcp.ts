@@ -1,15 +1,18 @@
 /** `skein mcp`: serves Skein's commands, and a fleet's contracts, as MCP tools until the client disconnects. */
+import { attemptSocket } from '../../../features/run/context/attempt-memory.ts';
 import type { Problem } from '../../../platform/index.ts';
 import { serveMcp } from '../../mcp/index.ts';
 import { flagsOfRun } from '../../shared/calls.ts';
 import type { Parsed } from '../../shared/flags.ts';
-import { locationOf } from '../../shared/home.ts';
+import { isHomeNamed, locationOf } from '../../shared/home.ts';
 import { type ExitCode, fail, type Surface, wantsJson } from '../../shared/surface.ts';
 import { clusterSettings } from '../deployment.ts';
 import { exposedFleet } from '../exposed-fleet.ts';
 
 export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const runFlags = flags.on('run') ? flagsOfRun(flags) : null;
+  // A project's own MCP configuration may start this command in the clone of an attempt.
+  const socket = isHomeNamed(flags, surface) ? null : attemptSocket(surface.env, surface.cwd);
   const exposed = await exposedFleet('mcp', flags, surface);
   if (!exposed.ok) return refuse(surface, exposed.problem);
   const { client: fleet, env } = exposed.value ?? {};
@@ -17,6 +20,7 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
     surface,
     location: { ...locationOf(flags, surface), hasRuns: true, cluster: clusterSettings(flags, surface) },
     runFlags,
+    attempt: socket,
     fleet,
     env: { ...process.env, ...env },
   });

@@ -50,6 +50,11 @@ const FLAG_USERS: Readonly<Record<string, readonly string[]>> = {
   force: ['export'],
 };
 
+/** Of those that only some subcommands have. */
+export function givenFlags(flags: Parsed): string[] {
+  return Object.keys(FLAG_USERS).filter((name) => flags.on(name) || flags.text(name) !== null || flags.all(name).length > 0);
+}
+
 export function checkArguments(given: string, words: readonly string[], flags: Parsed): Outcome<null> {
   const action = given === 'seal' ? 'encrypt' : given;
   const extra = words[ARGUMENTS_MAX[action] ?? Infinity];
@@ -57,9 +62,9 @@ export function checkArguments(given: string, words: readonly string[], flags: P
     const next = action === 'sync' ? "quote a command: skein memory sync 'ssh HOST skein memory serve'" : 'skein help memory';
     return usage(`unexpected argument "${extra}" for skein memory ${given}`, next);
   }
-  for (const [name, users] of Object.entries(FLAG_USERS)) {
-    const isGiven = flags.on(name) || flags.text(name) !== null || flags.all(name).length > 0;
-    if (isGiven && !users.includes(action))
+  for (const name of givenFlags(flags)) {
+    const users = FLAG_USERS[name]!;
+    if (!users.includes(action))
       return usage(`skein memory ${given} has no flag --${name}; it is for ${users.join(', ')}`, 'skein help memory');
   }
   const stray = ['replaces', 'timeout', 'nats'].find((name) => flags.text(name) !== null);

@@ -1,5 +1,6 @@
 /** `skein memory`: selects the memory and runs a subcommand on it. */
 import { type MemoryAccess, personAgent } from '../../../features/memory/index.ts';
+import { attemptSocket } from '../../../features/run/context/attempt-memory.ts';
 import {
   chooseMemory,
   destinationOf,
@@ -25,6 +26,7 @@ import type { Say } from './output.ts';
 import { refuseIfOpen, withMemory } from './targets.ts';
 import { clean } from '../../shared/terminal.ts';
 import { done } from './outcomes.ts';
+import { inAttempt } from './in-attempt.ts';
 import { learn } from './learn.ts';
 import { recall } from './recall.ts';
 import { conflicts, settle } from './conflicts.ts';
@@ -80,14 +82,16 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
     throw new ProblemError(wrong.problem);
   }
   unwrap(checkArguments(action, words, flags));
-  // A named directory without state has no memories, and `forget --all` says that it deleted none.
-  const found = unwrap(
-    homeOf(flags, surface, { create: isHomeNamed(flags, surface) && (action !== 'forget' || flags.on('all')) }),
-  );
   const say: Say = (document, lines) => {
     emit(surface, json, document, lines);
     return 0;
   };
+  const socket = isHomeNamed(flags, surface) ? null : attemptSocket(surface.env, surface.cwd);
+  if (socket !== null) return inAttempt(socket, flags, say);
+  // A named directory without state has no memories, and `forget --all` says that it deleted none.
+  const found = unwrap(
+    homeOf(flags, surface, { create: isHomeNamed(flags, surface) && (action !== 'forget' || flags.on('all')) }),
+  );
   try {
     const ended = await run(action, words, found, flags, { surface, json, say });
     return ended.ok ? ended.value : fail(surface, json, ended.problem);
@@ -117,7 +121,7 @@ async function run(
   }
   if (targets.length > 0 && action === 'recall') return recall(targets, words, flags, say);
   if (targets.length > 0 && isWhole) return forgetScope(targets, scope!, say);
-  if (action === 'forget' && !isWhole) return forget(targets, words, say);
+  if (action === 'forget' && !isWhole) return forget(home, targets, words, say);
   const isMember = action === 'vote' || action === 'agreement' || flags.on('consensus');
   const creates = !isMember && [...BEGIN, 'sync', 'serve'].includes(action);
   const target = chooseMemory(home, targets, action, creates && named === null);

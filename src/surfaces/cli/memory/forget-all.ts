@@ -1,8 +1,10 @@
 /** `skein memory forget --all`: deletes every memory of the state directory, or the one that `--host` names. */
 import { basename, dirname } from 'node:path';
 import { forgetMemory } from '../../../features/memory/index.ts';
+import { runsThatUsed } from '../../../features/run/context/pending-memories.ts';
 import type { ExitCode } from '../../shared/surface.ts';
 import { clean } from '../../shared/terminal.ts';
+import { runLine } from './forget.ts';
 import type { Say } from './output.ts';
 import { openError, type Target } from './targets.ts';
 
@@ -14,7 +16,10 @@ export async function forgetAll(home: string, targets: readonly Target[], ofRuns
   if (ofRuns && basename(home) === '.skein') await (await import('../../../features/run/index.ts')).forgetRuns(dirname(home));
   const hosts = targets.flatMap(({ options }) => options.host ?? []);
   const names = [...(hosts.length < targets.length ? ['this memory'] : []), ...hosts.map((host) => `the memory "${host}"`)];
-  return say({ schema: 'skein.memory-forgotten.v1', home, forgotten: targets.length > 0, hosts }, () => [
+  const runs = hosts.length < targets.length ? runsThatUsed(home, null) : [];
+  const quoting = runs.length === 0 ? {} : { runs };
+  return say({ schema: 'skein.memory-forgotten.v1', home, forgotten: targets.length > 0, hosts, ...quoting }, () => [
     targets.length > 0 ? clean(`deleted ${names.join(', ')}; other replicas keep their data`) : 'there is no memory to delete',
+    ...runs.map(runLine),
   ]);
 }

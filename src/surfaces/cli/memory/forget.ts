@@ -1,5 +1,6 @@
 /** `skein memory forget ID...` erases memories wherever the state directory has them; `forget --scope` removes a private scope. */
 import { dropScope, type Erasure, type KeptMemory } from '../../../features/memory/index.ts';
+import { runsThatUsed } from '../../../features/run/context/pending-memories.ts';
 import type { Outcome } from '../../../platform/index.ts';
 import { usage } from '../../shared/flags.ts';
 import type { ExitCode } from '../../shared/surface.ts';
@@ -9,7 +10,12 @@ import type { Say } from './output.ts';
 import { refuseIfOpen, type Target } from './targets.ts';
 
 /** Exits with 1 if anything is left. A memory that cannot be opened fails the command, because it may have the text. */
-export async function forget(targets: readonly Target[], words: readonly string[], say: Say): Promise<Outcome<ExitCode>> {
+export async function forget(
+  home: string,
+  targets: readonly Target[],
+  words: readonly string[],
+  say: Say,
+): Promise<Outcome<ExitCode>> {
   const wrong = words.find((word) => !ID.test(word));
   if (wrong !== undefined) return noId(wrong);
   const ids = [...new Set(words)];
@@ -34,16 +40,22 @@ export async function forget(targets: readonly Target[], words: readonly string[
   const missing = ids.filter((id) => !erased.includes(id) && !kept.includes(id));
   if (missing.length === ids.length) return noMemory(missing.join(' or '));
   const copies = results.reduce((sum, each) => sum + each.copies, 0);
-  const lists = { erased, copies, missing, kept, notErased, recipients, sameText };
+  const runs = runsThatUsed(home, erased);
+  const lists = { erased, copies, missing, kept, notErased, recipients, sameText, ...(runs.length === 0 ? {} : { runs }) };
   say({ schema: 'skein.memory-forgotten.v1', id: ids[0], ...lists }, () => [
     ...erased.map((id) => `forgot ${id}; other replicas of its scope forget it at the next sync`),
     ...(copies === 0 ? [] : [`also erased ${plural(copies, 'copy', 'copies')}`]),
     ...recipients.map((agent) => `${nameOf(agent)} was given a copy, which is erased when you next sync with each other`),
     ...sameText.map((id) => `${id} is a separate memory with the same text: skein memory forget ${id}`),
+    ...runs.map(runLine),
     ...missing.map((id) => `not erased: there is no memory ${id} here`),
     ...notErased.map(keptLine),
   ]);
   return done(missing.length + kept.length === 0 ? 0 : 1);
+}
+
+export function runLine(run: string): string {
+  return `the transcripts and records of run ${run} may quote what was erased, and cannot be edited: skein runs drop ${run}`;
 }
 
 export function keptLine({ id, reason, message }: KeptMemory): string {

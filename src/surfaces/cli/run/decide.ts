@@ -8,7 +8,7 @@ import { decideMessages } from '../approvals/decision.ts';
 import { reviewTarget } from '../approvals/listing.ts';
 import { heldTasks } from '../../shared/held-tasks.ts';
 import { operate } from '../deployment.ts';
-import { heldLines } from './report.ts';
+import { heldLines, rememberedPart } from './report.ts';
 import { standingOf } from '../../shared/summary-text.ts';
 import { keepReport } from '../../report/write.ts';
 import type { RunSummary } from '../../shared/schema.ts';
@@ -55,6 +55,7 @@ async function decideChanges(
   if (ids.length > 1 && flags.text('change') !== null)
     throw failure('usage', '--change identifies the change of one task', `skein ${decision} ${run} TASK --change COMMIT`);
   let { view } = found.value;
+  const sessions: NonNullable<RunView['memory']>[] = [];
   for (const [at, { spec, attempts }] of tasks.entries()) {
     const change = flags.text('change') ?? attempts.at(-1)!.change!;
     const by = surface.env['SKEIN_ON_BEHALF_OF'] ?? '';
@@ -70,13 +71,18 @@ async function decideChanges(
       throw new ProblemError({ ...decided.problem, details: [...decided.problem.details, ...earlier] });
     }
     view = decided.value;
+    if (view.memory !== undefined) sessions.push(view.memory);
   }
   const summary = await summaryOf(fleet, view, surface);
   const results = summary.tasks.filter(({ id }) => ids.includes(id));
   const next = nextOf(summary);
   const exit = decision === 'reject' || results.every(({ state }) => state === 'landed') ? 0 : 1;
-  emit(surface, json, { schema: 'skein.review-decision.v1', run, decision, tasks: results, next, exit }, (style) => [
+  const [remembered, notes] = [sessions.flatMap((one) => one.remembered), [...new Set(sessions.flatMap((one) => one.notes))]];
+  const memory = sessions.length === 0 ? {} : { remembered, notes };
+  emit(surface, json, { schema: 'skein.review-decision.v1', run, decision, tasks: results, ...memory, next, exit }, (style) => [
     ...results.flatMap((task) => resultLines(decision, task, style)),
+    ...rememberedPart({ remembered }, style),
+    ...notes.flatMap((note) => wrap(style, clean(note), 0)),
     '',
     ...next.map((line) => `${style.paint('dim', 'next:')}  ${line}`),
   ]);

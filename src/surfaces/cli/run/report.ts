@@ -58,7 +58,7 @@ export function report(summary: RunSummary, style: Style): string[] {
     if (summary.swarm !== null) lines.push('', ...wrap(style, summary.swarm.why, 0));
     lines.push('', ...checksLine(summary, style), ...cautionLines(summary, style));
   }
-  lines.push(...footer(summary, style));
+  lines.push(...rememberedPart(summary, style), ...footer(summary, style));
   const next = [
     ...(summary.phase === 'interrupted' || summary.phase === 'stopped' ? goesOn(summary) : []),
     ...(summary.landed > 0
@@ -66,6 +66,14 @@ export function report(summary: RunSummary, style: Style): string[] {
       : []),
   ];
   return [...lines, ...nextPart(next, style)];
+}
+
+export function rememberedPart({ remembered = [] }: Pick<RunSummary, 'remembered'>, style: Style): string[] {
+  const lines = remembered.flatMap(({ id, task, author, text }) => [
+    ...wrap(style, clean(text), 2),
+    style.paint('dim', clean(`    ${id} by ${author}, from ${task}`)),
+  ]);
+  return lines.length === 0 ? [] : ['', style.paint('strong', 'remembered'), ...lines];
 }
 
 /** Commands are never wrapped or annotated, so that they can be copied. */

@@ -173,7 +173,7 @@ export async function superviseRun(
   const common = { versions: surface.versions, now: surface.now(), failOnOpen, agentsFound, notes, swarm };
   const ended = summarise(view, { ...common, interrupted: false, halts });
   const kept = await keepReport(options.fleet, ended, view);
-  const summary = { ...ended, report: kept.path, notes: kept.note === null ? notes : [...notes, kept.note] };
+  const summary = { ...ended, report: kept.path, notes: [...ended.notes, ...(kept.note === null ? [] : [kept.note])] };
   emit(surface, options.json, summary, (style) => report(summary, style));
   return summary.exit.code as ExitCode;
 }

@@ -14,6 +14,7 @@ import { removeTree } from '../repository/remove-tree.ts';
 import { cloudOf } from './agent-variables.ts';
 import { failureLine } from './failure-line.ts';
 import { prepareLaunch } from './launch.ts';
+import { type MemoryAccess, NO_MEMORY, openMemoryAccess } from './memory/access.ts';
 import type { AgentNeeds } from './needs.ts';
 import { type Preset, presetBehind } from './presets/preset-table.ts';
 import { type AgentError, oneLine, refusalOf } from './provider-errors.ts';
@@ -35,13 +36,19 @@ export function agentActivity(needs: AgentNeeds): ActivityFunction<work.AgentPay
     mkdirSync(temp, { mode: 0o700 }); // fails when another user has put something there
     mkdirSync(join(scratch, 'tmp'), { recursive: true, mode: 0o700 });
     const changes = payload.sandbox === 'full' ? null : await needs.watch(payload.repository);
+    const { memory: ask } = needs;
+    let memory = NO_MEMORY;
     try {
+      // Recordings and the programs of goals read no prompt.
+      if (ask !== undefined && payload.agent.kind !== 'recorded' && payload.agent.only === null)
+        memory = await openMemoryAccess((request) => ask(payload, request), scratch, temp, io.signal);
       const result =
         payload.agent.kind === 'recorded'
           ? await play(payload, io, needs, join(scratch, 'tmp'))
-          : await labour(payload, io, needs, scratch, temp);
+          : await labour(payload, io, needs, scratch, temp, memory);
       return { ...result, touched: changes === null ? [] : await changes() };
     } finally {
+      await memory.close();
       await clear();
     }
   };
@@ -55,10 +62,11 @@ async function labour(
   needs: AgentNeeds,
   scratch: string,
   temp: string,
+  memory: MemoryAccess,
 ): Promise<Worked> {
   const { agent } = payload;
   const preset = agent.kind === 'preset' ? presetBehind(agent) : undefined;
-  const launch = await prepareLaunch(payload, needs, scratch, temp);
+  const launch = await prepareLaunch(payload, needs, scratch, temp, memory);
   const session = agent.resume.length === 0 ? null : payload.session;
   const before = readdirSync(payload.workspace);
   const first = launch(session !== null);

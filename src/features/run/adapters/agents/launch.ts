@@ -18,6 +18,7 @@ import {
   taskText,
   variables,
 } from './command.ts';
+import { memoriesText, type MemoryAccess } from './memory/access.ts';
 import { modelOf, programOf, readableOf } from './model/choice.ts';
 import type { ModelJob } from './model/main.ts';
 import type { AgentNeeds, Briefing } from './needs.ts';
@@ -50,10 +51,11 @@ export async function prepareLaunch(
   needs: AgentNeeds,
   scratch: string,
   temp: string,
+  memory: MemoryAccess,
 ): Promise<(isResuming: boolean) => Launch> {
   const { agent, task, workspace } = payload;
   const preset = presetBehind(agent) ?? presetStartedBy(agent);
-  const whole = valuesOf(payload, needs, scratch);
+  const whole = valuesOf(payload, needs, scratch, memoriesText(memory.memories));
   const values = withinArguments(whole);
   const taskFile = join(scratch, 'task.json');
   const { id, title, text, claims, checks, goal, input, directory, startedIn } = task;
@@ -74,6 +76,7 @@ export async function prepareLaunch(
         shared,
         failures: payload.failures,
         conversation: payload.conversation,
+        ...(memory.memories.length === 0 ? {} : { memories: memory.memories }),
         ...payload.dependencies,
       },
       null,
@@ -84,7 +87,11 @@ export async function prepareLaunch(
   const settings = agent.network ? settingNames(preset, process.env) : [];
   const given = await needs.environment([...agent.passEnv, ...settings], join(scratch, 'tmp'));
   const state = await prepareState(preset, given, payload);
-  const env = { ...given, ...state.env, TMPDIR: temp, TMP: temp, TEMP: temp, SKEIN_TASK_FILE: taskFile };
+  // Where an administrator manages its MCP servers, Claude Code refuses to start with further ones.
+  const { SKEIN_MCP_CONFIG: _config, ...withoutConfig } = memory.env;
+  const ofMemory = preset?.managedSettings?.some((path) => existsSync(path)) === true ? withoutConfig : memory.env;
+  const own = { TMPDIR: temp, TMP: temp, TEMP: temp, SKEIN_TASK_FILE: taskFile, SKEIN_WORKSPACE: workspace };
+  const env = { ...given, ...state.env, ...ofMemory, ...own };
   const readable = [
     ...(agent.kind === 'model' ? readableOf() : agent.kind === 'acp' ? acpReadable(agent.argv) : []),
     ...(preset?.readable ?? []).map((path) => pathOf({ paths: [path] }, given)),
@@ -135,20 +142,22 @@ export async function prepareLaunch(
   };
 }
 
-function valuesOf(payload: work.AgentPayload, needs: AgentNeeds, scratch: string): CommandValues {
+function valuesOf(payload: work.AgentPayload, needs: AgentNeeds, scratch: string, memories: string): CommandValues {
   const { task, budget } = payload;
   const failure = failureText(payload.failures);
   const review = payload.role === 'reviewer' ? task.text : null;
   const talk = payload.conversation === undefined ? '' : `\n\n${payload.conversation}`;
+  const instructions = (): string =>
+    needs.prompt?.(task, failure) ?? promptText(task, failure, payload.continues === true, payload.dependencies);
+  // A reviewer's prompt has to end with the form of its verdict.
+  const parts = review === null ? [instructions(), memories] : [memories, review];
   return {
     task: review ?? taskText(task) + talk,
     files: filesText({ ...task, claims: claimsFromStart(payload) }),
     failure,
     workspace: payload.workspace,
     session: payload.session ?? '',
-    prompt:
-      review ??
-      (needs.prompt?.(task, failure) ?? promptText(task, failure, payload.continues === true, payload.dependencies)) + talk,
+    prompt: parts.filter((part) => part !== '').join('\n\n') + talk,
     scratch,
     usd: budget === null ? '' : (Math.floor(budget / 1e4) / 100).toFixed(2),
   };

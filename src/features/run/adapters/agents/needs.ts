@@ -1,5 +1,6 @@
 /** What the activity `work.agent` is given by whoever assembles it. */
 import type { work } from '../../../../core/contracts/index.ts';
+import type { ControlAnswer, ControlRequest } from '../../../../runtime/embedded/control/server.ts';
 import type { Metered } from './meter.ts';
 
 export interface LoopDetector {
@@ -15,6 +16,9 @@ export interface Briefing {
   readonly delta: string;
 }
 
+/** Takes an attempt's request to the memory of its run. Never rejects. */
+export type AskMemory = (payload: work.AgentPayload, request: ControlRequest) => Promise<ControlAnswer>;
+
 export interface AgentNeeds {
   /** The withheld environment of a child with its own temporary directory, and with the named variables given back. */
   readonly environment: (passEnv: readonly string[], temp: string) => Promise<Readonly<Record<string, string>>>;
@@ -24,6 +28,7 @@ export interface AgentNeeds {
   /** The whole message for a model; default: the task of a run, whose change is taken from the files. */
   readonly prompt?: (task: work.TaskSpec, failure: string) => string;
   readonly briefing?: (payload: work.AgentPayload) => Promise<Briefing>;
+  readonly memory?: AskMemory | undefined;
   /** Watches what the attempt uses; without it nothing does. */
   readonly meter?: (task: string, agent: string, budget: number | null) => Metered;
   /** Records what the attempt has used so far. */

@@ -96,7 +96,11 @@ export class AcpSession {
   }
 
   async #open({ agentCapabilities }: acp.InitializeResponse): Promise<acp.SessionModeState | null> {
-    const place = { cwd: this.#around.confines.workspace, mcpServers: [] };
+    const { env, confines } = this.#around;
+    // Outside the full sandbox, a request to use such a tool would be denied.
+    const command = confines.isSandboxed ? env['SKEIN_MCP_COMMAND'] : undefined;
+    const mcpServers = command === undefined ? [] : [{ name: 'skein-memory', command, args: [], env: [] }];
+    const place = { cwd: confines.workspace, mcpServers };
     const [, sessionId, cost] = /^(.+)@(\d+)$/s.exec(this.#job.session ?? '') ?? [];
     const resumes = (agentCapabilities?.sessionCapabilities?.resume ?? null) !== null;
     const method = agentCapabilities?.loadSession === true ? 'session/load' : resumes ? 'session/resume' : null;

@@ -8,6 +8,7 @@ import { lstatSync, mkdirSync, readdirSync, readFileSync, realpathSync, rmSync, 
 import { basename, dirname, join, relative, resolve, sep } from 'node:path';
 import { type Static, type TObject, Type } from 'typebox';
 import { Check, Errors } from 'typebox/value';
+import { callMemoryTool, MEMORY_TOOLS } from '../memory/tools.ts';
 
 export interface ToolAnswer {
   readonly ok: boolean;
@@ -136,6 +137,10 @@ export function toolsOf(workshop: Workshop): Readonly<Record<string, Tool>> {
         return good('all of them pass');
       },
     );
+  const socket = workshop.env['SKEIN_MEMORY_SOCKET'];
+  if (socket !== undefined)
+    for (const { name, description, input } of MEMORY_TOOLS)
+      tools[name] = tool(description, input as TObject, (given) => callMemoryTool(socket, name, given));
   return tools;
 }
 

@@ -43,6 +43,8 @@ export interface Preset {
   readonly usesKeychain?: boolean;
   /** Its settings files that the sandbox would hide. */
   readonly readable?: readonly string[];
+  /** An administrator's files that rule out `SKEIN_MCP_CONFIG`. */
+  readonly managedSettings?: readonly string[];
   /** Prefixes of names that it leaves at the top of the tree and that are no part of the work. */
   readonly litter?: readonly string[];
   readonly install: string;

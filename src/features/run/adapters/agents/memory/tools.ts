@@ -1,0 +1,46 @@
+/** The two memory tools of a coding agent, and the call that takes them from its sandbox to the socket of its attempt. */
+import { callControl } from '../../../../../runtime/embedded/control/host-file.ts';
+
+export const PROPOSAL_CHARS_MAX = 1000;
+export const QUESTION_CHARS_MAX = 16_000;
+const ANSWER_MS = 50_000; // many MCP clients time out after a minute
+
+/** `input` is a JSON Schema. The descriptions are part of the prompt prefix that all tasks share. */
+export const MEMORY_TOOLS: readonly {
+  readonly name: 'recall' | 'propose';
+  readonly description: string;
+  readonly input: object;
+}[] = [
+  {
+    name: 'recall',
+    description:
+      'Searches what people and agents have learned about this repository, such as conventions, pitfalls and reasons for earlier rejections.',
+    input: oneText('question', QUESTION_CHARS_MAX, 'Search terms'),
+  },
+  {
+    name: 'propose',
+    description:
+      'Proposes a memory for later tasks. It is kept only if your change lands. Propose only what you observed here and what is not obvious from the code, and no secrets.',
+    input: oneText('text', PROPOSAL_CHARS_MAX, 'One self-contained statement'),
+  },
+];
+
+export interface ToolResult {
+  readonly ok: boolean;
+  /** For the agent to read. */
+  readonly text: string;
+  /** Of a recall. */
+  readonly found?: readonly object[];
+}
+
+/** Never rejects. The host validates `input`. */
+export async function callMemoryTool(socket: string, verb: 'recall' | 'propose', input: unknown): Promise<ToolResult> {
+  const answer = await callControl(socket, { ...(input as object), verb }, ANSWER_MS);
+  if (typeof answer === 'string') return { ok: false, text: `the run's memory service ${answer}` };
+  return answer.ok ? (answer as unknown as ToolResult) : { ok: false, text: answer.detail };
+}
+
+function oneText(name: string, maxLength: number, description: string): object {
+  const properties = { [name]: { type: 'string', minLength: 1, maxLength, description } };
+  return { type: 'object', properties, required: [name], additionalProperties: false };
+}

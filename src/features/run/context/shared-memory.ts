@@ -1,0 +1,212 @@
+/**
+ * The memory of a live run: it answers the agents, and learns their proposals and the reasons of reviewers. The run's actor knows nothing
+ * of it. A memory that fails or hangs becomes a note in the summary, and never fails a task.
+ */
+import { existsSync, rmSync, writeFileSync } from 'node:fs';
+import type { work } from '../../../core/contracts/index.ts';
+import { messageOf } from '../../../core/kernel/index.ts';
+import type { ActivityFunction, ControlAnswer, ControlRequest, Places } from '../../../runtime/embedded/index.ts';
+import { taskText } from '../adapters/agents/command.ts';
+import { memoriesText, type MemoryNote } from '../adapters/agents/memory/access.ts';
+import { PROPOSAL_CHARS_MAX, QUESTION_CHARS_MAX } from '../adapters/agents/memory/tools.ts';
+import { clip } from '../core/record-size.ts';
+import { redacted } from '../skills/redaction.ts';
+import type { AgentMemory, RememberedMemory, RunView } from '../types.ts';
+import { objectionOf } from '../verification/reviewer.ts';
+import { learnLeftovers, learnPending, suppliedMark } from './learn-pending.ts';
+import { addPending, isContinued, noteUse, readPending } from './pending-memories.ts';
+import { repositoryMemory } from './repository-memory.ts';
+
+const PROPOSALS_MAX = 10; // of one attempt
+const PATIENCE_MS = 20_000;
+/** Memories, characters of one, and characters of all. */
+const IN_PROMPT = { limit: 8, each: 1500, all: 6000 };
+const IN_ANSWER = { limit: 20, each: 16_384, all: 20_000 };
+
+type Reviewer = ActivityFunction<work.ReviewerPayload, work.ReviewerResult>;
+
+export interface SharedMemoryOptions {
+  readonly places: Places;
+  readonly repository: string;
+  readonly run: string;
+  readonly view: () => RunView | null;
+  /** Hides the secrets that the run passes to its programs. */
+  readonly mask: (text: string) => string;
+  readonly supplied: AgentMemory | undefined;
+}
+
+export class SharedMemory {
+  readonly #options: SharedMemoryOptions;
+  readonly #own: ReturnType<typeof repositoryMemory>;
+  readonly #isOff = process.env['SKEIN_AGENT_MEMORY'] === 'off';
+  readonly #remembered = new Map<string, RememberedMemory>();
+  readonly #notes = new Map<string, string>();
+  readonly #used = new Set<string>();
+  #learning: Promise<unknown> = Promise.resolve();
+  #proposing: Promise<ControlAnswer> = Promise.resolve({ ok: true });
+  #leftovers: Promise<void> | null = null;
+  #landed = -1;
+
+  constructor(options: SharedMemoryOptions) {
+    this.#options = options;
+    this.#own = repositoryMemory(options.places.home);
+    if (options.supplied !== undefined) writeFileSync(suppliedMark(options.places, options.run), '');
+  }
+
+  /** Never rejects. `match` and `unreachable` come from the agent's activity, the others from the agent. */
+  async answer(payload: work.AgentPayload, { verb, text, question }: ControlRequest): Promise<ControlAnswer> {
+    if (this.#isOff) return { ok: false, detail: 'SKEIN_AGENT_MEMORY is off' };
+    try {
+      if (verb === 'match')
+        return { ok: true, found: (await this.#tolerate('tasks started without memories', this.#match(payload))) ?? [] };
+      if (verb === 'unreachable') {
+        this.#notes.set(verb, `memory: agents could not recall or propose: ${String(text)}`);
+        return { ok: true };
+      }
+      if (verb === 'propose')
+        return await (this.#proposing = this.#proposing.catch(() => {}).then(() => this.#propose(payload, text)));
+      const asked = checkedText('question', question, QUESTION_CHARS_MAX);
+      const found = await inTime(this.#recall(payload, asked, IN_ANSWER));
+      return { ok: true, found, text: memoriesText(found) || 'No memory matches.' };
+    } catch (error) {
+      return { ok: false, detail: messageOf(error).toWellFormed() };
+    }
+  }
+
+  /** Called before the run receives a person's decision, so that a crash after it cannot lose the reason. */
+  async beforeReview({ task: id, change, decision, comment, by }: work.Review): Promise<void> {
+    const task = this.#options.view()?.tasks.find(({ spec }) => spec.id === id);
+    const held = task?.state === 'held' ? task.attempts.at(-1) : undefined;
+    if (decision === 'reject' && held?.change === change)
+      await this.#keepReason('rejection', task!.spec, held.fence, by.replace(/ <.*/s, ''), comment);
+  }
+
+  withObjections(review: Reviewer): Reviewer {
+    return async (payload, io) => {
+      const result = await review(payload, io);
+      const reason = objectionOf(result);
+      if (reason !== null) await this.#keepReason('objection', payload.task, payload.fence, payload.agent.name, reason);
+      return result;
+    };
+  }
+
+  onChange({ run }: RunView): void {
+    if (run.landed !== this.#landed) void this.learn();
+    this.#landed = run.landed;
+  }
+
+  /** Learns what is due. Never rejects. */
+  async learn(): Promise<void> {
+    const { places, run, view, supplied } = this.#options;
+    // A person may reply to a fleet's run. What that teaches waits for the fleet.
+    if (this.#isOff || (supplied === undefined && existsSync(suppliedMark(places, run)))) return;
+    const onLearned = (one: RememberedMemory): void => void this.#remembered.set(`${one.task} ${one.id}`, one);
+    const what = 'not stored yet, and tried again later';
+    const learning = this.#learning.then(() => learnPending(places, run, supplied ?? this.#own, view, onLearned));
+    this.#learning = learning.catch(() => {});
+    if ((await this.#tolerate(what, learning)) !== null) this.#notes.delete(what);
+  }
+
+  async close(): Promise<void> {
+    await this.learn();
+    await inTime(Promise.allSettled([this.#leftovers, this.#own.close()])).catch(() => {});
+  }
+
+  /** The view with what this session remembered, and what went wrong. */
+  addTo(view: RunView): RunView {
+    const memory = { remembered: [...this.#remembered.values()], notes: [...this.#notes.values()] };
+    return memory.remembered.length + memory.notes.length === 0 ? view : { ...view, memory };
+  }
+
+  async #match(payload: work.AgentPayload): Promise<MemoryNote[]> {
+    const { places, repository, run, view } = this.#options;
+    const task = view()?.tasks.find(({ spec }) => spec.id === payload.task.id);
+    const earlier = task?.attempts.filter(({ fence }) => fence < payload.fence) ?? [];
+    const before = earlier.at(-1);
+    // The edits that it was to continue no longer apply, so this attempt makes another change.
+    if (payload.continues === false && before !== undefined && before.change !== null && isContinued(before))
+      for (const { kind, task: id, fence, path } of readPending(places, run))
+        if (kind === 'proposal' && id === payload.task.id && fence < payload.fence) rmSync(path, { force: true });
+    await Promise.all([this.learn(), (this.#leftovers ??= learnLeftovers(repository, run))]);
+    const spec = task?.spec ?? payload.task; // a reviewer's payload has the diff in place of the task's text
+    return this.#recall(payload, clip([taskText(spec), ...spec.claims].join('\n'), QUESTION_CHARS_MAX), IN_PROMPT);
+  }
+
+  async #recall({ agent, role }: work.AgentPayload, text: string, bounds: typeof IN_PROMPT): Promise<MemoryNote[]> {
+    const { places, run, mask, supplied } = this.#options;
+    const { found, gaps } = await (supplied ?? this.#own).recall({ text, limit: bounds.limit }, pathOf('coding', agent.name));
+    const failure = gaps.find((gap) => gap.startsWith('the memory search failed'));
+    if (failure !== undefined) throw new Error(failure);
+    let left = bounds.all;
+    const notes = found.flatMap(({ id, text: whole, author, from = author, at }): MemoryNote[] => {
+      const [name, masked] = [from.slice(from.indexOf('/') + 1), mask(whole)];
+      const shown = masked.length <= bounds.each ? masked : `${clip(masked, bounds.each)} [cut: recall returns all of it]`;
+      // Nobody reviews a proposal, so it must not influence the review of later changes.
+      if (shown.length > left || (role === 'reviewer' && name.startsWith('coding/'))) return [];
+      left -= shown.length;
+      return [{ id, text: shown, author: name, date: new Date(at).toISOString().slice(0, 10) }];
+    });
+    const fresh = notes.flatMap(({ id }) => (this.#used.has(id) ? [] : id));
+    noteUse(places, run, fresh);
+    for (const id of fresh) this.#used.add(id);
+    return notes;
+  }
+
+  async #propose({ task, fence, agent, role }: work.AgentPayload, given: unknown): Promise<ControlAnswer> {
+    const { places, run } = this.#options;
+    if (role === 'reviewer') throw new Error('a reviewer cannot propose memories; the reason in its verdict is remembered');
+    const text = checkedText('text', given, PROPOSAL_CHARS_MAX);
+    if (redacted(text) !== text) throw new Error('the text looks as if it contains a secret: propose it without that value');
+    const own = readPending(places, run).filter((one) => one.task === task.id && one.fence === fence);
+    if (!own.some((one) => one.text === text)) {
+      if (own.length >= PROPOSALS_MAX) throw new Error(`an attempt can propose at most ${PROPOSALS_MAX} memories`);
+      await addPending(places, run, { kind: 'proposal', task: task.id, fence, author: pathOf('coding', agent.name), text });
+    }
+    return { ok: true, text: 'Proposed. It is remembered if your change lands.' };
+  }
+
+  async #keepReason(
+    kind: 'rejection' | 'objection',
+    task: work.TaskSpec,
+    fence: number,
+    by: string,
+    reason: string,
+  ): Promise<void> {
+    if (this.#isOff) return;
+    const { places, run, mask } = this.#options;
+    const text = redacted(mask(`${kind === 'rejection' ? 'Rejected' : 'Objection'} for "${clip(task.title, 200)}": ${reason}`));
+    const pending = { kind, task: task.id, fence, author: pathOf('reviewer', by), text: text.trim().toWellFormed() };
+    await this.#tolerate("a reviewer's reason was not kept", addPending(places, run, pending));
+  }
+
+  /** Null if it failed, which becomes a note. */
+  #tolerate<T>(consequence: string, operation: Promise<T>): Promise<T | null> {
+    return inTime(operation).catch((error: unknown) => {
+      this.#notes.set(consequence, `memory: ${consequence}: ${messageOf(error)}`);
+      return null;
+    });
+  }
+}
+
+/** The prefix keeps an agent from having the name, and so the rights, of the memory's operator. */
+function pathOf(role: 'coding' | 'reviewer', name: string): string {
+  return `${role}/${
+    name
+      .normalize('NFKD')
+      .replaceAll(/\p{M}/gu, '')
+      .replaceAll(/[^\w.-]+/g, '-')
+      .slice(0, 64) || '-'
+  }`;
+}
+
+function checkedText(name: string, value: unknown, max: number): string {
+  const text = typeof value === 'string' ? value.replaceAll('\0', '').trim().toWellFormed() : '';
+  if (text === '' || text.length > max) throw new Error(`the ${name} must have 1 to ${max} characters, and has ${text.length}`);
+  return text;
+}
+
+function inTime<T>(operation: Promise<T>): Promise<T> {
+  const { promise: late, reject } = Promise.withResolvers<never>();
+  const timer = setTimeout(() => reject(new Error(`the memory did not answer within ${PATIENCE_MS / 1000} s`)), PATIENCE_MS);
+  return Promise.race([operation, late]).finally(() => clearTimeout(timer));
+}

@@ -1,0 +1,22 @@
+/** `skein memory` in the clone of an attempt: `recall` searches the run's memory, and `learn` proposes. */
+import { callMemoryTool } from '../../../features/run/context/attempt-memory.ts';
+import { failure } from '../../../platform/problem.ts';
+import type { Parsed } from '../../shared/flags.ts';
+import type { ExitCode } from '../../shared/surface.ts';
+import { clean } from '../../shared/terminal.ts';
+import { givenFlags } from './arguments.ts';
+import type { Say } from './output.ts';
+
+export async function inAttempt(socket: string, flags: Parsed, say: Say): Promise<ExitCode> {
+  const [action, ...words] = flags.words;
+  if ((action !== 'recall' && action !== 'learn') || givenFlags(flags).length > 0 || flags.text('host') !== null) {
+    const what = 'in the clone of a task, skein memory has only recall and learn, without flags';
+    throw failure('usage', what, "skein memory recall WORDS, or skein memory learn 'TEXT'");
+  }
+  const given = words.join(' ');
+  const { ok, text, found } = await (action === 'recall'
+    ? callMemoryTool(socket, 'recall', { question: given })
+    : callMemoryTool(socket, 'propose', { text: given }));
+  if (!ok) throw failure('refused', text, '');
+  return say({ schema: 'skein.task-memory.v1', text, found }, () => text.split('\n').map((line) => clean(line)));
+}
