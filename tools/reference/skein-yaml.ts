@@ -37,6 +37,12 @@ commit-message: 'fix({id}): {title}'
 questions: true
 scopes: [client/acme]
 
+forge: github
+watch:
+  people: [octocat]
+  label: skein
+  merge: approved
+
 sandbox:
   read: ['~/.aws']
   files: [.env.test]

@@ -214,6 +214,37 @@ export const SkeinFile = Type.Object(
       'Whether a task waits for a reply when its agent asks a question. With `false`, that is a failed attempt. Default: true.',
       Type.Boolean(),
     ),
+    forge: option(
+      "The service behind the remote, for pull requests and tickets. Its address comes from the remote's URL. Default: none; `skein pr` uses `gh`.",
+      Type.Unsafe<'github' | 'gitea'>({ type: 'string', enum: ['github', 'gitea'] }),
+    ),
+    watch: option(
+      'What `skein watch` takes, and from whom.',
+      Type.Object(
+        {
+          people: option(
+            'The accounts that may start and steer work: user names on the forge, and e-mail addresses on Linear.',
+            Type.Array(Word, { maxItems: 10_000 }),
+          ),
+          tickets: option("`linear:TEAM`, or the path of a task file or folder. Default: the forge's issues.", Line),
+          label: option('The label that starts work on a ticket. Default: `skein`.', Word),
+          base: option("The branch that pull requests are for. Default: the remote's default branch.", Word),
+          merge: option(
+            '`true` merges once CI has passed or a named person has approved. `approved` always waits for that person. Default: false.',
+            Type.Union([Type.Boolean(), Type.Literal('approved')]),
+          ),
+          rounds: option(
+            'Rounds of feedback on one pull request, after which a person has to allow more. Default: 5.',
+            Type.Integer({ minimum: 0, maximum: 1000 }),
+          ),
+          seconds: option(
+            'Pause between polls. It grows if a rate limit requires that. Default: 30.',
+            Type.Number({ minimum: 0.1, maximum: 86_400 }),
+          ),
+        },
+        closed,
+      ),
+    ),
     routing: option(
       'How tasks are assigned to several agents. Default: `adaptive`.',
       Type.Unsafe<RoutingStrategy>({ type: 'string', enum: [...ROUTING_STRATEGIES] }),
@@ -329,7 +360,7 @@ function problemsOf(value: unknown): Finding[] {
   if (!isMap(value))
     return [{ path: [], message: `the file must be a mapping with the keys ${Object.keys(SkeinFile.properties).join(', ')}` }];
   keys(value, [], Object.keys(SkeinFile.properties));
-  for (const key of ['limits', 'policies', 'regenerate', 'sandbox'] as const)
+  for (const key of ['limits', 'policies', 'regenerate', 'sandbox', 'watch'] as const)
     keys(value[key], [key], Object.keys(SkeinFile.properties[key].properties));
   if (Array.isArray(value.allow))
     for (const [i, kind] of value.allow.entries())
@@ -342,6 +373,8 @@ function problemsOf(value: unknown): Finding[] {
     for (const [i, kind] of value.hold.entries())
       if (!FLAG_KINDS.some((known) => known === kind))
         add(['hold', String(i)], `${JSON.stringify(kind)} is not a flag (known: ${FLAG_KINDS.join(', ')})`);
+  if (isMap(value.watch) && ![undefined, true, false, 'approved'].some((one) => one === (value.watch as typeof value).merge))
+    add(['watch', 'merge'], 'watch.merge must be true, false or approved');
   if (value.regenerate !== undefined && !isMap(value.regenerate))
     add(['regenerate'], 'regenerate must be a mapping with the keys command and paths');
   if (isMap(value.limits)) {
