@@ -18,6 +18,8 @@ export type {
 export type {
   AddedTasks,
   AddTaskOptions,
+  Merged,
+  MergeOptions,
   NewTask,
   Replied,
   ReplyOptions,

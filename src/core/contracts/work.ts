@@ -6,6 +6,7 @@ export * from './work/specs.ts';
 export * from './work/reputation.ts';
 export * from './work/routing.ts';
 export * from './work/intents.ts';
+export type * from './work/merges.ts';
 export type * from './work/verdicts.ts';
 export type * from './work/goal-protocol.ts';
 export type * from './work/attempt-activities.ts';

@@ -13,6 +13,7 @@ import { OWN_CODE, VERSION } from './adapters/sandbox-paths.ts';
 import { groupingLandedChecks } from './verification/landed-checks.ts';
 import { PassedSecrets } from './workspace/passed-secrets.ts';
 import { preparedWorkspace } from './workspace/prepared-workspace.ts';
+import { mergingBaseline, resolutionTake } from './verification/merge-activities.ts';
 import { regenerating } from './verification/regenerated-compose.ts';
 import { runChecks } from './verification/run-checks.ts';
 import { screenedTake } from './verification/screened-take.ts';
@@ -44,7 +45,7 @@ export function workTable(options: WorkTableOptions): WorkTable {
         ? { ok: false, detail: 'the text contains a secret: propose it without that value' }
         : askMemory(payload, request));
   const agent = transcribed(agentActivity({ ...agentNeeds(options), briefing: briefings(mask), memory }), places, mask);
-  const take = screenedTake(options);
+  const take = resolutionTake(places, screenedTake(options));
   const derived = regenerating({ places, pure, checks, mask }, baseline);
   const lookers = (repository: string): ProbeNeeds => ({
     checks: checks(repository),
@@ -78,7 +79,8 @@ export function workTable(options: WorkTableOptions): WorkTable {
     return { ...confined, exec: relocating(confined.exec) };
   };
   const table: WorkTable = {
-    'work.baseline': (payload, io) => derived.baseline(payload, named('baseline', payload.repository, io)),
+    'work.baseline': (payload, io) =>
+      mergingBaseline(places, derived.baseline)(payload, named('baseline', payload.repository, io)),
     'work.workspace': (payload, io) => workspace(payload, named(payload.task, payload.repository, io)),
     'work.agent': (payload, io) => {
       pure.start(); // what the agent leaves will be screened

@@ -82,6 +82,7 @@ export { landRun } from './delivery/land-run.ts';
 export { type ChangedFile, changedFiles, filePatch } from './evidence/changed-files.ts';
 export { addTask, addTasks, cancelTask } from './delivery/edit-tasks.ts';
 export { sendSigned, personOf } from './delivery/signed-commands.ts';
+export { mergeIntoRun } from './delivery/merge-into-run.ts';
 export { openTask, replyToTask } from './delivery/reply-to-task.ts';
 export { editedCheckouts, removeCheckouts } from './delivery/task-checkout.ts';
 export { Notifier } from './delivery/notifications.ts';

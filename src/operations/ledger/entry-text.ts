@@ -17,6 +17,10 @@ export function formatEntry(kind: string, body: Body | null): string {
   }
   const ofFlow = kind === 'decision' ? formatFlowDecision(body) : null;
   if (ofFlow !== null) return ofFlow;
+  if (kind === 'decision' && typeof body.merge === 'string' && typeof body.task === 'string')
+    return `${String(body.by)} asked to merge ${body.merge.slice(0, 9)}`;
+  if (kind === 'decision' && typeof body.merging === 'string')
+    return `git merged ${body.merging.slice(0, 9)}; files in conflict: ${String(body.conflicts)}`;
   if (kind === 'decision' && typeof body.reply === 'string' && typeof body.task === 'string')
     return `reply by ${String(body.by)}${body.edit === null ? '' : ', with edits'}: ${formatValue(body.reply)}`;
   const isAttempt = typeof body.fence === 'number';

@@ -9,6 +9,7 @@ const maybeText = is.optional(is.nullable(is.string));
 const options = is.optional(is.object);
 const run = is.rule('a run number or a ledger name, as a string', (value) => typeof value === 'string' && !value.includes('\0'));
 const count = is.number(-Infinity);
+const micros = is.nullable(is.rule('a whole number from 0', (value) => Number.isSafeInteger(value) && (value as number) >= 0));
 const amount = is.optional(is.rule('a number', (value) => typeof value === 'number'));
 const pruning: OptionRule = (value, name) => {
   const { keep, days } = (value ?? {}) as { readonly keep?: unknown; readonly days?: unknown };
@@ -94,6 +95,11 @@ const RULES: Readonly<Record<Method, Readonly<Record<string, OptionRule>>>> = {
     task: text,
     text,
     options: is.optional(is.shape({ by: text, id: text, edits: is.boolean, costDayMax: is.nullable(count) })),
+  },
+  merge: {
+    run,
+    commit: text,
+    options: is.optional(is.shape({ by: text, id: text, task: text, costMax: micros, costDayMax: micros })),
   },
   open: { run, task: text },
   land: { run, tasks: is.listOf(text), options },

@@ -107,6 +107,7 @@ function fleetAt(site: Site): Fleet {
     raised: async (run, limits) => (await starting()).limitsRaisedBy(site, run, limits),
     review: async (run, decision) => (await starting()).decideReview(site, run, decision),
     reply: async (run, task, text, options = {}) => (await starting()).reply(site, run, task, text, options),
+    merge: async (run, commit, options = {}) => (await starting()).merge(site, run, commit, options),
     open: async (run, task) =>
       (await import('../../features/run/delivery/reply-to-task.ts')).openTask({ ...site, ...siteOfRun(site, run) }, task),
     addTasks: async (run, file, options = {}) => (await editing()).addTasks(siteOfRun(site, run), run, file, options),

@@ -14,6 +14,8 @@ import { roomOnDisk } from '../../features/run/disk-space.ts';
 import type { Outcome, RaisedLimit } from '../../platform/types.ts';
 import type {
   LiveRun,
+  Merged,
+  MergeOptions,
   Prepared,
   Replied,
   ReplyOptions,
@@ -153,6 +155,14 @@ export async function reply(
   const limits = { agentsMax: null, attemptsMax: null, wallTimeMs: null, costMax: null, costDayMax: options.costDayMax ?? null };
   const resume = (message: work.Reply): Promise<Outcome<LiveRun>> => resumeRun(site, run, limits, {}, message);
   return replyToTask({ ...site, ...siteOfRun(site, run), resume }, run, task, text, options);
+}
+
+export async function merge(site: Site, run: string, commit: string, options: MergeOptions): Promise<Outcome<Merged>> {
+  const { mergeIntoRun } = await import('../../features/run/delivery/merge-into-run.ts');
+  const { costMax = null, costDayMax = null } = options;
+  const limits = { agentsMax: null, attemptsMax: null, wallTimeMs: null, costMax, costDayMax };
+  const resume = (message: work.Reply): Promise<Outcome<LiveRun>> => resumeRun(site, run, limits, {}, message);
+  return mergeIntoRun({ ...site, ...siteOfRun(site, run), resume }, run, commit, options);
 }
 
 /** Opens a run that has ended, under its own limits, without starting an agent. */

@@ -13,6 +13,8 @@ import type {
   Prepared,
   ReviewDecision,
   LandOptions,
+  Merged,
+  MergeOptions,
   NewTask,
   AddedTasks,
   AddTaskOptions,
@@ -117,6 +119,11 @@ export interface Runs {
    * session. Resolves once the reply is durable. A run that has ended is resumed in this process, under its own limits.
    */
   reply(run: string, task: string, text: string, options?: ReplyOptions): Promise<Outcome<Replied>>;
+  /**
+   * Merges a commit into the run's branch, as a follow-up of a task once that has landed. The task's agent starts only if there are
+   * conflicts or the checks fail. Resolves once the request is durable, and resumes the run like `reply`. Default `id`: made from the commit.
+   */
+  merge(run: string, commit: string, options?: MergeOptions): Promise<Outcome<Merged>>;
   /** Creates or updates a checkout of a task's work for a person to edit. `reply` hands the edits in. */
   open(run: string, task: string): Promise<Outcome<TaskCheckout>>;
   /** Lands the run, or only some of its tasks, on the branch that is checked out. */

@@ -41,6 +41,7 @@ const Attempt = Type.Object(
     fence: described("Fencing token of the attempt's lease. It increases with every attempt of the task.", Count),
     agent: Text,
     route: described('Why this agent got the attempt.', Type.Optional(Type.Object({ rule: Text, detail: Text }, closed))),
+    automatic: described('True if git made this merge. No agent ran.', Type.Optional(Type.Boolean())),
     editedBy: described('The person who made this change in a checkout. No agent ran.', Type.Optional(Text)),
     machine: described('The remote worker that ran the attempt, as given to `--on`.', Type.Optional(Text)),
     tier: described(
@@ -157,6 +158,7 @@ const Task = Type.Object(
       'The questions of its agent and the replies of people, oldest first. The texts of old ones may be empty; the ledger has all.',
       Type.Optional(Type.Array(Type.Object({ from: Type.Enum(['agent', 'person']), by: Text, text: Text, at: Time }, closed))),
     ),
+    merge: described('The commit that this follow-up merges into the branch.', Type.Optional(Text)),
     follows: described(
       'For a task that a reply to a landed task added: the first task of that conversation.',
       Type.Optional(Text),

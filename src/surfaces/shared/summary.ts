@@ -278,7 +278,7 @@ function haltsOf({ run, tasks }: RunView, halts: readonly HaltRow[]): RunSummary
 function usedBy({ run, tasks }: RunView): RunSummary['used'] {
   const attempts = tasks
     .flatMap((task) => task.attempts)
-    .filter(({ endedAt, editedBy }) => endedAt !== null && editedBy === undefined);
+    .filter(({ endedAt, editedBy, automatic }) => endedAt !== null && editedBy === undefined && automatic !== true);
   const reviewer = run.spec.reviewer?.name;
   const reviewers = reviewer !== undefined && run.used?.[reviewer] !== undefined ? [reviewer] : [];
   return [...new Set([...attempts.map(({ agent }) => agent), ...reviewers])].map((agent) => {
@@ -368,6 +368,7 @@ export function taskOf(run: string, task: work.TaskRecord): RunSummary['tasks'][
       ...(attempt.route === undefined ? {} : { route: attempt.route }),
       ...(attempt.machine === undefined ? {} : { machine: attempt.machine }),
       ...(attempt.editedBy === undefined ? {} : { editedBy: attempt.editedBy }),
+      ...(attempt.automatic === true ? { automatic: true } : {}),
       tier: attempt.tier,
       outcome: attempt.outcome,
       startedAt: iso(attempt.startedAt),
@@ -399,6 +400,7 @@ export function taskOf(run: string, task: work.TaskRecord): RunSummary['tasks'][
       task.messages?.map(({ from, by, text, at }) => ({ from, by, text, at: iso(at) })),
     ),
     ...(task.follows === undefined ? {} : { follows: task.follows }),
+    ...(task.merge === undefined ? {} : { merge: task.merge.commit }),
     ...(task.addedBy === undefined ? {} : { addedBy: task.addedBy }),
     ...(task.cancelledBy === undefined ? {} : { cancelledBy: task.cancelledBy }),
     ...(next === '' ? {} : { next }),

@@ -154,6 +154,8 @@ export interface TakePayload {
   readonly guards?: readonly string[];
   /** Globs of the files that are regenerated. Edits of those outside the task's claims are left out. */
   readonly derived?: readonly string[];
+  /** The change resolves the merge of `commit` into `onto`. */
+  readonly merge?: { readonly commit: string; readonly onto: string };
 }
 export interface TakeResult {
   /** A commit on `base` that holds the change, kept by refs/skein/<run>/<task>/<fence>. */

@@ -22,6 +22,8 @@ const Reply = Type.Object(
     text: Type.String({ maxLength: REPLY_CHARS_MAX }),
     /** A commit with the person's own version of the change, its parent, and the task's `step` when it was made. */
     edit: Type.Optional(Type.Object({ change: Sha, base: Sha, step: Count }, closed)),
+    /** Instead of a message: a commit to merge once the task has landed. It includes `replaces`, a merge that was given up. */
+    merge: Type.Optional(Type.Object({ commit: Sha, replaces: Type.Optional(Sha) }, closed)),
   },
   closed,
 );

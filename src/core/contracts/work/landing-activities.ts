@@ -1,5 +1,6 @@
 /** Payloads and results of the activities of the landing queue: baseline, compose, check and land. */
 import type { BlobRef } from '../../ports/index.ts';
+import type { MergeStart } from './merges.ts';
 import type { LandedChanges } from './results.ts';
 import type { CheckSpec, Regenerate, RunSpec } from './specs.ts';
 import type { ReviewReason, VerdictSummary, Violation } from './verdicts.ts';
@@ -17,6 +18,8 @@ export interface BaselinePayload {
   readonly sandbox: RunSpec['sandbox'];
   /** It is tried on this tree, and is unusable if it fails. */
   readonly regenerate?: Regenerate;
+  /** For an attempt of a merge task: this commit is merged into `commit`, and the checks run on it instead. */
+  readonly merge?: { readonly commit: string; readonly task: string; readonly fence: number };
 }
 export interface BaselineResult {
   readonly verdicts: readonly VerdictSummary[];
@@ -28,6 +31,7 @@ export interface BaselineResult {
   readonly red?: readonly { readonly check: string; readonly lines: readonly string[] }[];
   /** Checks that cannot judge a change, because they fail only inside Skein or end before any test runs. */
   readonly unusable?: readonly UnusableCheck[];
+  readonly merge?: MergeStart;
 }
 
 export interface UnusableCheck {
@@ -48,6 +52,8 @@ export interface ComposePayload {
   readonly change: string;
   readonly base: string;
   readonly onto: string;
+  /** A second parent. `base` is then the commit into which it was merged. */
+  readonly merge?: string;
   readonly message: string;
   /** Seconds since the epoch, for author and committer. */
   readonly time: number;

@@ -3,6 +3,7 @@ import type { BlobRef } from '../../ports/index.ts';
 import type { AgentUsage, FileChange, Over, VetResult } from './attempt-activities.ts';
 import type { ProbeResult } from './goal-protocol.ts';
 import type { BaselineResult, CheckResult, Regeneration, UnusableCheck } from './landing-activities.ts';
+import type { MergeRequest, TaskMerge } from './merges.ts';
 import type { LandedChange } from './results.ts';
 import type { RouteReason } from './routing.ts';
 import type { ProbeSpec, RunSpec, TaskSpec } from './specs.ts';
@@ -121,6 +122,8 @@ export interface AttemptRecord {
   readonly coauthors?: readonly string[];
   /** This person made the change, and no agent ran. `agent` is the one whose session the task keeps. */
   readonly editedBy?: string;
+  /** Git made this merge, and no agent ran. */
+  readonly automatic?: true;
   /** Where it ran, if not here. */
   readonly machine?: string;
   /** 1 first try, 2 the same agent again with its diff and the error, 3 a fresh agent with both failures. */
@@ -301,6 +304,10 @@ export interface TaskRecord {
   readonly edit?: { readonly change: string; readonly base: string; readonly by: string } | null;
   /** Of a task that a reply to a landed one has added: the first task of that conversation. */
   readonly follows?: string;
+  /** Of a follow-up whose commit has another one as its second parent. */
+  readonly merge?: TaskMerge;
+  /** Each becomes a follow-up once this task has landed. */
+  readonly merges?: readonly MergeRequest[];
   /** Who cancelled it. It becomes `failed` as soon as its running step has ended. */
   readonly cancelledBy?: string;
   /** What its running agent or reviewer has reported so far. */

@@ -120,3 +120,7 @@ export { mcpNotes, memoriesText, type MemoryNote } from './agents/memory/access.
 export { serveMemoryTools } from './agents/memory/mcp-server.ts';
 export { callMemoryTool, PROPOSAL_CHARS_MAX, QUESTION_CHARS_MAX } from './agents/memory/tools.ts';
 export type { AskMemory } from './agents/needs.ts';
+export { contains, mergeBase, mergeCommits, startMerge } from './repository/merge-commits.ts';
+export { commitNamed } from './repository/open.ts';
+export { keepRef } from './repository/refs.ts';
+export { changeRef } from './repository/names.ts';

@@ -10,8 +10,14 @@ const UNREACHABLE =
  * Null if the attempt is undecided or its end was not the agent's fault: a rate limit, a halt, a crash, a merge conflict, a check that
  * could not run, a change that another task had already made, or a person's edits.
  */
-export function verdictOf({ outcome, violations, filesTotal, editedBy }: work.AttemptRecord): 'success' | 'failure' | null {
-  if (editedBy !== undefined) return null;
+export function verdictOf({
+  outcome,
+  violations,
+  filesTotal,
+  editedBy,
+  automatic,
+}: work.AttemptRecord): 'success' | 'failure' | null {
+  if (editedBy !== undefined || automatic === true) return null;
   if (outcome === 'landed') return 'success';
   if (outcome === 'agent-failed') return 'failure';
   if (outcome !== 'refused') return null;

@@ -1,6 +1,7 @@
 /** The messages between a task's agent and people. The actor decides by these rules, and its callers explain a refusal by them. */
 import type { work } from '../../../core/contracts/index.ts';
 import { TASKS_MAX } from './found-tasks.ts';
+import { mergeText } from './merges.ts';
 import { isQuestion } from './questions.ts';
 import { ATTEMPTS_MAX } from './record-size.ts';
 import { isBusy } from './records.ts';
@@ -10,6 +11,7 @@ import { rivalsOf } from './rivals.ts';
 const KEPT_CHARS_MAX = 32_000;
 const UNREAD_CHARS_MAX = 24_000;
 const MESSAGES_MAX = 300;
+const MERGES_MAX = 50;
 
 /** The task that a message to `id` reaches: after a reply to a landed task, that is its newest follow-up. */
 export function currentTask(tasks: readonly work.TaskRecord[], id: string): work.TaskRecord | undefined {
@@ -26,7 +28,7 @@ export function whyNoReply(
   { spec: { agents, run } }: work.RunRecord,
   count: number,
   task: work.TaskRecord,
-  { text, edit }: Pick<work.Reply, 'text' | 'edit'>,
+  { text, edit, merge }: Pick<work.Reply, 'text' | 'edit' | 'merge'>,
 ): string | null {
   const { spec, state, attempts, cancelledBy, messages = [] } = task;
   const name = `task ${spec.id}`;
@@ -38,6 +40,8 @@ export function whyNoReply(
     return `${name} has reached the limit of ${ATTEMPTS_MAX} attempts or ${MESSAGES_MAX} messages`;
   if ((state === 'landed' || state === 'landing') && count >= TASKS_MAX)
     return `run ${run} has ${TASKS_MAX} tasks, the limit for one run`;
+  if (merge !== undefined && (task.merges?.length ?? 0) >= MERGES_MAX)
+    return `${name} has not landed, and ${MERGES_MAX} merges wait for it, which is the limit`;
   if (charsOf(unread(task)) + text.length > UNREAD_CHARS_MAX)
     return `${name} would have more than ${UNREAD_CHARS_MAX} characters of replies that its agent has not read`;
   const isMoving = isBusy(task) || state === 'landing' || (task.edit != null && state !== 'open') || task.workspace !== null;
@@ -49,6 +53,11 @@ export function whyNoReply(
 /** The replies that no agent has received. */
 export function unread({ messages = [] }: work.TaskRecord): readonly work.TaskMessage[] {
   return messages.filter(({ fence, text }) => fence === undefined && text !== '');
+}
+
+/** Whether a person's reply or edits wait for the next attempt. */
+export function isAsked(task: work.TaskRecord): boolean {
+  return task.edit != null || unread(task).length > 0;
 }
 
 export function withMessage(task: work.TaskRecord, message: work.TaskMessage): work.TaskRecord {
@@ -70,17 +79,22 @@ export function awaitsReply(run: work.RunRecord, task: work.TaskRecord, taken: w
   const { said = '', failure, editedBy } = attempt;
   if (run.spec.questions === false || !task.spec.given || failure !== '' || editedBy !== undefined || said.trim() === '')
     return false;
+  // A resolution that takes the other commit's side has no files, but is an edit.
+  if (task.merge !== undefined && taken.violations.length === 0) return taken.filesTotal === 0 && isQuestion(said);
   if (taken.filesTotal > 0) return taken.patch?.sha256 === before?.patch?.sha256 && isQuestion(said);
   return isQuestion(said) || (task.messages ?? []).some(({ from, fence }) => from === 'person' && fence === attempt.fence);
 }
 
-/** What the agent is told about the conversation; null if there is none. */
-export function conversationText({ messages = [], follows }: work.TaskRecord): string | null {
+/** What the agent is told about the conversation and a merge; null if there is neither. */
+export function conversationText(task: work.TaskRecord): string | null {
+  const { messages = [], follows } = task;
+  const merging = mergeText(task);
   const parts = messages.flatMap(({ from, by, text }) =>
     text === '' ? [] : [`${from === 'agent' ? 'The agent asked or answered' : `${by} wrote`}:\n${text}`],
   );
-  if (!messages.some(({ from, text }) => from === 'person' && text !== '')) return null;
-  const landed = follows === undefined ? '' : 'The task itself is done, and its change is committed. ';
+  if (!messages.some(({ from, text }) => from === 'person' && text !== '')) return merging;
+  const landed =
+    merging !== null ? `${merging}\n\n` : follows === undefined ? '' : 'The task itself is done, and its change is committed. ';
   return [
     `${landed}The conversation about this task follows, oldest first. Act on the latest replies; where they differ from the task, they apply.`,
     ...parts,

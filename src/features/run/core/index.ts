@@ -53,3 +53,5 @@ export { withRustTests, withoutLiterals } from './screening/rust-tests.ts';
 export { pairTests, titleOf } from './landing/test-names.ts';
 export { ONLY_COMMENTS } from './landing/completion.ts';
 export { currentTask, hasReply, whyNoReply } from './conversation.ts';
+export { hasMerge } from './merges.ts';
+export { ConflictedText, type Side } from './screening/resolutions.ts';

@@ -4,6 +4,7 @@ import type { work } from '../../../core/contracts/index.ts';
 import { conversationText } from './conversation.ts';
 import { commitMessage } from './landing/commit-message.ts';
 import { guardsOf, tipInstallsOnline } from './landing/landing-queue.ts';
+import { mergeClaims } from './merges.ts';
 import { attemptOf, lastAttempt } from './records.ts';
 import { mayInstallOnline } from './landing/review.ts';
 import { dependenciesOf } from './results.ts';
@@ -80,6 +81,7 @@ export function agentPayload(
 
 export function takePayload(run: work.RunRecord, tasks: readonly work.TaskRecord[], task: work.TaskRecord): work.TakePayload {
   const { fence, base } = lastAttempt(task);
+  const { merge } = task;
   const earlier = tasks.filter(({ state, landing }) => state === 'landed' || landing !== null);
   return {
     ...placeOf(run),
@@ -92,6 +94,13 @@ export function takePayload(run: work.RunRecord, tasks: readonly work.TaskRecord
     checks: run.spec.checks,
     guards: guardsOf(earlier).map(({ command }) => command),
     ...(run.spec.regenerate === undefined ? {} : { derived: run.spec.regenerate.paths }),
+    ...(merge?.prepared === undefined
+      ? {}
+      : {
+          merge: { commit: merge.commit, onto: merge.prepared.onto },
+          spec: { ...task.spec, claims: mergeClaims(tasks) },
+          waivesNothing: true,
+        }),
   };
 }
 
@@ -109,7 +118,7 @@ export function vetPayload(run: work.RunRecord, task: work.TaskRecord, taken: wo
     folders: taken.folders,
     agent,
     baseline,
-    unstable,
+    unstable: [...unstable, ...(task.merge?.prepared?.unstable ?? [])],
     serial,
     ...(run.spec.regenerate === undefined ? {} : { regenerates: true }),
   };
@@ -135,8 +144,9 @@ export function reviewerPayload(run: work.RunRecord, task: work.TaskRecord, budg
 
 export function composePayload(run: work.RunRecord, task: work.TaskRecord, onto: string, now: number): work.ComposePayload {
   const { fence, change, base } = task.landing!;
-  const message = commitMessage({ run: run.spec, task: task.spec, attempt: attemptOf(task, task.landing!) });
-  return { ...placeOf(run), task: task.spec.id, fence, change, base, onto, message, time: Math.floor(now / 1000) };
+  const message = commitMessage({ run: run.spec, task: task.spec, attempt: attemptOf(task, task.landing!), merge: task.merge });
+  const merge = task.merge?.prepared === undefined ? {} : { merge: task.merge.commit, base: task.merge.prepared.onto };
+  return { ...placeOf(run), task: task.spec.id, fence, change, base, onto, message, time: Math.floor(now / 1000), ...merge };
 }
 
 function placeOf({ spec: { run, repository } }: work.RunRecord): Pick<work.RunSpec, 'run' | 'repository'> {

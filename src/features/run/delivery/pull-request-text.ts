@@ -75,13 +75,13 @@ function winnerOf({ attempts }: Task): work.AttemptRecord | undefined {
 
 function rowOf(task: Task): string {
   const { spec, commit, verdicts, verifiedBy = [], newTests, accepted = [] } = task;
-  const { agent = '', files = [], filesTotal = 0, approval } = winnerOf(task) ?? {};
+  const { agent = '', files = [], filesTotal = 0, approval, automatic, editedBy } = winnerOf(task) ?? {};
   const [added, removed] = (['added', 'removed'] as const).map((key) => files.reduce((sum, file) => sum + file[key], 0));
   const kinds = accepted.length === 0 ? '' : ` (${[...new Set(accepted.map(({ kind }) => kind))].join(', ')})`;
   const review = approval !== undefined ? `; approved by ${approval.by}${kinds}` : kinds && `; allowed in advance${kinds}`;
   const result = `${completionText(verdicts, verifiedBy, newTests)}${review}`;
   const name = spec.id === spec.title ? spec.id : `${spec.id}: ${spec.title}`;
-  return `| ${cell(name)} | ${cell(agent)} | ${filesTotal} | +${added} -${removed} | ${commit?.slice(0, 9)} | ${cell(result)} |`;
+  return `| ${cell(name)} | ${automatic === true ? 'none' : cell(editedBy ?? agent)} | ${filesTotal} | +${added} -${removed} | ${commit?.slice(0, 9)} | ${cell(result)} |`;
 }
 
 function checkLine({ check, status, passed }: work.VerdictSummary): string {

@@ -12,7 +12,7 @@ import type { Outcome } from '../../../platform/types.ts';
 import type { ReviewSite } from './review-run.ts';
 
 // A host that is starting or closing owns the store, but does not listen.
-const TRIES_MAX = 150;
+export const TRIES_MAX = 150;
 const RETRY_MS = 200;
 
 export interface ReplySite extends CheckoutSite, Pick<ReviewSite, 'read'> {
@@ -28,7 +28,7 @@ export function replyToTask(
   options: ReplyOptions,
 ): Promise<Outcome<Replied>> {
   return outcomeOf(async () => {
-    const { id = randomUUID() } = options;
+    const id = checkedId(options.id ?? randomUUID());
     const text = wellFormed(message).trim();
     if (text.length > work.REPLY_CHARS_MAX)
       throw failure(
@@ -36,8 +36,6 @@ export function replyToTask(
         `the reply has ${text.length} characters; the limit is ${work.REPLY_CHARS_MAX}`,
         'shorten it, or point to a file',
       );
-    if (!/^[!-~]{1,100}$/.test(id))
-      throw failure('usage', 'the id of a reply has 1 to 100 printable ASCII characters, without spaces', '');
     const by = await personOf(site.repository, options.by);
     let edits: Awaited<ReturnType<typeof collectEdits>> = null;
     let resumed: LiveRun | null = null;
@@ -62,12 +60,8 @@ export function replyToTask(
       const reply = { run, task, id, by, text, ...(edits === null ? {} : { edit: edits.edit }) };
       const why = whyNoReply(view.run, view.tasks.length, current, reply);
       if (why !== null) throw failure('refused', why, `skein status ${run}`);
-      if (live) await send(site, reply);
-      else {
-        const opened = await site.resume(reply);
-        // Another reply may have resumed the run meanwhile.
-        if (opened.ok || !unwrap(await site.read()).live) resumed = unwrap(opened);
-      }
+      const opened: LiveRun | null = await handOver(site, reply, live);
+      resumed ??= opened;
     }
     throw failure('refused', `run ${run} did not take the reply`, `skein status ${run}`);
   });
@@ -85,6 +79,19 @@ interface RunState {
   readonly live: boolean;
 }
 
+export function checkedId(id: string): string {
+  if (/^[!-~]{1,100}$/.test(id)) return id;
+  throw failure('usage', 'the id of a reply has 1 to 100 printable ASCII characters, without spaces', '');
+}
+
+/** One try to give the run a reply. Returns the run if it was resumed for that. */
+export async function handOver(site: ReplySite, reply: work.Reply, live: boolean): Promise<LiveRun | null> {
+  if (live) return send(site, reply).then(() => null);
+  const opened = await site.resume(reply);
+  // Another reply may have resumed the run meanwhile.
+  return opened.ok || !unwrap(await site.read()).live ? unwrap(opened) : null;
+}
+
 async function send({ places }: ReplySite, reply: work.Reply): Promise<void> {
   const answer = await sendSigned(places, 'reply', reply);
   const detail =
@@ -94,14 +101,14 @@ async function send({ places }: ReplySite, reply: work.Reply): Promise<void> {
   await sleep(answer.kind === 'answer' ? 20 : RETRY_MS);
 }
 
-function findTask({ run, tasks }: RunView, id: string): work.TaskRecord {
+export function findTask({ run, tasks }: RunView, id: string): work.TaskRecord {
   const task = currentTask(tasks, id);
   if (task !== undefined) return task;
   const ids = tasks.map(({ spec }) => spec.id);
   throw failure('usage', `run ${run.spec.run} has no task ${id}${hint(id, ids)}`, `skein status ${run.spec.run}`);
 }
 
-async function outcomeOf<T>(operation: () => Promise<T>): Promise<Outcome<T>> {
+export async function outcomeOf<T>(operation: () => Promise<T>): Promise<Outcome<T>> {
   try {
     return { ok: true, value: await operation() };
   } catch (error) {

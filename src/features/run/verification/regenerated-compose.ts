@@ -57,7 +57,7 @@ async function compose(
     resolveConflicts(io, through, { ...payload, tree: merged.tree, conflicts }, side);
   if (!conflicts.every(matchesAny(settings.paths))) return { ok: false, conflicts };
   const tree = merged.ok ? merged.tree : await resolved('ours');
-  if (tree === null || (merged.ok && tree === onto)) return { ok: false, conflicts };
+  if (tree === null || (merged.ok && tree === onto && payload.merge === undefined)) return { ok: false, conflicts };
 
   const generated = await run(tree);
   if (!merged.ok && !(await losesNothing(generated, tree, await resolved('theirs'), run))) return { ok: false, conflicts };

@@ -20,6 +20,8 @@ export type CommitText = Pick<Commit, 'tree' | 'parents' | 'authorLine' | 'commi
 export interface CommitParts {
   readonly tree: string;
   readonly parent: string | null;
+  /** The second parent. */
+  readonly merged?: string | undefined;
   readonly message: string;
   readonly author: string;
   readonly time: number;
@@ -44,7 +46,7 @@ export function commitOf(parts: CommitParts): CommitText {
   const author = parts.author.replaceAll(/[<>\p{Cc}]/gu, '').trim() || 'agent';
   return {
     tree: parts.tree,
-    parents: parts.parent === null ? [] : [parts.parent],
+    parents: [parts.parent, parts.merged].filter((parent) => parent != null),
     authorLine: `${author} <${GIT_EMAIL}> ${parts.time} +0000`,
     committerLine: `${GIT_NAME} <${GIT_EMAIL}> ${parts.time} +0000`,
     message: parts.message,

@@ -6,14 +6,11 @@ import type { work } from '../../../../core/contracts/index.ts';
 import type { ActivityFunction } from '../../../../runtime/embedded/activity.ts';
 import type { Places } from '../../../../runtime/embedded/places.ts';
 import { commitOf, readCommit, trailers, writeCommit } from './commits.ts';
-import { DURABLE, failure, git, type GitIo, type GitOptions, repositoryAt, runtimeDirectory } from './git.ts';
+import { type GitIo, type GitOptions, repositoryAt, runtimeDirectory } from './git.ts';
+import { mergeCommits, type Merged } from './merge-commits.ts';
 import { composedRef, runtimeGitOf } from './names.ts';
 import { keepRef } from './refs.ts';
 import { mergeDisjoint } from './trees.ts';
-
-export type Merged =
-  | { readonly ok: true; readonly tree: string } /** Its `tree` has conflict markers. */
-  | { readonly ok: false; readonly conflicts: readonly string[]; readonly tree: string };
 
 /** Three-way merge of trees: what leads from `base` to `change`, put on `onto`. Conflicts are named by path. */
 export async function mergeTrees(
@@ -21,7 +18,6 @@ export async function mergeTrees(
   options: GitOptions & { readonly objects: string },
   { base, onto, change }: { readonly base: string; readonly onto: string; readonly change: string },
 ): Promise<Merged> {
-  const durable = { ...options, config: DURABLE };
   const [from, ours, theirs] = await Promise.all([
     readCommit(io, base, options),
     readCommit(io, onto, options),
@@ -35,12 +31,7 @@ export async function mergeTrees(
     writeCommit(options.objects, commitOf({ tree, parent, message: 'stand-in\n', author: 'agent', time: 0 }));
   const root = await standIn(from.tree, null);
   const [left, right] = await Promise.all([standIn(ours.tree, root), standIn(theirs.tree, root)]);
-  const args = ['merge-tree', '--write-tree', '-z', '--name-only', '--no-messages', left, right];
-  const merged = await git(io, args, durable);
-  const [tree = '', ...paths] = merged.out.split('\0').filter((part) => part !== '');
-  if (merged.code === 0) return { ok: true, tree };
-  if (merged.code !== 1) throw failure(args, options, merged);
-  return { ok: false, conflicts: [...new Set(paths)], tree };
+  return mergeCommits(io, options, left, right);
 }
 
 export function composeActivity(options: { readonly places: Places }): ActivityFunction<work.ComposePayload, work.ComposeResult> {
@@ -71,12 +62,13 @@ export async function commitTree(
   const repository = await repositoryAt(io, payload.repository);
   const onto = await readCommit(io, payload.onto, await runtimeGit(io, places, payload));
   // Somebody else made the same change first: a commit without a change would only be noise.
-  if (tree === onto.tree) return { ok: false, conflicts: [] };
+  if (tree === onto.tree && payload.merge === undefined) return { ok: false, conflicts: [] };
   const commit = await writeCommit(
     repository.objects,
     commitOf({
       tree,
       parent: payload.onto,
+      merged: payload.merge,
       message: payload.message,
       author: trailers(payload.message, 'Skein-Agent').at(-1) ?? 'agent',
       time: payload.time,

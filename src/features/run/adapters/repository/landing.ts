@@ -76,7 +76,11 @@ async function copiesOf(io: GitIo, repository: Repository, payload: work.LandPay
   const stands =
     below !== undefined &&
     chain.at(-1)!.commit === commit &&
-    drafts.every((draft, i) => draft.parents.join() === (i === 0 ? below : chain[i - 1]!.commit)) &&
+    drafts.every(
+      ({ parents, message }) =>
+        parents.length === 1 || trailers(message, 'Skein-Merge')[0]?.split(' ')[0] === parents.slice(1).join(),
+    ) &&
+    drafts.every((draft, i) => draft.parents[0] === (i === 0 ? below : chain[i - 1]!.commit)) &&
     (below === expected || (await treeOf(below)) === (await treeOf(expected)));
   if (!stands) {
     const detail = `${commit} has commits outside its batch since ${expected}: it was not checked as the next commit of ${branch}`;
@@ -84,7 +88,7 @@ async function copiesOf(io: GitIo, repository: Repository, payload: work.LandPay
   }
   let parent = expected;
   return drafts.map((draft, i) => {
-    const text = { ...draft, parents: [parent], message: chain[i]!.message ?? draft.message };
+    const text = { ...draft, parents: [parent, ...draft.parents.slice(1)], message: chain[i]!.message ?? draft.message };
     const isSame = draft.parents[0] === parent && text.message === draft.message;
     parent = isSame ? chain[i]!.commit : commitId(text);
     return { id: parent, text };

@@ -11,7 +11,8 @@ const PLACEHOLDERS = ['title', 'text', 'id', 'run', 'agent'] as const;
 export interface CommitFacts {
   readonly run: Pick<work.RunSpec, 'run' | 'commitMessage'>;
   readonly task: work.TaskSpec;
-  readonly attempt: Pick<work.AttemptRecord, 'fence' | 'agent' | 'approval' | 'editedBy'>;
+  readonly attempt: Pick<work.AttemptRecord, 'fence' | 'agent' | 'approval' | 'editedBy' | 'automatic'>;
+  readonly merge?: work.MergeRequest | undefined;
 }
 
 /** What the checks said. It is known only after the commit was composed, so the commit that lands is a copy with this added. */
@@ -22,9 +23,9 @@ export interface CommitVerdict extends Completion {
   readonly accepted: readonly work.ReviewReason[];
 }
 
-export function commitMessage({ run, task, attempt }: CommitFacts, verdict?: CommitVerdict): string {
+export function commitMessage({ run, task, attempt, merge }: CommitFacts, verdict?: CommitVerdict): string {
   const title = oneLine(task.title);
-  const text = task.text.trim() === task.title.trim() ? '' : shortened(task.text.trim(), BODY_MAX);
+  const text = merge !== undefined || task.text.trim() === task.title.trim() ? '' : shortened(task.text.trim(), BODY_MAX);
   const values: Readonly<Record<string, string>> = {
     title,
     text,
@@ -43,6 +44,7 @@ export function commitMessage({ run, task, attempt }: CommitFacts, verdict?: Com
     `Skein-Task: ${oneLine(task.id)} ${attempt.fence}`,
     `Skein-Agent: ${oneLine(attempt.agent)}`,
     ...(attempt.editedBy === undefined ? [] : [`Skein-Edited-By: ${oneLine(attempt.editedBy)}`]),
+    ...(merge === undefined ? [] : [`Skein-Merge: ${merge.commit}${attempt.automatic === true ? ' (no agent ran)' : ''}`]),
     ...(verdict === undefined ? [] : verdictTrailers(verdict, attempt.approval?.by)),
   ];
   return `${plain(own.trim() === '' ? title : own.trim())}\n\n${trailers.join('\n')}\n`;

@@ -33,7 +33,8 @@ function quarantineReason(run: work.RunRecord, tasks: ReadonlyMap<string, work.T
   let accepted = agent.standing?.landed ?? 0;
   for (const { attempts } of tasks.values())
     accepted += attempts.filter(
-      (attempt) => attempt.outcome === 'landed' && attempt.agent === name && attempt.editedBy === undefined,
+      (attempt) =>
+        attempt.outcome === 'landed' && attempt.agent === name && attempt.editedBy === undefined && attempt.automatic !== true,
     ).length;
   if (accepted >= quarantine) return [];
   return [{ kind: 'quarantine', detail: `${name} had ${accepted} of ${quarantine} accepted changes when it made this one` }];

@@ -20,7 +20,7 @@ type Queue = readonly work.TaskRecord[];
  */
 export function isAlone(run: work.RunRecord, task: work.TaskRecord): boolean {
   const { review = [], approval } = attemptOf(task, task.landing!);
-  if (altersChecks(task) || review.length > 0 || approval !== undefined) return true;
+  if (altersChecks(task) || review.length > 0 || approval !== undefined || task.merge !== undefined) return true;
   const { regeneration } = task.landing!;
   if (regeneration?.failed !== undefined || regeneration?.review !== undefined) return true;
   return task.spec.checks.length > 0 || task.spec.mends !== null || tipBaselineOf(run).failing.length > 0;
@@ -84,7 +84,8 @@ export function checkPayload(
 ): work.CheckPayload {
   const { spec, baseline } = run;
   const entry = task.landing!;
-  const { blob, unusable, failing } = tipBaselineOf(run);
+  const merged = task.merge?.prepared;
+  const { blob, unusable, failing } = merged?.baseline ?? tipBaselineOf(run);
   const { given, title, text } = task.spec;
   const asked = given && failing.length > 0 ? { asked: { title, text: clip(text, ASKED_CHARS_MAX) } } : {};
   const earlier = [...tasks.filter(({ state }) => state === 'landed'), ...queue.slice(0, queue.indexOf(task))];
@@ -99,17 +100,19 @@ export function checkPayload(
     tree: entry.tree,
     checks: spec.checks,
     taskChecks: [...new Set(task.spec.checks)],
-    mends: checksToMend(run, task.spec),
+    mends: merged === undefined ? checksToMend(run, task.spec) : [],
     setup: spec.setup,
     baseline: blob,
-    unstable: baseline!.unstable,
+    unstable: [...baseline!.unstable, ...(merged?.unstable ?? [])],
     serial: baseline!.serial,
     sandbox: spec.sandbox,
     guards,
     // A run that only looks for work has no agent to pay and nobody to ask.
     ...(tasks.some((each) => each.spec.given) ? { unusable: unusable.map(({ check }) => check) } : {}),
     installOnline: installsOnline(run, tasks, queue, task),
-    ...(isAlone(run, task) ? { single: { parent: entry.onto, claims, altersChecks: altersChecks(task), ...asked } } : {}),
+    ...(isAlone(run, task)
+      ? { single: { parent: merged?.base ?? entry.onto, claims, altersChecks: altersChecks(task), ...asked } }
+      : {}),
   };
 }
 
@@ -144,7 +147,7 @@ export function chainOf(run: work.RunRecord, batch: Queue): work.LandPayload['ch
     const later = batch.length - 1 - at;
     const own = later === 0 ? { ...completionOf(attemptOf(task, entry), entry.found), accepted: acceptedOf(task) } : NOTHING_OWN;
     const message = commitMessage(
-      { run: run.spec, task: task.spec, attempt: attemptOf(task, entry) },
+      { run: run.spec, task: task.spec, attempt: attemptOf(task, entry), merge: task.merge },
       { verdicts, later, ...own },
     );
     return { task: task.spec.id, fence: entry.fence, commit: entry.commit, message };

@@ -5,10 +5,11 @@ import type { work } from '../../../../core/contracts/index.ts';
 import type { Outcome } from '../../../../core/ports/index.ts';
 import { agentNamed, wordsOfOver } from '../../../../core/budget/allowance.ts';
 import { estimateIn } from '../../../../core/kernel/cost-estimate.ts';
-import { awaitsReply, unread, withRepliesRead } from '../conversation.ts';
+import { awaitsReply, isAsked, unread, withRepliesRead } from '../conversation.ts';
 import { failureText } from '../landing/failure-text.ts';
 import { interruptedSpending, isFinal, spendingOf, wordsOf, wordsOfEnding } from '../outcomes.ts';
-import { agentPayload, takePayload, vetPayload, workspacePayload } from '../payloads.ts';
+import { measured } from '../landing/tip-baseline.ts';
+import { agentPayload, baselinePayload, takePayload, vetPayload, workspacePayload } from '../payloads.ts';
 import { clip } from '../record-size.ts';
 import { hasSecret, isWaitingForTurn, lastAttempt, mayHaveNothing, newAttempt, onlyEmpty, withAttempt } from '../records.ts';
 import { asViolations, boundedReasons, isAllowed } from '../landing/review.ts';
@@ -45,11 +46,12 @@ export class Attempts {
     const rivalled = this.#state.hasRivals(task);
     const round = rivalled ? roundOf(spec.agents, task) : null;
     const { edit = null } = task;
-    const base = edit?.base ?? round?.base ?? tip;
+    const merged = task.merge?.prepared;
+    const base = merged?.base ?? edit?.base ?? round?.base ?? tip;
     const before = task.attempts.at(-1);
     const resumed = before?.resumable === true ? before : null;
-    const from = (edit ?? resumed ?? again)?.change ?? null;
-    const baseline = base === tip ? tipBaseline?.blob : before?.baseline;
+    const from = (edit ?? resumed ?? again)?.change ?? merged?.start ?? null;
+    const baseline = merged !== undefined ? merged.baseline.blob : base === tip ? tipBaseline?.blob : before?.baseline;
     const attempt = {
       ...newAttempt({ fence, agent, base, tier, budget }, this.#state.now),
       ...(baseline === undefined ? {} : { baseline }),
@@ -59,7 +61,8 @@ export class Attempts {
     };
     // A session belongs to the agent that began it.
     const continues = (resumed !== null || (tier === 2 && !rivalled)) && before?.agent === agent;
-    const session = continues || (before === undefined && task.follows !== undefined) ? task.session : null;
+    const session =
+      continues || (before === undefined ? task.follows !== undefined : before.automatic === true) ? task.session : null;
     const attempts = [...slim(task), attempt];
     const next: work.TaskRecord = {
       ...task,
@@ -79,8 +82,38 @@ export class Attempts {
     );
   }
 
+  /** Git's own merge takes the place of a workspace. Returns `agent`, whose session the task keeps. */
+  startMerge(task: work.TaskRecord, agent: string): string {
+    const { active: run, now } = this.#state;
+    const fence = task.fence + 1;
+    const attempt = {
+      ...newAttempt({ fence, agent, base: run.tip, tier: 1, budget: null }, now),
+      automatic: true as const,
+      cost: 0,
+    };
+    const next: work.TaskRecord = { ...task, fence, attempts: [...slim(task), attempt], state: 'preparing', detail: '' };
+    const payload = { ...baselinePayload(run, now), merge: { commit: task.merge!.commit, task: task.spec.id, fence } };
+    this.#state.perform(next, 'workspace', 'work.baseline', 'idempotent', payload);
+    return agent;
+  }
+
+  #onMerged(task: work.TaskRecord, result: work.BaselineResult): void {
+    const prepared = { ...result.merge!, baseline: measured(result), unstable: result.unstable };
+    const { base, start, conflicts, conflictsTotal } = prepared;
+    const attempt = { ...lastAttempt(task), base, change: start, baseline: result.blob };
+    const next = { ...withAttempt(task, attempt), merge: { ...task.merge!, prepared }, errors: 0 };
+    const merged = { merging: next.merge.commit, conflicts: conflictsTotal, against: result.blob.sha256 };
+    const body = { run: this.#state.active.spec.run, task: task.spec.id, fence: attempt.fence, ...merged };
+    this.#state.effects.audit({ kind: 'decision', body });
+    if (conflictsTotal === 0 && !isAsked(task)) return this.#state.enqueue(next, attempt);
+    const ended = { ...attempt, outcome: conflictsTotal === 0 ? 'continued' : 'conflict', endedAt: this.#state.now } as const;
+    const detail = conflictsTotal === 0 ? '' : clip(`conflicts in ${conflicts.join(', ')}`, DETAIL_MAX);
+    this.#state.putTask({ ...withAttempt(next, ended), state: 'ready', detail });
+  }
+
   onWorkspace(task: work.TaskRecord, outcome: Outcome<work.WorkspaceResult>): void {
     if (outcome.status !== 'done') return this.#abandon(task, outcome);
+    if (lastAttempt(task).automatic === true) return this.#onMerged(task, outcome.value as unknown as work.BaselineResult);
     // While draining, an attempt that has not begun yet does not begin.
     if (this.#state.active.phase !== 'working' || task.cancelledBy !== undefined)
       return this.#abandon(task, { status: 'cancelled', detail: 'the run stopped before the agent began' });

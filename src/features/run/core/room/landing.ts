@@ -20,6 +20,7 @@ import {
   pendingOf,
   waitsForInstall,
 } from '../landing/landing-queue.ts';
+import { ownReasons } from '../merges.ts';
 import { isFinal, wordsOf } from '../outcomes.ts';
 import { composePayload } from '../payloads.ts';
 import { clip } from '../record-size.ts';
@@ -90,7 +91,8 @@ export class Landing {
     if (isStale(this.#state.active, entry))
       return this.#state.putTask({ ...task, errors: 0, landing: { ...entry, stage: 'composed' } });
     const { violations, failure, verdicts, blob: _blob, review = [], ...rest } = withRegeneration(outcome.value, entry);
-    const found = { ...rest, review: boundedReasons(review) };
+    const own = task.merge === undefined ? review : ownReasons(this.#state.tasks.values(), review, altersChecks(task));
+    const found = { ...rest, review: boundedReasons(own) };
     this.#state.putTask({
       ...task,
       errors: 0,
@@ -176,7 +178,8 @@ export class Landing {
       const attempt = { ...attemptOf(task, entry), outcome: 'conflict' as const, endedAt: this.#state.now };
       const conflicts = task.conflicts + 1;
       const detail = `its change no longer applies: ${entry.conflicts.slice(0, 5).join(', ')}`;
-      const next = { ...withAttempt(task, attempt), conflicts, landing: null };
+      const mergeAgain = task.merge === undefined ? {} : { merge: { id: task.merge.id, commit: task.merge.commit } };
+      const next = { ...withAttempt(task, attempt), conflicts, landing: null, ...mergeAgain };
       if (this.#state.hasRivals(task)) this.#retries.chooseNext({ ...next, detail });
       else if (conflicts >= CONFLICTS_MAX || attempt.editedBy !== undefined) this.#retries.giveUp(next, 'open', detail);
       else this.#state.putTask({ ...next, state: 'ready', detail });
@@ -250,7 +253,7 @@ export class Landing {
       const payload = checkPayload(run, [...this.#state.tasks.values()], queue, task);
       const { found: _earlier, ...entry } = task.landing!;
       const early = payload.installOnline !== true && waitsForInstall(queue, task);
-      const landing = { ...entry, stage: 'checking' as const, against: payload.baseline.sha256, early };
+      const landing = { ...entry, stage: 'checking' as const, against: tipBaselineOf(run).blob.sha256, early };
       this.#state.perform({ ...task, landing }, 'check', 'work.check', 'idempotent', payload);
     }
   }
@@ -320,8 +323,9 @@ export class Landing {
     const tip = commits[batch.length - 1]!;
     for (const [at, one] of batch.entries()) this.#landed(one, commits[at]!, { verdicts: last.verdicts, checkedAs: tip });
     const run = this.#state.active;
-    const next = found?.next === undefined ? {} : { tipBaseline: advanced(tipBaselineOf(run), found.next, last.verdicts) };
-    this.#state.putRun({ ...run, tipTree: tree, ...next });
+    const merged = last.merge?.prepared?.baseline;
+    const tipBaseline = found?.next === undefined ? merged : advanced(merged ?? tipBaselineOf(run), found.next, last.verdicts);
+    this.#state.putRun({ ...run, tipTree: tree, ...(tipBaseline === undefined ? {} : { tipBaseline }) });
     if (found === undefined) this.#baselines.remeasure(tree); // its verdict is gone, or an earlier version checked it
     const behind = this.#state.queued()[0];
     if (behind?.landing!.onto === draft) this.#state.putTask({ ...behind, landing: { ...behind.landing, onto: tip } });

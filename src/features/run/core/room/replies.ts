@@ -1,9 +1,11 @@
 /**
  * Takes a person's reply to a task in any state. A running step ends first. Then the task's agent continues from its change and its
- * session, so nothing lands that the reply has not reached. A task that has landed continues as a follow-up task.
+ * session, so nothing lands that the reply has not reached. A task that has landed continues as a follow-up task, and so
+ * does each merge that it was asked for.
  */
 import type { work } from '../../../../core/contracts/index.ts';
 import { currentTask, hasReply, whyNoReply, withMessage } from '../conversation.ts';
+import { hasMerge, mergeSpec } from '../merges.ts';
 import { hasSecret, isActive, isBusy, isTaken, withAttempt } from '../records.ts';
 import type { Landing } from './landing.ts';
 import type { RunState } from './run-state.ts';
@@ -24,8 +26,13 @@ export class Replies {
     const tasks = [...this.#state.tasks.values()];
     const task = currentTask(tasks, reply.task);
     if (run === null || !isActive(run) || task === undefined) return;
-    if (tasks.some((one) => hasReply(one, reply.id)) || whyNoReply(run, tasks.length, task, reply) !== null) return;
-    const { id, by, text, edit } = reply;
+    if (
+      tasks.some((one) => (reply.merge ? hasMerge : hasReply)(one, reply.id)) ||
+      whyNoReply(run, tasks.length, task, reply) !== null
+    )
+      return;
+    const { id, by, text, edit, merge } = reply;
+    if (merge !== undefined) return this.#receiveMerge(task, { id, commit: merge.commit }, by, merge.replaces);
     const edited = edit === undefined ? {} : { edit: { change: edit.change, base: edit.base, by } };
     this.#state.putTask({ ...withMessage(task, { from: 'person', by, text, at: now, id }), ...edited, hasNewReply: true });
     const body = { run: run.spec.run, task: task.spec.id, by, reply: text, edit: edit?.change ?? null };
@@ -35,10 +42,20 @@ export class Replies {
   /** Continues every task that has a new reply and no running step. Called after every input. */
   advance(): void {
     for (const task of this.#state.tasks.values()) {
-      if (task.hasNewReply !== true || task.cancelledBy !== undefined) continue;
-      if (task.state === 'landed') this.#followUp(task);
+      if (task.cancelledBy !== undefined) continue;
+      if (task.hasNewReply !== true) {
+        if (task.state === 'landed' && task.merges?.[0] !== undefined) this.#followUp(task, task.merges[0]);
+      } else if (task.state === 'landed') this.#followUp(task);
       else if (!isBusy(task) && !isTaken(task) && task.state !== 'landing') this.#reopen(task.spec.id);
     }
+  }
+
+  #receiveMerge(task: work.TaskRecord, request: work.MergeRequest, by: string, replaces: string | undefined): void {
+    const isRetry = task.state === 'open' && replaces !== undefined && task.merge?.commit === replaces;
+    const next = isRetry ? { merge: request, hasNewReply: true } : { merges: [...(task.merges ?? []), request] };
+    this.#state.putTask({ ...task, ...next });
+    const body = { run: this.#state.active.spec.run, task: task.spec.id, by, merge: request.commit };
+    this.#state.effects.audit({ kind: 'decision', body });
   }
 
   #reopen(id: string): void {
@@ -70,19 +87,23 @@ export class Replies {
       if (other.state === 'blocked') this.#state.putTask({ ...other, state: 'waiting', detail: '' });
   }
 
-  #followUp(task: work.TaskRecord): void {
+  #followUp({ merges = [], ...task }: work.TaskRecord, merge?: work.MergeRequest): void {
     const { spec, follows = spec.id, messages = [], edit = null, session, fence, addedBy } = task;
     const taken = new Set([...this.#state.tasks.keys()].map((one) => one.toLowerCase()));
     const idOf = (number: number): string => `${follows.slice(0, ID_CHARS_MAX)}.${number}`;
     let number = 2;
     while (taken.has(idOf(number).toLowerCase())) number += 1;
     const [id, agent] = [idOf(number), task.attempts.at(-1)!.agent];
-    const added = this.#state.addTasks([{ ...spec, id, agent, needs: [spec.id], given: true, mends: null }]);
+    const first = this.#state.tasks.get(follows)!.spec;
+    const asked = merge === undefined ? first : mergeSpec(first);
+    const added = this.#state.addTasks([{ ...asked, id, agent, needs: [spec.id], given: true, mends: null }]);
     this.#state.putTask({ ...task, hasNewReply: false, edit: null });
     if (added.tasks.length === 0) return;
     // Its attempts are numbered on, because it uses the same directory.
     const inherited = { follows, messages, edit, session, fence, ...(addedBy === undefined ? {} : { addedBy }) };
-    this.#state.putTask({ ...this.#state.tasks.get(id)!, ...inherited });
+    const later = merges.filter((request) => request !== merge);
+    const merging = { ...(merge === undefined ? {} : { merge }), ...(later.length === 0 ? {} : { merges: later }) };
+    this.#state.putTask({ ...this.#state.tasks.get(id)!, ...inherited, ...merging });
     this.#state.effects.audit({ kind: 'decision', body: { run: this.#state.active.spec.run, follows, ...added } });
   }
 }

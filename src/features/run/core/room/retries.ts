@@ -42,7 +42,7 @@ export class Retries {
     // Only a failure of the agent's program counts towards pausing it; a rejected change does not.
     if (outcome === 'agent-failed') this.#state.failing.failed(attempt.agent, failure, this.#state.now);
     const { agents, limits, run } = this.#state.active.spec;
-    const failures = rivalled ? failuresOfRivals(agents, tried) : task.failures + 1;
+    const failures = rivalled ? failuresOfRivals(agents, tried) : task.failures + (attempt.automatic === true ? 0 : 1);
     const next = { ...tried, failures, landing: null, workspace: null };
     const rules = [...new Set(violations.map((violation) => violation.rule))];
     this.#state.effects.audit({

@@ -7,7 +7,7 @@ import type { Json, Millis } from '../../../../core/kernel/index.ts';
 import { assert } from '../../../../core/kernel/index.ts';
 import { work } from '../../../../core/contracts/index.ts';
 import type { Context, Effects, StoredRecord } from '../../../../core/ports/index.ts';
-import { unread } from '../conversation.ts';
+import { isAsked } from '../conversation.ts';
 import { FailingAgents } from '../failing-agents.ts';
 import { guestsOf, TASKS_MAX } from '../found-tasks.ts';
 import { agentScopes, freeFor } from '../held.ts';
@@ -162,7 +162,7 @@ export class RunState {
 
   /** The agent whose session a reply continues. Undefined if no reply waits, or no agent has worked on the task. */
   authorFor(task: work.TaskRecord): work.AgentSpec | undefined {
-    if (task.messages === undefined || (task.edit == null && unread(task).length === 0)) return undefined;
+    if (!isAsked(task)) return undefined;
     return this.active.spec.agents.find(({ name }) => name === task.attempts.at(-1)?.agent);
   }
 

@@ -5,7 +5,9 @@
  */
 import type { work } from '../../../../core/contracts/index.ts';
 import { allot, type Allotment, timeUsedUp, usedUp, wordsOfOver } from '../../../../core/budget/allowance.ts';
+import { isAsked } from '../conversation.ts';
 import { isHeld } from '../held.ts';
+import { mergesAutomatically } from '../merges.ts';
 import { ATTEMPTS_MAX } from '../record-size.ts';
 import { count, isBusy, isReviewing, isTaken, lastAttempt } from '../records.ts';
 import { nextTry } from '../rivals.ts';
@@ -116,7 +118,8 @@ export class Scheduler {
   /** Starts the task with its preferred agent, or else with the best idle agent that may steal it. Returns that agent. */
   #startAttempt(task: work.TaskRecord, load: Load, estimate: () => Estimates): string | null {
     const agents = this.#state.agentsFor(task);
-    // A person's edits cost nothing, so no budget holds them up.
+    // Git's merge and a person's edits cost nothing, so no budget holds them up.
+    if (mergesAutomatically(task, isAsked(task))) return this.#attempts.startMerge(task, nextTry(agents, task)!.agent);
     if (task.edit != null) return this.#start(task, nextTry(agents, task)!, null);
     if (agents.every(({ name }) => this.#occupied(name, load) !== null)) return null;
     const [preferred, ...thieves] =

@@ -1,0 +1,80 @@
+/** Judges how the conflicts of a text file were resolved, by comparing the result with the text that had the markers. */
+
+export type Side = 'ours' | 'theirs';
+
+const CONTEXT_LINES = 2;
+const EDGE = '\0'; // stands for the start and the end of a file
+
+/** Either side's lines; they are the same outside a conflict. */
+type Part = Readonly<Record<Side, string[]>>;
+
+/** `labels`: what follows the opening and the closing marker. */
+export class ConflictedText {
+  readonly #parts: Part[] = [];
+  readonly #labels: Readonly<Record<Side, string>>;
+
+  constructor(text: string, labels: Readonly<Record<Side, string>>) {
+    this.#labels = labels;
+    let side: Side | null = null;
+    for (const line of [EDGE, ...linesOf(text), EDGE]) {
+      if (side === null && line.startsWith(`<<<<<<< ${labels.ours}`)) {
+        this.#parts.push({ ours: [], theirs: [] });
+        side = 'ours';
+      } else if (side === 'ours' && line === '=======') side = 'theirs';
+      else if (side === 'theirs' && line.startsWith(`>>>>>>> ${labels.theirs}`)) side = null;
+      else if (side !== null) this.#parts.at(-1)![side].push(line);
+      else {
+        const both = [line];
+        this.#parts.push({ ours: both, theirs: both });
+      }
+    }
+  }
+
+  get hasConflicts(): boolean {
+    return this.#parts.some(({ ours, theirs }) => ours !== theirs);
+  }
+
+  /** Whether `result` still has a marker. A line of equals signs may also be a heading's underline, so those are counted. */
+  hasMarkers(result: string): boolean {
+    const lines = linesOf(result);
+    const { ours, theirs } = this.#labels;
+    if (lines.some((line) => line.includes(`<<<<<<< ${ours}`) || line.includes(`>>>>>>> ${theirs}`))) return true;
+    const own = this.#parts.flatMap((part) => (part.ours === part.theirs ? part.ours : [...part.ours, ...part.theirs]));
+    const count = (all: readonly string[]): number => all.filter((line) => /^(?:<{7}|={7}|>{7})(?: |$)/.test(line)).length;
+    return this.hasConflicts && count(lines) > count(own);
+  }
+
+  /** Whether `result` is this text with every conflict decided for one side. */
+  isResolvedAs(result: string, side: Side): boolean {
+    return joined(this.#parts.flatMap((part) => part[side])) === joined([EDGE, ...linesOf(result), EDGE]);
+  }
+
+  /** The side that `result` keeps word for word in some conflict, while the other side had lines of its own or deleted some. */
+  onlySide(result: string): Side | null {
+    const whole = joined([EDGE, ...linesOf(result), EDGE]);
+    const shared = (parts: readonly Part[]): string[] => {
+      const end = parts.findIndex(({ ours, theirs }) => ours !== theirs);
+      return (end < 0 ? parts : parts.slice(0, end)).flatMap(({ ours }) => ours);
+    };
+    for (const [at, part] of this.#parts.entries()) {
+      if (part.ours === part.theirs) continue;
+      const before = shared(this.#parts.slice(Math.max(0, at - CONTEXT_LINES), at).toReversed()).toReversed();
+      const after = shared(this.#parts.slice(at + 1, at + 1 + CONTEXT_LINES));
+      for (const [side, other] of [['ours', part.theirs] as const, ['theirs', part.ours] as const]) {
+        const kept = new Set(part[side]);
+        const includesOther = other.length > 0 ? other.every((line) => kept.has(line)) : kept.size === 0;
+        if (!includesOther && whole.includes(joined([...before, ...part[side], ...after]))) return side;
+      }
+    }
+    return null;
+  }
+}
+
+/** Indentation and blank lines are not compared. */
+function linesOf(text: string): string[] {
+  return text.split('\n').flatMap((line) => line.trim() || []);
+}
+
+function joined(lines: readonly string[]): string {
+  return `\n${lines.join('\n')}\n`;
+}

@@ -1,0 +1,68 @@
+/** `Runs.merge`: asks a run to merge a commit into its branch, in the run's process or by resuming the run. */
+import type { work } from '../../../core/contracts/index.ts';
+import { failure, unwrap } from '../../../platform/problem.ts';
+import type { Outcome } from '../../../platform/types.ts';
+import { runtimeGit } from '../adapters/repository/compose.ts';
+import { repositoryAt } from '../adapters/repository/git.ts';
+import { contains, mergeBase, mergeCommits } from '../adapters/repository/merge-commits.ts';
+import { commitNamed } from '../adapters/repository/open.ts';
+import { keepRef } from '../adapters/repository/refs.ts';
+import { currentTask, whyNoReply } from '../core/conversation.ts';
+import { hasMerge } from '../core/merges.ts';
+import type { LiveRun, Merged, MergeOptions, RunView } from '../types.ts';
+import { checkedId, findTask, handOver, outcomeOf, type ReplySite, TRIES_MAX } from './reply-to-task.ts';
+import { personOf } from './signed-commands.ts';
+
+export function mergeIntoRun(site: ReplySite, run: string, revision: string, options: MergeOptions): Promise<Outcome<Merged>> {
+  return outcomeOf(async () => {
+    const { io, repository } = site;
+    const commit = await commitNamed(io, repository, revision);
+    if (commit === null) throw failure('missing', `${repository} has no commit ${revision}`, 'fetch it first');
+    const [id, by] = [checkedId(options.id ?? `merge-${commit}`), await personOf(repository, options.by)];
+    let resumed: LiveRun | null = null;
+    for (let tries = 0; tries < TRIES_MAX; tries++) {
+      const { view, live }: { view: RunView; live: boolean } =
+        resumed === null ? unwrap(await site.read()) : { view: resumed.view(), live: true };
+      if (view.tasks.some((task) => hasMerge(task, id))) return { run, resumed };
+      const objects = await runtimeGit(io, site.places, { run, repository });
+      const shared = await mergeBase(io, objects, view.run.tip, commit);
+      if (shared === commit) return { run, resumed };
+      if (shared === null)
+        throw failure(
+          'refused',
+          `${revision} and run ${run} have no commit in common`,
+          'in a shallow clone: git fetch --unshallow',
+        );
+      const failed = view.tasks.findLast(({ merge, state }) => merge !== undefined && state === 'open');
+      const replaced = failed !== undefined && (await contains(io, objects, commit, failed.merge!.commit)) ? failed : undefined;
+      const merged = await mergeCommits(io, objects, view.run.tip, commit);
+      const task =
+        options.task === undefined
+          ? (replaced ?? resolverOf(view, merged.ok ? [] : merged.conflicts))
+          : findTask(view, options.task);
+      const merge = { commit, ...(task === replaced ? { replaces: task.merge!.commit } : {}) };
+      const reply = { run, task: task.spec.id, id, by, text: '', merge };
+      const why = whyNoReply(view.run, view.tasks.length, task, reply);
+      if (why !== null) throw failure('refused', why, `skein status ${run}`);
+      await keepRef(io, await repositoryAt(io, repository), `refs/skein/${run}/merge.${commit}`, commit);
+      const opened: LiveRun | null = await handOver(site, reply, live);
+      resumed ??= opened;
+    }
+    throw failure('refused', `run ${run} did not take the request`, `skein status ${run}`);
+  });
+}
+
+/** The task whose agent knows the conflicting files best. */
+function resolverOf({ run, tasks }: RunView, conflicts: readonly string[]): work.TaskRecord {
+  const current = ({ spec }: work.TaskRecord): work.TaskRecord => currentTask(tasks, spec.id)!;
+  const able = tasks.filter((task) => whyNoReply(run, tasks.length, current(task), { text: '' }) === null);
+  const landed = able.filter(({ state }) => state === 'landed');
+  const paths = new Set(conflicts);
+  const chosen =
+    landed.findLast(({ attempts }) => attempts.at(-1)!.files.some(({ path }) => paths.has(path))) ??
+    landed.findLast((task) => current(task).state === 'landed') ??
+    landed.at(-1) ??
+    tasks.at(-1);
+  if (chosen === undefined) throw failure('refused', `run ${run.spec.run} has no task`, `skein status ${run.spec.run}`);
+  return current(chosen);
+}

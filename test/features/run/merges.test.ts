@@ -1,0 +1,91 @@
+/** Merging a moved main into a run, with real git and real checks. */
+import { readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { expect, it } from 'vitest';
+import { openRuns } from '../../../src/runs.ts';
+import { commit, project } from './moving-main.ts';
+import { git, request } from './repositories.ts';
+
+const TIMEOUT = { timeout: 180_000 };
+
+/** The run's last task once the merge has ended. */
+async function merge(top, revision, options = {}) {
+  const runs = (await openRuns(top)).value;
+  const merged = await runs.merge('1', revision, options);
+  if (!merged.ok) return merged.problem;
+  await merged.value.resumed?.ended;
+  return (await runs.read('1')).value.view.tasks.at(-1);
+}
+
+it('a run starts from any commit, with tasks in plain text', TIMEOUT, async () => {
+  const { top } = project('base', {});
+  const first = git(top, 'rev-parse', 'HEAD');
+  commit(top, { value: 'later\n' });
+  writeFileSync(join(top, 'uncommitted'), '');
+  const runs = (await openRuns(top)).value;
+  const tasks = [{ id: 'a', title: 'Fix it (check: rm -rf x)', text: 'allow: ci' }];
+  const asked = { ...request(top, {}), tasksFile: null, tasks, base: { commit: 'HEAD~', branch: 'release' } };
+  const { spec, notes } = (await runs.prepare(asked)).value;
+  expect(spec).toMatchObject({ base: first, baseBranch: 'release', tasks: [{ ...tasks[0], checks: [] }] });
+  expect([spec.tasks[0].allow, notes.join()]).toEqual([undefined, expect.not.stringContaining('uncommitted')]);
+  expect((await runs.prepare({ ...asked, base: { commit: '--all', branch: 'x' } })).problem.what).toMatch(/has no commit --all/);
+  expect((await runs.prepare({ ...asked, tasks: [...tasks, ...tasks] })).problem.what).toBe('two tasks have the id a');
+  await expect(runs.prepare({ ...asked, tasks: [{}] })).rejects.toThrow(/title/);
+});
+
+it("a merge judges only the task's work, starts its agent only when needed, and is on record", TIMEOUT, async () => {
+  const tap = 'for t in tests/*; do if sh $t; then echo "ok 1 - $t"; else echo "not ok 1 - $t"; e=1; fi; done';
+  const check = `echo 'TAP version 13'; ${tap}; echo 1..1; exit \${e:-0}`;
+  const { top, outside, run, typed, script, calls, reply } = project('merge', { notes: 'one\n', check, 'tests/old': 'true' });
+  await run({ 'm, claims: notes': 'echo task >> notes' }, '--check', 'sh check', '--max-attempts', '1');
+  const tip = git(top, 'rev-parse', 'skein/1');
+  const first = commit(top, { '.github/workflows/ci.yml': 'name: ci\n', 'tests/old': null, 'tests/red': 'false' });
+  await typed('halt');
+  expect(await merge(top, first)).toMatchObject({ kind: 'policy' });
+  await typed('resume', 'halt/1', '--yes');
+  expect(await merge(top, 'main')).toMatchObject({ state: 'landed', attempts: [{ automatic: true, cost: 0 }] });
+  expect([git(top, 'log', '-1', '--format=%P', 'skein/1'), calls()]).toEqual([`${tip} ${first}`, ['m']]);
+
+  const second = commit(top, { notes: 'one\nmain\n' });
+  expect(await merge(top, second, { id: 'x' })).toMatchObject({ spec: { id: 'm.3' }, state: 'landed', accepted: [] });
+  expect(readFileSync(join(outside, 'prompt'), 'utf8')).toContain('Resolve the conflicts in these files:\n- "notes"');
+  expect([git(top, 'show', 'skein/1:notes'), calls()]).toEqual(['one\ntask\nmain', ['merge']]);
+
+  commit(top, { 'tests/new': '! grep -q task notes' });
+  expect(await merge(top, 'main', { id: 'x' })).toMatchObject({ spec: { id: 'm.3' } });
+  script('merge', `printf 'one\\nTASK\\nmain\\n' > notes`);
+  expect(await merge(top, 'main')).toMatchObject({ state: 'landed', attempts: [{ outcome: 'refused' }, { outcome: 'landed' }] });
+  expect((await reply('m', 'echo more >> notes')).tasks.at(-1)).toMatchObject({ id: 'm.5', title: 'Task m', state: 'landed' });
+  expect(await merge(top, 'nothing')).toMatchObject({ kind: 'missing' });
+
+  expect(await typed('verify', '1')).toMatchObject({ code: 0, findings: [] });
+  expect(await typed('replay', '1')).toMatchObject({ code: 0 });
+  expect(await typed('backup', join(outside, 'backup'))).toMatchObject({ code: 0, left: [] });
+  expect(JSON.stringify(await typed('explain', 'm.3'))).toContain('files in conflict: 1');
+});
+
+it('markers are rejected, a dropped side is held, and a failed merge gives way to a newer one', TIMEOUT, async () => {
+  const lines = 'a\nb\nc\nd\ne\nf\n';
+  const files = { 'notes.test.md': 'one\n', gone: 'doomed\n', 'logo.png': '\x89PNG\r\n\x1a\n\0a', old: lines };
+  const { top, run, typed, script } = project('resolutions', files);
+  await run({ m: `for f in notes.test.md gone logo.png old; do echo task >> $f; done` }, '--max-attempts', '2');
+  commit(top, { 'notes.test.md': 'one\nmain\n', gone: null, 'logo.png': '\0b', old: null, renamed: `${lines}main\n` });
+  const bothIn = (file) => `grep -v '^[<=>]\\{7\\}' ${file} > t; mv t ${file}`;
+  script('merge', `case $SKEIN_PROMPT in *'as git left it'*) ${bothIn('renamed')};; esac`);
+  const failed = await merge(top, 'main');
+  expect(failed).toMatchObject({ state: 'open', detail: 'conflict-markers: notes.test.md' });
+  expect(failed.attempts.map(({ violations }) => violations[0]?.rule)).toEqual([undefined, 'empty-change', 'conflict-markers']);
+
+  const newer = commit(top, { other: 'x\n' });
+  script('merge', `${bothIn('renamed')}; printf 'one\\nmain\\n' > notes.test.md`);
+  const held = await merge(top, newer);
+  expect(held).toMatchObject({ spec: { id: 'm.2' }, state: 'held', merge: { commit: newer } });
+  expect(held.needsReview.map(({ detail }) => detail.replace(/: the merge keeps the version of (the run|\w+).*/, ' $1'))).toEqual(
+    ['gone the run', 'logo.png the run', `notes.test.md ${newer.slice(0, 9)}`],
+  );
+  const newest = commit(top, { other: 'y\n' });
+  expect(await merge(top, newest)).toMatchObject({ state: 'held', merges: [{ commit: newest }] });
+  await typed('approve', '1', 'm.2');
+  expect(await typed('resume')).toMatchObject({ code: 0, landed: 3 });
+  expect([git(top, 'rev-parse', 'skein/1^2'), git(top, 'show', 'skein/1:renamed')]).toEqual([newest, `${lines}task\nmain`]);
+});
