@@ -13,7 +13,7 @@ export async function learnPending(
   places: Places,
   run: string,
   memory: AgentMemory,
-  view: () => RunView | null = () => viewOf(readStore(places.store(run)).records),
+  view: () => RunView | null = () => endedView(places, run),
   onLearned: (learned: RememberedMemory) => void = () => {},
 ): Promise<void> {
   const all = readPending(places, run);
@@ -51,6 +51,12 @@ export async function learnLeftovers(repository: string, except: string | null =
   for (const run of runsWithPending(places))
     if (run !== except && !existsSync(suppliedMark(places, run))) await learnPending(places, run, memory).catch(() => {});
   await memory.close().catch(() => {});
+}
+
+/** Null for a live run, which learns by itself and shows the result in its summary. */
+function endedView(places: Places, run: string): RunView | null {
+  const { records, owner } = readStore(places.store(run));
+  return owner === null ? viewOf(records) : null;
 }
 
 /** The file that marks a run whose memories belong to another memory than the repository's. */

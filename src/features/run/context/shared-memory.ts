@@ -10,7 +10,7 @@ import { taskText } from '../adapters/agents/command.ts';
 import { memoriesText, type MemoryNote } from '../adapters/agents/memory/access.ts';
 import { PROPOSAL_CHARS_MAX, QUESTION_CHARS_MAX } from '../adapters/agents/memory/tools.ts';
 import { clip } from '../core/record-size.ts';
-import { redacted } from '../skills/redaction.ts';
+import { redactedNote } from '../skills/redaction.ts';
 import type { AgentMemory, RememberedMemory, RunView } from '../types.ts';
 import { objectionOf } from '../verification/reviewer.ts';
 import { learnLeftovers, learnPending, suppliedMark } from './learn-pending.ts';
@@ -86,6 +86,7 @@ export class SharedMemory {
       const result = await review(payload, io);
       const reason = objectionOf(result);
       if (reason !== null) await this.#keepReason('objection', payload.task, payload.fence, payload.agent.name, reason);
+      void this.learn();
       return result;
     };
   }
@@ -139,12 +140,12 @@ export class SharedMemory {
     if (failure !== undefined) throw new Error(failure);
     let left = bounds.all;
     const notes = found.flatMap(({ id, text: whole, author, from = author, at }): MemoryNote[] => {
-      const [name, masked] = [from.slice(from.indexOf('/') + 1), mask(whole)];
+      const [name, masked] = [from.slice(from.indexOf('/') + 1).replaceAll(/[^!-~]/g, '-'), mask(whole)];
       const shown = masked.length <= bounds.each ? masked : `${clip(masked, bounds.each)} [cut: recall returns all of it]`;
       // Nobody reviews a proposal, so it must not influence the review of later changes.
       if (shown.length > left || (role === 'reviewer' && name.startsWith('coding/'))) return [];
       left -= shown.length;
-      return [{ id, text: shown, author: name, date: new Date(at).toISOString().slice(0, 10) }];
+      return [{ id, text: shown, author: name, date: new Date(Math.min(at, Date.now())).toISOString().slice(0, 10) }];
     });
     const fresh = notes.flatMap(({ id }) => (this.#used.has(id) ? [] : id));
     noteUse(places, run, fresh);
@@ -156,7 +157,7 @@ export class SharedMemory {
     const { places, run } = this.#options;
     if (role === 'reviewer') throw new Error('a reviewer cannot propose memories; the reason in its verdict is remembered');
     const text = checkedText('text', given, PROPOSAL_CHARS_MAX);
-    if (redacted(text) !== text) throw new Error('the text looks as if it contains a secret: propose it without that value');
+    if (redactedNote(text) !== text) throw new Error('the text looks as if it contains a secret: propose it without that value');
     const own = readPending(places, run).filter((one) => one.task === task.id && one.fence === fence);
     if (!own.some((one) => one.text === text)) {
       if (own.length >= PROPOSALS_MAX) throw new Error(`an attempt can propose at most ${PROPOSALS_MAX} memories`);
@@ -174,7 +175,9 @@ export class SharedMemory {
   ): Promise<void> {
     if (this.#isOff) return;
     const { places, run, mask } = this.#options;
-    const text = redacted(mask(`${kind === 'rejection' ? 'Rejected' : 'Objection'} for "${clip(task.title, 200)}": ${reason}`));
+    const text = redactedNote(
+      mask(`${kind === 'rejection' ? 'Rejected' : 'Objection'} for "${clip(task.title, 200)}": ${reason}`),
+    );
     const pending = { kind, task: task.id, fence, author: pathOf('reviewer', by), text: text.trim().toWellFormed() };
     await this.#tolerate("a reviewer's reason was not kept", addPending(places, run, pending));
   }

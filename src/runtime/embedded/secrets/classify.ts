@@ -19,7 +19,7 @@ const SETTING_NAME =
 /** What people set where a local service wants a key but ignores it, and what switches are set to. */
 const PLACEHOLDER =
   /^(?:password|secret|postgres|changeme|example|testing|default|ollama|lm-?studio|unused|not[-_]?needed|placeholder|enabled|disabled|required|optional|\d{1,7})$/i;
-const KNOWN_TOKEN =
+export const KNOWN_TOKEN: RegExp =
   /^(?:sk-|[sr]k_(?:live|test)_|gh[pousr]_|github_pat_|glpat-|xox[abprs]-|npm_|hf_|AKIA|ASIA|AIza|eyJ)[\w.+/=-]{12,}$/;
 
 export function secretsIn(names: Iterable<string>, env: Readonly<Record<string, string | undefined>>): Secret[] {

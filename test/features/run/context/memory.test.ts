@@ -215,6 +215,21 @@ it('gives a model agent the tools, and the memories after the shared prefix', as
   }
 });
 
+it('works without the MCP package, and says so in the plan', async () => {
+  const top = repository('memory-no-mcp', FILES);
+  const hook = join(dirname(top), 'hook.cjs');
+  const resolve = `(name, context, next) => next(name.replace('@modelcontextprotocol/', '@not-installed/'), context)`;
+  writeFileSync(hook, `require('node:module').registerHooks({ resolve: ${resolve} });`);
+  writeFileSync(join(dirname(top), 'claude'), '#!/bin/sh\necho "$@" > arguments\n', { mode: 0o755 });
+  const env = { NODE_OPTIONS: `--require ${hook}`, PATH: `${dirname(top)}:${process.env.PATH}`, ANTHROPIC_API_KEY: 'dummy-key' };
+  const { document } = await skein(top, ['run', '-m', 'x', ...CHECK, '--agent', 'claude'], env).ended;
+  expect(document).toMatchObject({
+    landed: 1,
+    notes: expect.arrayContaining([expect.stringContaining('@modelcontextprotocol')]),
+  });
+  expect(git(top, 'show', 'skein/1:arguments')).not.toContain('mcp__');
+});
+
 it("uses a supplied memory in place of the repository's, and none when it is turned off", async () => {
   const top = repository('memory-supplied', FILES);
   const found = [{ id: 'one', text: 'from the fleet', author: 'agent:desk/triage', at: 0 }];

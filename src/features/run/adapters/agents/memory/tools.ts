@@ -35,6 +35,7 @@ export interface ToolResult {
 
 /** Never rejects. The host validates `input`. */
 export async function callMemoryTool(socket: string, verb: 'recall' | 'propose', input: unknown): Promise<ToolResult> {
+  if (socket === '') return { ok: false, text: 'this task has no memory, and one in its clone would be thrown away' };
   const answer = await callControl(socket, { ...(input as object), verb }, ANSWER_MS);
   if (typeof answer === 'string') return { ok: false, text: `the run's memory service ${answer}` };
   return answer.ok ? (answer as unknown as ToolResult) : { ok: false, text: answer.detail };

@@ -1,0 +1,23 @@
+import { expect, it } from 'vitest';
+import { fateOf } from './pending-memories.ts';
+
+/** An outcome with `+` is resumable. The proposal is that of the first attempt. */
+it.each([
+  ['landed', 'landed', 'learn'],
+  ['interrupted+ asked+ continued+ landed', 'landed', 'learn'],
+  ['interrupted landed', 'landed', 'drop'],
+  ['refused+ landed', 'landed', 'drop'],
+  ['asked+ refused landed', 'landed', 'drop'],
+  ['conflict landed', 'landed', 'drop'],
+  ['outscored landed', 'landed', 'drop'],
+  ['candidate running', 'working', 'wait'],
+  ['interrupted+', 'ready', 'wait'],
+  ['held', 'held', 'wait'],
+  ['held', 'failed', 'drop'],
+  ['agent-failed', 'open', 'drop'],
+])('after the attempts "%s" of a task that is %s, the fate of a proposal is: %s', (outcomes, state, fate) => {
+  const attempts = outcomes
+    .split(' ')
+    .map((one, i) => ({ fence: i + 1, outcome: one.replace('+', ''), resumable: one.endsWith('+') }));
+  expect(fateOf({ kind: 'proposal', fence: 1 }, { state, fence: attempts.length, attempts })).toBe(fate);
+});
