@@ -31,6 +31,7 @@ const SLOW = [
   'test/features/memory/{aged,configurations,forget,instances,model,places,processes,recall-store,runs,scale,secrecy,semantic,sync,uncommitted-learns,vectors}.test.ts',
   'test/features/fleet/mesh/{act,join}.test.ts',
   'test/features/mesh/{awaited-calls,isolation,live,module,sentences-live,two-phase}.test.ts',
+  'test/features/forges/{github,linear}.test.ts',
   'test/features/models/run.test.ts',
   'test/features/run/{catalogue,claims,conversations,directory,draft,elsewhere,estimated-cost,land-hooks,merges,reputation,review,screening,verdict}.test.ts',
   'test/features/run/checks/{activities,changes,dependencies,private-copies}.test.ts',

@@ -124,7 +124,7 @@ export class GiteaRepository {
   /** Writes one file on `branch`, which starts from `from` if that is given. Resolves with the commit. */
   async commit(by: GiteaUser, branch: string, file: string, content: string, from?: string): Promise<string> {
     const path = `${this.path}/contents/${file}`;
-    const existing = await by.api('GET', `${path}?ref=${from ?? branch}`).catch(() => null);
+    const existing = await by.api('GET', `${path}?ref=${encodeURIComponent(from ?? branch)}`).catch(() => null);
     const fields = { branch: from ?? branch, new_branch: branch, content: Buffer.from(content).toString('base64') };
     return (await by.api(existing === null ? 'POST' : 'PUT', path, { ...fields, sha: existing?.sha })).commit.sha;
   }

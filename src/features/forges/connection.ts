@@ -14,11 +14,12 @@ const PAUSE_MS = 60_000;
 const HOURLY_SHARE_MAX = 0.08;
 const LOG_CHARACTERS_MAX = 6000;
 const PAGES_MAX = 2000;
+const GONE = [404, 410];
 /** Infixes of the `x-ratelimit-*` headers, each with the remainder that means exhaustion. A Linear query costs up to 10,000 points. */
 const QUOTAS = { '': 0, 'requests-': 0, 'endpoint-requests-': 0, 'complexity-': 10_000 };
 
 /** A token, or the file that holds it, with the variable that named it. */
-export type TokenSource = { readonly variable: string } & ({ readonly file: string } | { readonly value: string });
+type TokenSource = { readonly variable: string } & ({ readonly file: string } | { readonly value: string });
 
 export interface Reply {
   readonly status: number;
@@ -66,15 +67,14 @@ export class Connection {
   /** `send` for an SDK. */
   readonly fetch = async (url: string, init: RequestInit): Promise<Response> => {
     const { status, headers, text } = await this.send(url, init);
-    return new Response(text === '' ? null : text, { status, headers });
+    if (text === '') throw this.error('unavailable', `sent an empty response (${status})`);
+    return new Response(text, { status, headers: { ...Object.fromEntries(headers), 'content-type': 'application/json' } });
   };
 
-  /** The end of a log, or null if it is gone. Follows a redirect to a storage host, without the token. */
+  /** The end of a log, or null if it is gone or the token may not read it. Follows a redirect to a storage host, without the token. */
   async downloadLog(url: string): Promise<string | null> {
-    const reply = await this.#exchange(url, {}, true);
-    if (reply.status === 404 || reply.status === 410) return null;
-    if (reply.status >= 400) throw this.refusal('the download of a log', reply);
-    return reply.text;
+    const { status, text } = await this.#exchange(url, {}, true);
+    return status < 400 ? text : null;
   }
 
   refusal(what: string, { status, json }: Pick<Reply, 'status' | 'json'>): ForgeError {
@@ -115,7 +115,7 @@ export class Connection {
       clearTimeout(timer);
     }
     const { status, headers } = response;
-    if (isLog && (response.ok || status === 404)) return { status, headers, text, json: null };
+    if (isLog && (response.ok || GONE.includes(status))) return { status, headers, text, json: null };
     if (!response.ok) text = text.replaceAll(token, '[token]');
     return this.#classify({ status, headers, text, json: parseJson(text) });
   }
@@ -180,21 +180,6 @@ export async function collectPages<Item, Cursor>(
   throw new ForgeError('refused', `a list has more than ${PAGES_MAX} pages`);
 }
 
-/** A page of a GraphQL connection. */
-export interface Page<Node> {
-  readonly nodes: readonly (Node | null)[];
-  readonly pageInfo: { readonly hasNextPage: boolean; readonly endCursor: string | null };
-}
-export const PAGE_INFO = 'pageInfo { hasNextPage endCursor }';
-
-/** Every node of a GraphQL connection. `first` is its first page, if an earlier query had it. */
-export function collectNodes<Node>(readPage: (after: string | null) => Promise<Page<Node>>, first?: Page<Node>): Promise<Node[]> {
-  return collectPages<Node, string>(async (after) => {
-    const { nodes, pageInfo } = after === null && first !== undefined ? first : await readPage(after);
-    return [nodes.filter((node) => node !== null), pageInfo.hasNextPage ? pageInfo.endCursor : null];
-  });
-}
-
 /** `kind` joins the fields in which GitHub and Linear classify an error. */
 export function graphqlErrors(json: unknown): { kind: string; message: string; path: string }[] {
   type Entry = { type?: string; message?: string; path?: string[]; extensions?: { code?: string; type?: string } } | null;
@@ -213,7 +198,7 @@ export function describeBody(json: unknown): string {
 }
 
 /** A cut log starts with an ellipsis. */
-export function logEnd(text: string): string {
+function logEnd(text: string): string {
   return text.length <= LOG_CHARACTERS_MAX ? text : `…${text.slice(1 - LOG_CHARACTERS_MAX)}`.toWellFormed();
 }
 

@@ -40,13 +40,17 @@ export class GiteaApi {
   }
 
   async get<T>(path: string): Promise<T> {
-    return this.#content<T>(await this.request('GET', path));
+    return this.#content(await this.request('GET', path)) as T;
+  }
+
+  async post<T>(path: string, body: object): Promise<T> {
+    return this.#content(await this.request('POST', path, body)) as T;
   }
 
   /** Null if it does not exist. Gitea also answers 404 when the token cannot see the repository, which is an error. */
   async find<T>(path: string): Promise<T | null> {
     const reply = await this.request('GET', path, undefined, [404]);
-    if (reply.status !== 404) return this.#content<T>(reply);
+    if (reply.status !== 404) return this.#content(reply) as T;
     await this.get('/issues?limit=1');
     return null;
   }
@@ -62,19 +66,20 @@ export class GiteaApi {
       const query = `${path.includes('?') ? '&' : '?'}limit=${size}&page=${page}`;
       const reply = await this.request('GET', path + query, undefined, options.isOptional === true ? [404] : []);
       if (reply.status === 404) return [[], null];
-      const json = options.field === undefined ? reply.json : this.#content<Record<string, unknown>>(reply)[options.field];
+      const json = options.field === undefined ? reply.json : (this.#content(reply) as Record<string, unknown>)[options.field];
       const items = (json ?? []) as T[];
-      if (!Array.isArray(items)) throw this.connection.error('unavailable', `sent no list for ${path}`);
+      if (reply.text === '' || !Array.isArray(items)) throw this.connection.error('unavailable', `sent no list for ${path}`);
       const total = Number(reply.headers.get('x-total-count'));
       const hasMore = options.hasGaps === true ? items.length > 0 : items.length >= size || page * size < total;
-      return [items, hasMore ? page + 1 : null];
+      // Gitea puts null in place of an item that it fails to load.
+      return [items.filter((item) => item !== null), hasMore ? page + 1 : null];
     });
   }
 
   async account(): Promise<string> {
     const token = this.connection.token();
     if (this.#identity?.token === token) return this.#identity.account;
-    const user = this.#content<GiteaText['user']>(await this.#send('GET', `${this.#root}/user`));
+    const user = this.#content(await this.#send('GET', `${this.#root}/user`)) as GiteaText['user'];
     this.#identity = { token, account: authorOf({ user }) };
     return this.#identity.account;
   }
@@ -91,7 +96,7 @@ export class GiteaApi {
   }
 
   async #readPageSize(): Promise<number> {
-    const settings = this.#content<{ max_response_items: number }>(await this.#send('GET', `${this.#root}/settings/api`));
+    const settings = this.#content(await this.#send('GET', `${this.#root}/settings/api`)) as { max_response_items: number };
     return Math.min(PAGE_SIZE, settings.max_response_items);
   }
 
@@ -102,9 +107,9 @@ export class GiteaApi {
     throw this.connection.refusal(`${method} ${new URL(url).pathname}`, reply);
   }
 
-  #content<T>({ json, status }: Reply): T {
+  #content({ json, status }: Reply): unknown {
     if (json === null) throw this.connection.error('unavailable', `sent an empty response (${status})`);
-    return json as T;
+    return json;
   }
 }
 

@@ -78,7 +78,7 @@ export function giteaTickets(api: GiteaApi, label: string): Tracker {
       const body = markComment(key, markdown);
       if ((await find(id)) === null) throw api.connection.error('refused', `has no issue ${id} in ${api.repository}`);
       const own = (await api.comments(id)).find((each) => each.key === key);
-      if (own === undefined) await api.request('POST', `/issues/${id}/comments`, { body });
+      if (own === undefined) await api.post(`/issues/${id}/comments`, { body });
       else if (normalize(own.body) !== normalize(body)) await api.request('PATCH', `/issues/comments/${own.id}`, { body });
     },
     async complete(id) {

@@ -51,9 +51,7 @@ export function openGitea(connection: Connection, server: string, repository: st
   const api = new GiteaApi(connection, server, repository);
   const caches = new Map<string, VersionCache<Pull>>();
   const unmergeable = new Map<number, { readonly commits: string; readonly sinceMs: number }>();
-  // A page can hold null for a pull request that Gitea fails to load.
-  const listOpen = async (): Promise<Pull[]> =>
-    (await api.list<Pull | null>('/pulls?state=open&sort=oldest')).filter((pull) => pull !== null);
+  const listOpen = (): Promise<Pull[]> => api.list('/pulls?state=open&sort=oldest');
   const isFromFork = ({ head, base }: Pull): boolean => head.repo_id !== base.repo_id;
 
   function hasConflict({ number, state, mergeable, draft, merge_base, head, base }: Pull): boolean | null {
@@ -83,18 +81,14 @@ export function openGitea(connection: Connection, server: string, repository: st
     for (const each of await api.list<Review>(`/pulls/${number}/reviews`)) {
       const review = REVIEW_STATES[each.state];
       if (review === undefined) continue;
-      const at = Date.parse(each.submitted_at);
+      // `submitted_at` is when the review was started. `updated_at` is when it was submitted, until a dismissal changes it.
+      const at = Date.parse(each.dismissed ? each.submitted_at : each.updated_at);
       const lines = each.comments_count === 0 ? [] : await api.get<LineComment[]>(`/pulls/${number}/reviews/${each.id}/comments`);
-      // `submitted_at` is when the review was started, which can be long before others could see it.
-      const visibleAt = Math.max(at, ...lines.map((line) => Date.parse(line.created_at)));
-      for (const line of lines.toSorted((a, b) => a.id - b.id))
-        comments.push({ ...toComment(line), at: visibleAt, path: line.path, line: line.position || line.original_position });
-      comments.push({
-        ...toComment(each),
-        id: `review-${each.id}`,
-        at: visibleAt,
-        review: each.dismissed ? 'commented' : review,
-      });
+      for (const line of lines.toSorted((a, b) => a.id - b.id)) {
+        const place = { path: line.path, line: line.position || line.original_position };
+        comments.push({ ...toComment(line), ...place, at: Math.max(at, Date.parse(line.created_at)) });
+      }
+      comments.push({ ...toComment(each), id: `review-${each.id}`, at, review: each.dismissed ? 'commented' : review });
     }
     return comments;
   }
@@ -140,7 +134,7 @@ export function openGitea(connection: Connection, server: string, repository: st
           isOwn: authorOf(pull) === account,
         }));
     },
-    create: async (fields) => (await api.request('POST', '/pulls', fields)).json as Pull,
+    create: (fields) => api.post('/pulls', fields),
     update: (number, fields) => api.request('PATCH', `/pulls/${number}`, fields),
   };
 
@@ -164,7 +158,9 @@ export function openGitea(connection: Connection, server: string, repository: st
       const [jobPath] = /\/actions\/runs\/\d+\/jobs\/\d+$/.exec(url) ?? [];
       if (jobPath === undefined) return null;
       const query = `/actions/runs?head_sha=${encodeURIComponent(head)}`;
-      for (const run of await api.list<{ id: number }>(query, { field: 'workflow_runs', isOptional: true })) {
+      // Older versions lack this list, and 1.25 shows it only to the repository's owners.
+      if ((await connection.downloadLog(api.url(`${query}&limit=1&page=1`))) === null) return null;
+      for (const run of await api.list<{ id: number }>(query, { field: 'workflow_runs' })) {
         const jobs = await api.list<{ id: number; html_url: string }>(`/actions/runs/${run.id}/jobs`, { field: 'jobs' });
         const job = jobs.find(({ html_url }) => html_url.endsWith(jobPath));
         if (job !== undefined) return connection.downloadLog(api.url(`/actions/jobs/${job.id}/logs`));

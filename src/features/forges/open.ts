@@ -3,8 +3,8 @@ import { resolve } from 'node:path';
 import { messageOf } from '../../core/kernel/index.ts';
 import { failure } from '../../platform/problem.ts';
 import { isLoopback } from '../../runtime/embedded/http-guard.ts';
-import { Connection, type TokenSource } from './connection.ts';
-import type { ForgeClient, ForgeKind } from './types.ts';
+import { Connection } from './connection.ts';
+import type { ForgeClient, ForgeKind, ServiceClient, Tracker } from './types.ts';
 
 type Environment = Readonly<Record<string, string | undefined>>;
 
@@ -32,12 +32,38 @@ export async function openForge(options: {
   const { kind, remoteUrl } = options;
   const env = { ...options.env };
   const { server, repository } = locateRepository(remoteUrl, env);
-  const { host } = new URL(server);
-  if (kind !== 'gitea') throw failure('usage', 'GitHub is not supported yet', '');
-  const source = findToken(env, ['SKEIN_FORGE_TOKEN_FILE', 'SKEIN_FORGE_TOKEN', 'GITEA_TOKEN'], host);
-  const connection = connect(`Gitea at ${host}`, source, (token) => `token ${token}`);
-  const client = (await import('./gitea.ts')).openGitea(connection, server, repository);
+  const { host, hostname } = new URL(server);
+  const variables = ['SKEIN_FORGE_TOKEN_FILE', 'SKEIN_FORGE_TOKEN'];
+  // GitHub's usual variables hold a token for github.com, which a clone from another host must not receive.
+  const isUsualHost = /^github\.com$|\.ghe\.com$/.test(hostname) || isLoopback(hostname) || Boolean(env.SKEIN_FORGE_URL);
+  variables.push(...(kind === 'gitea' ? ['GITEA_TOKEN'] : isUsualHost ? ['GITHUB_TOKEN', 'GH_TOKEN'] : []));
+  const connection = connect(`${kind === 'gitea' ? 'Gitea' : 'GitHub'} at ${host}`, env, variables, (token) => `token ${token}`);
+  const client =
+    kind === 'gitea'
+      ? (await import('./gitea.ts')).openGitea(connection, server, repository)
+      : (await import('./github.ts')).openGitHub(await loadPackage('@octokit/rest', 'GitHub'), connection, server, repository);
   return { ...client, gitEnvironment: async () => gitEnvironment(server, connection.token(), env) };
+}
+
+/**
+ * The issues with `label` of the Linear team with the key `team`, such as `ENG`. Accounts are e-mail addresses. The API key comes from
+ * the file `LINEAR_API_KEY_FILE`, else from `LINEAR_API_KEY`. `SKEIN_LINEAR_URL` overrides the endpoint. Rejects with `ProblemError`.
+ */
+export async function openLinear(options: {
+  readonly team: string;
+  readonly label: string;
+  readonly env: Environment;
+}): Promise<Tracker & ServiceClient> {
+  const { team, label, env } = options;
+  const url = parseServer('SKEIN_LINEAR_URL', env.SKEIN_LINEAR_URL || 'https://api.linear.app');
+  if (url.pathname === '/') url.pathname = '/graphql';
+  if (url.protocol === 'http:' && !isLoopback(url.hostname))
+    throw failure('usage', `the API key would travel to ${url.host} unencrypted`, 'use https in SKEIN_LINEAR_URL');
+  const connection = connect('Linear', env, ['LINEAR_API_KEY_FILE', 'LINEAR_API_KEY'], (key) =>
+    key.startsWith('lin_oauth_') ? `Bearer ${key}` : key,
+  );
+  const { linearTickets } = await import('./linear.ts');
+  return linearTickets(await loadPackage('@linear/sdk', 'Linear'), connection, url.href, team, label);
 }
 
 /** `server` is the address of the web pages, without a final slash. Errors do not quote the remote, which may hold a password. */
@@ -72,21 +98,29 @@ function parseServer(variable: string, text: string): URL {
   throw failure('usage', `${variable} is not an http or https URL without credentials or a query`, `correct ${variable}`);
 }
 
-/** The first variable names a file. */
-function findToken(env: Environment, variables: readonly string[], service: string): TokenSource {
-  const variable = variables.find((name) => env[name]);
-  if (variable === undefined) throw failure('missing', `there is no token for ${service}`, `set one of ${variables.join(', ')}`);
-  return variable === variables[0] ? { variable, file: resolve(env[variable]!) } : { variable, value: env[variable]! };
-}
-
-function connect(name: string, source: TokenSource, authorization: (token: string) => string): Connection {
-  const connection = new Connection(name, source, authorization);
+/** The first of `variables` names a file. */
+function connect(name: string, env: Environment, variables: readonly string[], header: (token: string) => string): Connection {
+  const variable = variables.find((each) => env[each]);
+  if (variable === undefined) throw failure('missing', `there is no token for ${name}`, `set one of ${variables.join(', ')}`);
+  const value = env[variable]!;
+  const connection = new Connection(
+    name,
+    { variable, ...(variable === variables[0] ? { file: resolve(value) } : { value }) },
+    header,
+  );
   try {
     connection.token();
   } catch (error) {
-    throw failure('missing', messageOf(error), `correct ${source.variable}`);
+    throw failure('missing', messageOf(error), `correct ${variable}`);
   }
   return connection;
+}
+
+/** The name is a variable, which keeps megabytes of the SDKs' types out of the build. */
+function loadPackage<T>(name: string, service: string): Promise<T> {
+  return (import(name) as Promise<T>).catch((cause: unknown) => {
+    throw failure('missing', `${service} requires an optional package`, `npm install ${name}`, [messageOf(cause)]);
+  });
 }
 
 /** Settings for this server only, after those that the environment already has. */

@@ -40,8 +40,8 @@ export class VersionCache<Item extends Listed> {
     this.#read = read;
   }
 
-  /** `listedAtMs` is the server's time before it sent the list. What was read before a failure stays cached. */
-  async poll(items: readonly Item[], listedAtMs: number): Promise<(readonly [Item, string])[]> {
+  /** `nowMs` is the server's time. What was read before a failure stays cached. */
+  async poll(items: readonly Item[], nowMs: number): Promise<(readonly [Item, string])[]> {
     const listed = new Map(items.map((item) => [item.number, item]));
     const stamp = (item: Item, dependsOn: readonly number[] = []): string =>
       digest([item.updated_at, this.#fingerprint(item), dependsOn.map((number) => listed.has(number))]);
@@ -56,7 +56,7 @@ export class VersionCache<Item extends Listed> {
     const work = async (): Promise<void> => {
       for (let item = due.shift(); item !== undefined; item = due.shift()) {
         const { content, ...reading } = await this.#read(item);
-        const isSettled = content !== null && listedAtMs - Date.parse(item.updated_at) >= TIMESTAMP_RESOLUTION_MS;
+        const isSettled = content !== null && nowMs - Date.parse(item.updated_at) >= TIMESTAMP_RESOLUTION_MS;
         this.#entries.delete(item.number);
         this.#entries.set(item.number, {
           ...reading,

@@ -1,0 +1,175 @@
+/** Requests to one repository on GitHub, and what its issues and pull requests have in common. Reads use GraphQL, and writes REST. */
+import { type Connection, graphqlErrors, type Reply } from './connection.ts';
+import { collectNodes, connectionError, type List, type Page, queryError, select } from './graphql.ts';
+import { commentKey, digest } from './markers.ts';
+import type { Comment } from './types.ts';
+import { TIMESTAMP_RESOLUTION_MS } from './version-cache.ts';
+
+const PAGE_SIZE = 100;
+/** GitHub ends a query after 10 s, so polls use smaller pages for a while after a failure. */
+const SMALL_PAGE_SIZE = 25;
+const SMALL_PAGES_MS = 15 * 60_000;
+
+/** What Skein uses of `@octokit/rest`. */
+export interface OctokitPackage {
+  readonly Octokit: new (options: object) => {
+    request(route: string, parameters: object): Promise<{ status: number; data: unknown }>;
+    graphql(query: string, variables: object): Promise<unknown>;
+  };
+}
+
+/** An answer with the share of the hourly limit that it cost. */
+type Charged<T> = { readonly repository: T; readonly share: number };
+export type Actor = { readonly __typename: string; readonly login: string } | null;
+
+export interface GitHubText {
+  readonly id: string;
+  readonly body: string;
+  readonly author: Actor;
+  readonly createdAt: string;
+  readonly lastEditedAt: string | null;
+  readonly viewerDidAuthor: boolean;
+}
+
+export const ACTOR = '{ __typename login }';
+export const TEXT: string = `id body author ${ACTOR} createdAt lastEditedAt viewerDidAuthor`;
+export const COMMENTS: List = ['comments', 'first: 100', `${TEXT} fullDatabaseId`];
+const EDITS: List = ['userContentEdits', 'first: 100', `editor ${ACTOR}`];
+
+export class GitHubApi {
+  readonly connection: Connection;
+  readonly owner: string;
+  readonly name: string;
+  readonly root: string;
+  readonly #octokit: InstanceType<OctokitPackage['Octokit']>;
+  #smallPagesUntil = 0;
+
+  constructor({ Octokit }: OctokitPackage, connection: Connection, server: string, repository: string) {
+    this.connection = connection;
+    [this.owner, this.name] = repository.split('/') as [string, string];
+    const isHosted = /^https:\/\/(github\.com|[^./]+\.ghe\.com)$/.test(server);
+    this.root = isHosted ? server.replace('//', '//api.') : `${server}/api/v3`;
+    const ignore = (): void => {};
+    const log = { debug: ignore, info: ignore, warn: ignore, error: ignore };
+    this.#octokit = new Octokit({ baseUrl: this.root, userAgent: 'skein', log, request: { fetch: connection.fetch, log } });
+  }
+
+  /** `path` follows the repository's. Rejects for a refusal, unless its status is `expected`. */
+  async request(
+    method: string,
+    path: string,
+    data: object,
+    expected: readonly number[] = [],
+  ): Promise<Pick<Reply, 'status' | 'json'>> {
+    const route = `${method} /repos/${this.owner}/${this.name}${path}`;
+    const response = await this.#octokit.request(route, { data }).catch((error: unknown) => {
+      const refusal = (error as { response?: { status: number; data: unknown } }).response;
+      if (refusal === undefined) throw connectionError(error) ?? error;
+      return refusal;
+    });
+    const reply = { status: response.status, json: response.data };
+    if (reply.status < 400 || expected.includes(reply.status)) return reply;
+    throw this.connection.refusal(route, reply);
+  }
+
+  /** A field directly below `repository` that does not exist is null. Every other error rejects, even beside partial data. */
+  async query<T>(query: string, variables: object = {}): Promise<T> {
+    const data = await this.#octokit.graphql(query, variables).catch((error: unknown) => {
+      const { response, errors } = error as { response?: { data?: unknown }; errors?: unknown };
+      if (errors === undefined) {
+        if (response === undefined) throw connectionError(error) ?? error;
+        throw this.connection.refusal('a query', { status: (error as { status: number }).status, json: response.data });
+      }
+      const isMissing = graphqlErrors(response).every(
+        ({ kind, path }) => /NOT_FOUND/.test(kind) && /^repository\.\w+$/.test(path),
+      );
+      if (isMissing) return response?.data;
+      throw queryError(this.connection, response);
+    });
+    if (typeof data !== 'object' || data === null) throw queryError(this.connection, null);
+    return data as T;
+  }
+
+  /** Selects from the repository. `parameters` declares further variables. */
+  async repository<T>(parameters: string, selection: string, variables: object): Promise<Charged<T>> {
+    const { repository, rateLimit } = await this.query<{ repository: T; rateLimit: { cost: number; limit: number } | null }>(
+      `query($owner: String!, $name: String!, ${parameters}) {
+        repository(owner: $owner, name: $name) { ${selection} } rateLimit { cost limit } }`,
+      { owner: this.owner, name: this.name, ...variables },
+    );
+    return { repository, share: rateLimit === null ? 0 : rateLimit.cost / rateLimit.limit };
+  }
+
+  /** An issue or a pull request, or null if there is none with this number. */
+  async find<T>(
+    field: 'issue' | 'pullRequest' | 'issueOrPullRequest',
+    number: number | string,
+    selection: string,
+  ): Promise<T | null> {
+    if (!/^[1-9]\d{0,8}$/.test(String(number))) return null;
+    const query = `found: ${field}(number: $number) { ${selection} }`;
+    return (await this.repository<{ found: T | null }>('$number: Int!', query, { number: Number(number) })).repository.found;
+  }
+
+  /** Every node of a list of the object with this id and type, after its first page. */
+  all<Node>(id: string, type: string, list: List, first: Page<Node> | null): Promise<Node[]> {
+    if (first === null) return Promise.resolve([]);
+    const query = `query($id: ID!, $after: String) { node(id: $id) { ... on ${type} { page: ${select(list, true)} } } }`;
+    return collectNodes(
+      async (after) => (await this.query<{ node: { page: Page<Node> } }>(query, { id, after })).node.page,
+      first,
+    );
+  }
+
+  /** The open issues or pull requests with their versions. A page costs one point while `selection` has at most one list. */
+  async poll<Node>(key: string, [field, filter, selection]: List): Promise<(readonly [Node, string])[]> {
+    const size = Date.now() < this.#smallPagesUntil ? SMALL_PAGE_SIZE : PAGE_SIZE;
+    const list = select([field, `first: ${size}, states: [OPEN] ${filter}`, `updatedAt ${selection}`], true);
+    let total = 0;
+    let listedAtMs: number | undefined;
+    type Listed = Node & { updatedAt: string };
+    const nodes = await collectNodes(async (after) => {
+      const { repository, share } = await this.repository<{ page: Page<Listed> }>('$after: String', `page: ${list}`, { after });
+      total += share;
+      listedAtMs ??= this.connection.serverTimeMs;
+      return repository.page;
+    }).catch((error: unknown) => {
+      if (connectionError(error)?.code === 'unavailable') this.#smallPagesUntil = Date.now() + SMALL_PAGES_MS;
+      throw error;
+    });
+    this.connection.recordPoll(key, total);
+    // The version of a very recent change changes once more, in case another followed within the same second.
+    return nodes.map((node) => [node, digest([node, listedAtMs! - Date.parse(node.updatedAt) < TIMESTAMP_RESOLUTION_MS])]);
+  }
+
+  /** Gives the author and the editors of each of these texts. */
+  async authors(texts: readonly GitHubText[]): Promise<(text: GitHubText) => string[]> {
+    const editors = new Map<string, string[]>();
+    const edited = texts.filter(({ lastEditedAt }) => lastEditedAt !== null).map(({ id }) => id);
+    const query = `query($ids: [ID!]!) { nodes(ids: $ids) { id ... on Comment { ${select(EDITS)} } } }`;
+    while (edited.length > 0) {
+      type Edited = { id: string; userContentEdits: Page<{ editor: Actor }> | null };
+      for (const node of (await this.query<{ nodes: Edited[] }>(query, { ids: edited.splice(0, PAGE_SIZE) })).nodes) {
+        const edits = await this.all(node.id, 'Comment', EDITS, node.userContentEdits);
+        editors.set(node.id, edits.length === 0 ? [''] : edits.map(({ editor }) => accountOf(editor)));
+      }
+    }
+    return ({ id, author }) => [...new Set([accountOf(author), ...(editors.get(id) ?? [])])];
+  }
+}
+
+/** GraphQL gives an app's name without the suffix that tells it from a user. A mannequin stands for an imported account. */
+export function accountOf(actor: Actor): string {
+  if (actor === null || actor.__typename === 'Mannequin') return '';
+  const login = actor.login.toLowerCase();
+  return actor.__typename === 'Bot' && !login.endsWith('[bot]') ? `${login}[bot]` : login;
+}
+
+/** The key of a comment that is Skein's. */
+export function ownKey({ viewerDidAuthor, body }: GitHubText): string | undefined {
+  return viewerDidAuthor ? commentKey(body) : undefined;
+}
+
+export function toComment(text: GitHubText, authors: readonly string[]): Comment {
+  return { id: text.id, text: text.body, authors, at: Date.parse(text.createdAt) };
+}

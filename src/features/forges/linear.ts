@@ -1,0 +1,245 @@
+/** One team's issues on Linear as tickets. */
+import { randomUUID } from 'node:crypto';
+import { type Connection, graphqlErrors } from './connection.ts';
+import { collectNodes, connectionError, type List, type Page, queryError, select } from './graphql.ts';
+import { checkKey, digest, normalize } from './markers.ts';
+import type { ServiceClient, Tracker } from './types.ts';
+
+/** Linear drops HTML comments, so the marker is in a comment's UUID: this prefix, a random part, and a hash of the key. */
+const OWN_ID_PREFIX = '5ce19c0d-e5ce-';
+const CLOSED_STATES = ['completed', 'canceled', 'duplicate'];
+const WRITES_REMEMBERED_MAX = 5000;
+
+const USER = '{ email app isMe }';
+const BOT = 'botActor { name type }';
+const LABELS: List = ['labels', 'first: 20', 'id name'];
+const COMMENTS: List = ['comments', 'first: 50', `id body createdAt user ${USER} ${BOT} externalUser { id }`];
+const HISTORY: List = [
+  'history',
+  'first: 50',
+  `createdAt addedLabelIds toTitle updatedDescription descriptionUpdatedBy ${USER} user: actor ${USER} ${BOT}`,
+];
+const RELATION = 'type issue { identifier trashed state { type } }';
+const RELATIONS: List = ['inverseRelations', 'first: 50', RELATION];
+/** Linear charges for the nodes that a query may return, so these pages are small, and only blocked issues get relations. */
+const POLLED: List = [
+  'issues',
+  'first: 250, filter: $filter',
+  'identifier updatedAt comments(first: 1, orderBy: updatedAt) { nodes { updatedAt } }',
+];
+const BLOCKED: List = [
+  'issues',
+  'first: 25, filter: $filter',
+  `id identifier ${select(['inverseRelations', 'first: 5', RELATION])}`,
+];
+
+/** What Skein uses of `@linear/sdk`. */
+export interface LinearPackage {
+  readonly LinearGraphQLClient: new (
+    url: string,
+    options: object,
+  ) => { rawRequest(query: string, variables: object): Promise<{ data: unknown; headers: Headers }> };
+}
+
+/** Shares of the two hourly limits. */
+type Cost = { requests: number; complexity: number };
+type User = { readonly email: string; readonly app: boolean; readonly isMe: boolean };
+
+interface Action {
+  readonly createdAt: string;
+  readonly user: User | null;
+  readonly botActor: { readonly name: string | null; readonly type: string } | null;
+  readonly externalUser?: object | null;
+}
+
+interface Change extends Action {
+  readonly addedLabelIds: readonly string[] | null;
+  readonly toTitle: string | null;
+  readonly updatedDescription: boolean | null;
+  readonly descriptionUpdatedBy: readonly User[] | null;
+}
+
+type LinearComment = Action & { readonly id: string; readonly body: string };
+
+/** Each query selects some of these fields. */
+interface Issue extends Action, Readonly<Record<'id' | 'identifier' | 'title' | 'url', string>> {
+  readonly description: string | null;
+  readonly trashed: boolean | null;
+  readonly archivedAt: string | null;
+  readonly state: { readonly type: string };
+  readonly team: { readonly key: string; readonly states: Page<{ id: string; position: number }> };
+  readonly labels: Page<{ id: string; name: string }>;
+  readonly comments: Page<LinearComment>;
+  readonly history: Page<Change>;
+  readonly inverseRelations: Page<{ type: string; issue: Issue }>;
+}
+
+export function linearTickets(
+  sdk: LinearPackage,
+  connection: Connection,
+  url: string,
+  team: string,
+  label: string,
+): Tracker & ServiceClient {
+  const client = new sdk.LinearGraphQLClient(url, { fetch: connection.fetch });
+  /** Linear rewrites Markdown, so an unchanged text is recognised by what was sent and what came back. */
+  const writes = new Map<string, string>();
+  let isTeamKnown = false;
+
+  /** Null if an entity that it names does not exist. Adds to `cost`. */
+  async function tryQuery<T>(text: string, variables: object, cost: Cost = { requests: 0, complexity: 0 }): Promise<T | null> {
+    try {
+      const { data, headers } = await client.rawRequest(text, variables);
+      cost.requests += 1 / (Number(headers.get('x-ratelimit-requests-limit')) || Infinity);
+      cost.complexity += Number(headers.get('x-complexity')) / (Number(headers.get('x-ratelimit-complexity-limit')) || Infinity);
+      return data as T;
+    } catch (error) {
+      const response = (error as { raw?: { response?: { status: number } } }).raw?.response;
+      if (graphqlErrors(response).some(({ message }) => message.startsWith('Entity not found'))) return null;
+      throw connectionError(error) ?? queryError(connection, response, response?.status);
+    }
+  }
+
+  async function query<T>(...request: Parameters<typeof tryQuery>): Promise<T> {
+    const data = await tryQuery<T>(...request);
+    if (data === null) throw connection.error('refused', 'no longer has an issue or a comment that Skein was using');
+    return data;
+  }
+
+  async function mutate<T>(parameters: string, call: string, variables: object): Promise<T> {
+    const { result } = await query<{ result: T & { success: boolean } }>(
+      `mutation(${parameters}) { result: ${call} }`,
+      variables,
+    );
+    if (!result.success) throw connection.error('refused', `did not carry out ${call.split('(')[0]}`);
+    return result;
+  }
+
+  async function find(id: string, selection: string): Promise<Issue | null> {
+    const found = await tryQuery<{ issue: Issue }>(`query($id: String!) { issue(id: $id) { id trashed ${selection} } }`, { id });
+    return found === null || found.issue.trashed === true ? null : found.issue;
+  }
+
+  function all<Node>({ id }: Issue, list: List, first: Page<Node>, cost?: Cost): Promise<Node[]> {
+    const text = `query($id: String!, $after: String) { issue(id: $id) { page: ${select(list, true)} } }`;
+    return collectNodes(
+      async (after) => (await query<{ issue: { page: Page<Node> } }>(text, { id, after }, cost)).issue.page,
+      first,
+    );
+  }
+
+  async function readBlockers(issue: Issue, cost?: Cost): Promise<string[]> {
+    const relations = await all(issue, RELATIONS, issue.inverseRelations, cost);
+    return relations
+      .flatMap(({ type, issue: other }) => (type === 'blocks' && isOpen(other) ? [other.identifier] : []))
+      .toSorted();
+  }
+
+  return {
+    account: async () => userAccount((await query<{ viewer: User }>(`{ viewer ${USER} }`, {})).viewer),
+    minimumIntervalMs: () => connection.minimumIntervalMs(),
+    async versions() {
+      const teamFilter = { key: { eqIgnoreCase: team } };
+      if (!isTeamKnown) {
+        const text = 'query($filter: TeamFilter) { teams(first: 1, filter: $filter) { nodes { id } } }';
+        isTeamKnown = (await query<{ teams: Page<object> }>(text, { filter: teamFilter })).teams.nodes.length > 0;
+        if (!isTeamKnown)
+          throw connection.error('refused', `has no team with the key ${team}: use the prefix of its issues, such as ENG`);
+      }
+      const cost = { requests: 0, complexity: 0 };
+      const active = {
+        team: teamFilter,
+        labels: { some: { name: { eqIgnoreCase: label } } },
+        state: { type: { nin: CLOSED_STATES } },
+      };
+      const listIssues = (list: List, filter: object): Promise<Issue[]> => {
+        const text = `query($filter: IssueFilter, $after: String) { ${select(list, true)} }`;
+        return collectNodes(async (after) => (await query<{ issues: Page<Issue> }>(text, { filter, after }, cost)).issues);
+      };
+      const issues = await listIssues(POLLED, active);
+      const blockers = new Map<string, string[]>();
+      for (const issue of await listIssues(BLOCKED, { ...active, hasBlockedByRelations: { eq: true } }))
+        blockers.set(issue.identifier, await readBlockers(issue, cost));
+      connection.recordPoll('issues', Math.max(cost.requests, cost.complexity));
+      return new Map(issues.map((issue) => [issue.identifier, digest([issue, blockers.get(issue.identifier) ?? []])]));
+    },
+    async read(id) {
+      const fields = `identifier title description url archivedAt state { type } team { key } user: creator ${USER} ${BOT}`;
+      const lists = [LABELS, COMMENTS, HISTORY, RELATIONS].map((list) => select(list)).join(' ');
+      const issue = await find(id, `${fields} externalUser: externalUserCreator { id } ${lists}`);
+      if (issue === null) return null;
+      const labels = (await all(issue, LABELS, issue.labels)).filter(({ name }) => name.toLowerCase() === label.toLowerCase());
+      const history = oldestFirst(await all(issue, HISTORY, issue.history));
+      const editors = history.flatMap((change) => [
+        ...(change.toTitle !== null || change.updatedDescription === true ? [accountOf(change)] : []),
+        ...(change.descriptionUpdatedBy ?? []).map(userAccount),
+      ]);
+      // The labels that an issue was created with are not in its history.
+      const labelled = history.findLast(({ addedLabelIds }) => labels.some((each) => addedLabelIds?.includes(each.id))) ?? issue;
+      return {
+        id,
+        title: issue.title,
+        text: issue.description ?? '',
+        url: issue.url,
+        authors: [...new Set([accountOf(issue), ...editors])],
+        isActive:
+          isOpen(issue) && issue.archivedAt === null && labels.length > 0 && issue.team.key.toLowerCase() === team.toLowerCase(),
+        labelledBy: labels.length === 0 ? '' : accountOf(labelled),
+        blockers: await readBlockers(issue),
+        comments: oldestFirst(await all(issue, COMMENTS, issue.comments))
+          .filter((each) => !isOwn(each))
+          .map((each) => ({ id: each.id, text: each.body, authors: [accountOf(each)], at: Date.parse(each.createdAt) })),
+        reference: `Closes ${issue.identifier}`,
+      };
+    },
+    async comment(id, key, markdown) {
+      const body = normalize(markdown);
+      const issue = await find(id, select(COMMENTS));
+      if (issue === null) throw connection.error('refused', `has no issue ${id}`);
+      const suffix = digest([issue.id, checkKey(key)]).slice(0, 12);
+      const own = (await all(issue, COMMENTS, issue.comments)).find((each) => isOwn(each) && each.id.endsWith(suffix));
+      if (own !== undefined && (normalize(own.body) === body || writes.get(own.id) === digest([body, own.body]))) return;
+      const commentId = own?.id ?? OWN_ID_PREFIX + randomUUID().slice(14, 24) + suffix;
+      const call = own === undefined ? 'commentCreate(input: $input)' : 'commentUpdate(id: $id, input: $input)';
+      const { comment } = await mutate<{ comment: LinearComment }>(
+        own === undefined ? '$input: CommentCreateInput!' : '$id: String!, $input: CommentUpdateInput!',
+        `${call} { success comment { body } }`,
+        own === undefined ? { input: { id: commentId, issueId: issue.id, body } } : { id: commentId, input: { body } },
+      );
+      if (writes.size >= WRITES_REMEMBERED_MAX) writes.clear();
+      writes.set(commentId, digest([body, comment.body]));
+    },
+    async complete(id) {
+      const completed = select(['states', 'first: 250, filter: { type: { eq: "completed" } }', 'id position']);
+      const issue = await find(id, `state { type } team { ${completed} }`);
+      if (issue === null || !isOpen(issue)) return;
+      const [state] = issue.team.states.nodes.toSorted((a, b) => a!.position - b!.position);
+      if (!state) throw connection.error('refused', `has no completed state in the team of ${id}`);
+      const call = 'issueUpdate(id: $id, input: { stateId: $state }) { success }';
+      await mutate('$id: String!, $state: String!', call, { id: issue.id, state: state.id });
+    },
+  };
+}
+
+function isOpen({ state, trashed }: Issue): boolean {
+  return trashed !== true && !CLOSED_STATES.includes(state.type);
+}
+
+function isOwn({ id, user }: LinearComment): boolean {
+  return user?.isMe === true && id.startsWith(OWN_ID_PREFIX);
+}
+
+function oldestFirst<T extends Action>(actions: readonly T[]): T[] {
+  return actions.toSorted((a, b) => Date.parse(a.createdAt) - Date.parse(b.createdAt));
+}
+
+/** An integration may pass on anyone's words in the name of the user who installed it. */
+function accountOf({ user, botActor, externalUser }: Action): string {
+  if (externalUser) return '';
+  if (botActor !== null) return `${botActor.name ?? botActor.type}[bot]`.toLowerCase();
+  return user === null ? '' : userAccount(user);
+}
+
+function userAccount({ email, app }: User): string {
+  return email.toLowerCase() + (app ? '[bot]' : '');
+}

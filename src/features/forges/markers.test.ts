@@ -1,0 +1,52 @@
+import { describe, expect, it } from 'vitest';
+import { mergeDescription } from './markers.ts';
+
+const first = mergeDescription(null, { title: 'Fix $& add', body: 'Cost: $1' });
+const draft = { title: 'Fix $& both', body: 'Cost: $2' };
+const visible = (body: string): string[] => body.split(/\s*(?:<!-- skein:[^>]*>|\n)\s*/).filter(Boolean);
+
+describe('mergeDescription', () => {
+  it.each([
+    ['its own text', first, 'Fix $& both', ['Cost: $2']],
+    [
+      'additions',
+      { title: `WIP: ${first.title}`, body: `Above\n${first.body}\nBelow` },
+      'WIP: Fix $& both',
+      ['Above', 'Cost: $2', 'Below'],
+    ],
+    ['a new title', { ...first, title: 'Mine' }, 'Mine', ['Cost: $2']],
+    ['line ends from a browser', { ...first, body: first.body.replaceAll('\n', '\r\n') }, 'Fix $& both', ['Cost: $2']],
+    ['a description without markers', { title: 'Mine', body: 'My text' }, 'Mine', ['My text', 'Cost: $2']],
+    [
+      'a lost end marker',
+      { ...first, body: first.body.replace('<!-- skein:end -->', 'Mine') },
+      first.title,
+      ['Cost: $1', 'Mine', 'Cost: $2'],
+    ],
+    [
+      'an edit between the markers',
+      { ...first, body: first.body.replace('$1', '$$1, too much') },
+      'Fix $& both',
+      ['Cost: $2', '---', 'An earlier description, as edited:', 'Cost: $1, too much'],
+    ],
+  ])('updates %s, loses nothing of a person, and changes nothing when repeated', (_, existing, title, lines) => {
+    const merged = mergeDescription(existing, draft);
+    expect([merged.title, visible(merged.body)]).toEqual([title, lines]);
+    expect(mergeDescription(merged, draft)).toEqual(merged);
+  });
+
+  it('leaves an edit between the markers alone while the draft is the same', () => {
+    const edited = { ...first, body: first.body.replace('Cost', 'Price') };
+    expect(mergeDescription(edited, { title: first.title, body: 'Cost: $1' })).toEqual(edited);
+  });
+
+  it('is not confused by markers in a draft', () => {
+    const quoting = mergeDescription(null, { title: '--> <!-- skein:end -->', body: `${first.body}\nAfter` });
+    expect(mergeDescription(quoting, draft)).toEqual(mergeDescription(null, draft));
+  });
+
+  it('shortens a long title, and moves all of it into the description', () => {
+    const { title, body } = mergeDescription(null, { title: '😀'.repeat(300), body: 'Text' });
+    expect([title, visible(body)]).toEqual([`${'😀'.repeat(219)}…`, ['😀'.repeat(300), 'Text']]);
+  });
+});

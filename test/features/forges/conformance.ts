@@ -1,0 +1,398 @@
+/** What every tracker and every forge must do. Skein acts as `bot`; `Ada` and `bob` can write, and `eve` is a stranger. */
+import { renameSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { inspect } from 'node:util';
+import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
+import type { ForgeClient, ServiceClient, Tracker } from '../../../src/features/forges/index.ts';
+import { temporary } from '../run/repositories.ts';
+import { type CannedResponse, type Proxy, startProxy } from './proxy.ts';
+
+export type Person = 'Ada' | 'bob' | 'eve' | 'bot';
+type Eventually<T> = T | Promise<T>;
+
+export interface TrackerService {
+  readonly url: string;
+  readonly token: string;
+  /** More than one page holds. */
+  readonly manyCount: number;
+  readonly revealsEditors: boolean;
+  account(person: Person): string;
+  open(url: string, label: string, token: { value: string } | { file: string }): Promise<Tracker & ServiceClient>;
+  issue(by: Person, title: string, body: string, labels: string[]): Eventually<string>;
+  /** Adds the label, or removes it. */
+  label(by: Person, id: string, label: string, isAdded: boolean): Eventually<unknown>;
+  edit(by: Person, id: string, fields: { title?: string; body?: string; state?: 'open' | 'closed' }): Eventually<unknown>;
+  remove(id: string): Eventually<unknown>;
+  block(id: string, blocker: string): Eventually<unknown>;
+  comment(by: Person, id: string, body: string): Eventually<unknown>;
+  /** Posts a copy of the first comment, with its marker. */
+  copyComment(by: Person, id: string): Eventually<unknown>;
+  bodies(id: string): Eventually<string[]>;
+}
+
+export interface ForgeService {
+  readonly url: string;
+  open(url: string): Promise<ForgeClient>;
+  /** Adds a commit that writes `file`, and returns it. A new branch starts from main. `eve:NAME` is in her fork. */
+  push(branch: string, file: string): Eventually<string>;
+  /** Makes main conflict with the pull request, which wrote `file`. */
+  conflict(number: number, file: string): Eventually<unknown>;
+  pullRequest(by: Person, head: string, base: string): Eventually<number>;
+  stored(number: number): Eventually<{ title: string; body: string; base: string }>;
+  edit(by: Person, number: number, fields: { title?: string; body?: string }): Eventually<unknown>;
+  comment(by: Person, number: number, body: string): Eventually<unknown>;
+  review(
+    by: Person,
+    number: number,
+    state: 'APPROVED' | 'CHANGES_REQUESTED' | 'PENDING',
+    body: string,
+    lines?: object[],
+  ): Eventually<unknown>;
+  status(commit: string, name: string, state: 'pending' | 'success' | 'failure', summary?: string): Eventually<unknown>;
+}
+
+let serial = 0;
+
+/** Returns a check that the version of `key` has changed since the check before, and is the same when nothing happens. */
+function versionWatcher(poll: () => Promise<ReadonlyMap<string, string>>, key: string): () => Promise<void> {
+  let last: string | undefined;
+  return async () => {
+    const version = (await poll()).get(key);
+    expect(version).toEqual(expect.any(String));
+    expect(version).not.toBe(last);
+    expect((await poll()).get(key)).toBe(version);
+    last = version;
+  };
+}
+
+export function trackerConformance(getService: () => TrackerService): void {
+  let [service, proxy, tracker, label]: [TrackerService, Proxy, Tracker & ServiceClient, string] = [];
+  const open = () => service.open(proxy.url, label, { value: service.token });
+  const ticket = (by: Person = 'Ada') => service.issue(by, 'Fix the total', 'It is off by one.', [label]);
+  beforeEach(async () => {
+    service = getService();
+    proxy = await startProxy(service.url);
+    label = `Ready "${++serial}" & more`;
+    tracker = await open();
+  });
+  afterEach(async () => {
+    vi.useRealTimers();
+    await proxy[Symbol.asyncDispose]();
+  });
+
+  it('lists the open tickets that have the label, and nothing while the label does not exist', async () => {
+    const unlabelled = await service.issue('Ada', 'Other', '', ['other']);
+    expect(await tracker.versions()).toEqual(new Map());
+    const [active, closed, removed] = [await ticket(), await ticket(), await ticket()];
+    await service.edit('Ada', closed, { state: 'closed' });
+    await service.remove(removed);
+    expect([...(await tracker.versions()).keys()]).toEqual([active]);
+    expect(await tracker.read(active)).toEqual({
+      id: active,
+      title: 'Fix the total',
+      text: 'It is off by one.',
+      url: expect.stringContaining(active),
+      authors: [service.account('Ada')],
+      isActive: true,
+      labelledBy: service.account('Ada'),
+      blockers: [],
+      comments: [],
+      reference: expect.stringMatching(new RegExp(`^Closes #?${active}$`)),
+    });
+    expect(await tracker.read(closed)).toMatchObject({ isActive: false });
+    expect(await tracker.read(unlabelled)).toMatchObject({ isActive: false, labelledBy: '', text: '' });
+    for (const id of [removed, '../../user', '']) expect(await tracker.read(id)).toBeNull();
+    expect(await tracker.account()).toBe(service.account('bot'));
+  });
+
+  it('names everyone who wrote or renamed a ticket, and who added the label last', async () => {
+    const id = await service.issue('eve', 'Title', 'Text', []);
+    await service.label('bob', id, label, true);
+    await service.label('bob', id, label, false);
+    await service.label('Ada', id, label, true);
+    await service.label('bob', id, 'other', true);
+    await service.edit('bob', id, { title: 'Renamed' });
+    await service.edit('Ada', id, { body: 'Edited' });
+    const { authors, ...rest } = (await tracker.read(id))!;
+    expect(rest).toMatchObject({ title: 'Renamed', text: 'Edited', labelledBy: service.account('Ada') });
+    expect(authors[0]).toBe(service.account('eve'));
+    const editors: Person[] = service.revealsEditors ? ['Ada', 'bob'] : ['bob'];
+    expect(authors.slice(1).toSorted()).toEqual(editors.map((each) => service.account(each)));
+  });
+
+  it('changes the version with the ticket, its comments and its open blockers', async () => {
+    const [id, blocker] = [await ticket(), await service.issue('Ada', 'First', '', [])];
+    const expectChange = versionWatcher(() => tracker.versions(), id);
+    await expectChange();
+    for (const [change, blockers] of [
+      [() => service.edit('Ada', id, { body: 'Edited' }), []],
+      [() => service.comment('eve', id, 'Hello'), []],
+      [() => service.block(id, blocker), [blocker]],
+      [() => service.edit('Ada', blocker, { state: 'closed' }), []],
+      [() => service.edit('Ada', blocker, { state: 'open' }), [blocker]],
+    ] as const) {
+      await change();
+      await expectChange();
+      expect((await tracker.read(id))!.blockers).toEqual(blockers);
+    }
+  });
+
+  it('reads every page of tickets, comments, events and blockers', async () => {
+    const [id, ...others] = [await ticket()];
+    const texts = Array.from({ length: service.manyCount }, (_, i) => `Comment ${i}`);
+    for (const text of texts) {
+      others.push(await ticket());
+      await service.block(id, others.at(-1));
+      await service.comment('bob', id, text);
+      await service.edit('Ada', id, { title: text });
+    }
+    await service.edit('bob', id, { title: 'Last' });
+    await tracker.comment(id, 'status', 'One');
+    await (await open()).comment(id, 'status', 'Two');
+    expect([...(await tracker.versions()).keys()].toSorted()).toEqual([id, ...others].toSorted());
+    const read = (await tracker.read(id))!;
+    expect(read.comments.map(({ text }) => text)).toEqual(texts);
+    expect(new Set(read.comments.map((each) => each.id)).size).toBe(texts.length);
+    expect(read.blockers.toSorted()).toEqual(others.toSorted());
+    expect(read.authors).toContain(service.account('bob'));
+    expect(await service.bodies(id)).toHaveLength(texts.length + 1);
+  });
+
+  it('keeps one comment for each key, also after a lost response, and writes only a change', async () => {
+    const id = await ticket();
+    proxy.losesNextWrite = true;
+    await expect(tracker.comment(id, 'status', 'Working')).rejects.toMatchObject({ code: 'unavailable' });
+    await (await open()).comment(id, 'status', 'Working');
+    expect(proxy.writes()).toBe(1);
+    await tracker.comment(id, 'status-2', 'A question');
+    await tracker.comment(id, 'status', '- done\r\n- checked\n');
+    await tracker.comment(id, 'status', '- done\r\n- checked\n');
+    expect(proxy.writes()).toBe(3);
+    expect(await service.bodies(id)).toEqual([expect.stringMatching(/done\n. checked$/), expect.stringMatching(/A question$/)]);
+    expect((await tracker.read(id))!.comments).toEqual([]);
+    await expect(tracker.comment(id, 'a --> b', 'Text')).rejects.toMatchObject({ code: 'refused' });
+    await expect(tracker.comment('999999', 'status', 'Text')).rejects.toMatchObject({ code: 'refused' });
+  });
+
+  it("takes a copied marker, a quotation and its account's own words for other people's comments", async () => {
+    const id = await ticket();
+    await tracker.comment(id, 'status', 'Working');
+    await service.copyComment('eve', id);
+    const quotation = `${(await service.bodies(id))[0].replace(/^/gm, '> ')}\n\nWhy?`;
+    await service.comment('bot', id, quotation);
+    await service.comment('bot', id, 'Please hurry');
+    await tracker.comment(id, 'status', 'Done');
+    expect((await service.bodies(id)).map((body) => body.split(/\s/).at(-1))).toEqual(['Done', 'Working', 'Why?', 'hurry']);
+    expect((await tracker.read(id))!.comments.map(({ authors }) => authors)).toEqual(
+      (['eve', 'bot', 'bot'] as const).map((each) => [service.account(each)]),
+    );
+  });
+
+  it('completes a ticket once', async () => {
+    const id = await ticket();
+    for (const each of [id, id, '999999']) await tracker.complete(each);
+    expect(await tracker.read(id)).toMatchObject({ isActive: false });
+    expect(proxy.writes()).toBe(1);
+  });
+
+  it('reports a bad token, and takes a new one from the file', async () => {
+    const file = join(temporary('token'), 'token');
+    writeFileSync(file, 'expired-secret\n');
+    const rotating = await service.open(proxy.url, label, { file });
+    await expect(rotating.account()).rejects.toMatchObject({ code: 'token', message: expect.stringContaining('_FILE') });
+    writeFileSync(file, `${service.token}\n`);
+    expect(await rotating.account()).toBe(service.account('bot'));
+    renameSync(file, `${file}.old`);
+    await expect(rotating.versions()).rejects.toMatchObject({ code: 'token' });
+    expect(proxy.requests.filter(({ url }) => url.includes(service.token))).toEqual([]);
+  });
+
+  describe('when a request fails', () => {
+    const json = (status: number, body: object, headers = {}): CannedResponse => ({
+      status,
+      headers,
+      body: JSON.stringify(body),
+    });
+    const date = 'Wed, 01 Jan 2020 00:00:00 GMT';
+    const reset = { date, 'x-ratelimit-remaining': 0, 'x-ratelimit-reset': Date.parse(date) / 1000 + 900 };
+
+    it('classifies it without a retry, never takes it for a missing ticket, and never quotes the token', async () => {
+      const id = await ticket();
+      await tracker.read(id);
+      for (const [fault, code] of [
+        ['drop', 'unavailable'],
+        [{ status: 502, body: '<html>Bad gateway</html>' }, 'unavailable'],
+        [{ status: 200, body: '<html>Sign in</html>' }, 'unavailable'],
+        [{ status: 404, body: '<html>No such site</html>' }, 'unavailable'],
+        [{ status: 200, body: '{"data":{"issu' }, 'unavailable'],
+        [{ status: 200 }, 'unavailable'],
+        [json(500, { message: service.token }), 'unavailable'],
+        [json(401, { message: service.token }), 'token'],
+        [json(403, { message: `${service.token} lacks a scope` }), 'refused'],
+      ] as const) {
+        proxy.fault = fault;
+        proxy.requests.length = 0;
+        const error = await tracker.read(id).catch((cause) => cause);
+        expect(error, JSON.stringify(fault)).toMatchObject({ name: 'ForgeError', code });
+        expect(inspect(error, { depth: null, showHidden: true })).not.toContain(service.token);
+        expect(proxy.requests).toHaveLength(1);
+      }
+    });
+
+    it('gives up on a server that does not answer', async () => {
+      proxy.fault = 'hang';
+      using timers = vi.spyOn(globalThis, 'setTimeout');
+      const failed = tracker.account().catch((cause) => cause);
+      await vi.waitUntil(() => proxy.requests.length > 0, { timeout: 30_000 });
+      timers.mock.calls.findLast(([, ms]) => ms === 60_000)![0]();
+      expect(await failed).toMatchObject({ code: 'unavailable', message: expect.stringContaining('no response within 60 s') });
+    });
+
+    it('does not follow a redirect to another server', async () => {
+      await using other = await startProxy(service.url);
+      proxy.fault = { status: 307, headers: { location: other.url } };
+      await expect(tracker.versions()).rejects.toMatchObject({ code: 'refused', message: expect.stringContaining(other.url) });
+      expect(other.requests).toEqual([]);
+    });
+
+    it.each([
+      ['429 with seconds', { status: 429, headers: { 'retry-after': 7 }, body: 'Slow down' }, 7000],
+      ['429 with a date', { status: 429, headers: { date, 'retry-after': 'Wed, 01 Jan 2020 00:02:00 GMT' } }, 120_000],
+      ['the primary limit', json(403, { message: 'Forbidden' }, reset), 900_000],
+      ['a secondary limit', json(403, { message: 'You have exceeded a secondary rate limit' }), 60_000],
+      ['a GraphQL error', json(200, { errors: [{ type: 'RATE_LIMITED', message: 'Exceeded' }] }, reset), 900_000],
+    ])('sends nothing for as long as %s asks', async (_, fault, retryAfterMs) => {
+      vi.useFakeTimers({ toFake: ['Date'] });
+      proxy.fault = fault;
+      await expect(tracker.versions()).rejects.toMatchObject({ code: 'rate-limit', retryAfterMs });
+      proxy.fault = null;
+      vi.setSystemTime(Date.now() + retryAfterMs - 1);
+      await expect(tracker.complete('1')).rejects.toMatchObject({ code: 'rate-limit', retryAfterMs: 1 });
+      expect(proxy.requests).toHaveLength(1);
+      vi.setSystemTime(Date.now() + 1);
+      expect(await tracker.account()).toBe(service.account('bot'));
+    });
+  });
+}
+
+export function forgeConformance(getService: () => ForgeService): void {
+  let [service, proxy, forge, branch, file, head]: [ForgeService, Proxy, ForgeClient, string, string, string] = [];
+  const publish = (fields = {}) => forge.publish({ branch, base: 'main', title: 'Fix the total', body: 'First text', ...fields });
+  beforeEach(async () => {
+    service = getService();
+    proxy = await startProxy(service.url);
+    forge = await service.open(proxy.url);
+    [branch, file] = [`skein/${++serial}/a#é`, `${serial}.txt`];
+    head = await service.push(branch, file);
+  });
+  afterEach(async () => {
+    vi.useRealTimers();
+    await proxy[Symbol.asyncDispose]();
+  });
+
+  it("opens one pull request despite a lost response, and updates it around people's edits", async () => {
+    proxy.losesNextWrite = true;
+    await expect(publish()).rejects.toMatchObject({ code: 'unavailable' });
+    const { number, url, isNew } = await publish();
+    expect([isNew, proxy.writes(), url.endsWith(`/${number}`)]).toEqual([false, 1, true]);
+    const body = `Note above\r\n${(await service.stored(number)).body.replaceAll('\n', '\r\n')}\r\nNote below`;
+    await service.edit('Ada', number, { title: 'WIP: Fix the total', body });
+    await publish();
+    expect(proxy.writes()).toBe(1);
+    expect((await forge.read(number)).hasConflict).not.toBe(true);
+    await service.push(`base-${serial}`, 'base.txt');
+    expect(await publish({ title: 'Fix both totals', body: 'Second text', base: `base-${serial}` })).toEqual({
+      number,
+      url,
+      isNew,
+    });
+    expect(await service.stored(number)).toEqual({
+      title: 'WIP: Fix both totals',
+      body: expect.stringMatching(/^Note above\s+<!--[^>]+>\s+Second text\s+<!--[^>]+>\s+Note below$/),
+      base: `base-${serial}`,
+    });
+    await forge.close(number);
+    await forge.close(number);
+    expect([(await forge.read(number)).state, proxy.writes()]).toEqual(['closed', 3]);
+    expect(await forge.merge(number, head)).toMatch(/closed/);
+    expect(await forge.versions(branch)).toEqual(new Map());
+  });
+
+  it("does not take a stranger's fork for its branch, and finds a pull request that appears meanwhile", async () => {
+    await service.push(`eve:${branch}`, file);
+    const strangers = await service.pullRequest('eve', `eve:${branch}`, 'main');
+    const before = await service.stored(strangers);
+    expect(await forge.versions(branch)).toEqual(new Map());
+    let earlier;
+    proxy.beforeNextWrite = async () => (earlier = await publish());
+    const { number, isNew } = await publish();
+    expect([earlier.isNew, earlier.number, isNew]).toEqual([true, number, false]);
+    expect(await service.stored(strangers)).toEqual(before);
+    expect(await publish({ fork: 'EVE' })).toMatchObject({ number: strangers, isNew: false });
+    await expect(publish({ branch: 'missing' })).rejects.toMatchObject({ code: 'refused' });
+    await expect(forge.read(999_999)).rejects.toMatchObject({ code: 'refused' });
+  });
+
+  it('reads checks, comments and submitted reviews, and changes the version with each', async () => {
+    const { number, url } = await publish();
+    await expect.poll(async () => (await forge.read(number)).hasConflict).toBe(false);
+    const expectChange = versionWatcher(() => forge.versions(`skein/${serial}/`), branch);
+    await expectChange();
+    await service.review('bot', number, 'PENDING', 'Unsent', [{ path: file, line: 1, body: 'Unsent line' }]);
+    await forge.tickets('any').comment(String(number), 'status', 'Checked');
+    for (const change of [
+      () => service.status(head, 'test', 'pending'),
+      () => service.status(head, 'lint', 'success'),
+      () => service.status(head, 'test', 'failure', '2 tests failed'),
+      () => service.comment('eve', number, 'Hello'),
+      () => service.review('Ada', number, 'CHANGES_REQUESTED', 'Not yet', [{ path: file, line: 1, body: 'Rename this' }]),
+      () => service.review('bob', number, 'APPROVED', ''),
+    ]) {
+      await change();
+      await expectChange();
+    }
+    const common = { id: expect.any(String), at: expect.any(Number) };
+    const read = await forge.read(number);
+    expect(read).toEqual({
+      number,
+      url,
+      state: 'open',
+      head,
+      hasConflict: false,
+      checks: [
+        { name: 'lint', state: 'passed', summary: '', url: '' },
+        { name: 'test', state: 'failed', summary: '2 tests failed', url: '' },
+      ],
+      comments: [
+        { ...common, authors: ['eve'], text: 'Hello' },
+        { ...common, authors: ['ada'], text: 'Rename this', path: file, line: 1 },
+        { ...common, authors: ['ada'], text: 'Not yet', review: 'changes-requested' },
+        { ...common, authors: ['bob'], text: '', review: 'approved' },
+      ],
+    });
+    expect(new Set(read.comments.map(({ id }) => id)).size).toBe(4);
+    expect(await forge.log(head, 'test')).toBeNull();
+  });
+
+  it('reports a conflict with the base, and gives the reason not to merge', async () => {
+    const { number } = await publish();
+    await expect.poll(async () => (await forge.read(number)).hasConflict).toBe(false);
+    const before = (await forge.versions(branch)).get(branch);
+    await service.conflict(number, file);
+    vi.useFakeTimers({ toFake: ['Date'] });
+    await expect.poll(async () => (vi.setSystemTime(Date.now() + 10_000), (await forge.read(number)).hasConflict)).toBe(true);
+    expect((await forge.versions(branch)).get(branch)).not.toBe(before);
+    expect(await forge.merge(number, head)).toEqual(expect.any(String));
+  });
+
+  it('merges only the expected head, and only once', async () => {
+    const { number } = await publish();
+    await expect.poll(async () => (await forge.read(number)).hasConflict).toBe(false);
+    expect(await forge.merge(number, 'f'.repeat(40))).toMatch(/head/i);
+    proxy.losesNextWrite = true;
+    await expect(forge.merge(number, head)).rejects.toMatchObject({ code: 'unavailable' });
+    expect(await forge.merge(number, head)).toBeNull();
+    await forge.close(number);
+    expect(await forge.read(number)).toMatchObject({ state: 'merged', head });
+  });
+}
