@@ -21,14 +21,12 @@ const FILES = {
 };
 const CLAUDE = 'claude --mcp-config mine.json';
 const CODEX = `codex -c mcp_servers.mine.command=node -c 'mcp_servers.mine.args=["server.cjs"]'`;
-const QUICK = [
-  [CLAUDE, []],
-  [CODEX, []],
-];
-const ALL = [...QUICK, [CLAUDE, ['--no-sandbox']], [CODEX, ['--no-sandbox']], ['acp:gemini --acp', []]];
+const QUICK = [CLAUDE, CODEX].map((agent) => ({ agent, flags: [] }));
+const UNSANDBOXED = [CLAUDE, CODEX].map((agent) => ({ agent, flags: ['--no-sandbox'] }));
+const ALL = [...QUICK, ...UNSANDBOXED, { agent: 'acp:gemini --acp', flags: [] }];
 
 describe.skipIf(!hasRealAgents).concurrent('real agent programs (needs root and the agent programs)', () => {
-  it.for(scaled(QUICK, ALL))('%s %s receives, recalls and proposes memories', async ([agent, flags], { expect }) => {
+  it.for(scaled(QUICK, ALL))('$agent $flags receives, recalls and proposes memories', async ({ agent, flags }, { expect }) => {
     await using machine = await isolatedMachine({ uid: NOBODY, files: FILES });
     const { model } = machine;
     const skein = async (...args) => JSON.parse((await machine.run(['skein', ...args])).stdout);
