@@ -26,6 +26,7 @@ const SLOW = [
   'src/features/run/goals/mutants/mutants.test.ts',
   'src/features/run/goals/types/truth.test.ts',
   'test/operations/backup/backup.test.ts',
+  'test/operations/coding/*.test.ts',
   'test/operations/ledger/{logs,postmortem}.test.ts',
   'test/features/memory/consensus/{group,simulation}.test.ts',
   'test/features/memory/{aged,configurations,forget,instances,model,places,processes,recall-store,runs,scale,secrecy,semantic,sync,uncommitted-learns,vectors}.test.ts',

@@ -76,4 +76,9 @@ export { aiUsage, type TokenPrice } from './features/flow/usage.ts';
 export type { ApprovalRequest } from './features/flow/approval-store.ts';
 export type { ModelUsage } from './features/flow/usage.ts';
 
+// # Coding agents
+export { type CodingAgent, codingAgent } from './operations/coding/agent.ts';
+export type { CodingAgentOptions } from './operations/coding/options.ts';
+export type { CodingRequest, CodingVerdict } from './operations/coding/contract.ts';
+
 export * from './contracts-and-errors.ts';

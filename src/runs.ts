@@ -23,6 +23,7 @@ export type {
   NewTask,
   Replied,
   ReplyOptions,
+  TaskAttributes,
   TaskCheckout,
   TaskEditOptions,
 } from './features/run/index.ts';

@@ -257,6 +257,10 @@ export const FUNCTIONS: Readonly<Record<string, () => Example>> = {
   worker: () => [['absent'], { cwd: '.', env: { NAME: 'value' } }],
   http: () => [process.env.OWN_SERVER, { headers: { name: 'value' } }],
   a2a: () => [process.env.OWN_SERVER, { headers: { name: 'value' } }],
+  codingAgent: () => [
+    'a',
+    { repository: 'absent', agent: 'true', maxCostUsd: 1, remote: 'a', base: 'a', concurrency: 1, request: {} },
+  ],
   aiUsage: () => [
     { inputTokens: 1, outputTokens: 1 },
     { inputPerMillion: 1, outputPerMillion: 1 },

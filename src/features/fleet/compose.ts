@@ -1,7 +1,7 @@
 /** Expresses a fleet as a flow: the user's agents, the system agents, and the additions to their context. Does no I/O. */
 import { flagMethod } from './flags/read.ts';
 import { agentAddress, partitionHost } from './names.ts';
-import { Learn, memoryAgent, memoryMethods } from './recall.ts';
+import { fleetMemories, Learn, memoryAgent, memoryMethods } from './recall.ts';
 import { callAgent, callMethods } from './remote-calls.ts';
 import { ClockReport, scheduleAgent } from './schedules.ts';
 import type { ComposedFleet, FleetDefinition, FleetServices, SharedFlowOptions } from './types.ts';
@@ -24,6 +24,7 @@ export function composeFleet(parts: FleetParts, { memory, remote, flags }: Fleet
       ...(policy === undefined ? {} : { restriction: policy }),
       extendContext(ctx, agent, beforeCommit) {
         const address = agentAddress(name, agent.name);
+        if (agent.isMetered === true) fleetMemories.set(ctx, { store: memory.of?.(address) ?? memory, fleet: name });
         return {
           ...memoryMethods(memory, ctx, address, beforeCommit),
           ...callMethods(offered, ctx, address),

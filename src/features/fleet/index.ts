@@ -15,7 +15,7 @@ export { type SecurityOptions, SECURITY_VARIABLES } from './cluster/security/opt
 export { fleet } from './definition.ts';
 export { fleetProbes, type Readiness } from './health.ts';
 export { partitionDirectory } from './names.ts';
-export type { Caller, RecallStore } from './recall.ts';
+export { type Caller, fleetMemories, type RecallStore } from './recall.ts';
 export type { RemoteCalls } from './remote-calls.ts';
 export { ClockReport, type Schedule, type Timetable } from './schedules.ts';
 export { consume, type SubscribeOptions, type Subscriber } from './subscriptions.ts';

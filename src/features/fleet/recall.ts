@@ -36,6 +36,9 @@ export interface RecallStore {
   };
 }
 
+/** By the context of a metered agent: its memory, for the programs that it starts. */
+export const fleetMemories: WeakMap<object, { readonly store: RecallStore; readonly fleet: string }> = new WeakMap();
+
 const STORAGE_CODES: ReadonlySet<unknown> = new Set(['disk-full', 'full', 'storage', 'ENOSPC', 'EDQUOT']);
 
 export const MEMORY_AGENT = 'skein-memory';

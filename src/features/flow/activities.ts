@@ -16,6 +16,7 @@ import {
   parseStepKey,
   type Release,
   type Report,
+  type Reservation,
   RETAINED_TABLE,
   type Retained,
   type RunOutcome,
@@ -101,6 +102,8 @@ export class FlowActivities {
       onStorageFailure: (error) => port.onStorageFailure?.(error),
       hasBudget: (hooks.hasBudget || plan.budget !== undefined) && !isSystemAgent(plan.name),
       confirmReservation: hooks.confirmReservation?.bind(null, plan),
+      reservationOf: (id) =>
+        port.ask(FLOW_ROOM, { ask: 'reservation', key: `${plan.name}/${id}` }) as Promise<Reservation | null>,
       holds: hooks.holds,
       extendContext: hooks.extendContext,
       blobs: port.blobs,

@@ -156,6 +156,8 @@ export interface Agent<I extends Contracts = Contracts, O extends Contracts = Co
   readonly isIdempotent: boolean;
   /** @internal Set for an acting agent. */
   readonly acting?: Acting;
+  /** @internal The labels that a node of a cluster has because of what this agent finds on it. */
+  readonly nodeLabels?: () => Promise<Readonly<Record<string, string>>>;
   /** Its options with their defaults. Internal. */
   readonly plan: FlowAgent;
   /** Runs the handler once. Only within a flow can it be suspended. Internal. */

@@ -87,3 +87,5 @@ export { aName } from './operations.ts';
 export { aTimeout, newId, resultWithin } from './real-time.ts';
 export type { Acting, ActingOptions, ActionContext, ActionHandlers } from './actions.ts';
 export { acceptSendOptions, type OnBehalf, type SendOptions } from './send-options.ts';
+export { type Meter, metered, meters } from './meter.ts';
+export type { Reservation } from './core/index.ts';

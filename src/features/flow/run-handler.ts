@@ -28,6 +28,7 @@ import {
 } from './core/index.ts';
 import { Execution, type Pause, type RunEnd, type StepLink } from './execution.ts';
 import { asFinal, isFinal, storedError } from './failures.ts';
+import { type Meter, meters } from './meter.ts';
 import { offlineLink } from './offline.ts';
 import { draw, Operations, partsOf } from './operations.ts';
 import { acceptPayload, loadPayload, staysInline, storePayload } from './payloads.ts';
@@ -279,6 +280,7 @@ class HandlerRun implements SuspendedRun {
       runtime,
     } as Omit<AgentContext, 'signal'>;
     const ctx: AgentContext = withSignal(fields, signal);
+    if (this.#plan.isMetered === true) meters.set(ctx, this.#meter());
     const extend = flow?.extendContext ?? io.extendContext;
     return extend === undefined
       ? ctx
@@ -303,6 +305,23 @@ class HandlerRun implements SuspendedRun {
     if (this.#operations.steps.scope === null && ((this.#spends += 1) <= spends || compensating === true)) return;
     void this.#execution.send({ do: 'spend', spend });
     this.#environment.flow?.trace?.spend({ ...report, ...spend });
+  }
+
+  #meter(): Meter {
+    return {
+      reservation: async () => (await this.#environment.flow?.reservationOf(this.#payload.message.id)) ?? null,
+      checkpoint: async (value, spend, notes) => {
+        const { blobs, flow } = this.#environment;
+        const encoded = encodeValue(value, this.#stateName);
+        const state = await stateChange(blobs, NO_STATE, encoded, this.#stateName);
+        const request = { do: 'checkpoint', state, parts: this.#storedState.parts, spend: acceptSpend(spend), notes } as const;
+        if (!(await this.#execution.send(request, JSON.stringify(request).length)))
+          interrupted('its checkpoint was not committed');
+        const text = JSON.stringify(encoded);
+        this.#storedState = encoded === null ? NO_STATE : { text, parts: 1, chars: text.length };
+        if ((spend.usd ?? 0) + (spend.tokens ?? 0) > 0) flow?.trace?.spend(request.spend);
+      },
+    };
   }
 
   /** A step has a sequence of its own, because it does not run again. */

@@ -3,7 +3,7 @@ import type { Json, PassingMap } from '../../core/kernel/index.ts';
 import type { Contract } from '../../core/protocol/index.ts';
 import type { Blobs } from '../../runtime/embedded/index.ts';
 import type { AgentContext, AgentRuntime } from './context.ts';
-import type { AgentPayload, FlowAgent, RunOutcome, StatePart } from './core/index.ts';
+import type { AgentPayload, FlowAgent, Reservation, RunOutcome, StatePart } from './core/index.ts';
 import type { StepLink } from './execution.ts';
 import type { RunTrace } from './tracing.ts';
 
@@ -38,6 +38,8 @@ export interface FlowServices {
   readonly onStorageFailure: (error: Error) => void;
   /** Whether a budget covers the agent. */
   readonly hasBudget: boolean;
+  /** What a step of this message has reserved. */
+  readonly reservationOf: (messageId: string) => Promise<Reservation | null>;
   /** In a cluster: whether the reservations of all nodes fit, by a reading that begins after this call. */
   readonly confirmReservation: (() => Promise<boolean>) | undefined;
   /** By idempotency key: the results of this message's steps that the store has not confirmed. Null stands for `undefined`. */

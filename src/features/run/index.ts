@@ -13,6 +13,7 @@ export type {
   NewTask,
   AddedTasks,
   AddTaskOptions,
+  TaskAttributes,
   TaskEditOptions,
   Replied,
   ReplyOptions,
@@ -34,6 +35,7 @@ export type {
   RunNews,
   SwarmView,
 } from './types.ts';
+export { noteCall, readCaller, type RunCaller, writeCaller } from './caller.ts';
 export { RunWatch } from './watch.ts';
 export { viewOf } from './projection.ts';
 export {

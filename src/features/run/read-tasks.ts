@@ -79,11 +79,21 @@ export async function readTasks(
     list.push(...parsed.tasks);
     notes.push(...parsed.notes);
   }
-  for (const { id, title, text, needs, files: claims, capabilities } of request.tasks ?? []) {
+  for (const { id, title, text, needs, files: claims, capabilities, attributes = {} } of request.tasks ?? []) {
     const { taskFromFields } = await import('./core/task-list/task-file.ts');
     const ids = list.map((task) => task.id);
     if (id !== undefined && ids.includes(id)) return refuse('usage', `two tasks have the id ${id}`, [], 'give each its own id');
-    const fields = { id, title: title.toWellFormed(), text: text?.toWellFormed(), needs, claims, capabilities };
+    const { mends: repairs, ...others } = attributes;
+    const fields = {
+      id,
+      title: title.toWellFormed(),
+      text: text?.toWellFormed(),
+      needs,
+      claims,
+      capabilities,
+      repairs,
+      ...others,
+    };
     const parsed = taskFromFields(fields, ids, directory);
     if (!parsed.ok) return refuse('usage', parsed.problems.map(({ what }) => what).join('; '), [], parsed.problems[0]!.todo);
     list.push(...parsed.tasks);

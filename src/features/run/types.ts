@@ -3,6 +3,7 @@
  * they see records after they were committed.
  */
 import type { memory, work } from '../../core/contracts/index.ts';
+import type { RunCaller } from './caller.ts';
 import type { GoalPack } from './goal-types.ts';
 import type { Allowances } from '../../platform/types.ts';
 
@@ -195,7 +196,7 @@ export interface RunRequest {
   /** Additional tasks, one per string. */
   readonly messages: readonly string[];
   /** Additional tasks in plain text: no attributes are read from a title or text. Each may need the tasks before it. */
-  readonly tasks?: readonly NewTask[];
+  readonly tasks?: readonly (NewTask & { readonly attributes?: TaskAttributes })[];
   /** The commit to start from, and the branch that the work is meant for. Default: HEAD and the branch that is checked out. */
   readonly base?: { readonly commit: string; readonly branch: string };
   /** The agents that work on the tasks. */
@@ -328,6 +329,24 @@ export interface ReviewDecision {
   readonly by?: string;
 }
 
+/** What a task file can say about a task, for one that a program gives. */
+export interface TaskAttributes {
+  /** Globs of the paths that it may change. */
+  readonly claims?: readonly string[];
+  /** Shell commands that only this task must pass. */
+  readonly checks?: readonly string[];
+  /** Kinds of change that land without review. */
+  readonly allow?: readonly string[];
+  /** What its agent must be able to do. */
+  readonly capabilities?: readonly string[];
+  /** The name of the agent that does it. */
+  readonly agent?: string;
+  /** Where its agent starts, relative to the top of the repository. */
+  readonly directory?: string;
+  /** The check that it must improve: `repairs` in a task file. */
+  readonly mends?: string;
+}
+
 /** A task for `Runs.addTask` or `RunRequest.tasks`. It uses the run's agents, checks and limits. */
 export interface NewTask {
   /** What to do, in one line. It is plain text: parentheses name no attributes. */
@@ -350,6 +369,8 @@ export interface ReplyOptions extends TaskEditOptions {
   readonly id?: string;
   /** Whether the edits in the checkout of `Runs.open` are handed in. Default: true. */
   readonly edits?: boolean;
+  /** If the run has to be resumed: its cost limit from now on, in millionths of a USD. Default: unchanged. */
+  readonly costMax?: number | null;
   /** If the run has to be resumed: the daily budget in millionths of a USD. */
   readonly costDayMax?: number | null;
 }
@@ -517,6 +538,8 @@ export interface ResumeOptions {
 }
 
 export interface StartOptions {
+  /** @internal The task of a fleet that the run belongs to. */
+  readonly caller?: RunCaller;
   readonly record?: boolean;
   /** Serves metrics and health on this port of 127.0.0.1; 0 = any. */
   readonly listen?: number | null;

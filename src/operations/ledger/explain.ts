@@ -7,6 +7,7 @@ import { decodeLedgerHeader, type LedgerHeader } from '../../core/protocol/index
 import { work } from '../../core/contracts/index.ts';
 import { type Places, readStore, verifyLedger } from '../../runtime/embedded/index.ts';
 import { refuse } from '../../platform/problem.ts';
+import { readCaller } from '../../features/run/caller.ts';
 import { viewOf } from '../../features/run/projection.ts';
 import { bodyOf, gapsOf, logsIn, stepOf, uncovered, unsound } from '../../features/run/evidence/records.ts';
 import { formatEntry } from './entry-text.ts';
@@ -62,6 +63,11 @@ export function explainRun(places: Places, run: string, subject: string): Outcom
       ],
       `skein runs show ${run}`,
     );
+  }
+  const { agent, calls = [] } = (task === undefined ? null : readCaller(places, run)) ?? {};
+  for (const { message, at } of calls.toReversed()) {
+    const what = `called with message ${message} of a fleet: skein explain ${message}`;
+    lines.unshift({ ...lines[0]!, at, entry: null, kind: 'caller', who: `agent ${agent}`, what });
   }
   const left = Math.max(0, lines.length - LINES_MAX);
   const shown = lines.slice(0, LINES_MAX);

@@ -24,6 +24,7 @@ export function formatFlowDecision(body: Body): string | null {
   if (typeof body['cancelled'] === 'number')
     return `message ${message} was cancelled${typeof by === 'string' ? ` by ${by}` : ''}`;
   if (typeof agent !== 'string') return null;
+  if (typeof body['note'] === 'string') return `agent ${agent} (message ${message}): ${body['note']}`;
   if (typeof body['discarded'] === 'string')
     return `agent ${agent} discarded a signal (message ${message}): ${body['discarded']}`;
   if (Array.isArray(body['on'])) return `agent ${agent} waits for ${body['on'].join(', ')} (message ${message})`;
@@ -61,7 +62,7 @@ export function formatFlowOutcome(outcome: Outcome): string | null {
 
 /** Null for a request that says nothing of its own: the ledger has an entry for each wait. */
 export function formatHandlerRequest({ do: action, kind, name, value, error, spend }: Body): string | null {
-  if (action === 'spend') return formatUsage(spend)[0] ?? null;
+  if (action === 'spend' || action === 'checkpoint') return formatUsage(spend)[0] ?? null;
   if (action === 'call') return `called ${String(name)}`;
   if (action === 'pause' && error !== undefined)
     return `step ${String(name)} failed, and is retried: ${preview((error as Body)['message'])}`;

@@ -23,20 +23,22 @@ const request = is.shape({
 });
 
 const person = is.optional(is.shape({ by: text }));
-const newTask = is.shape({
+const TASK = {
   title: is.required(text),
   text,
   needs: is.listOf(text),
   files: is.listOf(text),
   capabilities: is.listOf(text),
   id: text,
-});
+};
+const newTask = is.shape(TASK);
+const givenTask = is.shape({ ...TASK, attributes: is.object });
 const branch = is.rule('a branch name', (value) => typeof value === 'string' && /^[^\s\p{Cc}-][^\s\p{Cc}]{0,199}$/u.test(value));
 const base = is.optional(is.shape({ commit: is.required(text), branch: is.required(branch) }));
 const runRequest: OptionRule = (value, name) => {
   const given = (value ?? {}) as { readonly tasks?: unknown; readonly base?: unknown };
   return (
-    is.object(value, name) ?? is.optional(is.listOf(newTask))(given.tasks, `${name}.tasks`) ?? base(given.base, `${name}.base`)
+    is.object(value, name) ?? is.optional(is.listOf(givenTask))(given.tasks, `${name}.tasks`) ?? base(given.base, `${name}.base`)
   );
 };
 const adding = is.optional(is.shape({ by: text, wait: is.boolean, readAs: is.listOf(text) }));
@@ -94,7 +96,9 @@ const RULES: Readonly<Record<Method, Readonly<Record<string, OptionRule>>>> = {
     run,
     task: text,
     text,
-    options: is.optional(is.shape({ by: text, id: text, edits: is.boolean, costDayMax: is.nullable(count) })),
+    options: is.optional(
+      is.shape({ by: text, id: text, edits: is.boolean, costMax: is.nullable(is.integer(0)), costDayMax: is.nullable(count) }),
+    ),
   },
   merge: {
     run,

@@ -7,6 +7,7 @@ import { callHost } from '../../runtime/embedded/control/host-file.ts';
 import { emptyClaim } from '../../features/run/adapters/repository/claims.ts';
 import { unlandedCommits } from '../../features/run/adapters/repository/landed.ts';
 import { removeRun } from '../../features/run/adapters/repository/remove.ts';
+import { readCaller } from '../../features/run/caller.ts';
 import { rememberSpent } from '../../features/run/daily-budget.ts';
 import { keepHistory } from '../../features/run/reputation/reputation.ts';
 import { keepLessons } from '../../features/run/skills/lessons.ts';
@@ -108,7 +109,7 @@ export async function pruneRuns(
   for (const [index, row] of (await listRuns(site)).entries()) {
     const over = row.phase === 'finished' || row.phase === 'stopped';
     const old = over ? index >= options.keep && row.startedAt <= oldest : await neverStarted(site, row);
-    if (!old) continue;
+    if (!old || (over && readCaller(site.places, row.run) !== null)) continue;
     const result = await (options.dryRun ? checkDroppable(site, row.run, false) : dropRun(site, row.run, { force: false }));
     if (result.ok) pruned.push(row.run);
   }

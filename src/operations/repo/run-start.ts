@@ -3,6 +3,7 @@ import type { work } from '../../core/contracts/index.ts';
 import { StoreError } from '../../core/ports/store.ts';
 import { allocateRun, ensureBranch, openRepository } from '../../features/run/adapters/repository/open.ts';
 import { changedAllowances, NOTHING_SAID, raisedLimits } from '../../platform/default-limits.ts';
+import { writeCaller } from '../../features/run/caller.ts';
 import { asUser } from '../../features/run/delivery/as-user.ts';
 import type { LiveOptions } from '../../features/run/live.ts';
 import type { Machines } from '../../features/run/remote/remote-workers.ts';
@@ -43,7 +44,7 @@ export async function prepareRun(site: Site, request: RunRequest): Promise<Outco
 export async function startRun(
   site: Site,
   prepared: Prepared,
-  { record = false, listen = null }: StartOptions = {},
+  { record = false, listen = null, caller }: StartOptions = {},
 ): Promise<Outcome<LiveRun>> {
   const problem = (await site.halts.refusal(prepared.spec.scopes ?? [])) ?? (await roomOnDisk(site.repository));
   if (problem !== null) return { ok: false, problem };
@@ -52,6 +53,7 @@ export async function startRun(
   await pruneRuns(site, { keep: RUNS_KEPT, days: DAYS_KEPT, dryRun: false });
   const agents = await withReputations(site, prepared.spec.agents);
   const run = await allocateRun(site.io, site.repository, prepared.spec.base);
+  if (caller !== undefined) writeCaller(site.places, run, caller);
   await ensureBranch(site.io, site.repository, run, prepared.spec.base);
   const { policyOnRecord } = await import('../../platform/policy/policy.ts');
   const policy = policyOnRecord(site.repository);
@@ -152,7 +154,8 @@ export async function reply(
   options: ReplyOptions,
 ): Promise<Outcome<Replied>> {
   const { replyToTask } = await import('../../features/run/delivery/reply-to-task.ts');
-  const limits = { agentsMax: null, attemptsMax: null, wallTimeMs: null, costMax: null, costDayMax: options.costDayMax ?? null };
+  const { costMax = null, costDayMax = null } = options;
+  const limits = { agentsMax: null, attemptsMax: null, wallTimeMs: null, costMax, costDayMax };
   const resume = (message: work.Reply): Promise<Outcome<LiveRun>> => resumeRun(site, run, limits, {}, message);
   return replyToTask({ ...site, ...siteOfRun(site, run), resume }, run, task, text, options);
 }

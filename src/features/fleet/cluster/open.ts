@@ -26,8 +26,10 @@ export async function clusterBackend(context: BackendContext, store: string): Pr
   const [{ name }, { home, nats, security, clock = systemClock() }] = [definition, how];
   refuseEmbeddedFleet(home, name);
   const failure = Promise.withResolvers<Error>();
+  const found = await Promise.all(definition.agents.map(async (agent) => Object.entries((await agent.nodeLabels?.()) ?? {})));
   const node = await joinCluster({
     ...how,
+    labels: { ...Object.fromEntries(found.flat()), ...how.labels },
     fleet: name,
     encryptedFields: encryptedFields(definition),
     onEvent: context.report,

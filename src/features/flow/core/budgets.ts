@@ -43,6 +43,15 @@ export interface BudgetStatus {
   readonly resumesAt: number | null;
 }
 
+/** What the steps of a message have set aside. */
+export interface Reservation {
+  readonly usd: number;
+  /** If a budget allowed less than was asked for: when its window ends, or null if it has none. */
+  readonly renewsAt: Millis | null;
+  /** Whether that budget was unused, so that its next window allows no more. */
+  readonly isWhole: boolean;
+}
+
 export interface Amount {
   readonly tokens: number;
   readonly nanoUsd: number;
@@ -66,6 +75,8 @@ export interface SharedBudgets {
   update(who: string, account: Account): void;
   /** Null if a handler, or an operation that reserves `wanted`, may start. Otherwise when to ask again, which may be `Infinity`. */
   pausedUntil(who: string, limit: Budget, now: Millis, wanted?: Spend): Millis | null;
+  /** The sum of the accounts. */
+  total(who: string, limit: Budget, now: Millis): BudgetStatus;
 }
 
 const ZERO: Amount = { tokens: 0, nanoUsd: 0 };
@@ -79,17 +90,19 @@ export class Budgets {
   readonly #shared: SharedBudgets | undefined;
   #asksAgainAt = Infinity;
   /** By the key of the item, then by position. They end with the runs of this process. */
-  readonly #reservations = new Map<string, Map<number, Amount>>();
+  readonly #reservations = new Map<string, Map<number, Amount & Omit<Reservation, 'usd'>>>();
+  readonly #metered = new Set<string>();
   #mayHaveRoom = true;
 
   /** `agents`: those that budgets apply to, so not the system agents. `whole`: the budget of the flow. */
   constructor(
-    agents: readonly { readonly name: string; readonly budget?: Budget | undefined }[],
+    agents: readonly { readonly name: string; readonly budget?: Budget | undefined; readonly isMetered?: true }[],
     whole: Budget | null = null,
     shared?: SharedBudgets,
   ) {
     this.#shared = shared;
     for (const { name, budget = null } of agents) this.#limits.set(name, budget);
+    for (const { name, isMetered } of agents) if (isMetered === true) this.#metered.add(name);
     this.#limits.set(WHOLE, whole);
   }
 
@@ -132,7 +145,7 @@ export class Budgets {
       this.#schedule(out);
       this.#mayHaveRoom = true;
     }
-    if (!this.#limits.has(agent)) return false;
+    if (!this.#limits.has(agent) || this.#metered.has(agent)) return false;
     return [agent, WHOLE].some((who) => this.#accounts.get(who)?.exhausted === true || this.#isSpentElsewhere(who, now, out));
   }
 
@@ -140,7 +153,9 @@ export class Budgets {
   admit(agent: string, itemKey: string, at: number, reserve: Spend | undefined, now: Millis, out: Effects): boolean {
     if (this.isPaused(agent, now, out)) return false;
     if (!this.#limits.has(agent) || this.#reservations.get(itemKey)?.has(at) === true) return true;
-    const wanted = reserve ?? {};
+    if (reserve === undefined && this.#metered.has(agent)) return true;
+    const { usd, ...shortage } = this.#affordable(agent, reserve?.usd ?? 0, now);
+    const wanted = { ...reserve, usd };
     const fits = (who: string): boolean => {
       const account = this.#accounts.get(who);
       if (account?.limit == null) return true;
@@ -148,10 +163,16 @@ export class Budgets {
     };
     if (!fits(agent) || !fits(WHOLE)) return false;
     if (reserve === undefined) return true;
-    const held = this.#reservations.get(itemKey) ?? new Map<number, Amount>();
-    this.#reservations.set(itemKey, held.set(at, amountOf(reserve)));
-    this.#reserve(agent, amountOf(reserve), out);
+    const held = this.#reservations.get(itemKey) ?? new Map<number, Amount & typeof shortage>();
+    this.#reservations.set(itemKey, held.set(at, { ...amountOf(wanted), ...shortage }));
+    this.#reserve(agent, amountOf(wanted), out);
     return true;
+  }
+
+  /** The first that an item holds. */
+  reservationOf(itemKey: string): Reservation | null {
+    const [held] = this.#reservations.get(itemKey)?.values() ?? [];
+    return held === undefined ? null : { usd: held.nanoUsd / NANO, renewsAt: held.renewsAt, isWhole: held.isWhole };
   }
 
   /** Ends one reservation of an item, or all. */
@@ -186,6 +207,21 @@ export class Budgets {
   /** By agent, and under `WHOLE` for the flow. An account exists once it has a budget or something was spent. */
   status(): ReadonlyMap<string, BudgetStatus> {
     return new Map([...this.#accounts].map(([who, account]) => [who, budgetStatus(account as unknown as Json)]));
+  }
+
+  /** What others have only reserved is waited for, because they may not use it. */
+  #affordable(agent: string, usd: number, now: Millis): Reservation {
+    let most: Reservation = { usd, renewsAt: null, isWhole: false };
+    for (const who of this.#metered.has(agent) ? [agent, WHOLE] : []) {
+      const account = this.#accounts.get(who);
+      if (account?.limit?.usd === undefined) continue;
+      const { limit } = account;
+      const { used } = this.#shared?.total(who, limit, now) ?? budgetStatus(account as unknown as Json);
+      const left = Math.max(0, amountOf(limit).nanoUsd - amountOf(used).nanoUsd) / NANO;
+      const renewsAt = limit.perMs === undefined ? null : now - (now % limit.perMs) + limit.perMs;
+      if (left < most.usd) most = { usd: left, renewsAt, isWhole: used.usd === 0 };
+    }
+    return most;
   }
 
   #reserve(agent: string, amount: Amount, out: Effects): void {

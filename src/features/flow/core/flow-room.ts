@@ -21,7 +21,7 @@ import { APPROVAL_TABLE, type ApprovalDecision } from './approvals.ts';
 import { EXPIRY, OUTPUT_TABLE, RANGE_TABLE, RESULT_AGE_TABLE, RESULT_TABLE } from './archive.ts';
 import { Arrivals } from './arrivals.ts';
 import { BREAKER_TABLE } from './breaker.ts';
-import { BUDGET_TABLE } from './budgets.ts';
+import { type Reservation, BUDGET_TABLE } from './budgets.ts';
 import type { Release } from './canary.ts';
 import { COMPENSATING_TABLE } from './cancellation.ts';
 import { RELEASE_TABLE } from './editions.ts';
@@ -64,12 +64,22 @@ export type FlowQuestion =
   | { readonly ask: 'running' }
   /** Whether the result of this input is still to come. */
   | { readonly ask: 'pending'; readonly id: string }
+  | { readonly ask: 'reservation'; readonly key: string }
   | { readonly ask: 'signals' | 'takes-signal'; readonly id: string }
   /** Of a partition: the next transfers to another one. */
   | { readonly ask: 'transfers'; readonly to: number; readonly after: number }
   | { readonly ask: 'streams' | 'congested' };
 
-type FlowAnswer = FlowStatus | SignalState | TransferBatch | StreamTotals | readonly string[] | number | boolean;
+type FlowAnswer =
+  | FlowStatus
+  | SignalState
+  | TransferBatch
+  | StreamTotals
+  | Reservation
+  | readonly string[]
+  | number
+  | boolean
+  | null;
 
 export class FlowRoom implements ColdRoom<FlowQuestion, FlowAnswer> {
   readonly name: string = FLOW_ROOM;
@@ -161,6 +171,8 @@ export class FlowRoom implements ColdRoom<FlowQuestion, FlowAnswer> {
         );
       case 'running':
         return this.#runs.count;
+      case 'reservation':
+        return this.#runs.budgets.reservationOf(question.key);
       case 'pending':
         return [...items.causedBy(question.id)].some(({ record }) => record.resultId === question.id);
       case 'signals':

@@ -18,6 +18,7 @@ export {
   type BudgetStatus,
   findInvalidBudget,
   findInvalidSpend,
+  type Reservation,
   type Spend,
   BUDGET_TABLE,
   budgetStatus,

@@ -18,6 +18,8 @@ export interface FlowAgent {
   readonly actions?: readonly Contract[];
   readonly rateLimit?: RateLimit;
   readonly budget?: Budget;
+  /** Only its steps that reserve wait for a budget, and they take what is left if that is less. */
+  readonly isMetered?: true;
   /** In a cluster: the labels of the nodes that may run it. */
   readonly placement?: Readonly<Record<string, string>>;
   /**

@@ -146,7 +146,7 @@ export class Runs {
     if (record.spends !== undefined) payload.spends = record.spends;
     if (record.resultId !== undefined || record.caller !== undefined || record.origin !== undefined) payload.hasResult = true;
     if (work.partition !== undefined && needsIsolation(item)) payload.isSuspect = true;
-    if (lane !== item.id && this.states.isUsedBy(name)) {
+    if (lane !== item.id && (this.states.isUsedBy(name) || line.agent.isMetered === true)) {
       const { owner, former } = stateOwner(name, lane);
       payload.stateOf = owner;
       if (former !== undefined) payload.formerStateOf = former;
@@ -178,7 +178,7 @@ export class Runs {
     if (report.do === 'compensates') return work.cancellation.noteCompensation(item.record.agent, out);
     if (!item.record.running || item.record.run !== report.run || this.#inherited.has(item)) return;
     // A step that succeeds after the cancellation may need its compensation.
-    const isWanted = (report.do === 'store' && report.error === undefined) || report.do === 'patch';
+    const isWanted = (report.do === 'store' && report.error === undefined) || report.do === 'patch' || report.do === 'checkpoint';
     if (isStopping(item) && !isWanted) return;
     item.record.trace = report.trace ?? item.record.trace;
     switch (report.do) {
@@ -189,6 +189,8 @@ export class Runs {
         this.budgets.release(item.key, report.at, out);
         return work.endOperation(item, report, error === undefined ? (value === undefined ? {} : { value }) : { error }, out);
       }
+      case 'checkpoint':
+        return this.#checkpoint(item, report, now, out);
       case 'wait':
         return work.waits.begin(item, report, now, out);
       case 'admit':
@@ -348,6 +350,18 @@ export class Runs {
     work.recovery.restart(item, context.nextId(), out);
     work.event(item, 'resumed', { detail: 'from the start, because its stored steps do not match the handler' }, out);
     work.requeue(item);
+  }
+
+  #checkpoint(item: Item, report: Extract<Report, { do: 'checkpoint' }>, now: Millis, out: ColdEffects): void {
+    const { record, id } = item;
+    const { agent } = record;
+    this.states.change(stateOwner(agent, this.#work.laneOf(item)).owner, report.state, report.parts, out);
+    for (const note of report.notes) out.audit({ kind: 'decision', body: { ...note, agent, message: id } });
+    // It has made progress, so other handlers need not wait until its long step has ended.
+    record.crashes = undefined;
+    this.#work.suspects.remove(item);
+    this.#addUsage(item, report.spend);
+    this.budgets.spend(agent, report.spend, now, out);
   }
 
   #addUsage(item: Item, { tokens = 0, usd = 0 }: Spend): void {

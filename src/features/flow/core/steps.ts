@@ -4,6 +4,7 @@
  */
 import type { ErrorInfo, Id, Json, Millis } from '../../../core/kernel/index.ts';
 import type { Spend } from './budgets.ts';
+import type { StateChange } from './state.ts';
 
 export type OperationKind = 'step' | 'sleep' | 'signal' | 'call' | 'callAll';
 
@@ -105,6 +106,14 @@ export type StepRequest =
   | { readonly do: 'blame'; readonly positions: readonly number[] }
   | { readonly do: 'patch'; readonly name: string }
   | { readonly do: 'spend'; readonly spend: Spend }
+  /** Of a metered agent. `parts`: the number of parts that its state has now. */
+  | {
+      readonly do: 'checkpoint';
+      readonly state: StateChange;
+      readonly parts: number;
+      readonly spend: Spend;
+      readonly notes: readonly Readonly<Record<string, Json>>[];
+    }
   /** The handler has called `onAbort`. */
   | { readonly do: 'compensates' }
   /** Not from a run: the dead letter of this item no longer exists. */

@@ -18,6 +18,7 @@ const PARTS: readonly (readonly [PartKind, RegExp])[] = [
   ['secret', /^(?:operator|realm)\.seed$|^memory\/(?:[^/]+\/)?(?:author\.seed|shared\.secret)$/],
   ['secret', /^(?:(?:runs|hosts|mesh)\/[0-9a-f]{1,12}|witness)\/(?:host\.key|identity\.seed)$/],
   ['file', /^(?:(?:runs|hosts|mesh)\/[0-9a-f]{1,12}|witness)\/(?:host\.pub|report\.html|notified|store\.keys|agents\.json)$/],
+  ['file', /^runs\/[1-9]\d{0,8}\/caller\.json$/],
   ['file', /^runs\/[1-9]\d{0,8}\/transcripts\/[a-z0-9_-]+\.\d+(?:\.reviewer)?\.jsonl$/],
   ['file', /^memory\/(?:host|runs-forgotten|[^/]+\.(?:keys|group)|[^/]+\.pending\/[0-9a-f]{64})$/],
   ['file', /^memory\/proposals\/\d{1,9}\/[0-9a-f-]{50}\.json$|^runs\/\d{1,9}\/(?:memories|memory-supplied)$/],

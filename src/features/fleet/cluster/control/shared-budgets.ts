@@ -7,6 +7,7 @@ import type { Millis } from '../../../../core/kernel/index.ts';
 import {
   type Account,
   type Budget,
+  type BudgetStatus,
   coversReservations,
   hasRoom,
   type SharedBudgets,
@@ -66,16 +67,21 @@ export class NodeBudgets {
     return {
       update: (who, account) => void own.set(who, account),
       pausedUntil: (who, limit, now, wanted) => this.#pausedUntil(who, limit, now, wanted),
+      total: (who, limit, now) => this.#total(who, limit, now),
     };
   }
 
-  #pausedUntil(who: string, limit: Budget, now: Millis, wanted: Spend | undefined): Millis | null {
+  #total(who: string, limit: Budget, now: Millis): BudgetStatus {
     const accounts = new Map(this.#read.get(who));
-    const { exhausted, resumesAt, used: seen } = totalBudget(accounts.values(), limit, now);
+    for (const [partition, own] of this.#live) if (own.has(who)) accounts.set(partition, own.get(who)!);
+    return totalBudget(accounts.values(), limit, now);
+  }
+
+  #pausedUntil(who: string, limit: Budget, now: Millis, wanted: Spend | undefined): Millis | null {
+    const { exhausted, resumesAt, used: seen } = totalBudget(this.#read.get(who)?.values() ?? [], limit, now);
     if (exhausted) return resumesAt ?? Infinity;
     if (performance.now() - this.#readAt > AGE_MS_MAX) return now + READ_MS;
-    for (const [partition, own] of this.#live) if (own.has(who)) accounts.set(partition, own.get(who)!);
-    const total = totalBudget(accounts.values(), limit, now);
+    const total = this.#total(who, limit, now);
     const { used } = total;
     const isUsedUp = total.exhausted || (wanted !== undefined && !hasRoom(total, wanted));
     const hasSpentShare = (unit: 'tokens' | 'usd'): boolean =>

@@ -1,0 +1,22 @@
+/** What the handler of a metered agent can do beyond its context. Such an agent pays for work that outlives an attempt. */
+import type { Json } from '../../core/kernel/index.ts';
+import type { FlowAgent, Reservation, Spend } from './core/index.ts';
+
+export interface Meter {
+  /** What the running step has reserved; null if no budget in dollars covers the agent. */
+  reservation(): Promise<Reservation | null>;
+  /**
+   * Commits the state of the ordering key, a spending and ledger entries at once and together, also while the message is being
+   * cancelled. A later attempt starts with this state, so only steps may depend on it. Rejects if it could not be stored.
+   */
+  checkpoint(state: unknown, spend: Spend, notes: readonly Readonly<Record<string, Json>>[]): Promise<void>;
+}
+
+/** By context. */
+export const meters: WeakMap<object, Meter> = new WeakMap();
+
+/** Only the steps of this agent that `reserve` wait for a budget, and they get less than they ask for if less is left. */
+export function metered<A extends { readonly plan: FlowAgent }>(agent: A): A {
+  Object.assign(agent.plan, { isMetered: true });
+  return agent;
+}

@@ -1,0 +1,70 @@
+/** `codingAgent`: an agent of a fleet whose handler runs one coding task for each key. */
+import { resolve } from 'node:path';
+import { checkArgument, checkOptions, is } from '../../core/kernel/index.ts';
+import type { Contract } from '../../core/protocol/index.ts';
+import { agent } from '../../features/flow/open.ts';
+import type { Agent, AgentContext, StepOptions } from '../../features/flow/index.ts';
+import { metered } from '../../features/flow/meter.ts';
+import { codingContract, type CodingRequest, type CodingVerdict } from './contract.ts';
+import { type CodingAgentOptions, RULES } from './options.ts';
+import type { Workplace } from './workplace.ts';
+
+/** The result of `codingAgent`. */
+export interface CodingAgent extends Agent {
+  /** Call it with `ctx.call`. Its type is `coding.intent.<name>.v1`. */
+  readonly contract: Contract<CodingRequest, CodingVerdict>;
+  /** By task on this machine: a value that differs from its last verdict's `version` once the run has changed, as by `skein reply`. */
+  versions(): Promise<ReadonlyMap<string, string>>;
+}
+
+/** An outage of the remote or a halt of the run may last a week. */
+const PATIENT: StepOptions = { maxAttempts: 10_000, backoff: { initialMs: 1000, maxMs: 60_000 } };
+const CRASHES_MAX = 20;
+
+/**
+ * Defines an agent that works on coding tasks in a repository, under the budget, policy and halts of its fleet.
+ *
+ * @throws InvalidOptionError if an option is unknown or invalid.
+ * @example
+ * const coder = codingAgent('coder', { repository: '.', agent: 'claude', maxCostUsd: 5 });
+ * // In a handler of the same fleet:
+ * const verdict = await ctx.call(coder.contract, { task: 'ticket-12', title: 'Fix the date parser' });
+ */
+export function codingAgent(name: string, options: CodingAgentOptions): CodingAgent {
+  checkArgument('codingAgent', 'name', name, is.matching(/^[a-z][a-z0-9-]{0,63}$/, 'lower-case letters, digits and hyphens'));
+  checkOptions<CodingAgentOptions>(`coding agent ${name}`, options, RULES);
+  const { concurrency = 4, budget, scopes = [], placement } = options;
+  const settings = { ...options, repository: resolve(options.repository) };
+  const contract = codingContract(name);
+  const label = { [`repository/${name}`]: 'present' };
+  let opened: Promise<Workplace> | null = null;
+  const workplace = (): Promise<Workplace> =>
+    (opened ??= import('./workplace.ts')
+      .then((module) => module.Workplace.open(name, settings))
+      .catch((error: unknown) => {
+        opened = null;
+        throw error;
+      }));
+
+  const handle = async (request: CodingRequest, ctx: AgentContext<null, never>): Promise<CodingVerdict> => {
+    const { CodingTask } = await import('./task.ts');
+    const task = new CodingTask(workplace, request, ctx);
+    ctx.onAbort('count the cost', () => task.settle(), PATIENT);
+    if (request.forget === true) return ctx.step('forget', () => task.forget(), PATIENT);
+    for (;;) {
+      const next = await ctx.step('deliver', () => task.deliver(), PATIENT);
+      if ('state' in next) return next;
+      const renewsAt = await ctx.step('work', () => task.work(), { ...PATIENT, reserve: next });
+      if (renewsAt !== null) await ctx.sleep(new Date(renewsAt));
+    }
+  };
+  const limits = { concurrency, timeoutMs: Infinity, maxAttempts: CRASHES_MAX, ...(budget === undefined ? {} : { budget }) };
+  const defined = agent(name, { offers: [contract], ...limits, scopes, placement: { ...placement, ...label } }, handle);
+  const ifPresent = (): Promise<Workplace | null> => workplace().catch(() => null);
+  return {
+    ...metered(defined),
+    contract,
+    nodeLabels: async () => ((await ifPresent()) === null ? {} : label),
+    versions: async () => (await ifPresent())?.versions() ?? new Map(),
+  };
+}

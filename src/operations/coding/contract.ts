@@ -1,0 +1,93 @@
+/** The request and the verdict of a coding agent. */
+import { work } from '../../core/contracts/index.ts';
+import { type Contract, defineContract, Type } from '../../core/protocol/index.ts';
+import type { TaskAttributes } from '../../features/run/index.ts';
+
+/** A call to a coding agent. */
+export interface CodingRequest {
+  /** The key of the conversation. The first call starts a run, and later ones continue it, one at a time. */
+  readonly task: string;
+  /** What to do, in one line of plain text. Required whenever the task starts, or has to start again. */
+  readonly title?: string;
+  /** Further instructions. */
+  readonly text?: string;
+  /** What a task file could say about it, such as `{ claims: ['src/**'] }`. */
+  readonly attributes?: TaskAttributes;
+  /** Continues the agent's session with at most 8,000 characters. */
+  readonly reply?: { readonly text: string; readonly by: string };
+  /** Approves this held change, given as at least 7 digits. Does nothing if it is not held. */
+  readonly approve?: { readonly by: string; readonly change: string };
+  /** Fetches the base branch and merges it into the landed work. */
+  readonly update?: true;
+  /** A branch of the remote. What people pushed there is merged, and the landed work is pushed there, never with force. */
+  readonly branch?: string;
+  /** Removes the run and everything that is kept for the key. */
+  readonly forget?: true;
+  /** With `forget`: also deletes `branch` on the remote, unless it has commits that the task has not seen. */
+  readonly deleteBranch?: true;
+}
+
+/** How a task stands after a call. */
+export interface CodingVerdict {
+  /** `needs-input` waits for a `reply`, and `held` for `approve` or a `reply`. */
+  readonly state: 'landed' | 'needs-input' | 'held' | 'not-done' | 'forgotten';
+  /** The number of the run in the repository of the machine that ran it. Empty once it is forgotten. */
+  readonly run: string;
+  /** The newest commit that has landed, in any state; pushed if `branch` was given. Null if there is none. */
+  readonly commit: string | null;
+  /** The change that waits for review. */
+  readonly heldChange: string | null;
+  /** The question, the reasons for the hold, why the task is not done, or the agent's last message. */
+  readonly message: string;
+  /** What shows that the landed work is complete, such as `verified by test`. Empty if nothing has landed. */
+  readonly completion: string;
+  /** Markdown for a pull request, with the evidence and the cost. */
+  readonly description: string;
+  /** The cost of the task over all calls. */
+  readonly costUsd: number;
+  /** What `versions` returns for the task until its run changes. */
+  readonly version: string;
+}
+
+export const TEXT_CHARS_MAX = 32_768;
+
+export function codingContract(agent: string): Contract<CodingRequest, CodingVerdict> {
+  const closed = { additionalProperties: false } as const;
+  const [Name, Text] = [Type.String({ minLength: 1, maxLength: 200 }), Type.String()];
+  const [Flag, Word, Texts] = [Type.Optional(Type.Literal(true)), Type.Optional(Text), Type.Optional(Type.Array(Text))];
+  const MaybeText = Type.Union([Text, Type.Null()]);
+  const request = Type.Object(
+    {
+      task: Name,
+      title: Type.Optional(Type.String({ minLength: 1, maxLength: 500 })),
+      text: Type.Optional(Type.String({ maxLength: TEXT_CHARS_MAX })),
+      attributes: Type.Optional(
+        Type.Object(
+          { claims: Texts, checks: Texts, allow: Texts, capabilities: Texts, agent: Word, directory: Word, mends: Word },
+          closed,
+        ),
+      ),
+      reply: Type.Optional(
+        Type.Object({ text: Type.String({ pattern: '\\S', maxLength: work.REPLY_CHARS_MAX }), by: Name }, closed),
+      ),
+      approve: Type.Optional(Type.Object({ by: Name, change: Type.String({ pattern: '^[0-9a-f]{7,64}$' }) }, closed)),
+      update: Flag,
+      branch: Type.Optional(Name),
+      forget: Flag,
+      deleteBranch: Flag,
+    },
+    closed,
+  );
+  const result = Type.Object({
+    state: Type.Enum(['landed', 'needs-input', 'held', 'not-done', 'forgotten']),
+    run: Text,
+    commit: MaybeText,
+    heldChange: MaybeText,
+    message: Text,
+    completion: Text,
+    description: Text,
+    costUsd: Type.Number(),
+    version: Text,
+  });
+  return defineContract(`coding.intent.${agent}.v1`, request, { orderingKey: 'task', result });
+}

@@ -1,0 +1,25 @@
+/** The fleet's memory, as the coding agents of a run use it. */
+import { type Caller, fleetMemories } from '../../features/fleet/recall.ts';
+import type { AgentContext } from '../../features/flow/index.ts';
+import type { AgentMemory } from '../../features/run/index.ts';
+
+/** Null outside a fleet, where a run uses the memory of its repository. */
+export function fleetMemory(ctx: Pick<AgentContext, 'message'>, signal: AbortSignal): AgentMemory | null {
+  const found = fleetMemories.get(ctx);
+  if (found === undefined) return null;
+  const { store, fleet } = found;
+  const { correlation, id, time } = ctx.message;
+  const callerOf = (path: string, idempotencyKey: string): Caller => ({
+    agent: `agent:${fleet}/${path}`,
+    correlation,
+    idempotencyKey,
+    signal,
+  });
+  return {
+    async recall(request, reader) {
+      const ids = await store.search(request, callerOf(reader, id));
+      return { found: ids.flatMap((one) => store.read(one) ?? []).map((record) => ({ ...record, why: '' })), gaps: [] };
+    },
+    learn: (request, author, key) => store.learn(request, callerOf(author, key), time),
+  };
+}

@@ -1,0 +1,40 @@
+/** The options of a coding agent, and their rules. */
+import { is, type OptionRules } from '../../core/kernel/index.ts';
+import type { AgentOptions } from '../../features/flow/index.ts';
+import type { RunRequest } from '../../features/run/index.ts';
+
+/** The options of `codingAgent`. */
+export interface CodingAgentOptions extends Pick<AgentOptions<[], null>, 'budget' | 'scopes' | 'placement'> {
+  /** The path of a git repository. Its `skein.yaml` applies; its working tree and HEAD are never changed. */
+  readonly repository: string;
+  /** A value of `skein run --agent`, or several. */
+  readonly agent: string | readonly string[];
+  /** The most that one task may cost over all its calls. */
+  readonly maxCostUsd: number;
+  /** The remote to fetch from and push to. Default: `origin`, or none if the repository has no such remote. */
+  readonly remote?: string;
+  /** The branch that tasks start from. Default: the default branch of the remote, or without one the branch that is checked out. */
+  readonly base?: string;
+  /** The maximum number of tasks that run at once, in a cluster on each node. Default: 4. */
+  readonly concurrency?: number;
+  /** Overrides what `skein.yaml` says, such as `{ attemptsMax: 2 }`. */
+  readonly request?: Partial<RunRequest>;
+  /** Returns additional variables for each fetch and push, such as credentials. Agents and checks never get them. */
+  readonly gitEnvironment?: () => Promise<Readonly<Record<string, string>>>;
+}
+
+const aWord = is.matching(/^[^\s-]\S*$/, 'a name without spaces that does not start with "-"');
+export const RULES: OptionRules<CodingAgentOptions> = {
+  repository: is.required(is.path),
+  agent: is.required((value: unknown, name: string) => (Array.isArray(value) ? is.listOf(is.text, 1) : is.text)(value, name)),
+  maxCostUsd: is.required(is.number(0, 1_000_000)),
+  remote: aWord,
+  base: aWord,
+  request: is.object,
+  gitEnvironment: is.function,
+  // Checked by `agent`.
+  concurrency: is.anything,
+  budget: is.anything,
+  scopes: is.anything,
+  placement: is.anything,
+};

@@ -1,0 +1,115 @@
+/** Fetches and pushes for a coding agent. A fetch writes objects and no ref, so concurrent tasks share no lock. */
+import { NonRetryableError } from '../../features/flow/index.ts';
+import { direct } from '../../runtime/embedded/index.ts';
+import type { CodingAgentOptions } from './options.ts';
+
+const TIMEOUT_MS = 30 * 60_000; // a push runs the pre-push hook and uploads Git LFS objects
+const OUTPUT_BYTES_MAX = 256 * 1024 * 1024;
+const FETCH = ['fetch', '--quiet', '--no-tags', '--no-write-fetch-head', '--no-auto-gc', '--no-recurse-submodules', '--refmap='];
+const PUSH = ['push', '--porcelain', '--no-follow-tags', '--recurse-submodules=no'];
+/** The server's rules reject the push, so trying again is of no use. */
+const FORBIDDEN = /\[remote rejected\].*(?:declined|protected|prohibited|refusing|denied)/;
+
+export interface Tip {
+  readonly commit: string;
+  readonly branch: string;
+}
+
+interface GitResult {
+  readonly ok: boolean;
+  readonly out: string;
+  readonly errors: string;
+}
+
+export class Remote {
+  readonly #repository: string;
+  readonly #options: CodingAgentOptions;
+  readonly #name: string;
+
+  constructor(repository: string, options: CodingAgentOptions) {
+    [this.#repository, this.#options, this.#name] = [repository, options, options.remote ?? 'origin'];
+  }
+
+  /** The newest commit of the base branch, fetched. */
+  async base(signal: AbortSignal): Promise<Tip> {
+    const { base, remote } = this.#options;
+    const isLocal = remote === undefined && !(await this.#exists());
+    const ref = base === undefined ? 'HEAD' : `refs/heads/${base}`;
+    if (!isLocal) await this.#check(base);
+    const tip = await this.#tip(isLocal ? '.' : this.#name, ref, signal);
+    if (tip !== null) return tip;
+    const where = isLocal ? this.#repository : `the remote ${this.#name} of ${this.#repository}`;
+    throw new NonRetryableError(
+      `${where} has no ${base === undefined ? 'default branch' : `branch ${base}`}: set "base" to one that it has`,
+    );
+  }
+
+  /** The newest commit of a branch of the remote, fetched; null if it has no such branch. */
+  async pushed(branch: string, signal: AbortSignal): Promise<string | null> {
+    await this.#check(branch);
+    return (await this.#tip(this.#name, `refs/heads/${branch}`, signal))?.commit ?? null;
+  }
+
+  async push(commit: string, branch: string, signal: AbortSignal): Promise<void> {
+    await this.#network([...PUSH, this.#name, `${commit}:refs/heads/${branch}`], signal);
+  }
+
+  async delete(branch: string, commit: string, signal: AbortSignal): Promise<void> {
+    await this.#network(
+      [...PUSH, `--force-with-lease=refs/heads/${branch}:${commit}`, this.#name, `:refs/heads/${branch}`],
+      signal,
+    );
+  }
+
+  /** Removes the remote-tracking ref that a push has left. */
+  async untrack(branch: string): Promise<void> {
+    const { ok, errors } = await this.#git(['update-ref', '-d', `refs/remotes/${this.#name}/${branch}`]);
+    if (!ok) throw new Error(`git update-ref failed in ${this.#repository}: ${errors}`);
+  }
+
+  async contains(commit: string, ancestor: string): Promise<boolean> {
+    return commit === ancestor || (await this.#git(['merge-base', '--is-ancestor', ancestor, commit])).ok;
+  }
+
+  async #exists(): Promise<boolean> {
+    return (await this.#git(['remote', 'get-url', this.#name])).ok;
+  }
+
+  async #check(branch: string | undefined): Promise<void> {
+    if (!(await this.#exists()))
+      throw new NonRetryableError(`${this.#repository} has no remote ${this.#name}: add it with git remote add`);
+    if (branch !== undefined && (branch.includes('\0') || !(await this.#git(['check-ref-format', `refs/heads/${branch}`])).ok))
+      throw new NonRetryableError(`${JSON.stringify(branch)} is not a valid name for a branch`);
+  }
+
+  async #tip(remote: string, ref: string, signal: AbortSignal): Promise<Tip | null> {
+    const lines = (await this.#network(['ls-remote', '--symref', remote, ref], signal)).split('\n');
+    const values = lines.filter((line) => line.endsWith(`\t${ref}`)).map((line) => line.slice(0, line.indexOf('\t')));
+    const commit = values.at(-1);
+    if (commit === undefined) return null;
+    // An interrupted fetch can leave a commit without its trees.
+    const isHere = async (): Promise<boolean> =>
+      (await this.#git(['rev-list', '--quiet', '--objects', commit, '--not', '--all'])).ok;
+    if (!(await isHere())) {
+      await this.#network([...FETCH, remote, ref], signal);
+      if (!(await isHere())) throw new Error(`${ref} of ${remote} was rewritten while it was fetched`);
+    }
+    return { commit, branch: (values.length > 1 ? values[0]! : ref).replace(/^(?:ref: )?refs\/heads\//, '') };
+  }
+
+  async #network(args: readonly string[], signal: AbortSignal): Promise<string> {
+    const { ok, out, errors } = await this.#git(args, await this.#options.gitEnvironment?.(), signal);
+    if (ok) return out;
+    const output = `${out}\n${errors}`.replaceAll(/\/\/[^/\s]*@/g, '//').trim();
+    const message = `git ${args[0]} failed in ${this.#repository}: ${output}`;
+    throw FORBIDDEN.test(out) ? new NonRetryableError(message) : new Error(message);
+  }
+
+  async #git(args: readonly string[], more: Readonly<Record<string, string>> = {}, signal?: AbortSignal): Promise<GitResult> {
+    signal?.throwIfAborted();
+    const env = { ...(process.env as Record<string, string>), GIT_TERMINAL_PROMPT: '0', ...more };
+    const limits = { timeoutMs: TIMEOUT_MS, keepBytes: 65_536, outputBytesMax: OUTPUT_BYTES_MAX, ...(signal && { signal }) };
+    const { exitCode, ended, stdout, stderr } = await direct(['git', ...args], { cwd: this.#repository, env, ...limits });
+    return { ok: exitCode === 0, out: stdout.toString(), errors: stderr.toString().trim() || ended };
+  }
+}

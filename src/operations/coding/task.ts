@@ -1,0 +1,337 @@
+/**
+ * The steps of one call to a coding agent. Each looks at the run and the remote to see what is left to do, so it can be repeated after
+ * a failure at any point, and on another node. A plain error is retried with backoff.
+ */
+import { randomUUID } from 'node:crypto';
+import { work } from '../../core/contracts/index.ts';
+import { InvalidOptionError, type Json } from '../../core/kernel/index.ts';
+import { type AgentContext, type Meter, meters, NonRetryableError } from '../../features/flow/index.ts';
+import { noteCall, readCaller } from '../../features/run/caller.ts';
+import type { LiveRun, RunView } from '../../features/run/index.ts';
+import { Halts, type Outcome } from '../../platform/index.ts';
+import { callHost } from '../../runtime/embedded/index.ts';
+import { type Runs, usingMemory } from '../repo/index.ts';
+import type { CodingRequest, CodingVerdict } from './contract.ts';
+import { fleetMemory } from './memory.ts';
+import { costSoFar, newState, remarksOf, spendBetween, type TaskState, taskText, totalCost, withCost } from './task-state.ts';
+import { attemptNotes, dollars, hasWorkLeft, isInterrupted, verdictOf } from './verdict.ts';
+import { formatProblem, orFail, type Workplace } from './workplace.ts';
+
+const MERGES_KEPT = 16;
+const RUNNING_COST_STEP = 50_000; // a running agent's cost is stored each time it has grown by 5 cents
+const KILL_MS = 3000;
+
+interface Found {
+  readonly run: string;
+  readonly view: RunView;
+  readonly version: string;
+}
+
+type Note = Readonly<Record<string, Json>>;
+/** Starts a session of the run under this cost limit, unless there turns out to be nothing to do. */
+type Session = (limits: { readonly costMax: number; readonly costDayMax: number | null }) => Promise<LiveRun | null>;
+
+export class CodingTask {
+  readonly #open: () => Promise<Workplace>;
+  readonly #request: CodingRequest;
+  readonly #ctx: AgentContext<null, never>;
+  readonly #meter: Meter;
+  #state: TaskState;
+  // These three are set for each step.
+  #place!: Workplace;
+  #runs!: Runs;
+  #signal!: AbortSignal;
+
+  constructor(open: () => Promise<Workplace>, request: CodingRequest, ctx: AgentContext<null, never>) {
+    [this.#open, this.#request, this.#ctx, this.#meter] = [open, request, ctx, meters.get(ctx)!];
+    this.#state = (ctx.state as TaskState | null) ?? newState(ctx.message.id);
+  }
+
+  /** Starts no agent. Returns the verdict, or what to reserve for the work that is due. */
+  deliver(): Promise<CodingVerdict | { readonly usd: number }> {
+    return this.#step(async () => {
+      const chars = this.#request.reply?.text.length ?? 0;
+      if (chars > work.REPLY_CHARS_MAX)
+        throw new NonRetryableError(`the reply has ${chars} characters; the limit is ${work.REPLY_CHARS_MAX}`);
+      let found = await this.#find();
+      if (found !== null && (await this.#approve(found))) found = await this.#find();
+      const pushed = await this.#pushed();
+      if ((await this.#due(found, pushed)) === null) return found === null ? this.#state.verdict! : this.#conclude(found, pushed);
+      return { usd: Math.max(0, (await this.#place.request()).costMax - totalCost(this.#state)) / 1e6 };
+    });
+  }
+
+  /** Runs one session within the step's reservation. Returns when to continue, if a budget's window had too little left. */
+  work(): Promise<number | null> {
+    return this.#step(async () => {
+      const [reserved, before] = [await this.#meter.reservation(), totalCost(this.#state)];
+      const found = await this.#find();
+      const session = await this.#due(found, await this.#pushed());
+      if (session === null) return null;
+      if (found === null) await this.#abandonRun();
+      const { costMax, costDayMax = null } = await this.#place.request();
+      const taskMax = reserved === null ? costMax : Math.min(costMax, before + Math.round(reserved.usd * 1e6));
+      const ofOtherRuns = totalCost(this.#state) - (this.#state.counted[this.#state.runId!]?.cost ?? 0);
+      this.#signal.throwIfAborted();
+      const live = await session({ costMax: Math.max(0, taskMax - ofOtherRuns), costDayMax });
+      if (live === null) return null;
+      const view = await this.#follow(live);
+      const { reason, detail } = view.run;
+      if (isInterrupted(view)) throw new Error(`run ${live.run} was stopped: ${detail}`);
+      const mayProgress = totalCost(this.#state) > before || (reason === 'budget' && reserved?.isWhole === false);
+      const isShort = (reason === 'budget' || reason === 'limit') && hasWorkLeft(view) && mayProgress;
+      if (!isShort || reserved?.renewsAt == null) return null;
+      await this.#save({ ...this.#state, awaitsBudget: true });
+      return reserved.renewsAt;
+    });
+  }
+
+  /** After a cancellation: counts what the stopped step could not report. */
+  settle(): Promise<void> {
+    return this.#step(async () => {
+      for (const { run, id } of this.#place.runsOf(this.#state.conversation)) await this.#count(run, id);
+    });
+  }
+
+  forget(): Promise<CodingVerdict> {
+    return this.#step(async () => {
+      const { remote } = this.#place;
+      const { branch, deleteBranch } = this.#request;
+      const { pushed, conversation, runId, running } = this.#state;
+      if (deleteBranch === true && pushed !== undefined && pushed.branch === branch && (await this.#pushed()) === pushed.commit)
+        await remote.delete(branch, pushed.commit, this.#signal);
+      for (const { run, id } of this.#place.runsOf(conversation)) await this.#drop(run, id);
+      if (pushed !== undefined) await remote.untrack(pushed.branch);
+      const last = runId === null ? this.#state : withCost(this.#state, runId, running);
+      await this.#meter.checkpoint(null, spendBetween(this.#state, last), [{ note: 'the task was forgotten' }]);
+      const nothing = { run: '', commit: null, heldChange: null, message: '', completion: '', description: '', version: '' };
+      return { state: 'forgotten', ...nothing, costUsd: totalCost(last) / 1e6 };
+    });
+  }
+
+  async #step<T>(body: () => Promise<T>): Promise<T> {
+    const { signal, runtime } = this.#ctx;
+    const place = await this.#open();
+    return place.inTurn(this.#request.task, runtime, (closed) => {
+      [this.#place, this.#signal] = [place, AbortSignal.any([signal, closed])];
+      this.#signal.throwIfAborted();
+      const memory = fleetMemory(this.#ctx, this.#signal);
+      this.#runs = memory === null ? place.runs : usingMemory(place.runs, memory);
+      return body().catch((error: unknown) => {
+        // These come from an invalid `request` option, and do not pass.
+        const isFinal = error instanceof InvalidOptionError || (error instanceof TypeError && error.cause === undefined);
+        throw isFinal ? new NonRetryableError(error.message, { cause: error }) : error;
+      });
+    });
+  }
+
+  /** The task's current run, if this machine has it. Removes those that were replaced on another node, or never began. */
+  async #find(): Promise<Found | null> {
+    let found: Found | null = null;
+    for (const { run, id } of this.#place.runsOf(this.#state.conversation)) {
+      const version = this.#place.versionOf(run);
+      const view = id === this.#state.runId ? await this.#count(run, id) : null;
+      if (view === null) await this.#drop(run, id);
+      else found = { run, view, version };
+    }
+    return found;
+  }
+
+  /** Reads a run and counts its cost. Null if it has no record. */
+  async #count(run: string, id: string): Promise<RunView | null> {
+    const read = await this.#runs.read(run);
+    // A crash can also leave a store without its tables.
+    if (!read.ok && (read.problem.kind === 'refused' || readCaller(this.#place.places, run)?.calls === undefined)) return null;
+    const { view, state } = orFail(read);
+    if (state === 'live') throw new Error(`run ${run} is running in another process`);
+    if (id === this.#state.runId) await this.#record(view, costSoFar(view));
+    else await this.#save(withCost(this.#state, id, costSoFar(view), view));
+    return view;
+  }
+
+  async #drop(run: string, id: string): Promise<void> {
+    await this.#count(run, id).catch((error: unknown) => {
+      if (!(error instanceof NonRetryableError)) throw error; // a run that cannot be read can still be removed
+    });
+    orRetry(await this.#runs.drop(run, { force: true }));
+  }
+
+  async #pushed(): Promise<string | null> {
+    const { branch } = this.#request;
+    return branch === undefined ? null : this.#place.remote.pushed(branch, this.#signal);
+  }
+
+  /** The next session that the call needs; null if there is none. */
+  async #due(found: Found | null, pushed: string | null): Promise<Session | null> {
+    const { reply, update, approve, branch } = this.#request;
+    const { earlier, recent, verdict, awaitsBudget, merges } = this.#state;
+    const { id } = this.#ctx.message;
+    const isUnsent = reply !== undefined && ![...earlier, ...recent].some((one) => one.id === id);
+    if (found === null) {
+      // A verdict outlives its run, until somebody needs what only the run had.
+      const isUnpushed = branch !== undefined && verdict?.commit != null && verdict.commit !== this.#state.pushed?.commit;
+      const isApproved = approve !== undefined && verdict?.heldChange?.startsWith(approve.change) === true;
+      const isDue = verdict === null || isUnsent || isUnpushed || isApproved || (update === true && verdict.commit !== null);
+      return isDue ? (limits) => this.#start(pushed, limits.costMax) : null;
+    }
+    const { run, view } = found;
+    const send: Session = async (limits) => {
+      const options = { ...limits, id, by: reply!.by, edits: false };
+      const replied = await this.#runs.reply(run, view.tasks.at(-1)!.spec.id, reply!.text, options);
+      return (await this.#accepted(run, replied)).resumed;
+    };
+    if (isInterrupted(view) || (awaitsBudget === true && hasWorkLeft(view))) {
+      const unchanged = { agentsMax: null, attemptsMax: null, wallTimeMs: null };
+      return isUnsent ? send : async (limits) => orRetry(await this.#runs.resume(run, { ...unchanged, ...limits }));
+    }
+    const merge = async (name: string, commit: string): Promise<Session | null> =>
+      merges.includes(name) || (await this.#place.remote.contains(view.run.tip, commit))
+        ? null
+        : (limits) => this.#merge(run, name, commit, limits);
+    const isUpdating = update === true && !merges.includes(`update-${id}`);
+    return (
+      (pushed === null ? null : await merge(`pushed-${pushed}`, pushed)) ??
+      (isUpdating ? await merge(`update-${id}`, (await this.#place.remote.base(this.#signal)).commit) : null) ??
+      (isUnsent ? send : null)
+    );
+  }
+
+  /** The task gets a new run, because it has none on this machine. */
+  async #abandonRun(): Promise<void> {
+    const { runId, running, earlier, recent, approval: _, ...rest } = this.#state;
+    const { counted } = runId === null ? this.#state : withCost(this.#state, runId, running);
+    const notes =
+      runId !== null && counted[runId]!.cost + this.#state.noted.length > 0
+        ? [{ note: 'the task starts again, because its run is not on this machine' }]
+        : [];
+    const fresh = { runId: randomUUID(), running: 0, recent: [], noted: [], merges: [], verdict: null };
+    await this.#save({ ...rest, ...fresh, counted, earlier: [...earlier, ...recent] }, notes);
+  }
+
+  async #start(pushed: string | null, costMax: number): Promise<LiveRun> {
+    const { task, title, attributes = {}, reply } = this.#request;
+    const { id } = this.#ctx.message;
+    if (title === undefined) throw new NonRetryableError(`task ${task} has no run here, and starting one needs a title`);
+    const base = await this.#place.remote.base(this.#signal);
+    const isContinued = pushed !== null && !(await this.#place.remote.contains(base.commit, pushed));
+    const isNew = reply !== undefined && !this.#state.earlier.some((one) => one.id === id);
+    const earlier = isNew ? [...this.#state.earlier, { id, ...reply }] : this.#state.earlier;
+    const text = taskText(this.#request, earlier, isContinued);
+    const tasks = [{ ...(/^[a-z][a-z0-9-]{0,39}$/.test(task) ? { id: task } : {}), title, text, attributes }];
+    const request = { ...(await this.#place.request()), tasks, costMax, base: isContinued ? { ...base, commit: pushed } : base };
+    const prepared = orFail(await this.#runs.prepare(request));
+    await this.#save({ ...this.#state, earlier, isContinued });
+    this.#signal.throwIfAborted();
+    const { conversation, runId } = this.#state;
+    return orRetry(await this.#runs.start(prepared, { caller: { agent: this.#place.name, task, conversation, id: runId! } }));
+  }
+
+  async #merge(run: string, id: string, commit: string, limits: Parameters<Session>[0]): Promise<LiveRun | null> {
+    const { resumed } = await this.#accepted(run, await this.#runs.merge(run, commit, { ...limits, id, by: this.#place.name }));
+    // The run has the request, so after a crash it is resumed, or takes the same id for a duplicate.
+    this.#state = { ...this.#state, merges: [...this.#state.merges, id].slice(-MERGES_KEPT) };
+    if (resumed === null) await this.#meter.checkpoint(this.#state, {}, []);
+    return resumed;
+  }
+
+  /** Returns whether it approved. The checks run again, and no agent starts. */
+  async #approve({ run, view }: Found): Promise<boolean> {
+    const { approve } = this.#request;
+    const task = view.tasks.find(({ state }) => state === 'held');
+    if (approve === undefined || isInterrupted(view) || task?.attempts.at(-1)!.change!.startsWith(approve.change) !== true)
+      return false;
+    const [{ approval }, { id: message }] = [this.#state, this.#ctx.message];
+    // The same change may be held again for new reasons, which this approval does not cover.
+    if (approval?.message === message && approval.step !== task.step) return false;
+    await this.#save({ ...this.#state, approval: { message, step: task.step }, verdict: null });
+    noteCall(this.#place.places, run, message);
+    const kill = (): unknown => callHost(this.#place.places.hostFile(run), { verb: 'kill' }, KILL_MS);
+    orRetry(await this.#stoppable(kill, this.#runs.review(run, { task: task.spec.id, decision: 'approve', ...approve })));
+    return true;
+  }
+
+  /** Waits for the end of a session, and commits its costs and attempts as they occur. */
+  async #follow(live: LiveRun): Promise<RunView> {
+    const ended = this.#stoppable(() => live.kill(), live.ended);
+    let recording = Promise.resolve();
+    const record = (task: () => Promise<void>): void => void (recording = recording.then(task).catch(() => live.kill()));
+    record(async () => {
+      await this.#save({ ...this.#state, verdict: null, awaitsBudget: false }, [
+        { note: `working in run ${live.run} of ${this.#runs.repository}` },
+      ]);
+      noteCall(this.#place.places, live.run, this.#ctx.message.id);
+    });
+    const unsubscribe = live.onChange((view) => record(() => this.#record(view, view.run.spent)));
+    const view = await ended.finally(unsubscribe);
+    await recording;
+    await this.#record(view, view.run.spent);
+    return view;
+  }
+
+  async #stoppable<T>(stop: () => unknown, working: Promise<T>): Promise<T> {
+    const signal = this.#signal;
+    if (signal.aborted) stop();
+    signal.addEventListener('abort', stop);
+    return working.finally(() => signal.removeEventListener('abort', stop));
+  }
+
+  async #conclude({ run, view, version }: Found, pushed: string | null): Promise<CodingVerdict> {
+    const { branch } = this.#request;
+    const { remote, places } = this.#place;
+    const { tip, landed } = view.run;
+    const outcome = verdictOf(view);
+    let commit = landed > 0 || this.#state.isContinued === true ? tip : null;
+    if (branch !== undefined && commit !== null && pushed !== null && !(await remote.contains(tip, pushed))) {
+      // The merge of what people pushed has not landed, and the verdict says why.
+      commit = this.#state.pushed?.commit ?? null;
+      if (outcome.state === 'landed') throw new NonRetryableError(`run ${run} could not merge ${pushed} from ${branch}`);
+    } else if (branch !== undefined && commit !== null) {
+      const problem = pushed === tip ? null : await new Halts(places).refusal([`run/${run}`, ...(view.run.spec.scopes ?? [])]);
+      if (problem !== null) throw new Error(formatProblem(problem));
+      if (pushed !== tip) await remote.push(tip, branch, this.#signal);
+      await this.#save({ ...this.#state, pushed: { branch, commit } });
+    }
+    const [cost, before] = [totalCost(this.#state), this.#state.verdict];
+    const restarted = cost > view.run.spent ? `\nWith the runs before this one, the task has cost ${dollars(cost)}.\n` : '';
+    const verdict = { ...outcome, description: outcome.description + restarted, commit, costUsd: cost / 1e6, version };
+    if (before?.version === version && before.commit === commit) return verdict;
+    const { root, sound } = orFail(await this.#runs.verify(run));
+    const note = `run ${run}: ${verdict.state}${commit === null ? '' : ` at ${commit}`}, ${dollars(cost)} in all; its ledger ${sound ? 'has the root' : 'does not verify, with the root'} ${root}`;
+    await this.#save({ ...this.#state, verdict }, [{ note, run, verdict: verdict.state, commit, cost, root }]);
+    return verdict;
+  }
+
+  /** The run refuses some requests for good. A halt, a daily budget, a full disk and another process pass. */
+  async #accepted<T>(run: string, outcome: Outcome<T>): Promise<T> {
+    if (outcome.ok || outcome.problem.kind === 'policy' || outcome.problem.kind === 'missing') return orRetry(outcome);
+    await this.#count(run, this.#state.runId!);
+    return orFail(outcome);
+  }
+
+  async #record(view: RunView, cost: number): Promise<void> {
+    const { runId, noted, running } = this.#state;
+    const fresh = [...attemptNotes(view)].filter(([key]) => !noted.includes(key));
+    const soFar = costSoFar(view);
+    const state = {
+      ...withCost(this.#state, runId!, cost, view),
+      running: soFar > running && soFar < running + RUNNING_COST_STEP ? running : soFar,
+      recent: remarksOf(view),
+      noted: [...noted, ...fresh.map(([key]) => key)],
+    };
+    await this.#save(
+      state,
+      fresh.map(([, note]) => ({ note })),
+    );
+  }
+
+  async #save(state: TaskState, notes: readonly Note[] = []): Promise<void> {
+    if (notes.length === 0 && JSON.stringify(state) === JSON.stringify(this.#state)) return;
+    await this.#meter.checkpoint(state, spendBetween(this.#state, state), notes);
+    this.#state = state;
+  }
+}
+
+function orRetry<T>(outcome: Outcome<T>): T {
+  if (outcome.ok) return outcome.value;
+  throw new Error(formatProblem(outcome.problem));
+}

@@ -1,0 +1,70 @@
+/** What the records of a task's run mean to its caller: whether it has ended, its verdict, and its attempts as ledger entries. */
+import type { work } from '../../core/contracts/index.ts';
+import { completionText } from '../../core/protocol/completion.ts';
+import { pullRequestText, type RunView } from '../../features/run/index.ts';
+import type { CodingVerdict } from './contract.ts';
+
+const SETTLED: ReadonlySet<work.TaskState> = new Set(['landed', 'held', 'needs-input', 'open', 'blocked', 'failed']);
+/** `review`: a run that was opened for an approval starts no agent, even if the change then needs one. */
+const INTERRUPTIONS: ReadonlySet<work.RunRecord['reason']> = new Set(['killed', 'drained', 'review']);
+
+export function hasWorkLeft({ tasks }: RunView): boolean {
+  return tasks.some(({ state, hasNewReply }) => !SETTLED.has(state) || hasNewReply === true);
+}
+
+/** A crash, a halt or a cancellation has ended the session, so the run has no verdict yet. */
+export function isInterrupted(view: RunView): boolean {
+  const { phase, reason } = view.run;
+  return (phase !== 'stopped' && phase !== 'finished') || (INTERRUPTIONS.has(reason) && hasWorkLeft(view));
+}
+
+export function verdictOf(view: RunView): Omit<CodingVerdict, 'commit' | 'costUsd' | 'version'> {
+  const { run, tasks } = view;
+  const task = tasks.findLast(({ state }) => state !== 'landed') ?? tasks.at(-1)!;
+  const { state, attempts, messages = [], needsReview = [] } = task;
+  const last = tasks.findLast((one) => one.state === 'landed');
+  const common = {
+    run: run.spec.run,
+    heldChange: state === 'held' ? attempts.at(-1)!.change : null,
+    completion: last === undefined ? '' : completionText(last.verdicts, last.verifiedBy ?? [], last.newTests),
+    description: pullRequestText(view).body,
+  };
+  const said = attempts.at(-1)?.said ?? '';
+  if (state === 'landed') return { ...common, state, message: said };
+  if (state === 'needs-input')
+    return { ...common, state, message: messages.findLast(({ from }) => from === 'agent')?.text ?? said };
+  if (state === 'held')
+    return { ...common, state, message: needsReview.map(({ kind, detail }) => `${kind}: ${detail}`).join('\n') };
+  const limit = run.reason === 'budget' ? `${dollars(run.spent)} of ${dollars(run.spec.limits.costMax ?? 0)} is spent` : '';
+  const reasons = new Set([SETTLED.has(state) ? '' : run.detail, limit, task.detail].filter((text) => text !== ''));
+  return { ...common, state: 'not-done', message: [...reasons].join('; ') || `the run has stopped: ${run.reason}` };
+}
+
+/** One line for each attempt that has ended, by a key that changes with its outcome. Nothing that a person or an agent wrote. */
+export function attemptNotes({ run, tasks }: RunView): Map<string, string> {
+  const notes = tasks.flatMap((task, index) =>
+    task.attempts.flatMap(({ fence, agent, outcome, cost, reviewCost, violations, verdicts = [] }) => {
+      if (outcome === 'running') return [];
+      const rules = [...new Set(violations.map(({ rule }) => rule))];
+      const checks = (outcome === 'landed' ? task.verdicts : verdicts).map(
+        ({ check, status }) => `check ${check} ${CHECK_RESULTS[status] ?? status}`,
+      );
+      const parts = [
+        outcome === 'landed' ? `landed as ${task.commit}` : [outcome, ...rules].join(', '),
+        ...checks,
+        cost === null ? 'unknown cost' : dollars(cost),
+        ...(reviewCost === undefined ? [] : [`review ${dollars(reviewCost)}`]),
+      ];
+      return [
+        [`${index}/${fence}/${outcome}`, `run ${run.spec.run}, attempt ${fence} by ${agent}: ${parts.join('; ')}`] as const,
+      ];
+    }),
+  );
+  return new Map(notes);
+}
+
+const CHECK_RESULTS: Readonly<Record<string, string>> = { green: 'passed', red: 'failed' };
+
+export function dollars(micros: number): string {
+  return `$${(micros / 1e6).toFixed(2)}`;
+}

@@ -1,0 +1,116 @@
+/** The repository of a coding agent on this machine: its configuration, and the runs that belong to the agent's tasks. */
+import { readdirSync, statSync } from 'node:fs';
+import { join, resolve } from 'node:path';
+import { type AgentRuntime, NonRetryableError } from '../../features/flow/index.ts';
+import { readCaller, type RunCaller } from '../../features/run/caller.ts';
+import { type Overrides, requestOf, settingsOf, skeinFile } from '../../features/run/config/index.ts';
+import type { RunRequest } from '../../features/run/index.ts';
+import type { Outcome, Problem } from '../../platform/index.ts';
+import { type Places, placesOf } from '../../runtime/embedded/index.ts';
+import { openRuns, type Runs } from '../repo/index.ts';
+import type { CodingAgentOptions } from './options.ts';
+import { Remote } from './remote.ts';
+
+export class Workplace {
+  readonly name: string;
+  readonly runs: Runs;
+  readonly places: Places;
+  readonly remote: Remote;
+  readonly #options: CodingAgentOptions;
+  /** By run. A number is given again after its run was dropped, so an entry holds for one version only. */
+  #callers = new Map<string, { readonly version: string; readonly caller: RunCaller | null }>();
+  /** By task: the end of its latest step. */
+  readonly #turns = new Map<string, Promise<unknown>>();
+  readonly #runtimes = new WeakMap<AgentRuntime, { readonly closed: AbortController; readonly steps: Set<Promise<unknown>> }>();
+
+  static async open(name: string, options: CodingAgentOptions): Promise<Workplace> {
+    return new Workplace(name, options, orFail(await openRuns(options.repository)));
+  }
+
+  private constructor(name: string, options: CodingAgentOptions, runs: Runs) {
+    [this.name, this.#options, this.runs] = [name, options, runs];
+    this.places = placesOf(runs.repository);
+    this.remote = new Remote(runs.repository, options);
+  }
+
+  /** What `skein run --agent` would ask for. `costMax` is the limit of a whole task. */
+  async request(): Promise<RunRequest & { readonly costMax: number }> {
+    const { agent, maxCostUsd, request: overrides } = this.#options;
+    const { repository } = this.runs;
+    const flags: Overrides = {
+      words: [],
+      text: () => null,
+      on: () => false,
+      all: (flag) => (flag === 'agent' ? [agent].flat() : []),
+    };
+    const file = orFail(await skeinFile(repository));
+    const configured = orFail(requestOf(repository, flags, process.env, file, orFail(settingsOf(flags, process.env, file))));
+    const directory = file.directory === undefined ? {} : { directory: resolve(repository, file.directory) };
+    const request = { ...directory, ...configured, ...overrides };
+    return { ...request, costMax: Math.min(Math.round(maxCostUsd * 1e6), request.costMax ?? Infinity) };
+  }
+
+  /** A step that was aborted may still be stopping its run, so the task's next step waits for it, and so does closing the fleet. */
+  inTurn<T>(task: string, runtime: AgentRuntime, step: (closed: AbortSignal) => Promise<T>): Promise<T> {
+    if (!this.#runtimes.has(runtime)) {
+      const own = { closed: new AbortController(), steps: new Set<Promise<unknown>>() };
+      this.#runtimes.set(runtime, own);
+      runtime.onClose(async () => {
+        own.closed.abort();
+        await Promise.all(own.steps);
+      });
+    }
+    const { closed, steps } = this.#runtimes.get(runtime)!;
+    const result = Promise.resolve(this.#turns.get(task)).then(() => step(closed.signal));
+    const release = (): void => {
+      steps.delete(ended);
+      if (this.#turns.get(task) === ended) this.#turns.delete(task);
+    };
+    const ended = result.then(release, release);
+    steps.add(ended);
+    this.#turns.set(task, ended);
+    return result;
+  }
+
+  /** Oldest first. */
+  runsOf(conversation: string): (RunCaller & { readonly run: string })[] {
+    return this.#owned().filter((caller) => caller.conversation === conversation);
+  }
+
+  versions(): Map<string, string> {
+    return new Map(this.#owned().map(({ task, version }) => [task, version]));
+  }
+
+  /** Changes with every commit of the run. A reader may create an empty write-ahead log, which does not count. */
+  versionOf(run: string): string {
+    const stats = ['', '-wal'].map((suffix) =>
+      statSync(this.places.store(run) + suffix, { bigint: true, throwIfNoEntry: false }),
+    );
+    return stats.flatMap((one) => (one === undefined || one.size === 0n ? [] : `${one.mtimeNs}.${one.size}`)).join('+');
+  }
+
+  #owned(): (RunCaller & { readonly run: string; readonly version: string })[] {
+    const directory = join(this.places.home, 'runs');
+    const names = statSync(directory, { throwIfNoEntry: false }) === undefined ? [] : readdirSync(directory);
+    const runs = names.filter((name) => /^\d+$/.test(name)).toSorted((a, b) => Number(a) - Number(b));
+    const entries = runs.map((run) => {
+      const [version, known] = [this.versionOf(run), this.#callers.get(run)];
+      return [
+        run,
+        version !== '' && known?.version === version ? known : { version, caller: readCaller(this.places, run) },
+      ] as const;
+    });
+    this.#callers = new Map(entries);
+    return entries.flatMap(([run, { version, caller }]) => (caller?.agent === this.name ? { ...caller, run, version } : []));
+  }
+}
+
+/** For a problem that no retry solves. */
+export function orFail<T>(outcome: Outcome<T>): T {
+  if (outcome.ok) return outcome.value;
+  throw new NonRetryableError(formatProblem(outcome.problem));
+}
+
+export function formatProblem({ what, details, next }: Problem): string {
+  return [what, ...details, next].filter((text) => text !== '').join('; ');
+}

@@ -1,0 +1,251 @@
+/** A coding agent in an embedded fleet, with real git, real runs and a bare remote. */
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { existsSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { expect, it, onTestFinished } from 'vitest';
+import { openRuns } from '../../../src/index.ts';
+import { placesOf } from '../../../src/runtime/embedded/places.ts';
+import { opened } from '../../features/fleet/running-fleets.ts';
+import { typedHere } from '../../features/run/process.ts';
+import { git } from '../../features/run/repositories.ts';
+import { isRunning, Job, scene, team } from './scene.ts';
+
+const TASK = { task: 't1', title: 'Add a word (needs: nothing)', text: 'USE alpha' };
+const spent = async (app) => (await app.status()).budget.total.usd;
+const runsOf = async (top, options) => (await openRuns(top, options)).value;
+
+it('holds a conversation, merges and pushes, explains both sides, and forgets without a trace', async () => {
+  const { top, at, origin, starts, push } = scene();
+  writeFileSync(join(top, 'value'), 'uncommitted\n');
+  const snapshot = () => [git(top, 'for-each-ref'), git(top, 'status', '--porcelain', '--branch')];
+  const before = snapshot();
+  const { coder, definition } = team(top);
+  const app = await opened(definition, { home: at('home') });
+  const task = { ...TASK, text: '', branch: 'skein/t1' };
+  const call = (more) => app.call(Job, { request: { ...task, ...more } });
+
+  expect(await call()).toMatchObject({ state: 'needs-input', run: '1', commit: null, message: 'Which word?', costUsd: 0.25 });
+  await expect(call({ reply: { text: 'x'.repeat(8001), by: 'reviewer' } })).rejects.toThrow(/8000/);
+  const { id } = await app.send(Job, { request: { ...task, reply: { text: 'USE alpha', by: 'reviewer' } } });
+  const landed = await app.result(id);
+  expect(landed).toMatchObject({ state: 'landed', run: '1', commit: git(origin, 'rev-parse', 'skein/t1'), costUsd: 0.5 });
+  expect(landed.description).toContain('grep -q good value: passed');
+  expect([await call(), starts().length]).toEqual([landed, 2]);
+
+  const runs = await runsOf(top);
+  const { root } = (await runs.verify('1')).value;
+  const lines = ({ stdout }) =>
+    JSON.parse(stdout)
+      .steps.map(({ what }) => what)
+      .join('\n');
+  const story = lines(await typedHere(top, ['explain', id, '--home', at('home')]));
+  expect(story).toMatch(
+    new RegExp(`attempt 2 by script: landed as ${landed.commit}; check .* passed; \\$0.25[^]*landed at .*${root}`),
+  );
+  const [, message] = /agent coder completed .*\(message (\w+)\)/.exec(story);
+  expect(lines(await typedHere(top, ['explain', 't1']))).toContain(`called with message ${message}`);
+
+  expect(await coder.versions()).toEqual(new Map([['t1', landed.version]]));
+  await (
+    await runs.reply('1', 't1', 'USE beta')
+  ).value.resumed.ended;
+  expect((await coder.versions()).get('t1')).not.toBe(landed.version);
+  const [theirs, main] = [push('skein/t1', 'theirs', 'a person'), push('main', 'notes', 'conflict')];
+  const merged = await call({ update: true });
+  expect(merged).toMatchObject({ state: 'landed', commit: git(origin, 'rev-parse', 'skein/t1'), costUsd: 1 });
+  for (const commit of [landed.commit, theirs, main]) git(origin, 'merge-base', '--is-ancestor', commit, 'skein/t1');
+  expect([git(origin, 'show', 'skein/t1:notes'), await spent(app)]).toEqual(['one\nalpha\nbeta\nconflict', 1]);
+
+  git(top, 'branch', 'merged', merged.commit);
+  expect(await runs.prune({ keep: 0, days: 0, dryRun: false })).toEqual([]);
+  git(top, 'branch', '-D', 'merged');
+  expect(await call({ forget: true, deleteBranch: true })).toMatchObject({ state: 'forgotten', costUsd: 1 });
+  expect([snapshot(), readdirSync(join(top, '.skein/runs')), existsSync(placesOf(top).workspaces('1'))]).toEqual([
+    before,
+    [],
+    false,
+  ]);
+  expect([git(origin, 'branch', '--list', 'skein/*'), (await coder.versions()).size]).toEqual(['', 0]);
+  expect(await call()).toMatchObject({ state: 'needs-input', costUsd: 0.25 });
+  await app.close();
+  expect(await definition.replay({ home: at('home') })).toMatchObject({ differing: 0, missing: 0 });
+});
+
+it('stays within a budget that is smaller than its limit, and answers while the budget is exhausted', async () => {
+  const { top, starts } = scene();
+  const { coder, definition } = team(top, {}, { budget: { usd: 0.6 } });
+  const app = await opened(definition);
+  const call = (task, more) => app.call(coder.contract, { ...TASK, task, branch: task, ...more });
+  const verdicts = await Promise.all([call('a'), call('b'), call('c')]);
+  expect(verdicts.map(({ state }) => state).toSorted()).toEqual(['landed', 'landed', 'not-done']);
+  expect(verdicts.find(({ state }) => state === 'not-done').message).toMatch(
+    /would exceed the budget; \$0.00 of \$0.10 is spent/,
+  );
+  expect([await spent(app), starts().length]).toEqual([0.5, 2]);
+  await app.close();
+
+  const poor = await opened(team(top, {}, { budget: { usd: 0.5 } }).definition, { home: app.home });
+  expect((await poor.status()).budget.exhausted).toBe(true);
+  expect(await poor.call(coder.contract, { task: 'a' })).toMatchObject({ state: verdicts[0].state });
+  expect(await poor.call(coder.contract, { task: 'a', forget: true })).toMatchObject({ state: 'forgotten' });
+});
+
+it('continues in the next window of a budget that had too little left', async () => {
+  const { top, starts } = scene();
+  writeFileSync(
+    join(top, 'skein.yaml'),
+    `checks: [grep -q beta notes]\nagents: { script: { command: 'echo bad > value', price: 0.25 } }`,
+  );
+  const { coder, definition } = team(
+    top,
+    {
+      maxCostUsd: 0.5,
+      request: {
+        sandbox: false,
+        checks: [{ name: null, command: 'grep -q good value', directory: '', kind: null, timeoutMs: null, source: 'test' }],
+      },
+    },
+    { budget: { usd: 0.3, perMs: 500 } },
+  );
+  const app = await opened(definition);
+  expect(await app.call(coder.contract, TASK)).toMatchObject({
+    state: 'not-done',
+    costUsd: 0.5,
+    message: expect.stringContaining('$0.50 of $0.50'),
+  });
+  expect([await spent(app), starts()]).toEqual([0.5, []]);
+});
+
+it('refuses what it cannot do, with the cause, and obeys the policy', async () => {
+  const { top, starts } = scene('', '');
+  const policy =
+    'forbid (principal, action == Action::"coding.intent.coder.v1", resource) when { context.input.task == "secret" };';
+  const { coder, definition } = team(top, {}, { policy });
+  const app = await opened(definition);
+  await expect(app.call(Job, { request: TASK })).rejects.toThrow(
+    /agent script does not report its cost, so a cost limit of 5 USD/,
+  );
+  await expect(app.call(Job, { request: { ...TASK, task: 'secret' } })).rejects.toThrow(/denied|forbid/);
+  await expect(app.call(coder.contract, { task: 'untitled' })).rejects.toThrow(/needs a title/);
+  await expect(app.call(coder.contract, { ...TASK, task: 'b', branch: 'a b' })).rejects.toThrow(/not a valid name for a branch/);
+  const other = await opened(team(top, { base: 'trunk' }).definition);
+  await expect(other.call(coder.contract, TASK)).rejects.toThrow(/has no branch trunk/);
+  expect(starts()).toEqual([]);
+});
+
+it('lands a held change once it is approved, and outlasts an outage of the remote', async () => {
+  const { top, at, origin, starts } = scene('quarantine: 5');
+  const { coder, definition } = team(top);
+  const events = [];
+  const app = await opened(definition, { onEvent: (event) => events.push(event) });
+  const call = (more) => app.call(coder.contract, { ...TASK, branch: 'work', ...more });
+  const held = await call();
+  expect(held).toMatchObject({ state: 'held', commit: null, message: expect.stringContaining('quarantine') });
+  expect(await call({ approve: { by: 'reviewer', change: '0000000' } })).toEqual(held);
+  renameSync(origin, at('away'));
+  const approved = call({ approve: { by: 'reviewer', change: held.heldChange } });
+  await expect.poll(() => events.find(({ kind }) => kind === 'failed')?.detail).toMatch(/git ls-remote failed/);
+  renameSync(at('away'), origin);
+  expect(await approved).toMatchObject({ state: 'landed', commit: expect.any(String), costUsd: 0.25 });
+  expect([git(origin, 'show', 'work:notes'), starts().length]).toEqual(['one\nalpha', 1]);
+});
+
+it('stops its agent on a halt of the fleet or the run, a cancellation and a close, and continues the same run', async () => {
+  const { top, at, starts } = scene();
+  const { coder, definition } = team(top);
+  const events = [];
+  const open = () => opened(definition, { home: at('home'), onEvent: (event) => events.push(event) });
+  let app = await open();
+  /** Waits for the next agent, and until `stop` has ended it. */
+  const interrupt = async (count, stop) => {
+    await expect.poll(() => starts().length).toBe(count);
+    const result = await stop();
+    await expect.poll(() => isRunning(starts().at(-1))).toBe(false);
+    return result;
+  };
+  const halt = async (runs, scope) => (await runs.halt({ scope, level: 'HALTED', reason: 'test', key: null })).value.id;
+  writeFileSync(at('gate'), '');
+  const { id } = await app.send(Job, { request: TASK });
+
+  const [ofFleet, ofRepository] = [await runsOf(top, { home: at('home') }), await runsOf(top)];
+  await ofFleet.resumeHalt(await interrupt(1, () => halt(ofFleet, 'agent/coder')), 'test', null);
+  const ofRun = await interrupt(2, () => halt(ofRepository, 'run/1'));
+  await expect.poll(() => events.some(({ detail }) => /run 1 was stopped/.test(detail))).toBe(true);
+  await ofRepository.resumeHalt(ofRun, 'test', null);
+  await interrupt(3, () => app.close());
+  app = await open();
+  await interrupt(4, () => app.cancel(id));
+  await app.settled();
+  expect(await spent(app)).toBe(1);
+
+  rmSync(at('gate'));
+  expect(await app.call(coder.contract, TASK)).toMatchObject({ state: 'landed', run: '1', costUsd: 1.25 });
+  expect(await spent(app)).toBe(1.25);
+});
+
+it('finds the same run after kill -9, and repeats no reply and no cost', async () => {
+  const { top, at, origin, starts } = scene();
+  const request = { ...TASK, branch: 'work' };
+  const program = `
+    import { team } from ${JSON.stringify(new URL('scene.ts', import.meta.url).href)};
+    const { coder, definition } = team(${JSON.stringify(top)});
+    const app = await definition.open({ home: ${JSON.stringify(at('home'))} });
+    await app.call(coder.contract, JSON.parse(process.argv[1]), process.argv[2]);`;
+  const killed = async (data, key, isReady) => {
+    const args = ['--conditions=skein-source', '--input-type=module', '-e', program, JSON.stringify(data), key];
+    const child = spawn(process.execPath, args, { stdio: ['ignore', 'ignore', 'inherit'] });
+    onTestFinished(() => void child.kill('SIGKILL'));
+    await expect.poll(isReady, { interval: 5 }).toBe(true);
+    child.kill('SIGKILL');
+    await once(child, 'exit');
+  };
+  const finish = async (data, key) => {
+    const { coder, definition } = team(top);
+    const app = await opened(definition, { home: at('home') });
+    return [await app.call(coder.contract, data, key), await spent(app), await app.close()];
+  };
+  writeFileSync(at('gate'), '');
+  await killed(request, 'first', () => existsSync(join(top, '.skein/runs/1/caller.json')));
+  await killed(request, 'first', () => starts().length === 1);
+  rmSync(at('gate'));
+  expect(await finish(request, 'first')).toMatchObject([{ state: 'landed', run: '1', costUsd: 0.5 }, 0.5, undefined]);
+
+  const reply = { ...request, reply: { text: 'USE beta', by: 'reviewer' } };
+  writeFileSync(
+    join(origin, 'hooks/post-receive'),
+    `#!/bin/sh\ntouch ${at('pushed')}\nwhile [ -e ${at('slow')} ]; do sleep 0.05; done`,
+    { mode: 0o755 },
+  );
+  writeFileSync(at('slow'), '');
+  await killed(reply, 'second', () => existsSync(at('pushed')));
+  rmSync(at('slow'));
+  const commit = git(origin, 'rev-parse', 'work');
+  expect(await finish(reply, 'second')).toMatchObject([{ state: 'landed', commit, costUsd: 0.75 }, 0.75, undefined]);
+  expect([git(origin, 'show', 'work:notes'), starts().length, readdirSync(join(top, '.skein/runs'))]).toEqual([
+    'one\nalpha\nbeta',
+    3,
+    ['1'],
+  ]);
+});
+
+it("gives its agent the fleet's memories, and remembers a reviewer's reason there", async () => {
+  const { top, at } = scene();
+  const reviewer = {
+    name: 'critic',
+    spec: `sh:echo 'VERDICT: HOLD words need a translation'`,
+    args: [],
+    passEnv: [],
+    timeoutMs: null,
+    attemptPrice: 100_000,
+  };
+  const { coder, definition } = team(top, { request: { sandbox: false, reviewer } });
+  const app = await opened(definition);
+  const memory = await app.memory();
+  await memory.learn({ text: 'A word is added in lower case', scope: 'universal' });
+  expect(await app.call(coder.contract, TASK)).toMatchObject({ state: 'held', costUsd: 0.35 });
+  expect([readFileSync(at('prompt'), 'utf8'), await spent(app)]).toEqual([expect.stringContaining('added in lower case'), 0.35]);
+  expect(memory.engrams()).toContainEqual(
+    expect.objectContaining({ author: 'agent:team/reviewer/critic', text: expect.stringContaining('translation') }),
+  );
+});
