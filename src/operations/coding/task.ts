@@ -7,6 +7,7 @@ import { work } from '../../core/contracts/index.ts';
 import { InvalidOptionError, type Json } from '../../core/kernel/index.ts';
 import { type AgentContext, type Meter, meters, NonRetryableError } from '../../features/flow/index.ts';
 import { noteCall, readCaller } from '../../features/run/caller.ts';
+import { learnPending } from '../../features/run/context/learn-pending.ts';
 import type { LiveRun, RunView } from '../../features/run/index.ts';
 import { Halts, type Outcome } from '../../platform/index.ts';
 import { callHost } from '../../runtime/embedded/index.ts';
@@ -146,6 +147,9 @@ export class CodingTask {
     if (state === 'live') throw new Error(`run ${run} is running in another process`);
     if (id === this.#state.runId) await this.#record(view, costSoFar(view));
     else await this.#save(withCost(this.#state, id, costSoFar(view), view));
+    // Left by a crash, or by a person's `skein approve` or `skein reject`. What fails stays pending for the next call.
+    const memory = fleetMemory(this.#ctx, this.#signal);
+    if (memory !== null) await learnPending(this.#place.places, run, memory).catch(() => {});
     return view;
   }
 
@@ -265,6 +269,13 @@ export class CodingTask {
     const view = await ended.finally(unsubscribe);
     await recording;
     await this.#record(view, view.run.spent);
+    // Only ids, because a ledger cannot be erased.
+    const { remembered = [], notes = [] } = view.memory ?? {};
+    const lines = [...remembered.map(({ id, author }) => `remembered ${id} by ${author}`), ...notes];
+    await this.#save(
+      this.#state,
+      lines.map((note) => ({ note })),
+    );
     return view;
   }
 

@@ -248,4 +248,10 @@ it("gives its agent the fleet's memories, and remembers a reviewer's reason ther
   expect(memory.engrams()).toContainEqual(
     expect.objectContaining({ author: 'agent:team/reviewer/critic', text: expect.stringContaining('translation') }),
   );
+
+  await typedHere(top, ['reject', '-m', 'use a noun']);
+  await typedHere(top, ['memory', 'stats']);
+  expect(memory.engrams()).toHaveLength(2);
+  await app.call(coder.contract, TASK);
+  expect(memory.engrams().filter(({ text }) => text.endsWith('use a noun'))).toHaveLength(1);
 });
