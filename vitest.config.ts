@@ -15,7 +15,7 @@ const SLOW = [
   'examples/quorum-vote/main.test.ts',
   'test/public-api/{entry-points,full-disk,hostile-values}.test.ts',
   'test/features/fleet/{calls,client,failure-model,real-failures,flags,gather,memory,schedules,external/*,partition/partitions}.test.ts',
-  'test/features/flow/{approvals,calls,compensations,data,parallel-steps,recovery,retention,steps,storm-handlers}.test.ts',
+  'test/features/flow/{approvals,calls,compensations,data,lost-waits,parallel-steps,recovery,retention,steps,storm-handlers,worker-pools}.test.ts',
   'test/runtime/store/prune.test.ts',
   'test/features/shards/{halts,requests}.test.ts',
   'test/surfaces/cli/{home,mesh-module,soak,up}.test.ts',

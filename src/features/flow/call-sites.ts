@@ -1,6 +1,7 @@
 /** What V8's stack trace API tells about where a handler uses an operation (https://v8.dev/docs/stack-trace-api). */
 
 const FRAMES_MAX = 64;
+const SYNC_FRAMES_MAX = 128;
 const PROMISE_HOOKS = 'node:internal/promise_hooks';
 
 type AnyFunction = (...args: never[]) => unknown;
@@ -33,27 +34,19 @@ export function currentBranch(): string | null {
   return null;
 }
 
-/** `race` includes `any`, and `all` includes `allSettled`. User code is `new` until its first `await`, and `resumed` after it. */
-export type Caller = Combinator | `then in ${Combinator}` | 'built-in' | 'new' | 'resumed';
-type Combinator = 'race' | 'all';
-
-const COMBINATORS: ReadonlyMap<string | null, Combinator> = new Map([
-  ['race', 'race'],
-  ['any', 'race'],
-  ['all', 'all'],
-  ['allSettled', 'all'],
-]);
-
-/** What has called the running function `callee`. */
-export function findCaller(callee: AnyFunction): Caller {
+/** The calls that have led to the running function `callee`, from the innermost. */
+export function syncStack(callee: AnyFunction): readonly NodeJS.CallSite[] {
   // Node calls a promise hook through a function of its own if there are several.
-  const [first, second] = callSites(callee, 3).filter((site) => !site.isAsync() && site.getFileName() !== PROMISE_HOOKS);
-  if (first === undefined) return 'resumed';
-  if (first.getFileName() != null)
-    return second === undefined || second.getFileName()?.startsWith('node:') === true ? 'resumed' : 'new';
-  const outer = second?.getFileName() == null ? COMBINATORS.get(second?.getFunctionName() ?? null) : undefined;
-  if (outer !== undefined) return first.getFunctionName() === 'then' ? `then in ${outer}` : outer;
-  return COMBINATORS.get(first.getFunctionName()) ?? 'built-in';
+  return callSites(callee, SYNC_FRAMES_MAX).filter((site) => !site.isAsync() && site.getFileName() !== PROMISE_HOOKS);
+}
+
+export function isBuiltIn(site: NodeJS.CallSite): boolean {
+  return site.getLineNumber() === null;
+}
+
+/** Identifies the function's place in the source. */
+export function functionOf(site: NodeJS.CallSite): string {
+  return `${site.getEnclosingLineNumber()}:${site.getEnclosingColumnNumber()}:${site.getFileName()}`;
 }
 
 /** Calls back once the microtask queue is empty, before any timer or I/O. */

@@ -4,13 +4,12 @@
  * parallel branches start their next operations in the same order in every run.
  */
 import { type Json, NonDeterminismError } from '../../core/kernel/index.ts';
+import { BranchInputs } from './branch-inputs.ts';
 import { currentBranch, skeinHandlerRoot } from './call-sites.ts';
 import {
   COMPENSATIONS,
   type Ended,
-  type Ending,
   isNumbered,
-  type Logged,
   type Operation,
   type OperationKind,
   operationOf,
@@ -19,17 +18,16 @@ import {
   type StepRequest,
   type Suspended,
 } from './core/index.ts';
+import type { Begin, Decode, ExecutionOptions, Started } from './execution-types.ts';
 import { asFinal } from './failures.ts';
 import { OperationOrder, type Placed } from './operation-order.ts';
-import { isWanted, recordPromises, trackWait } from './promise-graph.ts';
+import { unrecorded } from './promise-graph.ts';
+import { SignalWaits } from './signal-waits.ts';
 import { WaitPromise } from './wait-promise.ts';
 
 const AUDITED_WAITS_MAX = 8;
 /** How long stored results are held back while other parts of the handler may still be in I/O outside steps. */
 const PATIENCE_MS = { forEarlierResult: 5_000, forNamesake: 1_000 } as const;
-
-/** Starts a timer that does not count against the handler's time limit, and returns a function that cancels it. */
-export type Pause = (ms: number, callback: () => void) => () => void;
 
 /** The connection of a run to its actor. */
 export interface StepLink {
@@ -51,32 +49,8 @@ export type RunEnd =
   | { readonly is: 'lost'; readonly error: unknown }
   | { readonly is: 'suspended'; readonly outcome: Omit<Suspended, 'spends'> };
 
-/** Turns how an operation ended into what the handler gets. May throw, or return a promise. Only a stored error reaches the handler. */
-export type Decode = (ending: Ending, parts: readonly Json[]) => unknown;
-
 /** Thrown by a `Decode` for a signal with invalid data. The wait starts again. */
 export class InvalidSignal extends Error {}
-
-/** `logged`: what the log has from an earlier start of the operation. */
-export type Begin = (operation: Operation, logged: Logged | undefined) => Promise<void>;
-
-export interface Started extends Operation {
-  readonly begin: Begin;
-  readonly decode: Decode;
-  resolve: (value: unknown) => void;
-  reject: (error: unknown) => void;
-  /** `dormant`: a wait that gave its signal back, and starts again if it is awaited again. */
-  state: 'open' | 'dormant' | 'ended';
-  awaits: number;
-  /** The number of results that the handler had received when it first awaited this. */
-  awaitedAt?: number;
-  /** Of a dormant wait: how often it had been awaited. */
-  returnedAt?: number;
-  promise?: Promise<unknown>;
-  isUncertain: boolean;
-  /** An earlier run has stored its result. */
-  readonly isStored: boolean;
-}
 
 const ignore = (): void => {};
 const NO_PARTS: readonly Json[] = [];
@@ -92,11 +66,9 @@ export class Execution {
   isSpoiled = false;
   /** The number of results that the handler has received. */
   deliveries = 0;
-  /** Called when a result or a pause has arrived. */
-  readonly #onProgress: () => void;
+  readonly #options: ExecutionOptions;
   #link: StepLink;
   #signal: AbortSignal;
-  readonly #canSuspend: boolean;
   readonly #awaited = new Set<Started>();
   /** Operations that wait for their next attempt or for a budget. */
   readonly #paused = new Set<Started>();
@@ -105,12 +77,15 @@ export class Execution {
   /** Set once the handler's operations only return what is stored. */
   #replay: { readonly onCaughtUp: () => void; readonly done: () => void; isOver: boolean } | null = null;
   readonly #order = new OperationOrder(this.log, this.started);
-  readonly #startPause: Pause;
+  readonly #signals: SignalWaits;
+  /** Only for a handler with parallel I/O outside steps. */
+  #inputs: BranchInputs | undefined;
+  /** Steps and calls that start once all stored ones have shown their inputs. */
+  readonly #heldBack: Started[] = [];
   /** Cancels the timer, or is null once it has ended. */
   readonly #patience = new Map<keyof typeof PATIENCE_MS, (() => void) | null>();
   /** The open operations that only their name identifies. */
   readonly #unlabelled = new Set<Started>();
-  #signalWaits = 0;
   #open = 0;
   /** Running steps and other work that keeps the handler from being suspended. */
   #busy = 0;
@@ -120,17 +95,21 @@ export class Execution {
   #end: RunEnd | null = null;
   #finish: ((end: RunEnd) => void) | null = null;
 
-  constructor(link: StepLink, signal: AbortSignal, canSuspend: boolean, startPause: Pause, onProgress: () => void) {
-    this.#onProgress = onProgress;
-    this.#startPause = startPause;
+  constructor(link: StepLink, signal: AbortSignal, options: ExecutionOptions) {
+    this.#options = options;
     this.#link = link;
     this.#signal = signal;
-    this.#canSuspend = canSuspend;
+    this.#signals = new SignalWaits(this, options, () => this.#scheduleTick());
   }
 
   /** Nothing more is started or delivered. */
   get isOver(): boolean {
     return this.#end !== null;
+  }
+
+  /** No step is running, which might depend on the handler going on. */
+  get canRestart(): boolean {
+    return this.#options.canSuspend && this.#busy === 0;
   }
 
   get hasPaused(): boolean {
@@ -152,8 +131,9 @@ export class Execution {
     if (this.started.size === 0) return;
     const started = entry.is === 'paused' ? this.started.get(entry.at) : undefined;
     if (started !== undefined) this.#pause(started);
+    if (entry.is === 'returned') this.#makeDormant(this.started.get(entry.at));
     if (entry.is === 'due') this.#scheduleTick();
-    if (entry.is === 'ended' || entry.is === 'paused') this.#onProgress();
+    if (entry.is === 'ended' || entry.is === 'paused') this.#options.onProgress();
     if (entry.is === 'ended' && !this.#isTickPending) this.#deliverNext();
   };
 
@@ -161,6 +141,11 @@ export class Execution {
   run(handler: () => unknown): Promise<RunEnd> {
     this.log.loaded();
     this.#order.beginTurn();
+    let hasWaited = false;
+    for (const { kind, inputs } of this.log.operations.values()) {
+      hasWaited ||= kind === 'signal';
+      if (inputs !== undefined) this.#inputs ??= new BranchInputs(this.log, this.#options.idempotencyKey);
+    }
     return new Promise((resolve) => {
       this.#finish = resolve;
       const settled = (end: RunEnd): void => {
@@ -168,17 +153,21 @@ export class Execution {
         if (end.is === 'returned' && this.#replay === null) this.#checkAllStarted();
         this.#stop(end);
       };
-      void skeinHandlerRoot(
-        handler,
-        (value) => settled({ is: 'returned', value }),
-        (error) => settled({ is: 'threw', error, failed: this.#lastFailures[0] }),
-      );
+      const root = (): Promise<void> =>
+        skeinHandlerRoot(
+          handler,
+          (value) => settled({ is: 'returned', value }),
+          (error) => settled({ is: 'threw', error, failed: this.#lastFailures[0] }),
+        );
+      this.#signals.graph.run(root, hasWaited);
+      if (this.#signals.graph.isOn) this.#signal.addEventListener('abort', this.#abort, { once: true });
     });
   }
 
   /** Continues a suspended handler in a new run. Never rejects. */
   resume(link: StepLink, signal: AbortSignal): Promise<RunEnd> {
     [this.#link, this.#signal, this.#end] = [link, signal, null];
+    this.#signals.graph.turn(this.#signals.graph.isComplete);
     return new Promise((resolve) => {
       this.#finish = resolve;
       signal.addEventListener('abort', this.#abort, { once: true });
@@ -211,15 +200,30 @@ export class Execution {
     });
   }
 
-  /** Starts the handler's next operation, or the compensation at the position `at`. `begin` is called unless the log has it. */
+  /**
+   * Starts the handler's next operation, or the compensation at the position `compensation`. `begin` is called unless the log has it.
+   * `subject`: the function of a step, or the data of a call.
+   */
   start(
     kind: OperationKind,
     name: string,
     begin: Begin,
     decode: Decode,
+    subject?: unknown,
     branch: string | null = currentBranch(),
     compensation?: number,
   ): Promise<unknown> {
+    const started = unrecorded(() => this.#start({ kind, name, begin, decode }, subject, branch, compensation));
+    if (kind === 'signal' && this.#end === null && this.#replay === null) this.#signals.add(started);
+    return started.promise;
+  }
+
+  #start(
+    { kind, name, begin, decode }: Pick<Started, 'kind' | 'name' | 'begin' | 'decode'>,
+    subject: unknown,
+    branch: string | null,
+    compensation: number | undefined,
+  ): Started {
     const isReplayed = this.#replay !== null && compensation === undefined;
     const placed: Placed =
       compensation === undefined
@@ -228,6 +232,9 @@ export class Execution {
     const { at, isAfterIo, isUncertain } = placed;
     const logged = this.log.operations.get(at);
     const isStored = logged?.state === 'ended';
+    let [resolve, reject]: Started['resolve'][] = [];
+    const promise = new (kind === 'step' ? Promise : WaitPromise)((...settlers) => void ([resolve, reject] = settlers));
+    promise.catch(ignore); // an operation that the handler never awaits must not end the process
     const started: Started = {
       at,
       kind,
@@ -237,44 +244,39 @@ export class Execution {
       isStored,
       begin,
       decode,
-      resolve: ignore,
-      reject: ignore,
+      promise,
+      resolve: resolve!,
+      reject: reject!,
       state: 'open',
-      awaits: 0,
     };
-    const settle = (resolve: Started['resolve'], reject: Started['reject']): void => {
-      started.resolve = resolve;
-      started.reject = reject;
-    };
-    const promise = new (kind === 'step' || kind === 'signal' ? Promise : WaitPromise)(settle);
-    promise.catch(ignore); // an operation that the handler never awaits must not end the process
     // V8 allocates a function literal that is assigned to a property in the old generation, where it would keep the whole run alive.
     const onAwait = (): void => this.#await(started);
     if (promise instanceof WaitPromise) promise.onAwait = onAwait;
-    if (kind === 'signal') {
-      trackWait((started.promise = promise), onAwait);
-      this.#signalWaits += 1;
-    }
-    if (kind === 'sleep' || this.#signalWaits > 0) recordPromises('operation');
-    if (isReplayed && this.#replay!.isOver) return promise;
+    if (isReplayed && this.#replay!.isOver) return started;
     if (this.started.size === 0) this.#signal.addEventListener('abort', this.#abort, { once: true });
     this.#open += 1;
     if (this.#signal.aborted) this.#abort();
     if (this.#link.isHeld?.() === false) this.#lose(new Error('the lease of the partition has ended'));
     if (this.#end !== null) {
       this.isSpoiled = true;
-      return promise;
+      return started;
     }
     this.started.set(at, (this.lastStarted = started));
     this.#lastFailures = [];
-    if (!this.#isDistinct(started, isAfterIo)) return promise;
+    this.#signals.noteStart(started, logged);
+    if (!this.#isDistinct(started, isAfterIo)) return started;
+    if (logged?.inputs !== undefined || (placed.isUnsteady === true && subject !== undefined)) {
+      this.#inputs ??= new BranchInputs(this.log, this.#options.idempotencyKey);
+      this.#failIfSwapped(started, this.#inputs.check(started, subject));
+      if (this.isOver) return started;
+    }
     if (logged !== undefined) this.#renewPatience();
     if (logged === undefined || logged.state === 'void') this.#begin(started);
     else if (logged.kind !== kind || logged.name !== name) this.#mismatch(logged, `starts ${describe(started)}`);
-    else if (logged.state === 'dormant') Object.assign(started, { state: 'dormant', returnedAt: logged.awaits });
+    else if (logged.state === 'dormant') this.#makeDormant(started);
     else if (logged.state === 'paused' || logged.state === 'due') this.#pause(started);
     if (logged !== undefined || isReplayed) this.#scheduleTick();
-    return promise;
+    return started;
   }
 
   /** The handler is not suspended, and a failed attempt does not end, before the promise has settled. */
@@ -296,7 +298,7 @@ export class Execution {
       return isDurable;
     };
     this.#unanswered += 1;
-    return this.#link.request(request, chars).then(
+    return unrecorded(() => this.#link.request(request, chars)).then(
       () => answered(true),
       (error: unknown) => {
         this.#lose(error);
@@ -317,6 +319,11 @@ export class Execution {
     if (this.#finish !== null && this.#end?.is === 'threw') this.#end = end;
     this.#stop(end);
   };
+
+  /** Ends the attempt with an error that the handler cannot catch. */
+  failAttempt(error: Error): void {
+    this.#stop({ is: 'threw', error });
+  }
 
   /** Fails the run if a stored result may belong to another open operation of the same name. */
   #isDistinct(started: Started, isAfterIo: boolean): boolean {
@@ -342,12 +349,15 @@ export class Execution {
   #holdsBack({ at, kind, branch }: Ended, started: Started | undefined): boolean {
     const isHeld = started === undefined ? branch !== undefined && at < COMPENSATIONS : started.isUncertain && started.isStored;
     if (!isHeld || kind === 'sleep') return false;
-    const reason = started === undefined ? 'forEarlierResult' : 'forNamesake';
+    return this.#isPatient(started === undefined ? 'forEarlierResult' : 'forNamesake');
+  }
+
+  #isPatient(reason: keyof typeof PATIENCE_MS): boolean {
     const giveUp = (): void => {
       this.#patience.set(reason, null);
       this.#scheduleTick();
     };
-    if (!this.#patience.has(reason)) this.#patience.set(reason, this.#startPause(PATIENCE_MS[reason], giveUp));
+    if (!this.#patience.has(reason)) this.#patience.set(reason, this.#options.pause(PATIENCE_MS[reason], giveUp));
     return this.#patience.get(reason) !== null;
   }
 
@@ -360,9 +370,44 @@ export class Execution {
 
   #begin(started: Started): void {
     if (this.#replay !== null && started.at < COMPENSATIONS) return;
-    const logged = this.log.operations.get(started.at);
-    const own = logged?.kind === started.kind && logged.name === started.name ? logged : undefined;
-    this.hold(started.begin(operationOf(started), own)).catch(this.fail);
+    const { at, kind, inputs } = started;
+    if (kind !== 'sleep' && kind !== 'signal' && at < COMPENSATIONS && this.#inputs?.isIncomplete === true) {
+      if (this.#isPatient('forEarlierResult')) return void this.#heldBack.push(started);
+      this.#failIfSwapped(started, this.#inputs.checkUnclaimed(started));
+      if (this.isOver) return;
+    }
+    const restarts = kind === 'signal' ? this.#signals.passOn(started.name) : null;
+    const logged = this.log.operations.get(at);
+    const own = logged?.kind === kind && logged.name === started.name ? logged : undefined;
+    const begin = (): Promise<void> => started.begin(operationOf(started), own);
+    started.inputs = undefined;
+    if (inputs !== undefined) {
+      const announced = this.send({ do: 'announce', ...operationOf(started), inputs });
+      this.hold(announced.then(() => (this.isOver ? undefined : begin()))).catch(this.fail);
+    } else if (restarts !== 'before') this.hold(begin()).catch(this.fail);
+    if (restarts !== null) this.#restart(started);
+  }
+
+  /** Runs the handler again from the top, so that no trace is left of a signal that it has taken back from a wait. */
+  #restart(wait: Operation): void {
+    this.isSpoiled = true;
+    this.#stop({ is: 'suspended', outcome: { waiting: [operationOf(wait)], seen: -1 } });
+  }
+
+  #makeDormant(started: Started | undefined): void {
+    if (started === undefined || started.state === 'ended') return;
+    started.state = 'dormant';
+    this.#awaited.delete(started);
+    this.#signals.review(started);
+  }
+
+  /** It is not reported as a mismatch, because the plain retry of such a dead letter would repeat the finished steps. */
+  #failIfSwapped(started: Started, input: string | null): void {
+    if (input === null) return;
+    const error = new NonDeterminismError(
+      `NonDeterminismError: ${describe(started)} ran in parallel after I/O outside a step, and one branch now has the ${JSON.stringify(input)} that another had in an earlier run, so stored results would be swapped; take each item from its queue before that I/O, or move the I/O into a step`,
+    );
+    this.#stop({ is: 'threw', error: asFinal(error) });
   }
 
   #pause(started: Started): void {
@@ -389,6 +434,7 @@ export class Execution {
 
   /** A handler that is not in an operation is left to notice its signal, and keeps its slot until it has. */
   readonly #abort = (): void => {
+    this.#signals.graph.turn(false);
     if (this.#open === 0 || this.#end !== null) return;
     this.#lastFailures = [];
     this.#stop({ is: 'threw', error: this.#signal.reason });
@@ -405,15 +451,10 @@ export class Execution {
   }
 
   #await(started: Started): void {
-    started.awaits += 1;
     if (started.state === 'ended' || this.#replay?.isOver === true) return;
     if (this.#end !== null) return void (this.isSpoiled = true);
-    if (started.state === 'dormant') {
-      if (started.awaits <= started.returnedAt!) return;
-      started.state = 'open';
-      this.#begin(started);
-    }
     started.awaitedAt ??= this.deliveries;
+    if (started.state === 'dormant') return;
     this.#awaited.add(started);
     this.#scheduleTick();
   }
@@ -425,6 +466,8 @@ export class Execution {
     if (finish === null || this.#unanswered > 0 || (end.is !== 'returned' && this.#busy > 0)) return;
     if (end.is === 'threw' && this.#reportFailures()) return;
     this.#finish = null;
+    this.isSpoiled ||= this.#signals.needsReplay;
+    this.#signals.graph.turn(false);
     for (const cancel of this.#patience.values()) cancel?.();
     this.#patience.clear();
     this.#signal.removeEventListener('abort', this.#abort);
@@ -451,20 +494,29 @@ export class Execution {
   #scheduleTick(): void {
     if (this.#isTickPending) return;
     this.#isTickPending = true;
-    this.#link.defer(this.#tick);
+    unrecorded(() => this.#link.defer(this.#tick));
   }
 
   readonly #tick = (): void => {
     this.#isTickPending = false;
+    const outbid = this.#end === null ? this.#signals.endTrial() : null;
+    if (outbid !== null) this.#restart(outbid);
     if (this.#deliverNext() || this.#end !== null) return;
     if (this.#replay?.isOver === false) return this.#checkReplay();
+    if (this.#heldBack.length > 0 && this.#inputs!.isIncomplete && this.#isPatient('forEarlierResult')) return;
+    for (const started of this.#heldBack.splice(0)) if (!this.isOver) this.#begin(started);
+    for (const started of this.#replay === null ? this.#signals.wake() : []) {
+      this.#awaited.add(started);
+      if (!this.isOver) this.#begin(started);
+    }
     for (const started of this.#paused) {
       if (this.log.operations.get(started.at)!.state !== 'due') continue;
       this.#paused.delete(started);
       if (started.kind === 'step') this.#awaited.delete(started);
       this.#begin(started);
     }
-    if (!this.#canSuspend || this.#awaited.size === 0 || this.#busy > 0 || this.#unanswered > 0) return;
+    if (!this.#options.canSuspend || this.#awaited.size === 0 || this.#busy + this.#unanswered + this.#heldBack.length > 0)
+      return;
     const waiting: Operation[] = [];
     for (const { at, kind, name } of this.#awaited) if (waiting.push({ at, kind, name }) === AUDITED_WAITS_MAX) break;
     this.#stop({ is: 'suspended', outcome: { waiting, seen: this.log.length } });
@@ -496,14 +548,12 @@ export class Execution {
       if (this.#end !== null) return;
       this.#awaited.delete(started);
       this.#scheduleTick();
-      if (how === started.resolve && entry.value !== undefined && !this.#isWanted(started)) return this.#giveBack(started, entry);
+      if (started.kind === 'signal' && !this.#signals.accept(started, how === started.resolve ? entry : null)) return;
       started.state = 'ended';
       this.#open -= 1;
       this.#unlabelled.delete(started);
-      if (started.kind === 'signal') this.#signalWaits -= 1;
-      if (this.#signalWaits > 0) recordPromises('result');
       this.#order.beginTurn();
-      this.deliveries += 1;
+      this.#signals.graph.results = this.deliveries += 1;
       if (entry.error !== undefined) this.#lastFailures.push(entry);
       how(value);
     };
@@ -526,18 +576,6 @@ export class Execution {
     } catch (error) {
       fail(error);
     }
-  }
-
-  /** If the log continues beyond this point, an earlier run has kept the signal, and may have acted on it. */
-  #isWanted({ promise }: Started): boolean {
-    return promise === undefined || this.isBehindLog || this.#replay !== null || isWanted(promise);
-  }
-
-  #giveBack(started: Started, { value, isDirect }: Ended): void {
-    const { awaits } = started;
-    Object.assign(started, { state: 'dormant', returnedAt: awaits });
-    const request = { do: 'return', ...operationOf(started), value: value!, awaits, isDirect: isDirect === true } as const;
-    void this.send(request, JSON.stringify(value).length);
   }
 }
 

@@ -15,6 +15,7 @@ export function offlineLink(entries: readonly StepEntry[]): StepLink {
     },
     request(request) {
       if (request.do === 'store' || request.do === 'wait') receive({ ...request, is: 'ended' });
+      else if (request.do === 'return') receive({ is: 'returned', at: request.at });
       else if (request.do === 'pause') {
         receive({ ...request, is: 'paused' });
         receive({ is: 'due', at: request.at });

@@ -14,6 +14,8 @@ export interface Placed extends Operation {
   readonly isAfterIo: boolean;
   /** Only its name tells it from others, in this run or in the one that stored it. */
   readonly isUncertain: boolean;
+  /** Its branch of a `Promise.all` has done such I/O, so it may have taken another item of a shared queue than in an earlier run. */
+  readonly isUnsteady?: boolean;
 }
 
 export class OperationOrder {
@@ -25,6 +27,8 @@ export class OperationOrder {
   #next = 0;
   #isNumbering = false;
   #isInTurn = false;
+  #isInIoTurn = false;
+  #unsteadyBranches: Set<string> | undefined;
 
   constructor(log: StepLog, taken: ReadonlyMap<number, unknown>) {
     this.#log = log;
@@ -47,8 +51,12 @@ export class OperationOrder {
   place(kind: OperationKind, name: string, indexes: string | null): Placed {
     const isAfterIo = !this.#isInTurn;
     this.beginTurn();
-    if (indexes !== null && indexes !== '')
-      return { at: this.#findByBranch(indexes), kind, name, branch: indexes, isAfterIo, isUncertain: false };
+    this.#isInIoTurn ||= isAfterIo;
+    if (indexes !== null && indexes !== '') {
+      if (this.#isInIoTurn) (this.#unsteadyBranches ??= new Set()).add(indexes);
+      const isUnsteady = this.#unsteadyBranches?.has(indexes) === true;
+      return { at: this.#findByBranch(indexes), kind, name, branch: indexes, isAfterIo, isUncertain: false, isUnsteady };
+    }
     const count = this.#counts.get(kind + name) ?? 0;
     this.#counts.set(kind + name, count + 1);
     const isHidden = isAfterIo && indexes === null;
@@ -60,7 +68,7 @@ export class OperationOrder {
   }
 
   readonly #endTurn = (): void => {
-    this.#isInTurn = false;
+    this.#isInTurn = this.#isInIoTurn = false;
   };
 
   #findByBranch(branch: string): number {

@@ -12,7 +12,8 @@ import {
 import { aContract, blobOf, type Contract, isContract } from '../../core/protocol/index.ts';
 import type { CallAllOptions, SignalOptions, StepOptions } from './context.ts';
 import { COMPENSATIONS, type Ending, findInvalidReserve, type RepeatedCall, type StepRequest } from './core/index.ts';
-import { type Begin, InvalidSignal, type Started } from './execution.ts';
+import type { Begin, Decode, Started } from './execution-types.ts';
+import { InvalidSignal } from './execution.ts';
 import { asFinal, errorFrom } from './failures.ts';
 import { acceptPayload, loadPayload, staysInline, storePayload } from './payloads.ts';
 import { somePauses, aLimit, aTimeLimit, timeLimit } from './retry-options.ts';
@@ -227,10 +228,11 @@ export class Operations {
       for (const { part, chars } of partsOf(staged)) void execution.send({ do: 'stage', at: operation.at, list: part }, chars);
       void execution.send({ do: 'call', ...operation, concurrency, ...(isRepeated ? { isRepeated } : {}) });
     };
-    return execution.start(kind, contract.type, begin, (ending, parts) => {
+    const decodeEnding: Decode = (ending, parts) => {
       if (ending.error !== undefined) throw errorFrom(ending.error);
       return decode(ending, parts);
-    });
+    };
+    return execution.start(kind, contract.type, begin, decodeEnding, kind === 'call' ? copies[0] : copies);
   }
 
   #load(stored: Json, what: string, then: (value: Json) => unknown): unknown {

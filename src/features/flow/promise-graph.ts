@@ -1,184 +1,358 @@
 /**
- * Tells whether a handler still wants the value of a wait, because one that has lost a `Promise.race` must not take the next signal.
- *
- * That depends on the promises between the wait and the race: those of `then`, of async functions and of combinators. JavaScript hides
- * them, so V8's promise hooks are on from the start of a wait until the microtasks have run. The promises that they reveal get a
- * prototype that reports later subscribers. A subscriber that cannot be followed counts as wanting the value.
+ * Tells where the value of a wait would go, because one that has lost a race must not take the next signal. JavaScript hides who
+ * subscribes to a promise, so V8's promise hooks record that while a handler runs. They only observe: a run takes the same path with
+ * and without them. Design decision 230 has the reasons.
  */
-import { inspect } from 'node:util';
 import { promiseHooks } from 'node:v8';
-import { afterMicrotasks, type Caller, findCaller } from './call-sites.ts';
-import { type Reaction, WaitPromise } from './wait-promise.ts';
+import { functionOf, isBuiltIn, syncStack } from './call-sites.ts';
 
-type AnyPromise = Promise<unknown> & { readonly [NODE]?: PromiseNode };
-type Then = (this: AnyPromise, onValue?: Reaction<unknown, unknown>, onError?: Reaction<unknown, unknown>) => AnyPromise;
+/**
+ * - `awaited`: the handler waits for it.
+ * - `heard`: it ends in a callback or an async function that nothing awaits.
+ * - `forwarded`: likewise, and that callback seems to resolve a promise that has settled or lost a race.
+ * - `lost`: every use of it leads to a promise that has settled.
+ * - `unknown`: it goes to code that was not recorded.
+ */
+export type Demand = (typeof DEMANDS)[number];
+const DEMANDS = ['lost', 'forwarded', 'heard', 'unknown', 'awaited'] as const;
 
-interface PromiseNode {
-  /** What it gets its value from, and what gets its value from it. */
-  readonly sources: PromiseNode[];
-  readonly followers: AnyPromise[];
-  /** It comes from a `catch`, which does not look at the value. */
-  isCatch?: boolean;
-  /** Only the wait itself has one. */
-  onAwait?: () => void;
-}
+/** The promises that are recorded for a handler before it counts as one that does not wait for signals. */
+const PROBATION_PROMISES = 2_000;
+const NEARBY_MAX = 8;
+const COMBINATORS: ReadonlySet<unknown> = new Set(['race', 'any', 'all', 'allSettled']);
 
-/** What the hooks have seen since they were turned on. */
-interface Recording {
-  /** The followers of promises that are not tracked. */
-  readonly followers: Map<AnyPromise, AnyPromise[]>;
-  /** The promise of the async function, by the promise in which its `await` wraps a tracked one. */
-  readonly awaiting: Map<AnyPromise, AnyPromise>;
-  /** The promises that `Promise.race`, `any`, `all` and `allSettled` have returned. */
-  readonly combined: AnyPromise[];
-  /** The promise whose job is running, and the number of jobs so far. */
-  running: AnyPromise | null;
-  jobs: number;
-  /** The running job has started an operation, so it is a handler's. */
-  isInHandler: boolean;
-  /** A handler continues in one of the next jobs, and may race a wait that it started earlier. */
-  isAfterResult: boolean;
-  /** The caller that is about to wrap a tracked promise. */
-  wrapper: Caller | null;
-}
+class PromiseNode {
+  readonly graph: PromiseGraph;
+  /** `manual`: user code has its resolve function. `passive`: it comes from a `catch` or `finally`, which does not see the value. */
+  role: 'plain' | 'root' | 'unknown' | 'manual' | 'passive' = 'plain';
+  readonly followers: PromiseNode[] = [];
+  /** A promise that is resolved with another one settles later. */
+  isResolved = false;
+  isSettled = false;
+  /** It was resolved as soon as it was made, so it was no race. */
+  isImmediate = false;
+  /** Its next job is that of a `then` or an `await`. Any other job subscribes it to the thenable with which it was resolved. */
+  isReaction = false;
+  /** The number of results that the handler had received when it was made. */
+  readonly madeAt: number;
+  /** The promise in whose executor, or for whose thenable, it was made. */
+  inside: PromiseNode | undefined;
+  group: Group | undefined;
+  nearby: Nearby | undefined;
+  /** The async function that continues in its job. */
+  owner: Activation | undefined;
+  watchers: Set<() => void> | undefined;
 
-const PENDING = /^[^{]*\{\s*<pending>/;
-// oxlint-disable-next-line typescript/unbound-method -- it is called with a promise
-const nativeThen: Then = Promise.prototype.then;
-const NODE: unique symbol = Symbol('node'); // not a WeakMap, whose values survive every minor collection
-let recording: Recording | null = null;
-let isSubscribing = false;
-
-/** With this prototype, neither `await` nor a combinator subscribes to a promise without reading its `then`. */
-const TRACKED: object = Object.create(Promise.prototype, {
-  constructor: { get: readConstructor },
-  // oxlint-disable-next-line unicorn/no-thenable -- it is a promise
-  then: { get: readThen, set: overrideThen },
-});
-
-/** `onAwait` is called for each subscriber of the wait or of a promise that follows from it. */
-export function trackWait(promise: AnyPromise, onAwait: () => void): void {
-  recording?.followers.delete(promise); // its subscribers so far are Skein's own
-  track(promise).onAwait = onAwait;
-}
-
-/** False if every use of the value leads to a promise that has settled, such as that of a decided race. */
-export function isWanted(promise: AnyPromise, path: readonly AnyPromise[] = []): boolean {
-  if (path.includes(promise)) return false;
-  if (!PENDING.test(inspect(promise, { depth: 0, customInspect: false, maxStringLength: 0 }))) return false;
-  const uses = track(promise).followers.filter((each) => track(each).isCatch !== true || track(each).followers.length > 0);
-  return uses.length === 0 || uses.some((each) => isWanted(each, [...path, promise]));
-}
-
-/** Records how promises are combined until the microtasks have run. */
-export function recordPromises(cause?: 'operation' | 'result'): Recording {
-  if (recording === null) {
-    const stop = promiseHooks.createHook({ init: onInit, before: onBefore });
-    recording = {
-      followers: new Map(),
-      awaiting: new Map(),
-      combined: [],
-      running: null,
-      jobs: 0,
-      isInHandler: false,
-      isAfterResult: false,
-      wrapper: null,
-    };
-    afterMicrotasks(() => {
-      stop();
-      recording = null;
-    });
-  }
-  recording.isInHandler ||= cause === 'operation';
-  recording.isAfterResult ||= cause === 'result';
-  return recording;
-}
-
-function track(promise: AnyPromise): PromiseNode {
-  const node: PromiseNode = promise[NODE] ?? { sources: [], followers: [] };
-  if (promise[NODE] === node) return node;
-  Reflect.defineProperty(promise, NODE, { value: node });
-  // The subscribers of a subclass or a frozen promise cannot be seen.
-  if (Object.getPrototypeOf(promise) !== Promise.prototype || !Reflect.setPrototypeOf(promise, TRACKED))
-    node.followers.push(new Promise(() => {}));
-  for (const follower of recording?.followers.get(promise) ?? []) link(promise, follower);
-  return node;
-}
-
-function link(source: AnyPromise, follower: AnyPromise): void {
-  track(source).followers.push(follower);
-  track(follower).sources.push(track(source));
-  const upstream = new Set([track(source)]);
-  for (const node of upstream) {
-    node.onAwait?.();
-    for (const each of node.sources) upstream.add(each);
+  constructor(graph: PromiseGraph) {
+    this.graph = graph;
+    this.madeAt = graph.results;
   }
 }
 
-/** A combinator wraps a wait, as it does a sleep, but no other promise, so that a race of settled ones keeps its winner. */
-function readConstructor(this: AnyPromise): unknown {
-  if (isSubscribing) return Promise;
-  const caller = findCaller(readConstructor);
-  if (caller !== 'new' && caller !== 'resumed' && this[NODE]?.onAwait === undefined) return Promise;
-  recordPromises().wrapper = caller;
-  return WaitPromise;
+/** Promises that were made together. `isDecided`: a callback of one of them has resolved a manual promise. */
+interface Group {
+  isDecided: boolean;
 }
 
-/** User code and combinators call it at once. A resolve function calls it later, in a job of the promise that it resolves. */
-function readThen(): Then {
-  const caller = findCaller(readThen);
-  const seen = recordPromises();
-  const { jobs } = seen;
-  return function (onValue, onError) {
-    let follower = caller === 'race' || caller === 'all' ? seen.combined.at(-1) : undefined;
-    if (seen.jobs !== jobs && seen === recording) {
-      const adopter = seen.awaiting.get(seen.running!) ?? seen.running!;
-      // The promise of a function that has already returned it may have subscribers that were not seen.
-      follower = caller !== 'resumed' || NODE in adopter ? adopter : undefined;
-    }
-    isSubscribing = true;
-    try {
-      const derived = nativeThen.call(this, onValue, onError);
-      if (follower === undefined) track(derived).isCatch = onValue == null;
-      link(this, follower ?? derived);
-      return derived;
-    } finally {
-      isSubscribing = false;
-    }
+/** The manual promises that a callback may resolve, the latest first. `isLikely`: it was made to be resolved from outside. */
+interface Nearby {
+  readonly node: PromiseNode;
+  readonly isLikely: boolean;
+  readonly earlier: Nearby | undefined;
+}
+
+/** A call of an async function, of an async generator's `next`, or of an executor. */
+interface Activation {
+  readonly node: PromiseNode;
+  code?: string;
+  readonly entry?: number;
+}
+
+/** A microtask, or other synchronous code, of a recorded handler. */
+interface Job {
+  readonly graph: PromiseGraph;
+  readonly running?: PromiseNode;
+  readonly adopter?: PromiseNode | undefined;
+  readonly group: Group;
+  nearby?: Nearby | undefined;
+  /** By the depth of the stack. Missing while the job has only subscribed to promises that do not matter. */
+  calls?: Map<number, Activation>;
+  combined?: PromiseNode[];
+}
+
+// oxlint-disable-next-line typescript/no-extraneous-class -- it lets a subclass add a private field to any object
+class Identity {
+  constructor(target: object) {
+    // oxlint-disable-next-line no-constructor-return -- see above
+    return target;
+  }
+}
+
+/** Unlike a symbol it is invisible, and unlike a WeakMap it does not make its values survive minor collections. */
+class Stamp extends Identity {
+  #node: PromiseNode | undefined;
+
+  static add(promise: object, graph: PromiseGraph): PromiseNode {
+    return ((#node in promise ? promise : new Stamp(promise)).#node = new PromiseNode(graph));
+  }
+
+  static of(promise: object | undefined): PromiseNode | undefined {
+    return promise !== undefined && #node in promise && promise.#node!.graph.isOn ? promise.#node : undefined;
+  }
+}
+
+const probations = new WeakMap<object, { promises: number }>();
+let job: Job | null = null;
+let graphsOn = 0;
+let stopHooks: Function | undefined;
+
+export class PromiseGraph {
+  isOn = false;
+  /** It has everything since the start of the handler. */
+  isComplete = false;
+  /** The number of results that the handler has received. */
+  results = 0;
+  /** Called when user code resolves a promise, with where its value goes. */
+  onResolved: ((reach: Reach) => void) | null = null;
+  readonly probation: { promises: number };
+  readonly #handler: object;
+
+  constructor(handler: object) {
+    this.#handler = handler;
+    this.probation = probations.get(handler) ?? { promises: PROBATION_PROMISES };
+    if (this.probation.promises === PROBATION_PROMISES) probations.set(handler, this.probation);
+  }
+
+  /** Calls the root of a handler, and records it unless the handler has shown that it does not wait for signals. */
+  run(root: () => Promise<void>, hasWaited: boolean): void {
+    if (hasWaited) this.probation.promises = Infinity;
+    if (this.probation.promises <= 0) return void root();
+    this.isComplete = true;
+    this.turn(true);
+    const outer = job;
+    job = { graph: this, group: { isDecided: false } };
+    const promise = root();
+    job = outer;
+    void keepAwaited(promise);
+  }
+
+  turn(isOn: boolean): void {
+    if (isOn === this.isOn) return;
+    this.isOn = isOn;
+    graphsOn += isOn ? 1 : -1;
+    if (graphsOn === 0) stopHooks!();
+    else if (graphsOn === 1 && isOn) stopHooks = promiseHooks.createHook(HOOKS);
+    if (graphsOn === 0 || job?.graph === this) job = null;
+  }
+
+  /** Adds a wait that the running code has started. Returns the graph that records from now on. */
+  addWait(promise: Promise<unknown>): PromiseGraph {
+    this.probation.promises = Infinity;
+    const graph = this.isOn ? this : new PromiseGraph(this.#handler);
+    graph.turn(true);
+    Stamp.add(promise, graph);
+    if (job?.graph !== graph) job = { graph, group: { isDecided: false } };
+    return graph;
+  }
+}
+
+export interface Reach {
+  readonly demand: Demand;
+  /** Calls back when a promise that the value would reach gets another subscriber. */
+  watch(onSubscribed: () => void): void;
+}
+
+export function reachOf(wait: Promise<unknown>): Reach {
+  const node = Stamp.of(wait);
+  if (node !== undefined && node.followers.length > 0) return reachFrom(node);
+  return { demand: node === undefined ? 'unknown' : 'awaited', watch: () => {} }; // it was started early, to be awaited later
+}
+
+/** Declares that the value is wanted whatever subscribes to it, such as by a worker in another process. */
+export function keepAwaited<T extends Promise<unknown>>(promise: T): T {
+  const node = Stamp.of(promise);
+  if (node !== undefined) node.role = 'root';
+  return promise;
+}
+
+/** The promise comes from a `then` that has no callback for the value. */
+export function markPassive(promise: Promise<unknown>): void {
+  const node = Stamp.of(promise);
+  if (node !== undefined) node.role = 'passive';
+}
+
+/** Keeps Skein's own promises, and those of steps, out of the graph. */
+export function unrecorded<T>(call: () => T): T {
+  const outer = job;
+  job = null;
+  try {
+    return call();
+  } finally {
+    job = outer;
+  }
+}
+
+function reachFrom(start: PromiseNode): Reach {
+  const reached = new Set<PromiseNode>();
+  let rank = 0;
+  for (const end of endsOf(start, reached)) rank = Math.max(rank, DEMANDS.indexOf(demandAt(end, reached)));
+  const watch = (onSubscribed: () => void): void => {
+    for (const node of reached) (node.watchers ??= new Set()).add(onSubscribed);
+  };
+  return { demand: DEMANDS[rank]!, watch };
+}
+
+/** The pending promises that get their value from `start` and pass it on to none. Adds all that it visits to `reached`. */
+function endsOf(start: PromiseNode, reached: Set<PromiseNode>): PromiseNode[] {
+  const [ends, seen] = [[] as PromiseNode[], new Set([start])];
+  for (const node of seen) {
+    reached.add(node);
+    if (node.isSettled) continue;
+    const uses = node.role === 'root' ? [] : node.followers.filter(isUse);
+    const { inside } = node;
+    if (uses.length > 0) for (const use of uses) seen.add(use);
+    else if (inside === undefined || inside.isImmediate) ends.push(node);
+    else if (!inside.isResolved) seen.add(inside);
+  }
+  return ends;
+}
+
+function isUse(node: PromiseNode): boolean {
+  return node.role !== 'passive' || node.followers.some(isUse);
+}
+
+function demandAt({ role, graph, group, nearby }: PromiseNode, reached: Set<PromiseNode>): Demand {
+  if (role === 'root') return 'awaited';
+  if (role === 'unknown' || !graph.isComplete) return 'unknown';
+  for (let [each, count] = [nearby, 0]; each !== undefined && count < NEARBY_MAX; each = each.earlier, count++) {
+    // As under `p-limit`: the promise has adopted the wait, and the callback only notes its end.
+    if (each.node.isResolved && reached.has(each.node)) return 'forwarded';
+    const isWanted = !each.node.isResolved && endsOf(each.node, reached).length > 0;
+    if (isWanted && count === 0) return 'heard';
+    if (!isWanted && !each.node.isImmediate && (each.isLikely || !each.node.isResolved)) return 'forwarded';
+  }
+  return group?.isDecided === true ? 'forwarded' : 'heard';
+}
+
+function link(source: PromiseNode | undefined, follower: PromiseNode): void {
+  if (source === undefined) return;
+  source.followers.push(follower);
+  for (const watcher of source.watchers ?? []) unrecorded(watcher);
+}
+
+function isDangling(node: PromiseNode): boolean {
+  return node.role !== 'root' && node.role !== 'unknown' && !node.followers.some(isUse);
+}
+
+function unknownNode(graph: PromiseGraph): PromiseNode {
+  return Object.assign(new PromiseNode(graph), { role: 'unknown' } as const);
+}
+
+function onInit(promise: object, parent: object | undefined): void {
+  const source = Stamp.of(parent);
+  if (job === null) return source && link(source, unknownNode(source.graph));
+  const { graph, running } = job;
+  if ((graph.probation.promises -= 1) < 0) {
+    graph.isComplete = false;
+    return graph.turn(false);
+  }
+  const node = Stamp.add(promise, graph);
+  node.inside = job.adopter;
+  node.group = job.group;
+  node.nearby = job.nearby;
+  node.isReaction = parent !== undefined;
+  // Reading the stack is slow, and a function that only awaits its next step does not need it.
+  if (parent !== undefined && source === undefined && job.calls === undefined) return void (node.owner = running?.owner);
+  const calls = (job.calls ??= new Map<number, Activation>());
+  const stack = syncStack(onInit);
+  const [top, depth] = [stack[0], stack.length];
+  if (top === undefined) return link(source, unknownNode(graph));
+  const executor = stack.findIndex((site, index) => index > 0 && isConstructor(site));
+  if (executor > 0) node.inside = calls.get(depth - executor)?.node ?? node.inside;
+  if (isBuiltIn(top)) return parent === undefined ? onMade(job, node, stack) : onThen(job, source, node, stack);
+  const code = functionOf(top);
+  const known = [calls.get(depth), running?.owner].find(
+    (call) => call !== undefined && (call.code ?? (parent === undefined || call.node.role === 'manual' ? '' : code)) === code,
+  );
+  if (parent === undefined) {
+    // Anywhere but at the entry of a function, it comes from `import()` or native code.
+    if (known === undefined || known.entry === top.getPosition()) calls.set(depth, { node, code, entry: top.getPosition() });
+  } else if (source !== undefined && source === known?.node) {
+    node.isReaction = false; // `await` is wrapping a value that is no plain promise
+  } else {
+    node.owner = known === undefined || known.node.isResolved ? { node: unknownNode(graph) } : known;
+    node.owner.code = code;
+    link(source, node.owner.node);
+  }
+}
+
+/** A built-in function has made a promise that follows from no other. */
+function onMade(current: Job, node: PromiseNode, stack: readonly NodeJS.CallSite[]): void {
+  const name = stack[0]!.getFunctionName();
+  if (COMBINATORS.has(name)) (current.combined ??= []).push(node);
+  else if (name === 'next') current.calls!.set(stack.length + 1, { node });
+  else if (name === 'withResolvers' || isConstructor(stack[0]!)) {
+    current.calls!.set(stack.length, { node });
+    node.role = 'manual';
+    if (stack[1]?.getFileName()?.startsWith('node:') !== true)
+      current.nearby = { node, isLikely: name === 'withResolvers', earlier: current.nearby };
+  }
+}
+
+function onThen({ combined }: Job, source: PromiseNode | undefined, node: PromiseNode, stack: readonly NodeJS.CallSite[]): void {
+  const caller = stack.find((site) => site.getFunctionName() !== 'then');
+  const name = caller !== undefined && isBuiltIn(caller) ? caller.getFunctionName() : null;
+  if (name === 'catch' || name === 'finally') node.role = 'passive';
+  if (!COMBINATORS.has(name)) return link(source, node);
+  if (combined?.at(-1) === source) combined?.pop(); // it only wraps an element
+  link(source, combined?.at(-1) ?? unknownNode(node.graph));
+}
+
+function isConstructor(site: NodeJS.CallSite): boolean {
+  return site.isConstructor() && site.getFunctionName() === 'Promise' && isBuiltIn(site);
+}
+
+function onBefore(promise: object): void {
+  const running = Stamp.of(promise);
+  if (running === undefined) return void (job = null);
+  const { graph, isReaction, owner } = running;
+  const adopter = isReaction ? undefined : new PromiseNode(graph);
+  adopter?.followers.push(running);
+  running.isReaction = false;
+  if (!isReaction) onResolved(running, running.madeAt === graph.results);
+  // What a callback starts belongs to whatever the callback belongs to.
+  const subject = owner?.node ?? running;
+  const { inside, nearby, group } = isDangling(subject) ? subject : ({} as Partial<PromiseNode>);
+  job = {
+    graph,
+    running,
+    adopter,
+    group: group ?? { isDecided: false },
+    nearby: inside?.role === 'manual' ? { node: inside, isLikely: true, earlier: nearby } : nearby,
   };
 }
 
-function overrideThen(this: AnyPromise, value: unknown): void {
-  // oxlint-disable-next-line unicorn/no-thenable -- it is a promise
-  void Object.defineProperty(this, 'then', { value, writable: true, configurable: true });
+function onSettled(promise: object): void {
+  const node = Stamp.of(promise);
+  if (node === undefined) return;
+  if (node.role === 'manual' && !node.isResolved && job?.running !== undefined) noteDecision(job.running, node);
+  onResolved(node, node.role === 'manual' && [...(job?.calls?.values() ?? [])].some((call) => call.node === node));
+  node.isSettled = true;
 }
 
-function onInit(promise: AnyPromise, parent: AnyPromise | undefined): void {
-  if (isSubscribing) return;
-  const seen = recording!;
-  const { wrapper, combined } = seen;
-  seen.wrapper = null;
-  const caller = seen.isInHandler || seen.isAfterResult ? findCaller(onInit) : null; // reading the stack is slow
-  if (parent === undefined) {
-    if (caller === 'race' || caller === 'all') combined.push(promise);
-  } else if (wrapper === 'new' || wrapper === 'resumed') {
-    seen.awaiting.set(promise, parent);
-    if (wrapper === 'new') track(parent); // before the function returns it
-  } else {
-    const isCombined = caller === 'then in race' || caller === 'then in all';
-    if (isCombined && combined.at(-1) === parent) void combined.pop(); // it only wraps an element
-    const follower = (isCombined ? combined.at(-1) : undefined) ?? promise;
-    // An async function may enter a race first, and start its wait later.
-    if (NODE in parent || (caller === 'then in race' && seen.isInHandler)) link(parent, follower);
-    else seen.followers.set(parent, [...(seen.followers.get(parent) ?? []), follower]);
+function onResolved(node: PromiseNode, isImmediate: boolean): void {
+  if (node.role === 'manual' && !node.isResolved) {
+    node.graph.onResolved?.(reachFrom(node));
+    node.isImmediate = isImmediate;
   }
+  node.isResolved = true;
 }
 
-function onBefore(promise: AnyPromise): void {
-  const seen = recording!;
-  seen.running = promise;
-  seen.jobs += 1;
-  seen.isInHandler = false;
-  seen.wrapper = null;
-  seen.combined.length = 0;
+function noteDecision(running: PromiseNode, resolved: PromiseNode): void {
+  const { owner } = running;
+  const isResumed = owner !== undefined && syncStack(onSettled).some((site) => functionOf(site) === owner.code);
+  const subject = isResumed ? owner.node : running;
+  if (subject.group !== undefined && subject.inside !== resolved && isDangling(subject)) subject.group.isDecided = true;
 }
+
+const HOOKS = { init: onInit, before: onBefore, after: (): void => void (job = null), settled: onSettled };

@@ -26,7 +26,8 @@ import {
   type RunOutcome,
   type Said,
 } from './core/index.ts';
-import { Execution, type Pause, type RunEnd, type StepLink } from './execution.ts';
+import type { Pause } from './execution-types.ts';
+import { Execution, type RunEnd, type StepLink } from './execution.ts';
 import { asFinal, isFinal, storedError } from './failures.ts';
 import { type Meter, meters } from './meter.ts';
 import { offlineLink } from './offline.ts';
@@ -125,7 +126,14 @@ class HandlerRun implements SuspendedRun {
       this.#environment.renew();
     };
     const pause: Pause = (ms, then) => this.#environment.pause(ms, then);
-    const execution: Execution = new Execution(this.#link, io.signal, canSuspend, pause, onProgress);
+    const execution: Execution = new Execution(this.#link, io.signal, {
+      handler: agent.handler,
+      canSuspend,
+      isNamed: payload.named === true,
+      idempotencyKey,
+      pause,
+      onProgress,
+    });
     this.#execution = execution;
     const environment = (): RunEnvironment => this.#environment;
     this.#operations = new Operations({ execution, environment, payload, idempotencyKey, retry: agent.plan.retry });

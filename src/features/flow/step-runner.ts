@@ -6,6 +6,7 @@ import { nextRetry, type RetryPolicy } from '../../core/structures/index.ts';
 import { currentBranch } from './call-sites.ts';
 import type { Step, StepOptions } from './context.ts';
 import type { AgentPayload, Logged, Operation, Spend, StoredError } from './core/index.ts';
+import type { Begin } from './execution-types.ts';
 import type { Execution } from './execution.ts';
 import { asFinal, errorFrom, isFinal, isStorageFailure, storedError } from './failures.ts';
 import { loadPayload, staysInline, storePayload } from './payloads.ts';
@@ -142,7 +143,8 @@ export class StepRunner {
       if (value === undefined) return undefined;
       return blobOf(value) === null ? parse(value) : loadPayload(environment().blobs, value, resultName(name)).then(parse);
     };
-    return execution.start('step', name, (operation, logged) => this.#attempt(plan, operation, logged), decode, branch, at);
+    const begin: Begin = (operation, logged) => this.#attempt(plan, operation, logged);
+    return execution.start('step', name, begin, decode, plan.run, branch, at);
   }
 
   async #attempt(plan: StepPlan, operation: Operation, logged: Logged | undefined): Promise<void> {

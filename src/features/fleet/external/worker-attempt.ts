@@ -1,7 +1,7 @@
 /** One attempt at a message in a worker process: turns the worker's lines into calls of the agent's context, and answers them. */
 import { describeValue, messageOf, NonDeterminismError, SkeinError } from '../../../core/kernel/index.ts';
 import type { Contract } from '../../../core/protocol/index.ts';
-import { type AgentContext, NonRetryableError, type SpendReport } from '../../flow/index.ts';
+import { type AgentContext, keepAwaited, NonRetryableError, type SpendReport } from '../../flow/index.ts';
 import { checkResult, contractAmong, emitFor, excerpt, finalIfInvalid, metadataOf, traceFor } from './answer.ts';
 
 export const PROTOCOL_VERSION = 1;
@@ -92,7 +92,7 @@ export class WorkerAttempt {
       case 'sleep':
         return () => ctx.sleep(ms as number);
       case 'signal':
-        return () => ctx.waitForSignal(name as string, timeoutMs == null ? {} : { timeoutMs: timeoutMs as number });
+        return () => keepAwaited(ctx.waitForSignal(name as string, timeoutMs == null ? {} : { timeoutMs: timeoutMs as number }));
       case 'call':
         return () =>
           ctx.call(contractAmong(this.#calls, contract, `${this.#who} called`, 'the option "calls" of worker()'), data);

@@ -21,7 +21,7 @@ import { isSystemAgent, WHOLE } from './plan.ts';
 import { RATE_TABLE } from './rate.ts';
 import { type AgentPayload, type Emitted, findUndeclared, type RunOutcome, type Said, type Suspended } from './speech.ts';
 import { stateOwner, States } from './state.ts';
-import { EMITTED, errorInfo, type Failure, type Report } from './steps.ts';
+import { EMITTED, errorInfo, type Failure, operationOf, type Report } from './steps.ts';
 import { countCrash, needsIsolation } from './suspects.ts';
 import type { Workload } from './workload.ts';
 
@@ -208,8 +208,11 @@ export class Runs {
         return work.waits.pause(item, report, now + report.ms, error, out);
       }
       case 'return':
-        work.items.append(item, { is: 'returned', at: report.at, awaits: report.awaits }, out);
+        work.waits.withdraw(item, report.lost ?? [], out);
+        work.items.append(item, { is: 'returned', at: report.at }, out);
         return void work.waits.signal(report.isDirect ? item.id : item.record.correlation, report.name, report.value, out, true);
+      case 'announce':
+        return work.items.append(item, { is: 'announced', ...operationOf(report), inputs: report.inputs }, out);
       case 'blame':
         return work.items.append(item, { is: 'blamed', positions: report.positions }, out);
       case 'patch':

@@ -90,7 +90,7 @@ export interface Said {
 export interface Suspended {
   /** The first few waits, for the ledger. */
   readonly waiting: readonly Operation[];
-  /** The number of log entries that the run has seen. */
+  /** The number of log entries that the run has seen, or -1 if the handler has to run again at once. */
   readonly seen: number;
   readonly spends: number;
 }

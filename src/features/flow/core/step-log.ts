@@ -16,8 +16,8 @@ export interface Logged {
   pauses: number;
   failures: number;
   until?: Millis | undefined;
-  /** Of a dormant wait: how often it had been awaited. */
-  awaits?: number;
+  /** The hashes with which it was announced. */
+  inputs?: readonly string[];
   /** Of a `callAll`, by index. */
   parts?: Json[];
   /** By index: the callees that continue if the call is made again. */
@@ -63,7 +63,7 @@ export class StepLog {
 
   #rewind(step: string): boolean {
     const entries = this.#entries ?? [];
-    const cut = entries.findIndex((one) => 'kind' in one && one.name === step);
+    const cut = entries.findIndex((one) => 'kind' in one && one.is !== 'announced' && one.name === step);
     if (cut < 0) return false;
     entries.length = cut;
     this.operations.clear();
@@ -97,8 +97,10 @@ export class StepLog {
       case 'forgotten':
         return this.#reopen(logged, 'void');
       case 'returned':
-        logged.awaits = entry.awaits;
         return this.#reopen(logged, 'dormant');
+      case 'announced':
+        logged.inputs = entry.inputs;
+        return void (logged.state = 'void');
       case 'part':
         return void ((logged.parts ??= [])[entry.index] = entry.value);
       case 'left':

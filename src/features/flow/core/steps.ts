@@ -65,8 +65,10 @@ export type StepEntry =
   | (Operation & { readonly is: 'paused'; readonly error?: StoredError; readonly until?: Millis })
   /** Its pause is over. */
   | { readonly is: 'due'; readonly at: number }
-  /** A wait that had lost its races gave its signal back. It starts again if it is awaited more than `awaits` times. */
-  | { readonly is: 'returned'; readonly at: number; readonly awaits: number }
+  /** A wait that had lost its races gave its signal back, or was withdrawn. It starts again if it is awaited again. */
+  | { readonly is: 'returned'; readonly at: number }
+  /** A step or call of a parallel branch is about to start after I/O outside steps. `inputs`: hashes of the values that it uses. */
+  | (Operation & { readonly is: 'announced'; readonly inputs: readonly string[] })
   /** A callee that failed or was cancelled. If the call is made again, this message continues. */
   | { readonly is: 'left'; readonly at: number; readonly index: number; readonly id: Id }
   /** The failures that ended an attempt. They stay stored until the message is resumed. */
@@ -102,7 +104,9 @@ export type StepRequest =
   | { readonly do: 'stage'; readonly at: number; readonly list: readonly Json[] }
   /** `discarded`: why the signal that ended this wait is invalid. */
   | { readonly do: 'forget'; readonly at: number; readonly discarded?: string }
-  | (Operation & { readonly do: 'return'; readonly value: Json; readonly awaits: number; readonly isDirect: boolean })
+  /** `lost`: the positions of other waits that are withdrawn first, so that the signal does not pass through each of them. */
+  | (Operation & { readonly do: 'return'; readonly value: Json; readonly isDirect: boolean; readonly lost?: readonly number[] })
+  | (Operation & { readonly do: 'announce'; readonly inputs: readonly string[] })
   | { readonly do: 'blame'; readonly positions: readonly number[] }
   | { readonly do: 'patch'; readonly name: string }
   | { readonly do: 'spend'; readonly spend: Spend }

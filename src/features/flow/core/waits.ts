@@ -110,6 +110,15 @@ export class Waits {
     if (kind === 'signal') this.#remote?.want(item.record.correlation, name, out);
   }
 
+  /** Ends those of these waits for a signal that are still open, without a result. */
+  withdraw(item: Item, positions: readonly number[], out: Effects): void {
+    const chosen = new Set(positions);
+    for (const wait of this.#waits.get(item.key)?.filter(({ at }) => chosen.has(at)) ?? []) {
+      this.#remove(item.key, wait, out);
+      this.#items.append(item, { is: 'returned', at: wait.at }, out);
+    }
+  }
+
   /** The operation starts again at `until`. */
   pause(item: Item, operation: Operation, until: Millis, error: StoredError | undefined, out: Effects): void {
     this.#items.append(item, { is: 'paused', ...operationOf(operation), until, ...(error === undefined ? {} : { error }) }, out);

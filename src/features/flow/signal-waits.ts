@@ -1,0 +1,168 @@
+/**
+ * Keeps the waits of one run that have lost a race from swallowing signals.
+ *
+ * A wait whose value provably goes nowhere gives its signal back, and is dormant until it is awaited again. One whose value ends in a
+ * callback receives the signal on trial, because only running the callback tells a listener from a hand-written race. If nothing
+ * visible follows, the signal is spare, and is taken back when another wait needs it.
+ */
+import { NonDeterminismError } from '../../core/kernel/index.ts';
+import { type Ended, type Logged, operationOf, type StepLog, type StepRequest } from './core/index.ts';
+import type { ExecutionOptions, Started } from './execution-types.ts';
+import { type Demand, PromiseGraph, reachOf } from './promise-graph.ts';
+
+/** The part of `Execution` that its waits use. */
+interface Execution {
+  readonly log: StepLog;
+  readonly isBehindLog: boolean;
+  readonly canRestart: boolean;
+  isSpoiled: boolean;
+  send(request: StepRequest, chars: number): Promise<boolean>;
+  failAttempt(error: Error): void;
+}
+
+interface Spare {
+  readonly entry: Ended;
+  readonly demand: Demand;
+  isTakenBack?: true;
+}
+
+/** By handler: the signals that a warning has named. */
+const warned = new WeakMap<object, Set<string>>();
+
+export class SignalWaits {
+  graph: PromiseGraph;
+  readonly #execution: Execution;
+  readonly #options: ExecutionOptions;
+  readonly #onChange: () => void;
+  /** The waits that have not ended. */
+  readonly #waits = new Set<Started>();
+  /** The dormant waits that may be wanted again. */
+  readonly #toReview = new Set<Started>();
+  readonly #spares = new Map<Started, Spare>();
+  #onTrial: Started | null = null;
+
+  constructor(execution: Execution, options: ExecutionOptions, onChange: () => void) {
+    this.graph = new PromiseGraph(options.handler);
+    this.#execution = execution;
+    this.#options = options;
+    this.#onChange = onChange;
+  }
+
+  /** The run has waits, but was not recorded from its start. The next one will be. */
+  get needsReplay(): boolean {
+    return this.graph.isOn && !this.graph.isComplete;
+  }
+
+  add(wait: Started): void {
+    this.graph = this.graph.addWait(wait.promise);
+    this.#waits.add(wait);
+  }
+
+  /** The handler has started an operation. `logged`: an earlier run has, too. */
+  noteStart({ kind, name }: Started, logged: Logged | undefined): void {
+    if (this.#onTrial !== null) this.#spares.delete(this.#onTrial);
+    if (kind !== 'signal' || logged === undefined || logged.state === 'void') return;
+    for (const wait of this.#spares.keys()) if (wait.name === name) this.#spares.delete(wait);
+  }
+
+  /** Whether the wait receives what has ended it. If not, its signal is given back. `entry` is null for an error. */
+  accept(wait: Started, entry: Ended | null): boolean {
+    const reach = entry?.value !== undefined && this.#waits.has(wait) ? reachOf(wait.promise) : null;
+    // If the log continues, an earlier run has delivered the signal, and may have acted on it.
+    if (reach?.demand === 'lost' && !this.#execution.isBehindLog) {
+      wait.state = 'dormant';
+      this.#giveBack(wait, entry!, ['lost']);
+      return false;
+    }
+    this.#waits.delete(wait);
+    if (reach === null || reach.demand === 'awaited' || (reach.demand === 'lost' && !this.#options.isNamed)) return true;
+    const spare: Spare = { entry: entry!, demand: reach.demand };
+    const use = (): void => {
+      this.#spares.delete(wait);
+      if (spare.isTakenBack === true) this.#execution.failAttempt(reuseError(wait));
+    };
+    this.#spares.set((this.#onTrial = wait), spare);
+    reach.watch(use);
+    this.graph.onResolved = (onward) => (onward.demand === 'lost' ? onward.watch(use) : use());
+    return true;
+  }
+
+  /** Call once the microtasks have run. Returns the wait that was on trial if the handler has to run again. */
+  endTrial(): Started | null {
+    const tried = this.#onTrial;
+    this.#onTrial = this.graph.onResolved = null;
+    if (tried === null || this.#execution.isBehindLog) return null;
+    const demand = this.#spares.get(tried)?.demand ?? 'heard';
+    const isNeeded = (wait: Started): boolean => wait.state === 'open' && wait.name === tried.name && isWanted(wait);
+    return demand !== 'heard' && [...this.#waits].some(isNeeded) && this.passOn(tried.name) !== null ? tried : null;
+  }
+
+  /**
+   * Takes back the spare signals of this name, because a wait needs one. Returns whether the handler has to run again: `after` that
+   * wait has begun, or `before`, if only a recorded run can tell whether they are spare.
+   */
+  passOn(name: string): 'before' | 'after' | null {
+    const { canRestart } = this.#execution;
+    let isPassed = false;
+    for (const [wait, spare] of this.#spares) {
+      if (wait.name !== name) continue;
+      this.#spares.delete(wait);
+      if (spare.demand === 'unknown' && this.needsReplay && canRestart) return 'before';
+      if (spare.demand === 'unknown' || spare.demand === 'heard') this.#warn(name);
+      else {
+        isPassed = spare.isTakenBack = this.#execution.isSpoiled = true;
+        this.#giveBack(wait, spare.entry, ['lost', 'forwarded']);
+      }
+    }
+    return isPassed && canRestart ? 'after' : null;
+  }
+
+  review(wait: Started): void {
+    this.#toReview.add(wait);
+    this.#onChange();
+  }
+
+  /** Opens the dormant waits that are wanted again. A handler that is still catching up with its log may be about to lose them. */
+  wake(): Started[] {
+    const { log, isBehindLog } = this.#execution;
+    const woken: Started[] = [];
+    for (const wait of isBehindLog && log.undelivered.size > 0 ? [] : this.#toReview) {
+      this.#toReview.delete(wait);
+      if (wait.state !== 'dormant' || log.operations.get(wait.at)!.state !== 'dormant') continue;
+      if (isWanted(wait)) woken.push(Object.assign(wait, { state: 'open' } as const));
+      else reachOf(wait.promise).watch(() => this.review(wait));
+    }
+    return woken;
+  }
+
+  /** Other waits with one of these demands are withdrawn: a signal that passed through them would be overtaken by the next. */
+  #giveBack(wait: Started, { value, isDirect }: Ended, demands: readonly Demand[]): void {
+    const lost = [...this.#waits]
+      .filter(({ state, name, promise }) => state === 'open' && name === wait.name && demands.includes(reachOf(promise).demand))
+      .map(({ at }) => at);
+    const request = { do: 'return', ...operationOf(wait), value: value!, isDirect: isDirect === true, lost } as const;
+    void this.#execution.send(request, JSON.stringify(value).length + 8 * lost.length);
+  }
+
+  #warn(name: string): void {
+    const { handler } = this.#options;
+    const names = warned.get(handler) ?? new Set();
+    if (names.has(name)) return;
+    warned.set(handler, names.add(name));
+    process.emitWarning(
+      `the signal ${JSON.stringify(name)} went to a callback that the handler does not await, and the handler now waits for another; if that callback belongs to a race that had ended, use Promise.race or the option timeoutMs of waitForSignal`,
+      'SkeinWarning',
+    );
+  }
+}
+
+function reuseError({ name }: Started): Error {
+  return new NonDeterminismError(
+    `NonDeterminismError: waitForSignal ${JSON.stringify(name)} is awaited again after it had lost a hand-written race, but its signal has gone to a later wait; use Promise.race`,
+  );
+}
+
+function isWanted({ promise }: Started): boolean {
+  const { demand } = reachOf(promise);
+  return demand !== 'lost' && demand !== 'forwarded';
+}
