@@ -34,7 +34,7 @@ const SLOW = [
   'test/features/mesh/{awaited-calls,isolation,live,module,sentences-live,two-phase}.test.ts',
   'test/features/forges/{github,linear}.test.ts',
   'test/features/models/run.test.ts',
-  'test/features/run/{catalogue,claims,conversations,directory,draft,elsewhere,estimated-cost,land-hooks,merges,reputation,review,screening,verdict}.test.ts',
+  'test/features/run/{catalogue,claims,conversations,directory,draft,elsewhere,estimated-cost,land-hooks,merges,pull-requests,reputation,review,screening,verdict}.test.ts',
   'test/features/run/checks/{activities,changes,dependencies,private-copies}.test.ts',
   'test/features/run/goals/goals.test.ts',
   'test/features/run/routing/{added-tasks,machines}.test.ts',

@@ -23,6 +23,8 @@ export type {
   NewTask,
   Replied,
   ReplyOptions,
+  ResolveOptions,
+  TaskPullRequest,
   TaskAttributes,
   TaskCheckout,
   TaskEditOptions,

@@ -227,6 +227,7 @@ export const OPENERS: Readonly<Record<string, Opener>> = {
       draft: 'starts an agent program',
       start: 'starts agent programs',
       publish: 'pushes',
+      publishTasks: 'pushes',
       drill: 'starts programs',
     },
   },

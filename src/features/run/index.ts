@@ -20,6 +20,8 @@ export type {
   TaskCheckout,
   PublishOptions,
   PullRequest,
+  ResolveOptions,
+  TaskPullRequest,
   ResumeLimits,
   ResumeOptions,
   ReviewDecision,
@@ -85,10 +87,12 @@ export { type ChangedFile, changedFiles, filePatch } from './evidence/changed-fi
 export { addTask, addTasks, cancelTask } from './delivery/edit-tasks.ts';
 export { sendSigned, personOf } from './delivery/signed-commands.ts';
 export { mergeIntoRun } from './delivery/merge-into-run.ts';
-export { openTask, replyToTask } from './delivery/reply-to-task.ts';
+export { openTask, type ReplySite, replyToTask } from './delivery/reply-to-task.ts';
 export { editedCheckouts, removeCheckouts } from './delivery/task-checkout.ts';
 export { Notifier } from './delivery/notifications.ts';
 export { publishRun } from './delivery/publish-run.ts';
+export { publishTasks, tasksToPublish } from './delivery/publish-tasks.ts';
+export { type Resolver, resolverOf } from './delivery/resolve-conflicts.ts';
 export { pullRequestText } from './delivery/pull-request-text.ts';
 export { haltScopes } from './halt-scopes.ts';
 export { withGoalModules } from './goal-modules.ts';

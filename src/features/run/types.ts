@@ -5,7 +5,7 @@
 import type { memory, work } from '../../core/contracts/index.ts';
 import type { RunCaller } from './caller.ts';
 import type { GoalPack } from './goal-types.ts';
-import type { Allowances } from '../../platform/types.ts';
+import type { Allowances, Problem } from '../../platform/types.ts';
 
 /** The committed state of a run. */
 export interface RunView {
@@ -432,8 +432,18 @@ export interface AddedTasks {
   readonly notes: readonly string[];
 }
 
-/** Options of `Fleet.land`. */
-export interface LandOptions {
+/** What `Runs.land`, `Runs.publish` and `Runs.publishTasks` do about a conflict. */
+export interface ResolveOptions {
+  /** True has the task's agent resolve it, which costs money within the run's limits. Default: false. */
+  readonly resolve?: boolean;
+  /** The daily budget for that, in millionths of a USD. Default: none. */
+  readonly costDayMax?: number | null;
+  /** Receives a sentence when such a merge starts. */
+  readonly onResolve?: (message: string) => void;
+}
+
+/** Options of `Fleet.land`. No conflict is resolved with `dryRun` or `plan`. */
+export interface LandOptions extends ResolveOptions {
   /** False skips the repository's commit hooks, like `git commit --no-verify`. Default: true. */
   readonly hooks?: boolean;
   /** True only reports what would land: no check runs and the branch does not move. */
@@ -445,7 +455,9 @@ export interface LandOptions {
 }
 
 /** Options of `Fleet.publish`. */
-export interface PublishOptions {
+export interface PublishOptions extends ResolveOptions {
+  /** The service behind the remote, which is then used instead of `gh`. Its token comes from the environment. */
+  readonly forge?: 'github' | 'gitea';
   /** The remote to push to. Default: the one that the run's base branch pushes to. */
   readonly remote?: string;
   /** The branch that the pull request targets. Default: the branch that the run started from. */
@@ -528,6 +540,18 @@ export interface RunEvidence {
 export type PullRequest =
   | { readonly published: true; readonly url: string; readonly updated?: true }
   | { readonly published: false; readonly why: string; readonly commands: readonly string[] };
+
+/** One result of `Runs.publishTasks`. */
+export type TaskPullRequest = PullRequest & {
+  readonly task: string;
+  readonly title: string;
+  readonly body: string;
+  /** The branch that was pushed, and the one that the pull request targets. */
+  readonly branch?: string;
+  readonly base?: string;
+  /** Set if publishing this task failed. */
+  readonly problem?: Problem;
+};
 
 export interface ResumeOptions {
   /** As in `RunRequest`. */

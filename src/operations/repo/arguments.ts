@@ -49,6 +49,18 @@ const choice: OptionRule = (value, name) => {
   return is.object(value, name) ?? wrong ?? texts(args, `${name}.args`) ?? texts(capabilities, `${name}.capabilities`);
 };
 
+const resolving = is.shape({
+  resolve: is.boolean,
+  costDayMax: micros,
+  onResolve: is.function,
+  forge: is.oneOf('github', 'gitea'),
+});
+/** Released callers may pass properties of their own. */
+const delivering: OptionRule = (value, name) => {
+  const { resolve, costDayMax, onResolve, forge } = (value ?? {}) as Readonly<Record<string, unknown>>;
+  return options(value, name) ?? resolving({ resolve, costDayMax, onResolve, forge }, name);
+};
+
 const drafting = is.shape({
   from: is.required(is.path),
   out: is.path,
@@ -106,8 +118,9 @@ const RULES: Readonly<Record<Method, Readonly<Record<string, OptionRule>>>> = {
     options: is.optional(is.shape({ by: text, id: text, task: text, costMax: micros, costDayMax: micros })),
   },
   open: { run, task: text },
-  land: { run, tasks: is.listOf(text), options },
-  publish: { run, text: is.object, options },
+  land: { run, tasks: is.listOf(text), options: delivering },
+  publish: { run, text: is.nullable(is.object), options: delivering },
+  publishTasks: { run, tasks: is.listOf(text), options: delivering },
   drop: { run, options: is.object },
   prune: { options: pruning },
   agents: { configured: is.optional(is.listOf(choice)) },

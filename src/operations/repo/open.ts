@@ -14,7 +14,7 @@ import type { Outcome } from '../../platform/types.ts';
 import { isRestoring } from '../backup/restoring.ts';
 import type { Fleet, OpenFleet, Runs } from './types.ts';
 import { type Site, listRuns, readRun, runMetrics, runEvidence, saveReport, savedReport, siteOfRun } from './run-records.ts';
-import { land, publish } from './land.ts';
+import { land, publish, publishTasks } from './land.ts';
 import { orderHalt } from './run-halts.ts';
 import { verifyOne, verifyAll, prove, replay, explain, fork, readLetters, decideLetter } from './ledger-queries.ts';
 
@@ -123,6 +123,7 @@ function fleetAt(site: Site): Fleet {
 
     land: (run, tasks, options) => land(site, run, tasks, options),
     publish: (run, text, options) => publish(site, run, text, options),
+    publishTasks: (run, tasks, options) => publishTasks(site, run, tasks, options),
 
     drop: async (run, options) => (await retention()).dropRun(site, run, options),
     prune: async (options) => (await retention()).pruneRuns(site, options),

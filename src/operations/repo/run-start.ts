@@ -9,6 +9,8 @@ import type { LiveOptions } from '../../features/run/live.ts';
 import type { Machines } from '../../features/run/remote/remote-workers.ts';
 import { isFree, type MoneyOfDay, shareOfDay, spentBy } from '../../features/run/daily-budget.ts';
 import { refuse } from '../../platform/problem.ts';
+import type { ReplySite } from '../../features/run/delivery/reply-to-task.ts';
+import type { Resolver } from '../../features/run/delivery/resolve-conflicts.ts';
 import type { ReviewSite } from '../../features/run/delivery/review-run.ts';
 import { standingsOf, withReputations } from '../../features/run/reputation/reputation.ts';
 import { roomOnDisk } from '../../features/run/disk-space.ts';
@@ -20,6 +22,7 @@ import type {
   Prepared,
   Replied,
   ReplyOptions,
+  ResolveOptions,
   ResumeLimits,
   ResumeOptions,
   ReviewDecision,
@@ -162,10 +165,17 @@ export async function reply(
 
 export async function merge(site: Site, run: string, commit: string, options: MergeOptions): Promise<Outcome<Merged>> {
   const { mergeIntoRun } = await import('../../features/run/delivery/merge-into-run.ts');
-  const { costMax = null, costDayMax = null } = options;
+  return mergeIntoRun(mergeSite(site, run, options), run, commit, options);
+}
+
+export async function resolver(site: Site, run: string, options: ResolveOptions): Promise<Resolver> {
+  const { resolverOf } = await import('../../features/run/delivery/resolve-conflicts.ts');
+  return resolverOf(mergeSite(site, run, { costDayMax: options.costDayMax ?? null }), run, options);
+}
+
+function mergeSite(site: Site, run: string, { costMax = null, costDayMax = null }: MergeOptions): ReplySite {
   const limits = { agentsMax: null, attemptsMax: null, wallTimeMs: null, costMax, costDayMax };
-  const resume = (message: work.Reply): Promise<Outcome<LiveRun>> => resumeRun(site, run, limits, {}, message);
-  return mergeIntoRun({ ...site, ...siteOfRun(site, run), resume }, run, commit, options);
+  return { ...site, ...siteOfRun(site, run), resume: (message) => resumeRun(site, run, limits, {}, message) };
 }
 
 /** Opens a run that has ended, under its own limits, without starting an agent. */

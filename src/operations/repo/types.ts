@@ -31,6 +31,7 @@ import type {
   Replied,
   ReplyOptions,
   TaskCheckout,
+  TaskPullRequest,
 } from '../../features/run/types.ts';
 import type { Outcome, Explanation, DeadLetterDone, RaisedLimit } from '../../platform/types.ts';
 import type { DrillReport, HaltRow, HaltRequest, HaltReport, ResumeReport, OperatorsReport } from '../../platform/halt/types.ts';
@@ -128,12 +129,20 @@ export interface Runs {
   open(run: string, task: string): Promise<Outcome<TaskCheckout>>;
   /** Lands the run, or only some of its tasks, on the branch that is checked out. */
   land(run: string, tasks: readonly string[], options?: LandOptions): Promise<Outcome<LandReport>>;
-  /** Pushes the run's branch and opens or updates its pull request with `gh`. Without `gh` or a remote, returns the commands to do so. */
+  /**
+   * Pushes the run's branch and opens or updates its pull request, keeping what people added to it. With a `text` of null, Skein writes it.
+   * Without a remote, or without both `gh` and a forge, returns the commands to do so.
+   */
   publish(
     run: string,
-    text: { readonly title: string; readonly body: string },
+    text: { readonly title: string; readonly body: string } | null,
     options?: PublishOptions,
   ): Promise<Outcome<PullRequest>>;
+  /**
+   * Like `publish`, with a branch and a pull request for each of these tasks and those that they need; for every landed task if the list
+   * is empty. Each branch is checked before it is pushed. A task that fails has a `problem`, and the others are still published.
+   */
+  publishTasks(run: string, tasks: readonly string[], options?: PublishOptions): Promise<Outcome<readonly TaskPullRequest[]>>;
   /** Removes a run with its branch and refs. Fails for a live run and, without `force`, for one with unmerged or held changes. */
   drop(run: string, options: { readonly force: boolean }): Promise<Outcome<{ readonly freedBytes: number | null }>>;
   /** Removes ended runs that are not among the newest `keep` and are older than `days`, and returns their numbers. `dryRun` only lists them. */

@@ -1,4 +1,5 @@
-/** Questions, replies, edits and pull requests, through the commands that a user types, with real git and real checks. */
+/** Questions, replies and edits, through the commands that a user types, with real git and real checks. */
+import { spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';
@@ -54,6 +55,11 @@ it('a question is answered after the run has ended, and a landed task takes anot
   expect(steps).toMatch(/asked: .*Which database[^]*reply by .*USE staging/);
   await expectProven(top);
   expect(await typed(top, 'land')).toMatchObject({ code: 0, tasks: ['m', 'm.2'] });
+
+  const holders = () => spawnSync('grep', ['-rla', 'USE production', top, process.env.SKEIN_CACHE], { encoding: 'utf8' }).stdout;
+  expect(holders()).toContain('.skein/runs/1');
+  expect(await typed(top, 'runs', 'drop', '1')).toMatchObject({ code: 0 });
+  await expect.poll(holders, { timeout: 30_000 }).toBe('');
 });
 
 it('a reply reaches a working agent before its change lands, and survives a crash', TIMEOUT, async () => {
@@ -132,23 +138,4 @@ it('a person is notified once, by a webhook or a command, and again only after a
   vi.stubEnv('SKEIN_NOTIFY', 'cat > ../notification');
   await typed(top, 'reply', 'm', '-m', 'guess');
   expect(JSON.parse(readFileSync(join(top, '../notification'), 'utf8'))).toMatchObject({ next: 'skein reply 1 m -m TEXT' });
-});
-
-it('publishing again updates the open pull request', TIMEOUT, async () => {
-  const top = repository('pr-again', FILES);
-  const outside = dirname(top);
-  git(outside, 'init', '-q', '--bare', 'origin.git');
-  git(top, 'remote', 'add', 'origin', join(outside, 'origin.git'));
-  const url = 'https://example.invalid/pull/1';
-  const exists = `printf 'a pull request for branch "skein/1" into branch "main" already exists:\\n${url}\\n' >&2; exit 1`;
-  const gh = `#!/bin/sh\nif [ $2 = create ] && [ -e ../body ]; then ${exists}; fi\necho "$2 $3" >> ../calls; cat > ../body; echo ${url}\n`;
-  writeFileSync(join(outside, 'gh'), gh, { mode: 0o755 });
-  vi.stubEnv('PATH', `${outside}:${process.env.PATH}`);
-  await typed(top, 'run', ...FLAGS, '--agent', 'echo edited >> notes');
-  expect(await typed(top, 'pr')).toMatchObject({ code: 0, url });
-  await typed(top, 'reply', 'm', '-m', 'once more');
-  expect(await typed(top, 'pr')).toMatchObject({ code: 0, url, updated: true });
-  expect(readFileSync(join(outside, 'calls'), 'utf8')).toBe(`create --head\nedit ${url}\n`);
-  expect(readFileSync(join(outside, 'body'), 'utf8')).toContain('| m.2');
-  expect(git(join(outside, 'origin.git'), 'rev-parse', 'skein/1')).toBe(git(top, 'rev-parse', 'skein/1'));
 });

@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { openRuns } from '../../../src/runs.ts';
 import { commit, project } from './moving-main.ts';
+import { skein } from './process.ts';
 import { git, request } from './repositories.ts';
 
 const TIMEOUT = { timeout: 180_000 };
@@ -88,4 +89,44 @@ it('markers are rejected, a dropped side is held, and a failed merge gives way t
   await typed('approve', '1', 'm.2');
   expect(await typed('resume')).toMatchObject({ code: 0, landed: 3 });
   expect([git(top, 'rev-parse', 'skein/1^2'), git(top, 'show', 'skein/1:renamed')]).toEqual([newest, `${lines}task\nmain`]);
+});
+
+it('skein land has conflicts resolved unless told not to, also for one task and after main moved again', TIMEOUT, async () => {
+  const lines = 'one\n1\n2\n3\n4\n5\n';
+  const { top, run, typed, script, calls } = project('land-merge', { notes: lines });
+  await run({ a: `sed 's/one/task/' notes > t; mv t notes`, b: 'echo b >> notes' });
+  commit(top, { notes: lines.replace('one', 'main') });
+  calls();
+  for (const flag of ['--no-resolve', '--dry-run', '--plan=0'])
+    expect(await typed('land', flag)).toMatchObject({ code: 1, what: expect.stringMatching(/^a conflicts with \S+ in notes$/) });
+  expect(calls()).toEqual([]);
+
+  script('merge', `printf 'main task\\n1\\n2\\n3\\n4\\n5\\nb\\n' > notes; echo > adapted`);
+  expect(await typed('land', '1', 'a')).toMatchObject({ code: 0, tasks: ['a', 'a.2'] });
+  expect([git(top, 'show', 'HEAD:notes'), git(top, 'ls-files', 'adapted')]).toEqual(['main task\n1\n2\n3\n4\n5', 'adapted']);
+  commit(top, { other: '' });
+  expect(await typed('land')).toMatchObject({ code: 0, tasks: ['b'] });
+  expect([git(top, 'diff', '--name-only', 'skein/1'), git(top, 'log', '--merges'), calls()]).toEqual(['other', '', ['merge']]);
+  expect(await typed('land')).toMatchObject({ how: 'already there' });
+  expect(await typed('runs', 'drop', '1')).toMatchObject({ code: 0 });
+});
+
+it('a resolution survives a crash and stays within the budget', TIMEOUT, async () => {
+  const { top, outside, run, typed, script, calls } = project('merge-crash', { notes: 'one\n' });
+  commit(top, { 'skein.yaml': JSON.stringify({ agents: { paid: { command: `sh ${outside}/agent.sh`, price: 1 } } }) });
+  await run({ a: 'echo task >> notes' }, '--agent', 'paid', '--max-cost', '1');
+  commit(top, { notes: 'one\nmain\n' });
+  calls();
+  expect(await typed('land')).toMatchObject({ code: 3, what: expect.stringContaining('would exceed the budget') });
+  expect(calls()).toEqual([]);
+
+  script('merge', `while [ ! -e ${outside}/gate ]; do sleep 0.1; done; printf 'one\\ntask\\nmain\\n' > notes`);
+  const first = skein(top, ['resume', '--max-cost', '5', '--yes']);
+  await first.event(({ state }) => state === 'working');
+  first.kill('SIGKILL');
+  await first.ended;
+  writeFileSync(join(outside, 'gate'), '');
+  expect(await typed('resume')).toMatchObject({ code: 0, landed: 2 });
+  expect(await typed('land')).toMatchObject({ code: 0, tasks: ['a'] });
+  expect([git(top, 'diff', 'skein/1'), (await typed('verify', '1')).findings]).toEqual(['', []]);
 });

@@ -4,7 +4,7 @@ import { dirname, join } from 'node:path';
 import { typedHere } from './process.ts';
 import { git, repository } from './repositories.ts';
 
-export const KEEP_BOTH = `for f in $(grep -rl '^<<<<<<<' . --exclude-dir=.git); do grep -v '^[<=>]\\{7\\}' $f > ../kept; cat ../kept > $f; done`;
+const KEEP_BOTH = `for f in $(grep -rl '^<<<<<<<' . --exclude-dir=.git); do grep -v '^[<=>]\\{7\\}' $f > ../kept; cat ../kept > $f; done`;
 
 export function project(name, files) {
   const top = repository(name, { value: 'good\n', ...files });
@@ -33,18 +33,9 @@ echo $s >> ${outside}/calls; printf %s "$SKEIN_PROMPT" > ${outside}/prompt; sh $
         script(id, text);
         return ['-m', `Task ${id} (id: ${key})\nDO ${id}`];
       });
+      const agent = flags.includes('--agent') ? [] : ['--agent', `sh ${outside}/agent.sh`];
       const check = flags.includes('--check') ? [] : ['--check', 'grep -q good value'];
-      return typed(
-        'run',
-        ...messages,
-        '--agent',
-        `sh ${outside}/agent.sh`,
-        '--no-sandbox',
-        '--max-agents',
-        '1',
-        ...check,
-        ...flags,
-      );
+      return typed('run', ...messages, ...agent, '--no-sandbox', '--max-agents', '1', ...check, ...flags);
     },
     reply: (task, text) => {
       script('reply', text);

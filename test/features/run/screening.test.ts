@@ -218,7 +218,7 @@ describe('skein land', { timeout: 120_000 }, () => {
     writeFileSync(join(top, 'a.txt'), 'mine\n');
     git(top, 'commit', '-qam', 'Edit a');
     writeFileSync(join(top, 'notes.txt'), 'mine\n');
-    expect((await typedHere(top, ['land', '1'])).stdout).toContain('skein land 1 c; or merge');
+    expect((await typedHere(top, ['land', '1', '--no-resolve'])).stdout).toContain('skein land 1 c; or merge');
     expect(await typed(top, 'land', '1', 'c')).toMatchObject({ code: 0, notes: [expect.stringContaining('uncommitted edits')] });
     expect(git(top, 'diff', '--name-only')).toBe('notes.txt');
   });

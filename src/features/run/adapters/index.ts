@@ -96,7 +96,6 @@ export {
   resolveConflicts,
   runtimeGit,
 } from './repository/index.ts';
-export type { Rebase } from './repository/onto.ts';
 export { git, type GitOptions, repositoryAt, gitOk, runtimeDirectory, type GitResult } from './repository/git.ts';
 export { unlandedCommits } from './repository/landed.ts';
 export { taskSlug, runtimeGitOf } from './repository/names.ts';
@@ -120,7 +119,10 @@ export { mcpNotes, memoriesText, type MemoryNote } from './agents/memory/access.
 export { serveMemoryTools } from './agents/memory/mcp-server.ts';
 export { callMemoryTool, PROPOSAL_CHARS_MAX, QUESTION_CHARS_MAX } from './agents/memory/tools.ts';
 export type { AskMemory } from './agents/needs.ts';
-export { contains, mergeBase, mergeCommits, startMerge } from './repository/merge-commits.ts';
+export { contains, mergeBase, mergeCommits, objectsOf, startMerge } from './repository/merge-commits.ts';
 export { commitNamed } from './repository/open.ts';
 export { keepRef } from './repository/refs.ts';
 export { changeRef } from './repository/names.ts';
+export { madeFrom, RunHistory } from './repository/landed.ts';
+export type { ObjectOptions } from './repository/merge-commits.ts';
+export { type Blocked, type LandedCommit, type Rebase, Transplant } from './repository/transplant.ts';

@@ -55,3 +55,4 @@ export { ONLY_COMMENTS } from './landing/completion.ts';
 export { currentTask, hasReply, whyNoReply } from './conversation.ts';
 export { hasMerge } from './merges.ts';
 export { ConflictedText, type Side } from './screening/resolutions.ts';
+export { isBusy, isOver } from './records.ts';

@@ -566,6 +566,36 @@ describe('replying to a task', () => {
     expect([run.task().state, run.task().attempts.length, run.run.phase]).toEqual(['landed', 2, 'finished']);
   });
 
+  it("a merge continues the task's session, and starts again if the tip moves in conflict with it", () => {
+    const run = new Run({ agents: [agent('one'), agent('two')] });
+    run.work('a', {}, SESSION);
+    finish(run);
+    reply(run, { text: '', merge: { commit: 'main' } });
+    const merged = (start) => {
+      const merge = { onto: run.run.tip, base: 'theirs', start, conflicts: ['f'], conflictsTotal: 1 };
+      run.done('workspace/a.2', { ...baseline('of main'), merge });
+      run.restart();
+      expect(run.payload('workspace/a.2')).toMatchObject({ base: 'theirs', from: start, follows: 'a' });
+      expect(run.begin('a.2')).toMatchObject({
+        agent: { name: 'one' },
+        session: 's1',
+        conversation: expect.stringContaining('"f"'),
+      });
+      run.done('agent/a.2', ran(SESSION));
+      run.take('a.2');
+      vet(run, 'a.2');
+    };
+    merged('marked');
+    run.done('compose/a.2', { ok: false, conflicts: ['f'] });
+    merged('marked again');
+    expect(run.payload('compose/a.2')).toMatchObject({ merge: 'main', base: run.run.tip });
+    run.compose('a.2');
+    expect(run.payload('check/a.2')).toMatchObject({ baseline: blob('of main'), single: { parent: 'theirs' } });
+    run.check('a.2');
+    run.land('a.2');
+    expect([run.task('a.2').state, run.run.tipBaseline?.blob]).toEqual(['landed', blob('of main')]);
+  });
+
   it('a reply before the agent starts needs no further attempt, and is taken once', () => {
     const run = new Run();
     reply(run);

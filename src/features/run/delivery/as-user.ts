@@ -9,15 +9,16 @@ export function asUser(
   argv: readonly string[],
   stdin?: string,
   timeoutMs: number = TIMEOUT_MS,
+  variables: Readonly<Record<string, string>> = {},
 ): Promise<ExecResult> {
   const env = Object.fromEntries(
     Object.entries(process.env).filter((entry): entry is [string, string] => entry[1] !== undefined),
   );
   return direct(argv, {
     cwd: repository,
-    env,
+    env: { ...env, ...variables },
     timeoutMs,
-    keepBytes: 65_536,
+    keepBytes: 1024 * 1024, // the description of a pull request, as JSON
     outputBytesMax: 256 * 1024 * 1024,
     ...(stdin === undefined ? {} : { stdin }),
   });

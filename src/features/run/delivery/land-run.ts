@@ -12,12 +12,15 @@ import { fileBlobs } from '../../../runtime/embedded/blobs.ts';
 import { ownIdentity } from '../../../runtime/embedded/process-identity.ts';
 import { applyCommitRules } from '../adapters/repository/commit-rules.ts';
 import { readCommit } from '../adapters/repository/commits.ts';
-import { applyLand, planLand, type Rebase } from '../adapters/repository/onto.ts';
+import { applyLand, planLand } from '../adapters/repository/onto.ts';
+import type { Rebase } from '../adapters/repository/transplant.ts';
 import { completionText } from '../../../core/protocol/completion.ts';
 import { verdictText } from '../core/landing/commit-message.ts';
 import type { Halts } from '../../../platform/halt/halts.ts';
 import { refuse } from '../../../platform/problem.ts';
 import type { LandOptions, LandReport, RunView } from '../types.ts';
+import { outcomeOf } from './reply-to-task.ts';
+import type { Resolver } from './resolve-conflicts.ts';
 import type { Outcome } from '../../../platform/types.ts';
 
 type Refusal = Extract<Awaited<ReturnType<typeof planLand>>, { ok: false }>;
@@ -36,17 +39,30 @@ export async function landRun(
   view: RunView,
   tasks: readonly string[],
   options: LandOptions,
+  resolve?: Resolver,
 ): Promise<Outcome<LandReport>> {
   const { io, repository, halts } = site;
   const { run } = view.run.spec;
-  const scopes = [`run/${run}`, ...(view.run.spec.scopes ?? [])];
+  const scopes = scopesOf(view);
   const halted = await halts.refusal(scopes);
   if (halted !== null) return { ok: false, problem: halted };
   if (view.run.landed === 0)
     return refuse('refused', `run ${run} has no landed changes to put on your branch`, [], `skein runs open ${run}`);
-  const rebase = view.run.spec.regenerate === undefined ? undefined : regeneratingRebase(site, view, scopes);
-  const plan = await planLand(io, repository, run, tasks.length === 0 ? undefined : tasks, rebase);
-  if (!plan.ok) return refuse('refused', plan.message, plan.paths, nextStep(view, plan));
+  const rebase = regeneratingRebase(site, view);
+  const merges = view.tasks.filter(
+    ({ merge, state, follows }) => merge !== undefined && state === 'landed' && tasks.includes(follows!),
+  );
+  const named = tasks.length === 0 ? undefined : [...tasks, ...merges.map(({ spec }) => spec.id)];
+  const plan = await planLand(io, repository, run, named, rebase);
+  if (!plan.ok) {
+    const { merge, message, paths } = plan;
+    if (merge === undefined || resolve === undefined || options.dryRun === true || options.plan !== undefined)
+      return refuse('refused', message, paths, nextStep(view, plan));
+    const resolved = await outcomeOf(() => resolve(merge, 'your branch', plan.tasks!.conflicting[0]));
+    if (resolved.ok) return landRun(site, resolved.value, tasks, options);
+    const { kind, what, details, next } = resolved.problem;
+    return refuse(kind, `${message}, and ${what}`, details, `${next}; or ${nextStep(view, plan)}`);
+  }
   const report = {
     branch: plan.branch.replace('refs/heads/', ''),
     from: plan.from,
@@ -64,7 +80,7 @@ export async function landRun(
     const what = `${report.branch} or run ${run} has changed since that plan was made; nothing was landed`;
     return refuse('refused', what, [], `skein land ${run} --dry-run`);
   }
-  const checked = await recheck(site, view, plan, scopes).catch((error: unknown) => error as Error);
+  const checked = await recheck(site, view, plan).catch((error: unknown) => error as Error);
   const since = await halts.refusal(scopes); // it ended the checks, and the branch is not to move
   if (since !== null) return { ok: false, problem: since };
   if (checked instanceof Error) throw checked;
@@ -109,6 +125,10 @@ export async function landRun(
   return { ok: true, value: { ...report, to: final.to, how, verdicts: checked.verdicts, notes } };
 }
 
+function scopesOf({ run: { spec } }: RunView): string[] {
+  return [`run/${spec.run}`, ...(spec.scopes ?? [])];
+}
+
 /** Hooks run outside the sandbox, where a write through a link would change the user's own packages. */
 async function provideCopies(tree: string, repository: string, { prepared }: Places): Promise<void> {
   const { provide } = await import('../adapters/environment/dependencies.ts');
@@ -143,21 +163,20 @@ function withVerdict(message: string, verdicts: readonly work.VerdictSummary[], 
 }
 
 /** The run's checks on exactly the tree that would be landed, against a baseline of today's HEAD. Verdicts already known are used. */
-async function recheck(
+export async function recheck(
   { io: gitIo, repository, places }: LandSite,
   view: RunView,
   plan: {
     readonly from: string;
     readonly to: string;
-    readonly tree: string;
     readonly commits: readonly { readonly task: string }[];
   },
-  scopes: readonly string[],
 ): Promise<work.CheckResult> {
   const { spec } = view.run;
-  return withActivities(places, spec, { scopes, key: plan.to }, async (table, io) => {
+  return withActivities(places, spec, { scopes: scopesOf(view), key: plan.to }, async (table, io) => {
     const { run, checks, setup, sandbox } = spec;
     const { tree: fromTree } = await readCommit(gitIo, plan.from, { cwd: repository, asUser: true });
+    const { tree } = await readCommit(gitIo, plan.to, { cwd: repository, asUser: true });
     const baseline = await table['work.baseline'](
       { run, repository, commit: plan.from, tree: fromTree, checks, setup, budget: spec.limits.wallTime, sandbox },
       io,
@@ -173,7 +192,7 @@ async function recheck(
         task: 'land',
         fence: 0,
         commit: plan.to,
-        tree: plan.tree,
+        tree,
         checks,
         taskChecks,
         mends: [],
@@ -191,14 +210,12 @@ async function recheck(
 }
 
 /** A commit that gets another parent has its derived files regenerated, as in the landing queue. */
-function regeneratingRebase(
-  { io: gitIo, repository, places }: LandSite,
-  { run: { spec }, tasks }: RunView,
-  scopes: readonly string[],
-): Rebase {
+export function regeneratingRebase({ io: gitIo, repository, places }: LandSite, view: RunView): Rebase | undefined {
+  const [{ spec }, { tasks }, scopes] = [view.run, view, scopesOf(view)];
+  if (spec.regenerate === undefined) return undefined;
   const { run, setup, sandbox } = spec;
   const regenerate = {
-    ...spec.regenerate!,
+    ...spec.regenerate,
     setup,
     sandbox,
     installOnline: setup !== null || tasks.some((task) => task.installOnline === true),

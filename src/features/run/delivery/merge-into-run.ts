@@ -2,9 +2,8 @@
 import type { work } from '../../../core/contracts/index.ts';
 import { failure, unwrap } from '../../../platform/problem.ts';
 import type { Outcome } from '../../../platform/types.ts';
-import { runtimeGit } from '../adapters/repository/compose.ts';
 import { repositoryAt } from '../adapters/repository/git.ts';
-import { contains, mergeBase, mergeCommits } from '../adapters/repository/merge-commits.ts';
+import { contains, mergeBase, mergeCommits, objectsOf } from '../adapters/repository/merge-commits.ts';
 import { commitNamed } from '../adapters/repository/open.ts';
 import { keepRef } from '../adapters/repository/refs.ts';
 import { currentTask, whyNoReply } from '../core/conversation.ts';
@@ -24,7 +23,7 @@ export function mergeIntoRun(site: ReplySite, run: string, revision: string, opt
       const { view, live }: { view: RunView; live: boolean } =
         resumed === null ? unwrap(await site.read()) : { view: resumed.view(), live: true };
       if (view.tasks.some((task) => hasMerge(task, id))) return { run, resumed };
-      const objects = await runtimeGit(io, site.places, { run, repository });
+      const objects = await objectsOf(io, repository);
       const shared = await mergeBase(io, objects, view.run.tip, commit);
       if (shared === commit) return { run, resumed };
       if (shared === null)

@@ -1,52 +1,60 @@
-/** `skein pr`: pushes a run's branch and opens or updates its pull request. */
-import { findOnPath } from '../adapters/agents/presets/presets.ts';
-import { asUser } from './as-user.ts';
-import type { Halts } from '../../../platform/halt/halts.ts';
-import { refuse } from '../../../platform/problem.ts';
-import { pullRequestTarget } from './pull-request-target.ts';
+/** `skein pr RUN`: pushes a run's branch and opens or updates its pull request. */
+import { unwrap } from '../../../platform/problem.ts';
 import type { Outcome } from '../../../platform/types.ts';
+import { madeFrom, RunHistory } from '../adapters/repository/landed.ts';
+import { contains, mergeBase, mergeCommits, objectsOf } from '../adapters/repository/merge-commits.ts';
 import type { PublishOptions, PullRequest, RunView } from '../types.ts';
+import type { LandSite } from './land-run.ts';
+import { commandAgain, PullRequestService } from './pull-request-service.ts';
+import { pullRequestTarget } from './pull-request-target.ts';
+import { pullRequestText } from './pull-request-text.ts';
+import { outcomeOf } from './reply-to-task.ts';
+import type { Resolver } from './resolve-conflicts.ts';
 
-export async function publishRun(
-  { repository, halts }: { readonly repository: string; readonly halts: Halts },
+export function publishRun(
+  site: LandSite,
   view: RunView,
-  text: { readonly title: string; readonly body: string },
+  text: { readonly title: string; readonly body: string } | null,
   options: PublishOptions,
+  resolve?: Resolver,
 ): Promise<Outcome<PullRequest>> {
-  const { run } = view.run.spec;
-  const branch = `skein/${run}`;
-  const target = await pullRequestTarget(repository, view.run.spec, options);
-  if (!target.ok) return target;
-  const { remote, flags } = target.value;
-  const again = Object.entries(options).map(([name, value]) => ` --${name} ${value}`);
-  const commands = [`git push ${remote ?? '<remote>'} ${branch}`, `skein pr ${run}${again.join('')}`];
-  if (remote === null) return { ok: true, value: { published: false, why: 'this repository has no remote', commands } };
-  if (findOnPath('gh', process.env.PATH ?? '') === null)
-    return { ok: true, value: { published: false, why: 'gh is not on PATH', commands } };
-  const halted = await halts.refusal([`run/${run}`]);
-  if (halted !== null) return { ok: false, problem: halted };
-  const pushed = await asUser(repository, ['git', 'push', remote, `refs/heads/${branch}:refs/heads/${branch}`]);
-  if (pushed.exitCode !== 0)
-    return refuse(
-      'missing',
-      `git push to ${remote} failed with exit code ${pushed.exitCode}`,
-      [pushed.stderr.toString().trim()],
-      commands[0]!,
-    );
-  const since = await halts.refusal([`run/${run}`]);
-  if (since !== null) return { ok: false, problem: since };
-  const content = ['--title', text.title, '--body-file', '-'];
-  const created = await asUser(repository, ['gh', 'pr', 'create', ...flags, ...content], text.body);
-  // gh knows which open pull request has this head and base, also across forks, and names it.
-  const existing = created.exitCode === 0 ? undefined : /already exists:\s+(https?:\/\/\S+)/.exec(created.stderr.toString())?.[1];
-  const made = existing === undefined ? created : await asUser(repository, ['gh', 'pr', 'edit', existing, ...content], text.body);
-  if (made.exitCode !== 0)
-    return refuse(
-      'missing',
-      `gh pr ${existing === undefined ? 'create' : 'edit'} failed with exit code ${made.exitCode}`,
-      [made.stderr.toString().trim()],
-      commands[1]!,
-    );
-  if (existing !== undefined) return { ok: true, value: { published: true, url: existing, updated: true } };
-  return { ok: true, value: { published: true, url: made.stdout.toString().trim().split('\n').at(-1) ?? '' } };
+  return outcomeOf(async () => {
+    const { run } = view.run.spec;
+    const [branch, again] = [`skein/${run}`, commandAgain([run], options)];
+    const service = await PullRequestService.open(site, view, options, again);
+    if (typeof service === 'string') {
+      const remote = unwrap(await pullRequestTarget(site.repository, view.run.spec, options))?.remote ?? '<remote>';
+      return { published: false, why: service, commands: [`git push ${remote} ${branch}`, again] };
+    }
+    const { now = view, isPushed = false } = resolve === undefined ? {} : await catchUp(site, service, run, resolve);
+    if (!isPushed) await service.push(`refs/heads/${branch}`, branch, `git push ${service.target.remote} ${branch}`);
+    const { url, isNew } = await service.publish({ ...(text ?? pullRequestText(now)), branch, base: service.target.base });
+    return { published: true, url, ...(isNew ? {} : { updated: true as const }) };
+  });
+}
+
+/** Merges what people pushed to the branch, and a base that conflicts with it. `isPushed`: the remote has all of the run's branch. */
+async function catchUp(
+  { io, repository }: LandSite,
+  service: PullRequestService,
+  run: string,
+  resolve: Resolver,
+): Promise<{ readonly now?: RunView | undefined; readonly isPushed?: boolean }> {
+  const history = await RunHistory.read(io, repository, run);
+  if (history === null) return {};
+  const objects = await objectsOf(io, repository);
+  const [pushed, base] = [await service.fetchBranch(`skein/${run}`), await service.fetchBase()];
+  const isPushed = pushed !== null && (await contains(io, objects, pushed, history.tip));
+  // Another clone may have a run of the same number. The push then fails.
+  if (pushed !== null && !isPushed && !history.landings.some(madeFrom(await history.since(pushed)))) return {};
+  const conflictsWithBase = async (head: string): Promise<boolean> =>
+    base !== null &&
+    (await mergeBase(io, objects, head, base.commit)) !== null &&
+    !(await mergeCommits(io, objects, head, base.commit)).ok;
+  if (isPushed && !(await conflictsWithBase(pushed))) return { isPushed };
+  let now: RunView | undefined;
+  if (pushed !== null && !(await contains(io, objects, history.tip, pushed)))
+    now = await resolve(pushed, 'what was pushed to its branch');
+  if (await conflictsWithBase(now?.run.tip ?? history.tip)) now = await resolve(base!.commit, base!.name);
+  return { now };
 }

@@ -5,17 +5,30 @@ import type { Outcome } from '../../../platform/types.ts';
 import type { PublishOptions } from '../types.ts';
 
 export interface PullRequestTarget {
-  /** Null: the repository has none. */
-  readonly remote: string | null;
-  /** For `gh pr create`: `--head`, and `--base` and `--repo` where they are known. */
-  readonly flags: readonly string[];
+  readonly remote: string;
+  /** Set if the remote is pushed to at another URL than it is fetched from. */
+  readonly pushUrl: string | undefined;
+  /** The remote of the repository that gets the pull request. */
+  readonly receiving: string;
+  /** That repository, as `gh` names it. */
+  readonly repo: string | undefined;
+  /** The owner of the repository that is pushed to, if that is another one. */
+  readonly fork: string | undefined;
+  readonly base: string | undefined;
 }
 
+/** For `gh pr create`. */
+export function ghFlags({ fork, repo }: PullRequestTarget, branch: string, base: string | undefined): string[] {
+  const flags = { '--head': fork === undefined ? branch : `${fork}:${branch}`, '--base': base, '--repo': repo };
+  return Object.entries(flags).flatMap(([flag, value]) => (value === undefined ? [] : [flag, value]));
+}
+
+/** Null if the repository has no remote. */
 export async function pullRequestTarget(
   repository: string,
   { run, baseBranch }: { readonly run: string; readonly baseBranch?: string },
   options: PublishOptions,
-): Promise<Outcome<PullRequestTarget>> {
+): Promise<Outcome<PullRequestTarget | null>> {
   const listed = (await asUser(repository, ['git', 'config', '-z', '--get-regexp', '^(remote|branch)\\.'])).stdout.toString();
   const config = new Map([...listed.matchAll(/([^\0\n]+)\n([^\0]*)\0/g)].map(([, key, value]) => [key!, value!]));
   const remotes = [...config.keys()].flatMap((key) => /^remote\.(.+)\.url$/.exec(key)?.[1] ?? []);
@@ -25,7 +38,7 @@ export async function pullRequestTarget(
   const usual = remotes.length === 1 ? remotes[0] : remotes.find((name) => name === 'origin');
   const remote = options.remote ?? ofBranch('pushremote') ?? config.get('remote.pushdefault') ?? tracked ?? usual;
   const known = remotes.length === 0 ? [] : [`remotes: ${remotes.join(', ')}`];
-  if (remote === undefined && remotes.length === 0) return { ok: true, value: { remote: null, flags: [] } };
+  if (remote === undefined && remotes.length === 0) return { ok: true, value: null };
   if (remote === undefined)
     return refuse(
       'usage',
@@ -45,15 +58,11 @@ export async function pullRequestTarget(
     (tracked === remote ? undefined : tracked) ??
     remotes.find((name) => config.get(`remote.${name}.gh-resolved`) === 'base') ??
     (remotes.includes('upstream') && !(await isOnlyInFork(repository, remote, base)) ? 'upstream' : remote);
-  const from = await placeOf(repository, remote, config.get(`remote.${remote}.pushurl`) ?? config.get(`remote.${remote}.url`));
+  const pushUrl = config.get(`remote.${remote}.pushurl`);
+  const from = await placeOf(repository, remote, pushUrl ?? config.get(`remote.${remote}.url`));
   const to = await placeOf(repository, receiving, config.get(`remote.${receiving}.url`));
   const isFork = from !== null && to !== null && from.name !== to.name;
-  const flags = [
-    ['--head', `${isFork ? `${from.owner}:` : ''}skein/${run}`],
-    base === undefined ? [] : ['--base', base],
-    to === null ? [] : ['--repo', to.name],
-  ];
-  return { ok: true, value: { remote, flags: flags.flat() } };
+  return { ok: true, value: { remote, pushUrl, receiving, repo: to?.name, fork: isFork ? from.owner : undefined, base } };
 }
 
 interface Hosted {

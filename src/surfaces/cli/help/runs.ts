@@ -274,10 +274,11 @@ export const REVIEW: Commands = {
     argumentsMax: 1000,
     summary: "Bring a run's changes into your current branch",
     description: [
-      `Checks the run's landed changes again on top of your current branch, then moves that branch. The working tree must be clean. ${NEWEST} To take only some tasks, name the run and then the tasks.`,
+      `Checks the run's landed changes again on top of your current branch, then moves that branch. If a task conflicts, its agent resolves that first, within the run's limits. ${NEWEST} To take only some tasks, name the run and then the tasks.`,
     ],
     flags: {
       'no-verify': { type: 'boolean', help: "Skip the repository's commit hooks" },
+      'no-resolve': { type: 'boolean', help: 'Start no agent to resolve a conflict' },
       'dry-run': { type: 'boolean', help: 'Show what would land, and the id of that plan' },
       plan: { type: 'string', value: 'ID', help: 'Fail unless the plan is still the one that `--dry-run` showed' },
     },
@@ -289,19 +290,22 @@ export const REVIEW: Commands = {
     load: () => import('../run/commands/land.ts'),
   },
   pr: {
-    usage: '[run]',
-    argumentsMax: 1,
-    summary: 'Open or update the pull request of a run',
+    usage: '[run] [task...]',
+    argumentsMax: 1000,
+    summary: 'Open or update the pull request of a run or a task',
     description: [
-      `Pushes the run's branch and opens a pull request with the GitHub CLI, \`gh\`, or updates the title and body of the one that is open. Without \`gh\` or a remote, prints the title, the body and the commands to run. ${NEWEST}`,
+      `Pushes the run's branch, or a branch for each named task and those that it needs, and opens or updates the pull request. It uses the GitHub CLI, \`gh\`, or the \`forge\` in skein.yaml; without either, it prints the text and the commands to run. If a task conflicts with the base, its agent resolves that first, within the run's limits. ${NEWEST}`,
     ],
     flags: {
+      each: { type: 'boolean', help: 'One pull request for each landed task' },
       print: { type: 'boolean', help: 'Print the title and body; do not push' },
+      'no-resolve': { type: 'boolean', help: 'Start no agent to resolve a conflict' },
       remote: { type: 'string', value: 'NAME', help: 'Remote to push to', default: "the base branch's push remote" },
       base: { type: 'string', value: 'BRANCH', help: 'Branch to merge into', default: 'the branch that the run started from' },
     },
     examples: [
       ['skein pr', 'Open a pull request for the newest run'],
+      ['skein pr 12 parser', 'Open one for a task of run 12'],
       ['skein pr 12 --print', 'Preview its text'],
     ],
     guide: 'guides/git.md',

@@ -1,7 +1,7 @@
 import { appendFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { pullRequestTarget } from '../../../../src/features/run/delivery/pull-request-target.ts';
+import { ghFlags, pullRequestTarget } from '../../../../src/features/run/delivery/pull-request-target.ts';
 import { makeRepository } from './support.ts';
 
 const remote = (name: string, url = `/srv/${name}.git`): string => `[remote "${name}"]\nurl = ${url}\n`;
@@ -13,7 +13,8 @@ async function target(config: string, options = {}): Promise<string> {
   const top = makeRepository();
   appendFileSync(join(top, '.git', 'config'), config);
   const found = await pullRequestTarget(top, { run: '1', baseBranch: 'work' }, options);
-  return found.ok ? [found.value.remote ?? 'none', ...found.value.flags].join(' ') : found.problem.what;
+  if (!found.ok) return found.problem.what;
+  return found.value === null ? 'none' : [found.value.remote, ...ghFlags(found.value, 'skein/1', found.value.base)].join(' ');
 }
 
 it.each([

@@ -62,7 +62,7 @@ export async function applyCommitRules(
   let parent = plan.from;
   const commits: LandPlan['commits'][number][] = [];
   for (const [i, draft] of drafts.entries()) {
-    const text = { ...draft, parents: [parent], message: messages[i]! };
+    const text = { ...draft, parents: [parent, ...draft.parents.slice(1)], message: messages[i]! };
     if (signs) {
       const signed = await sign(io, repository, text);
       if (signed.exitCode !== 0) return unsigned(signed.stderr);
@@ -106,7 +106,7 @@ function sign(io: GitIo, { top }: Repository, commit: CommitText): ReturnType<Gi
   return runAsUser(
     io,
     top,
-    [...settings, 'commit-tree', '-S', commit.tree, '-p', commit.parents[0]!, '-F', '-'],
+    [...settings, 'commit-tree', '-S', commit.tree, ...commit.parents.flatMap((parent) => ['-p', parent]), '-F', '-'],
     author,
     commit.message,
   );

@@ -1,8 +1,36 @@
 /** Recognises a run's commits on the user's branches, also after they were rebased, signed, reworded or squashed. */
 import { type GitIo, repositoryAt } from './git.ts';
-import { keysIn, type Logged, logOf } from './landing.ts';
+import { keysIn, landingOf, type Logged, logOf } from './landing.ts';
 import { baseRef, branchOf } from './names.ts';
 import { readRef } from './refs.ts';
+import type { LandedCommit } from './transplant.ts';
+
+/** The commits of a run's branch, without those that it merged. */
+export class RunHistory {
+  readonly tip: string;
+  /** Oldest first. */
+  readonly commits: readonly Logged[];
+  /** Those that a task made. */
+  readonly landings: readonly LandedCommit[];
+  /** Null if the ref that marks the run's base is gone. */
+  readonly base: string | null;
+  /** The commits of other branches since the run's base. */
+  readonly since: (...heads: readonly string[]) => Promise<readonly Logged[]>;
+
+  /** Null if the run has no branch. */
+  static async read(io: GitIo, top: string, run: string): Promise<RunHistory | null> {
+    const repository = await repositoryAt(io, top);
+    const [tip, base] = [await readRef(io, repository, branchOf(run)), await readRef(io, repository, baseRef(run))];
+    if (tip === null) return null;
+    const since: RunHistory['since'] = (...range) => logOf(io, repository, [...range, ...(base === null ? [] : [`^${base}`])]);
+    return new RunHistory(tip, base, await since('--first-parent', tip), since);
+  }
+
+  private constructor(tip: string, base: string | null, commits: readonly Logged[], since: RunHistory['since']) {
+    [this.tip, this.base, this.commits, this.since] = [tip, base, commits, since];
+    this.landings = commits.flatMap((commit) => landingOf(commit).map(({ task }) => ({ ...commit, task })));
+  }
+}
 
 /** A test of whether one of these commits was made from a commit of a run. */
 export function madeFrom(commits: readonly Logged[]): (original: Logged) => boolean {
@@ -20,7 +48,7 @@ export async function unlandedCommits(io: GitIo, top: string, run: string): Prom
   const repository = await repositoryAt(io, top);
   const tip = await readRef(io, repository, branchOf(run));
   if (tip === null) return 0;
-  const own = await logOf(io, repository, [tip, '--not', `--exclude=skein/${run}`, '--branches', '--remotes']);
+  const own = await logOf(io, repository, ['--no-merges', tip, '--not', `--exclude=skein/${run}`, '--branches', '--remotes']);
   if (own.length === 0) return 0;
   const base = (await readRef(io, repository, baseRef(run))) ?? tip;
   const isHeld = madeFrom(

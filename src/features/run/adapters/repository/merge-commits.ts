@@ -1,7 +1,7 @@
 /** Merges of two commits by their history, as `git merge` makes them, without a working tree. */
 import type { work } from '../../../../core/contracts/index.ts';
 import { commitOf, readCommit, writeCommit } from './commits.ts';
-import { DURABLE, failure, git, type GitIo, type GitOptions } from './git.ts';
+import { DURABLE, failure, git, type GitIo, type GitOptions, repositoryAt } from './git.ts';
 import { resolveConflicts } from './resolve.ts';
 
 export type ObjectOptions = GitOptions & { readonly objects: string };
@@ -11,6 +11,12 @@ export type Merged =
   | { readonly ok: false; readonly conflicts: readonly string[]; readonly tree: string };
 
 const CONFLICTS_LISTED = 50;
+
+/** For a caller outside the run's host, whose own git directory is removed when the run ends. */
+export async function objectsOf(io: GitIo, top: string): Promise<ObjectOptions> {
+  const { commonDir, objects } = await repositoryAt(io, top);
+  return { cwd: commonDir, gitDir: commonDir, objects };
+}
 
 /** Conflict markers are labelled with the two ids. */
 export async function mergeCommits(io: GitIo, options: ObjectOptions, ours: string, theirs: string): Promise<Merged> {

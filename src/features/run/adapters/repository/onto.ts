@@ -3,14 +3,13 @@
  * runs the checks on exactly the tree that would become theirs. The plan writes commits but moves nothing; applying it moves
  * the branch and its working tree together, forward only, and never over a file or an edit that is not committed.
  */
-import { readCommit, writeCommit } from './commits.ts';
-import { git, type GitIo, repositoryAt } from './git.ts';
-import { mergeTrees } from './compose.ts';
-import { madeFrom } from './landed.ts';
-import { landingOf, logOf } from './landing.ts';
-import { baseRef, branchOf } from './names.ts';
+import { readCommit } from './commits.ts';
+import { git, type GitIo, gitOk, repositoryAt } from './git.ts';
+import { madeFrom, RunHistory } from './landed.ts';
+import { mergeBase } from './merge-commits.ts';
+import { branchOf } from './names.ts';
 import { inspectMove, overlapping } from './obstacles.ts';
-import { readRef } from './refs.ts';
+import { type Blocked, type Rebase, Transplant } from './transplant.ts';
 
 export interface LandPlan {
   readonly ok: true;
@@ -35,6 +34,8 @@ export interface LandRefusal {
   readonly paths: readonly string[];
   /** For a conflict: the tasks that have one, and the other tasks that were to land. */
   readonly tasks?: { readonly conflicting: readonly string[]; readonly others: readonly string[] };
+  /** For a conflict that an agent can resolve: the commit that the run has to merge. */
+  readonly merge?: string | undefined;
 }
 
 const PATHS_MAX = 20;
@@ -63,16 +64,6 @@ async function placeOf(io: GitIo, top: string): Promise<Place> {
   return { branch: symbolic.code === 0 ? symbolic.out.trim() : null, head: head.out.trim(), changed };
 }
 
-/** Puts the change from `base` to `change` on `onto`. `failure` says why derived files could not be regenerated. */
-export type Rebase = (commits: {
-  readonly base: string;
-  readonly onto: string;
-  readonly change: string;
-}) => Promise<
-  | { readonly ok: true; readonly tree: string }
-  | { readonly ok: false; readonly conflicts: readonly string[]; readonly failure?: string }
->;
-
 /** What landing the run, or only some of its tasks, on the checked-out branch would do. */
 export async function planLand(
   io: GitIo,
@@ -82,8 +73,8 @@ export async function planLand(
   rebase?: Rebase,
 ): Promise<LandPlan | LandRefusal> {
   const repository = await repositoryAt(io, top);
-  const tip = await readRef(io, repository, branchOf(run));
-  if (tip === null)
+  const history = await RunHistory.read(io, top, run);
+  if (history === null)
     return no('no-run', `run ${run} has no branch ${branchOf(run)}`, '`skein runs` lists the runs of this repository');
   const { branch, head, changed } = await placeOf(io, top);
   const short = `skein/${run}`;
@@ -94,50 +85,48 @@ export async function planLand(
       `git switch <branch>; landing would put the commits of ${short} on it`,
     );
   }
-  const base = await readRef(io, repository, baseRef(run));
-  const since = base === null ? [] : [`^${base}`];
-  const logged = await logOf(io, repository, ['--first-parent', tip, ...since]);
-  const landings = logged.flatMap((commit) => landingOf(commit).map(({ task }) => ({ ...commit, task })));
+  const { tip, base, landings } = history;
   const missing = (tasks ?? []).filter((task) => !landings.some((one) => one.task === task));
   if (missing.length > 0)
     return no('unknown-task', `not landed in run ${run}: ${missing.join(', ')}`, `git log ${short} shows what has landed`);
   // What this branch already holds of the run, whether by fast-forward or committed anew by an earlier `land`.
-  const here = await logOf(io, repository, [head, ...since]);
+  const here = await history.since(head);
   const isHere = madeFrom(here);
   const ids = new Set([...landings, ...here].map(({ commit }) => commit));
-  const foreign = base === null ? 0 : logged.filter(({ commit }) => !ids.has(commit)).length;
+  let foreign = base === null ? 0 : history.commits.filter(({ commit }) => !ids.has(commit)).length;
   const inside = { cwd: repository.commonDir, gitDir: repository.commonDir, objects: repository.objects };
   let onto = head;
   const commits: { task: string; was: string; commit: string }[] = [];
-  const conflicts = new Map<string, readonly string[]>();
+  const conflicts = new Map<string, Blocked>();
+  const isNamed = (task: string): boolean => tasks?.includes(task) ?? true;
+  const leftOut = landings.filter((one) => !isNamed(one.task) && !isHere(one));
+  const upstream = (await mergeBase(io, inside, tip, head)) === null ? null : head;
+  const transplant = new Transplant(io, inside, { tip, upstream, leftOut, rebase });
   for (const one of landings) {
-    if ((tasks !== undefined && !tasks.includes(one.task)) || isHere(one)) continue;
-    const was = await readCommit(io, one.commit, inside);
-    let { commit } = one;
-    if (was.parents[0] !== onto) {
-      const sides = { base: was.parents[0]!, onto, change: one.commit };
-      const merged: Awaited<ReturnType<Rebase>> = await (rebase?.(sides) ?? mergeTrees(io, inside, sides));
-      if (!merged.ok) {
-        if (merged.failure !== undefined && conflicts.size === 0) {
-          const message = `the derived files of ${one.task} cannot be regenerated on ${branch}: ${merged.failure}`;
-          return no('regeneration', message, `repair the command, or ${await manualMerge(io, top, head, short)}`);
-        }
-        conflicts.set(one.task, merged.conflicts);
-        continue;
+    if (!isNamed(one.task) || isHere(one)) continue;
+    const [parent, merged] = (await readCommit(io, one.commit, inside)).parents;
+    const made = parent === onto ? { ok: true as const, commit: one.commit } : await transplant.pick(one.commit, onto);
+    if (!made.ok) {
+      if (made.failure !== undefined && conflicts.size === 0) {
+        const message = `the derived files of ${one.task} cannot be regenerated on ${branch}: ${made.failure}`;
+        return no('regeneration', message, `repair the command, or ${await manualMerge(io, top, head, short)}`);
       }
-      if (merged.tree === (await readCommit(io, onto, inside)).tree) continue; // the branch has this change by another commit
-      commit = await writeCommit(repository.objects, { ...was, tree: merged.tree, parents: [onto] });
+      conflicts.set(one.task, made);
+      continue;
     }
-    commits.push({ task: one.task, was: one.commit, commit });
-    onto = commit;
+    if (merged !== undefined && made.commit === onto)
+      foreign += Number(await gitOk(io, ['rev-list', '--count', merged, `^${onto}`, `^${parent}`], inside));
+    if (made.commit === onto) continue; // the branch has this change by another commit
+    commits.push({ task: one.task, was: one.commit, commit: made.commit });
+    onto = made.commit;
   }
   const [conflict] = conflicts;
   if (conflict !== undefined) {
-    const [task, paths] = conflict;
+    const [task, { conflicts: paths, merge }] = conflict;
     const message = `${task} conflicts with ${branch} in ${paths.slice(0, 5).join(', ')}`;
     const others = [...new Set(commits.map((one) => one.task))].filter((other) => !conflicts.has(other));
     const refusal = no('conflict', message, await manualMerge(io, top, head, short), paths);
-    return { ...refusal, tasks: { conflicting: [...conflicts.keys()], others } };
+    return { ...refusal, merge, tasks: { conflicting: [...conflicts.keys()], others } };
   }
   const endangered = commits.length === 0 ? null : await endangeredWork(io, top, { from: head, to: onto }, changed);
   if (endangered !== null) return endangered;

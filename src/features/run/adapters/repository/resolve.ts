@@ -40,10 +40,17 @@ export async function resolveConflicts(
   return editTree(io, options, merge.tree, edits);
 }
 
-async function entryOf(io: GitIo, options: GitOptions, commit: string, path: string): Promise<TreeEntry | null> {
-  const [, mode, sha] =
-    /^(\d+) blob (\w+)\t/.exec(await gitOk(io, ['ls-tree', '--full-tree', commit, '--', path], options)) ?? [];
-  return mode === undefined || sha === undefined ? null : { mode, sha };
+/** Null unless the commit has an object of one of these `types` at the path. */
+export async function entryOf(
+  io: GitIo,
+  options: GitOptions,
+  commit: string,
+  path: string,
+  types: RegExp = /blob/,
+): Promise<TreeEntry | null> {
+  const [, mode, type = '', sha] =
+    /^(\d+) (\w+) (\w+)\t/.exec(await gitOk(io, ['ls-tree', '--full-tree', commit, '--', path], options)) ?? [];
+  return mode === undefined || sha === undefined || !types.test(type) ? null : { mode, sha };
 }
 
 /** The id of the merged blob; null for files that are not text. */

@@ -4,6 +4,7 @@ import { chosenRun } from '../../../../operations/run-names.ts';
 import { unwrap } from '../../../../platform/problem.ts';
 import type { Parsed } from '../../../shared/flags.ts';
 import { verdictRow } from '../report.ts';
+import { resolveOptions } from '../resolve-options.ts';
 import { verdictOf } from '../../../shared/summary.ts';
 import type { Reply, Surface } from '../../../shared/surface.ts';
 import { clean, plural, table } from '../../../shared/terminal.ts';
@@ -23,6 +24,7 @@ export async function verb(flags: Parsed, surface: Surface): Promise<Reply> {
     plan,
   } = unwrap(
     await fleet.land(run, flags.words.slice(1), {
+      ...(await resolveOptions(flags, surface, fleet.repository)),
       hooks: !flags.on('no-verify'),
       ...(dryRun ? { dryRun } : {}),
       ...(shown === null ? {} : { plan: shown }),

@@ -1,38 +1,63 @@
-/** `skein pr`: title and body of a pull request from the run's own records; opens it through `gh` where that is installed. */
+/** `skein pr`: opens or updates the pull request of a run, or one for each of its tasks. */
+import { tasksToPublish } from '../../../../features/run/delivery/publish-tasks.ts';
 import { pullRequestText } from '../../../../features/run/delivery/pull-request-text.ts';
+import type { TaskPullRequest } from '../../../../features/run/index.ts';
 import { chosenRun } from '../../../../operations/run-names.ts';
 import { failure, unwrap } from '../../../../platform/problem.ts';
 import type { Parsed } from '../../../shared/flags.ts';
-import type { Reply, Surface } from '../../../shared/surface.ts';
+import { type Reply, skeinFile, type Surface } from '../../../shared/surface.ts';
+import { clean } from '../../../shared/terminal.ts';
+import { resolveOptions } from '../resolve-options.ts';
+
+const PRINTED = { published: false as const, why: '--print', commands: [] };
 
 export async function verb(flags: Parsed, surface: Surface): Promise<Reply> {
-  const fleet = unwrap(await surface.openFleet(surface.cwd));
-  const run = unwrap(await chosenRun(fleet, flags.words[0]));
-  const { view } = unwrap(await fleet.read(run));
-  if (view.run.landed === 0) {
-    const what = `run ${run} has no landed changes to put in a pull request`;
-    throw failure('refused', what, `skein runs open ${run}`);
+  const runs = unwrap(await surface.openFleet(surface.cwd));
+  const run = unwrap(await chosenRun(runs, flags.words[0]));
+  const { view } = unwrap(await runs.read(run));
+  if (view.run.landed === 0)
+    throw failure('refused', `run ${run} has no landed changes to put in a pull request`, `skein runs open ${run}`);
+  const [tasks, isPrinting, remote, base] = [flags.words.slice(1), flags.on('print'), flags.text('remote'), flags.text('base')];
+  if (tasks.length > 0 && flags.on('each')) throw failure('usage', '--each takes no tasks', `skein pr ${run} --each`);
+  const { forge } = isPrinting ? {} : unwrap(await skeinFile(runs.repository));
+  const options = {
+    ...(remote === null ? {} : { remote }),
+    ...(base === null ? {} : { base }),
+    ...(forge === undefined ? {} : { forge }),
+    ...(await resolveOptions(flags, surface, runs.repository)),
+  };
+  const schema = 'skein.pull-request.v1';
+  if (tasks.length === 0 && !flags.on('each')) {
+    const result = isPrinting ? PRINTED : unwrap(await runs.publish(run, null, options));
+    const text = pullRequestText(unwrap(await runs.read(run)).view);
+    return {
+      document: { schema, run, ...text, ...result },
+      text: (style) =>
+        result.published
+          ? [result.updated === true ? `updated ${result.url}` : result.url]
+          : [
+              style.paint('strong', text.title),
+              '',
+              text.body.trimEnd(),
+              ...(isPrinting ? [] : ['', style.paint('dim', `no pull request was opened: ${result.why}`), ...result.commands]),
+            ],
+    };
   }
-  const text = pullRequestText(view);
-  const [remote, base] = [flags.text('remote'), flags.text('base')];
-  const result = unwrap(
-    flags.on('print')
-      ? { ok: true as const, value: { published: false as const, why: '--print', commands: [] } }
-      : await fleet.publish(run, text, { ...(remote === null ? {} : { remote }), ...(base === null ? {} : { base }) }),
-  );
-  const document = { schema: 'skein.pull-request.v1', run, ...text, ...result };
+  const pullRequests: readonly TaskPullRequest[] = isPrinting
+    ? tasksToPublish(view, tasks).map((task) => ({ task, ...pullRequestText(view, task), ...PRINTED }))
+    : unwrap(await runs.publishTasks(run, tasks, options));
+  const problems = pullRequests.flatMap(({ problem }) => problem ?? []);
+  if (problems.length === pullRequests.length) unwrap({ ok: false, problem: problems[0]! });
   return {
-    document,
+    document: { schema, run, ...pullRequests.at(-1), pullRequests },
+    exit: problems.length === 0 ? 0 : problems.some(({ kind }) => kind === 'policy') ? 3 : 1,
     text: (style) =>
-      result.published
-        ? [result.updated === true ? `updated ${result.url}` : result.url]
-        : [
-            style.paint('strong', text.title),
-            '',
-            text.body.trimEnd(),
-            ...(flags.on('print')
-              ? []
-              : ['', style.paint('dim', `no pull request was opened: ${result.why}`), ...result.commands]),
-          ],
+      pullRequests.flatMap((one) => {
+        if (isPrinting) return [style.paint('strong', one.title), '', one.body];
+        const name = style.paint('strong', clean(one.task));
+        if (one.published) return `${name}  ${one.updated === true ? 'updated ' : ''}${one.url}  ${one.branch} → ${one.base}`;
+        const more = [...(one.problem?.details ?? []), ...one.commands.map((command) => `next:  ${command}`)];
+        return [`${name}  no pull request: ${clean(one.why)}`, ...more.map((line) => `  ${clean(line)}`)];
+      }),
   };
 }

@@ -1,0 +1,158 @@
+/**
+ * Puts some of a run's commits on another branch. It never decides a conflict itself: a file in conflict gets the version that the run
+ * reached by merging the other side, without the changes of the tasks that stay behind.
+ */
+import { commitOf, readCommit, writeCommit } from './commits.ts';
+import { mergeTrees } from './compose.ts';
+import { GIT_EMAIL, type GitIo, gitOk } from './git.ts';
+import type { Logged } from './landing.ts';
+import { contains, mergeCommits, type Merged, type ObjectOptions } from './merge-commits.ts';
+import { entryOf } from './resolve.ts';
+import { editTree, filesOf } from './trees.ts';
+
+export interface LandedCommit extends Logged {
+  readonly task: string;
+}
+
+export interface Blocked {
+  readonly ok: false;
+  readonly conflicts: readonly string[];
+  /** The run has to merge this commit first. */
+  readonly merge?: string;
+  /** The change cannot be separated from that of this task. */
+  readonly entangled?: string;
+  /** Why derived files could not be regenerated. */
+  readonly failure?: string;
+}
+
+/** Puts the change from `base` to `change` on `onto`. */
+export type Rebase = (commits: {
+  readonly base: string;
+  readonly onto: string;
+  readonly change: string;
+}) => Promise<{ readonly ok: true; readonly tree: string } | Blocked>;
+
+export interface TransplantPlan {
+  /** The run's branch. */
+  readonly tip: string;
+  /** The commit of the target branch that the result builds on; null if it shares no history with the run. */
+  readonly upstream: string | null;
+  /** The commits of the tasks that the result must not get, oldest first. */
+  readonly leftOut: readonly LandedCommit[];
+  /** Other branches that the result builds on, to which people may have pushed. */
+  readonly heads?: readonly string[];
+  readonly rebase?: Rebase | undefined;
+}
+
+type Made = { readonly ok: true; readonly commit: string } | Blocked;
+
+export class Transplant {
+  readonly #io: GitIo;
+  readonly #options: ObjectOptions;
+  readonly #plan: TransplantPlan;
+  /** These files have their final version, which later commits must not change again. */
+  readonly #settled = new Set<string>();
+
+  constructor(io: GitIo, options: ObjectOptions, plan: TransplantPlan) {
+    [this.#io, this.#options, this.#plan] = [io, options, plan];
+  }
+
+  /** A copy of `commit` on `onto`, or `onto` if nothing is left of it. Of a merge, that is what its agent edited outside the conflicts. */
+  async pick(commit: string, onto: string): Promise<Made> {
+    const [io, options] = [this.#io, this.#options];
+    const was = await readCommit(io, commit, options);
+    const [parent, merged] = was.parents as [string, string?];
+    if (parent === onto && merged === undefined) return { ok: true, commit };
+    let base = parent;
+    if (merged !== undefined) {
+      if (!(await contains(io, options, onto, merged))) return { ok: true, commit: onto };
+      const started = await mergeCommits(io, options, parent, merged);
+      const tree = (await this.#withFiles(started.tree, started.ok ? [] : started.conflicts, commit)) ?? was.tree;
+      if (tree === was.tree) return { ok: true, commit: onto };
+      base = await this.#standIn(tree);
+    }
+    const sides = { base, onto, change: commit };
+    const rebased = await this.#plan.rebase?.(sides);
+    if (rebased?.ok === false && rebased.failure !== undefined) return rebased;
+    const resolved = await this.#resolve(rebased?.ok === true ? rebased : await mergeTrees(io, options, sides));
+    if (!resolved.ok) return resolved;
+    // After a resolution even an empty commit is kept, because its trailers say that the task is on the branch.
+    if (this.#settled.size === 0 && resolved.tree === (await readCommit(io, onto, options)).tree)
+      return { ok: true, commit: onto };
+    return { ok: true, commit: await writeCommit(options.objects, { ...was, tree: resolved.tree, parents: [onto] }) };
+  }
+
+  /** A commit that has both as ancestors. `squashed`: commits of `head` whose changes `other` has under other ids. */
+  async merge(head: string, other: string, message: string, squashed: readonly string[]): Promise<Made> {
+    const [io, options] = [this.#io, this.#options];
+    if (await contains(io, options, head, other)) return { ok: true, commit: head };
+    if (await contains(io, options, other, head)) return { ok: true, commit: other };
+    let merged = await mergeCommits(io, options, head, other);
+    for (const base of squashed) {
+      const rest = merged.ok ? merged : await mergeTrees(io, options, { base, onto: other, change: head });
+      if (rest.ok) merged = rest;
+    }
+    const resolved = await this.#resolve(merged);
+    if (!resolved.ok) return resolved;
+    const parts = {
+      tree: resolved.tree,
+      parent: head,
+      merged: other,
+      message,
+      author: 'Skein',
+      time: Math.floor(Date.now() / 1000),
+    };
+    return { ok: true, commit: await writeCommit(options.objects, commitOf(parts)) };
+  }
+
+  async #resolve(merged: Merged): Promise<{ readonly ok: true; readonly tree: string } | Blocked> {
+    const [io, options] = [this.#io, this.#options];
+    const { tip, upstream, leftOut, heads = [] } = this.#plan;
+    const conflicts = merged.ok ? [] : merged.conflicts;
+    const paths = new Set([...conflicts, ...this.#settled]);
+    if (paths.size === 0) return merged;
+    const blocked = { ok: false, conflicts } as const;
+    if (upstream === null) return blocked;
+    const isInTheWay = (other: Merged): boolean => !other.ok && other.conflicts.some((path) => paths.has(path));
+    for (const head of heads) {
+      const committers = await gitOk(
+        io,
+        ['log', '--format=%ce', '--full-history', head, `^${tip}`, `^${upstream}`, '--', ...paths],
+        options,
+      );
+      if (committers.split('\n').some((email) => email !== '' && email !== GIT_EMAIL)) return { ...blocked, merge: head };
+    }
+    const whole = await mergeCommits(io, options, tip, upstream);
+    if (isInTheWay(whole)) return { ...blocked, merge: upstream };
+
+    let source = await this.#standIn(whole.tree);
+    const upstreamFiles = await filesOf(io, options, (await readCommit(io, upstream, options)).tree);
+    for (const { commit, task } of leftOut.toReversed()) {
+      const { parents } = await readCommit(io, commit, options);
+      if (parents.length > 1) continue;
+      const applied = await mergeTrees(io, options, { base: parents[0]!, onto: upstream, change: commit });
+      const files = await filesOf(io, options, applied.tree);
+      // It changes other files, or the target branch has its change already.
+      if (!isInTheWay(applied) && [...paths].every((path) => files.get(path) === upstreamFiles.get(path))) continue;
+      const reverted = await mergeTrees(io, options, { base: commit, onto: source, change: parents[0]! });
+      if (isInTheWay(reverted)) return { ...blocked, entangled: task };
+      source = await this.#standIn(reverted.tree);
+    }
+    // Without a merge nobody has resolved anything: the target branch may have reverted an earlier task on purpose.
+    if ((await gitOk(io, ['rev-list', '--merges', '--first-parent', '-1', tip, `^${upstream}`], options)) === '') return blocked;
+    const tree = await this.#withFiles(merged.tree, paths, source);
+    for (const path of tree === null ? [] : paths) this.#settled.add(path);
+    return tree === null ? blocked : { ok: true, tree };
+  }
+
+  /** `tree` with these paths as `commit` has them. Null if a file and a directory change places. */
+  async #withFiles(tree: string, paths: Iterable<string>, commit: string): Promise<string | null> {
+    const edits = new Map<string, Awaited<ReturnType<typeof entryOf>>>();
+    for (const path of paths) edits.set(path, await entryOf(this.#io, this.#options, commit, path, /blob|commit/));
+    return editTree(this.#io, this.#options, tree, edits);
+  }
+
+  #standIn(tree: string): Promise<string> {
+    return writeCommit(this.#options.objects, commitOf({ tree, parent: null, message: 'stand-in\n', author: 'agent', time: 0 }));
+  }
+}

@@ -1,0 +1,273 @@
+/**
+ * `skein pr RUN TASK`: a branch and a pull request for a task with its follow-ups, stacked on those of the tasks that it needs. Each
+ * branch grows from what the remote has, so it is never pushed with force. A ref per pull request remembers its number.
+ */
+import { hint } from '../../../core/kernel/edit-distance.ts';
+import { shellWord } from '../../../core/kernel/shell-quote.ts';
+import { failure, ProblemError } from '../../../platform/problem.ts';
+import type { Outcome } from '../../../platform/types.ts';
+import { gitOk, repositoryAt } from '../adapters/repository/git.ts';
+import { madeFrom, RunHistory } from '../adapters/repository/landed.ts';
+import { contains, mergeBase, mergeCommits, objectsOf, type ObjectOptions } from '../adapters/repository/merge-commits.ts';
+import { taskSlug } from '../adapters/repository/names.ts';
+import { commitNamed } from '../adapters/repository/open.ts';
+import { keepRef } from '../adapters/repository/refs.ts';
+import { type Blocked, type LandedCommit, Transplant } from '../adapters/repository/transplant.ts';
+import type { PublishOptions, RunView, TaskPullRequest } from '../types.ts';
+import { type LandSite, recheck, regeneratingRebase } from './land-run.ts';
+import { commandAgain, PullRequestService, type RemoteBranch } from './pull-request-service.ts';
+import { cell, pullRequestText } from './pull-request-text.ts';
+import { outcomeOf } from './reply-to-task.ts';
+import type { Resolver } from './resolve-conflicts.ts';
+
+/** What the tasks that need a task build on. */
+interface Stack {
+  /** The branches whose pull requests are open. */
+  readonly open: readonly (RemoteBranch & { readonly url: string })[];
+  /** The last commits of pull requests that were merged. */
+  readonly merged: readonly string[];
+}
+
+/** The first task of each conversation that `named` refers to; without names, of all that have landed. Throws `ProblemError`. */
+export function tasksToPublish({ run: { spec }, tasks }: RunView, named: readonly string[]): string[] {
+  const landed = tasks.filter(({ state, follows }) => state === 'landed' && follows === undefined).map((task) => task.spec.id);
+  const firsts = named.map((id) => {
+    const task = tasks.find((one) => one.spec.id === id);
+    const next = `skein status ${spec.run}`;
+    if (task === undefined) throw failure('usage', `run ${spec.run} has no task ${id}${hint(id, landed)}`, next);
+    if (!landed.includes(task.follows ?? id)) throw failure('refused', `task ${id} of run ${spec.run} has not landed`, next);
+    return task.follows ?? id;
+  });
+  return named.length === 0 ? landed : [...new Set(firsts)];
+}
+
+export function publishTasks(
+  site: LandSite,
+  view: RunView,
+  named: readonly string[],
+  options: PublishOptions,
+  resolve?: Resolver,
+): Promise<Outcome<readonly TaskPullRequest[]>> {
+  return outcomeOf(async () => {
+    const { run } = view.run.spec;
+    const tasks = tasksToPublish(view, named);
+    const again = commandAgain([run, ...(named.length === 0 ? ['--each'] : named.map(shellWord))], options);
+    const service = await PullRequestService.open(site, view, options, again);
+    if (typeof service === 'string')
+      return tasks.map((task) => ({ task, ...pullRequestText(view, task), published: false, why: service, commands: [again] }));
+    const base = await service.fetchBase();
+    if (base === null) {
+      const what = `${service.target.receiving} has no branch ${service.target.base ?? 'to propose the change for'}`;
+      throw failure('missing', what, 'push it, or name another one with --base');
+    }
+    const objects = await objectsOf(site.io, site.repository);
+    const publisher = new TaskPublisher({ site, service, objects, base, resolve }, view);
+    // One task's failure does not keep the others from being published.
+    for (const task of tasks) await outcomeOf(() => publisher.publish(task));
+    return publisher.results;
+  });
+}
+
+interface Context {
+  readonly site: LandSite;
+  readonly service: PullRequestService;
+  readonly objects: ObjectOptions;
+  readonly base: RemoteBranch;
+  readonly resolve: Resolver | undefined;
+}
+
+class TaskPublisher {
+  /** Each task comes after those that it needs. */
+  readonly results: TaskPullRequest[] = [];
+  readonly #context: Context;
+  readonly #stacks = new Map<string, Promise<Stack>>();
+  /** By task: those that it needs, or whose lines it changes, directly or not. */
+  readonly #needs = new Map<string, Set<string>>();
+  #view: RunView;
+
+  constructor(context: Context, view: RunView) {
+    [this.#context, this.#view] = [context, view];
+  }
+
+  publish(task: string): Promise<Stack> {
+    const stack =
+      this.#stacks.get(task) ??
+      this.#publish(task).catch((error: unknown) => {
+        if (!(error instanceof ProblemError)) throw error;
+        const { problem } = error;
+        const failed = { published: false as const, why: problem.what, commands: [problem.next], problem };
+        this.results.push({ task, ...pullRequestText(this.#view, task), ...failed });
+        throw failure(problem.kind, `it needs task ${task}, which was not published`, problem.next);
+      });
+    this.#stacks.set(task, stack);
+    return stack;
+  }
+
+  async #publish(task: string): Promise<Stack> {
+    const { site, service, objects, base, resolve } = this.#context;
+    const { run } = this.#view.run.spec;
+    const branch = `skein/${run}-${taskSlug(task)}`;
+    const { merged, url: openUrl } = await this.#pullRequestsOf(task);
+    const pushed = await service.fetchBranch(branch);
+    const needs = new Set(this.#view.tasks.find(({ spec }) => spec.id === task)!.spec.needs.map((id) => this.#firstOf(id)));
+    const asked = new Set<string>();
+    // Each round ends the loop, finds another task to stack on, or has the run merge another commit.
+    for (;;) {
+      const below = await this.#stackOf(needs);
+      this.#needs.set(task, new Set([...needs].flatMap((need) => [need, ...this.#needs.get(need)!])));
+      const stack = { open: below.open, merged: [...merged, ...below.merged] };
+      const history = await RunHistory.read(site.io, site.repository, run);
+      if (history === null) throw failure('missing', `run ${run} has no branch skein/${run}`, 'skein runs');
+      const own = history.landings.filter((one) => this.#firstOf(one.task) === task);
+      const isMerged = madeFrom(await history.since(base.commit, ...merged));
+      const isPushed = madeFrom(pushed === null ? [] : await history.since(pushed));
+      if (pushed !== null && openUrl === undefined && merged.length === 0 && !own.some(isPushed))
+        throw failure(
+          'refused',
+          `${service.target.remote} has a branch ${branch} that is not from this run`,
+          'delete or rename it there',
+        );
+      const pending = own.filter((one) => !isMerged(one) && !isPushed(one));
+      const isDone = own.every((one) => isMerged(one) || this.#isMergeTask(one.task));
+      const built = isDone ? null : await this.#build(task, history, pushed, pending, stack);
+      if (built === null || (built.ok && built.commit === built.from && pushed === null)) {
+        const why = merged.length > 0 ? 'its pull request was merged' : `${base.name} has its changes already`;
+        this.results.push({ task, ...pullRequestText(this.#view, task), published: false, why, commands: [] });
+        return stack;
+      }
+      if (built.ok) {
+        const changed = { from: built.from, to: built.commit, commits: own };
+        const { verdicts, violations, untested } = await recheck(site, this.#view, changed).finally(() => service.checkHalts());
+        const details = [
+          ...violations.map(({ rule, detail }) => `${rule}: ${detail}`),
+          ...(untested === undefined ? [] : [untested]),
+        ];
+        if (built.commit !== pushed && details.length > 0)
+          throw failure(
+            'refused',
+            `task ${task} fails the checks on a branch of its own`,
+            `publish the whole run: skein pr ${run}`,
+            details,
+          );
+        if (built.commit !== pushed) await service.push(built.commit, branch);
+        // A pull request from a fork cannot target a branch of that fork.
+        const target = (service.target.fork === undefined ? stack.open.at(-1) : undefined) ?? base;
+        const { title, body } = pullRequestText(this.#view, task, verdicts);
+        const first = stack.open.map(({ name, url }) => `- ${url} (${cell(name)})\n`).join('');
+        const text = {
+          title,
+          body: first === '' ? body : `Stacked on these pull requests; merge them first:\n\n${first}\n${body}`,
+        };
+        const { url, isNew } = await service.publish({ ...text, branch, base: target.name }, openUrl);
+        const ref = `${this.#refsOf(task)}${/\d+$/.exec(url)?.[0] ?? 0}`;
+        await keepRef(site.io, await repositoryAt(site.io, site.repository), ref, built.commit);
+        this.results.push({
+          task,
+          ...text,
+          branch,
+          base: target.name,
+          published: true,
+          url,
+          ...(isNew ? {} : { updated: true as const }),
+        });
+        return { open: [{ name: branch, commit: built.commit, url }], merged: stack.merged };
+      }
+      const other = built.entangled === undefined ? undefined : this.#firstOf(built.entangled);
+      const order = (id: string): number => history.landings.findIndex((one) => one.task === id);
+      if (other !== undefined && order(other) < order(task) && !needs.has(other)) needs.add(other);
+      else if (built.merge !== undefined && resolve !== undefined && !asked.has(built.merge)) {
+        asked.add(built.merge);
+        const isBase = await contains(site.io, objects, base.commit, built.merge);
+        this.#view = await resolve(built.merge, isBase ? base.name : 'what people pushed', task);
+      } else {
+        const what = built.failure ?? `it conflicts with ${other === undefined ? 'newer commits' : `task ${other}`}`;
+        const next = built.merge === undefined ? `publish the whole run: skein pr ${run}` : `skein pr ${run} ${shellWord(task)}`;
+        throw failure('refused', `task ${task} cannot be put on a branch of its own: ${what}`, next, built.conflicts);
+      }
+    }
+  }
+
+  /** The branch's next commit, and the one with which its checks are compared. */
+  async #build(
+    task: string,
+    { tip, landings }: RunHistory,
+    pushed: string | null,
+    pending: readonly LandedCommit[],
+    stack: Stack,
+  ): Promise<{ readonly ok: true; readonly commit: string; readonly from: string } | Blocked> {
+    const { site, objects, base } = this.#context;
+    const { io } = site;
+    const bases = stack.open.length === 0 ? [base] : stack.open.toReversed();
+    let head = pushed ?? bases[0]!.commit;
+    const upstream = await mergeBase(io, objects, bases[0]!.commit, base.commit);
+    if (upstream === null || (await mergeBase(io, objects, tip, upstream)) === null)
+      throw failure('refused', `${base.name} and the run have no commit in common`, 'name another branch with --base');
+    const included = new Set([task, ...this.#needs.get(task)!]);
+    const transplant = new Transplant(io, objects, {
+      tip,
+      upstream,
+      leftOut: landings.filter((one) => !included.has(this.#firstOf(one.task))),
+      heads: [head, ...bases.map(({ commit }) => commit)],
+      rebase: regeneratingRebase(site, this.#view),
+    });
+    const isGrowing = pushed === null || pending.some((one) => !this.#isMergeTask(one.task));
+    for (const { name, commit } of bases) {
+      const squashed: string[] = [];
+      for (const last of stack.merged) {
+        const shared = await mergeBase(io, objects, head, last);
+        const since = await mergeBase(io, objects, head, commit);
+        // Until the base is merged in, the diff of the pull request shows these commits again.
+        if (shared !== null && shared !== since && (await contains(io, objects, shared, since ?? shared))) squashed.push(shared);
+      }
+      if (!isGrowing && squashed.length === 0 && (await mergeCommits(io, objects, head, commit)).ok) continue;
+      const made = await transplant.merge(head, commit, `Merge ${name}\n`, squashed);
+      if (!made.ok) return made;
+      head = made.commit;
+    }
+    const start = head;
+    for (const { commit } of pending) {
+      const made = await transplant.pick(commit, head);
+      if (!made.ok) return made;
+      head = made.commit;
+    }
+    return { ok: true, commit: head, from: isGrowing ? start : (await mergeBase(io, objects, head, bases[0]!.commit))! };
+  }
+
+  /** Publishes these tasks. A branch that another one builds on is left out. */
+  async #stackOf(needs: ReadonlySet<string>): Promise<Stack> {
+    const stacks = new Map<string, Stack>();
+    for (const need of needs) stacks.set(need, await this.publish(need));
+    const outer = [...stacks].filter(([need]) => ![...needs].some((other) => this.#needs.get(other)!.has(need)));
+    return {
+      open: [...new Set(outer.flatMap(([, { open }]) => open))],
+      merged: [...stacks.values()].flatMap(({ merged }) => merged),
+    };
+  }
+
+  /** The last commits of the task's merged pull requests, and the URL of its open one. */
+  async #pullRequestsOf(task: string): Promise<{ readonly merged: string[]; readonly url: string | undefined }> {
+    const { site, service, objects } = this.#context;
+    const args = ['--no-literal-pathspecs', 'for-each-ref', '--format=%(refname) %(objectname)', `${this.#refsOf(task)}*`];
+    const refs = await gitOk(site.io, args, objects);
+    const merged: string[] = [];
+    let url: string | undefined;
+    for (const [, number, commit] of refs.matchAll(/-([1-9]\d*) (\w+)$/gm)) {
+      const found = await service.read(Number(number));
+      if (found.state === 'open') url = found.url;
+      if (found.state === 'merged') merged.push((await commitNamed(site.io, site.repository, found.head)) ?? commit!);
+    }
+    return { merged, url };
+  }
+
+  #refsOf(task: string): string {
+    return `refs/skein/${this.#view.run.spec.run}/${taskSlug(task)}/pull-`;
+  }
+
+  #firstOf(id: string): string {
+    return this.#view.tasks.find(({ spec }) => spec.id === id)?.follows ?? id;
+  }
+
+  #isMergeTask(id: string): boolean {
+    return this.#view.tasks.some(({ spec, merge }) => spec.id === id && merge !== undefined);
+  }
+}

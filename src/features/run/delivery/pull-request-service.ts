@@ -1,0 +1,171 @@
+/** The remote side of `skein pr`: git's remotes, and the pull requests behind them, through `gh` or a configured forge. */
+import { failure, unwrap } from '../../../platform/problem.ts';
+import { type Forge, ForgeError, type ForgePullRequest, mergeDescription, openForge } from '../../forges/index.ts';
+import { findOnPath } from '../adapters/agents/presets/presets.ts';
+import { taskSlug } from '../adapters/repository/names.ts';
+import type { PublishOptions, RunView } from '../types.ts';
+import { asUser } from './as-user.ts';
+import type { LandSite } from './land-run.ts';
+import { ghFlags, type PullRequestTarget, pullRequestTarget } from './pull-request-target.ts';
+
+export interface Draft {
+  readonly branch: string;
+  /** Undefined: the repository's default branch. */
+  readonly base: string | undefined;
+  readonly title: string;
+  readonly body: string;
+}
+
+export interface RemoteBranch {
+  readonly name: string;
+  readonly commit: string;
+}
+
+/** Every method throws `ProblemError`. */
+export class PullRequestService {
+  readonly target: PullRequestTarget;
+  readonly #site: LandSite;
+  readonly #spec: RunView['run']['spec'];
+  readonly #forge: Forge | null;
+  /** The command that tries again. */
+  readonly #again: string;
+
+  /** A string says why no pull request can be opened here. */
+  static async open(
+    site: LandSite,
+    { run: { spec } }: RunView,
+    options: PublishOptions,
+    again: string,
+  ): Promise<PullRequestService | string> {
+    const target = unwrap(await pullRequestTarget(site.repository, spec, options));
+    if (target === null) return 'this repository has no remote';
+    if (options.forge === undefined && findOnPath('gh', process.env.PATH ?? '') === null) return 'gh is not on PATH';
+    let forge: Forge | null = null;
+    if (options.forge !== undefined) {
+      const url = (await asUser(site.repository, ['git', 'ls-remote', '--get-url', '--', target.receiving])).stdout.toString();
+      forge = await openForge({ kind: options.forge, remoteUrl: url.trim(), env: process.env });
+    }
+    const service = new PullRequestService(site, spec, target, forge, again);
+    await service.checkHalts();
+    return service;
+  }
+
+  private constructor(
+    site: LandSite,
+    spec: RunView['run']['spec'],
+    target: PullRequestTarget,
+    forge: Forge | null,
+    again: string,
+  ) {
+    [this.#site, this.#spec, this.target, this.#forge, this.#again] = [site, spec, target, forge, again];
+  }
+
+  /** The branch that the work is meant for; null if the remote lacks it. */
+  fetchBase(): Promise<RemoteBranch | null> {
+    return this.#fetch(this.target.receiving, this.target.base);
+  }
+
+  async fetchBranch(branch: string): Promise<string | null> {
+    return (await this.#fetch(this.target.pushUrl ?? this.target.remote, branch))?.commit ?? null;
+  }
+
+  /** Never with force, so nothing that a person pushed is lost. */
+  async push(source: string, branch: string, next: string = this.#again): Promise<void> {
+    await this.checkHalts();
+    await this.#run(
+      ['git', 'push', this.target.remote, `${source}:refs/heads/${branch}`],
+      `git push to ${this.target.remote}`,
+      next,
+    );
+  }
+
+  async read(number: number): Promise<Pick<ForgePullRequest, 'state' | 'head' | 'url'>> {
+    if (this.#forge !== null) return this.#forge.read(number).catch((error: unknown) => this.#rethrow(error));
+    const { state = '', headRefOid = '', url = '' } = await this.#view(String(number), 'state,headRefOid,url');
+    return { state: state === 'MERGED' ? 'merged' : state === 'OPEN' ? 'open' : 'closed', head: headRefOid, url };
+  }
+
+  /** Opens or updates it, and keeps people's edits. `known`: the URL of the branch's open pull request, whose base may change. */
+  async publish(draft: Draft, known?: string): Promise<{ readonly url: string; readonly isNew: boolean }> {
+    await this.checkHalts();
+    const { fork } = this.target;
+    if (this.#forge !== null) {
+      const base = draft.base ?? (await this.fetchBase())?.name ?? '';
+      const request = { ...draft, base, ...(fork === undefined ? {} : { fork }) };
+      return this.#forge.publish(request).catch((error: unknown) => this.#rethrow(error));
+    }
+    let url = known;
+    if (url === undefined) {
+      const { title, body } = mergeDescription(null, draft);
+      const argv = [
+        'gh',
+        'pr',
+        'create',
+        ...ghFlags(this.target, draft.branch, draft.base),
+        '--title',
+        title,
+        '--body-file',
+        '-',
+      ];
+      const { exitCode, stdout, stderr } = await asUser(this.#site.repository, argv, body);
+      if (exitCode === 0) return { url: stdout.toString().trim().split('\n').at(-1) ?? '', isNew: true };
+      // gh knows which open pull request has this head and base, also across forks, and names it.
+      url = /already exists:\s+(https?:\/\/\S+)/.exec(stderr.toString())?.[1];
+      if (url === undefined)
+        throw failure('missing', `gh pr create failed with exit code ${exitCode}`, this.#again, [stderr.toString().trim()]);
+    }
+    const now = await this.#view(url, 'title,body,baseRefName');
+    const { title, body } = mergeDescription({ title: now.title ?? draft.title, body: now.body ?? '' }, draft);
+    const base = draft.base === undefined || draft.base === now.baseRefName ? [] : ['--base', draft.base];
+    await this.#run(['gh', 'pr', 'edit', url, '--title', title, '--body-file', '-', ...base], 'gh pr edit', this.#again, body);
+    return { url, isNew: false };
+  }
+
+  async #view(pullRequest: string, fields: string): Promise<Partial<Record<string, string>>> {
+    const repo = this.target.repo === undefined ? [] : ['--repo', this.target.repo];
+    const text = await this.#run(['gh', 'pr', 'view', pullRequest, ...repo, '--json', fields], 'gh pr view');
+    try {
+      return JSON.parse(text) as Record<string, string>;
+    } catch {
+      throw failure('missing', `gh pr view ${pullRequest} did not print JSON`, 'update gh');
+    }
+  }
+
+  async #fetch(remote: string, branch: string | undefined): Promise<RemoteBranch | null> {
+    const wanted = branch === undefined ? 'HEAD' : `refs/heads/${branch}`;
+    const lines = (await this.#run(['git', 'ls-remote', '--symref', '--', remote, wanted], 'git ls-remote')).split('\n');
+    const found = lines.filter((line) => line.endsWith(`\t${wanted}`));
+    const name = branch ?? /^ref: refs\/heads\/(.*)\t/.exec(found[0] ?? '')?.[1];
+    if (found.length === 0 || name === undefined) return null;
+    const ref = `refs/skein/${this.#spec.run}/fetched.${taskSlug(name)}`;
+    const flags = ['--quiet', '--no-tags', '--no-write-fetch-head', '--no-recurse-submodules'];
+    await this.#run(['git', 'fetch', ...flags, '--', remote, `+${wanted}:${ref}`], 'git fetch');
+    return { name, commit: (await this.#run(['git', 'rev-parse', '--verify', ref], 'git rev-parse')).trim() };
+  }
+
+  async #run(argv: readonly string[], name: string, next: string = this.#again, stdin?: string): Promise<string> {
+    const variables = await this.#forge?.gitEnvironment().catch((error: unknown) => this.#rethrow(error));
+    const { exitCode, stdout, stderr } = await asUser(this.#site.repository, argv, stdin, undefined, variables);
+    if (exitCode !== 0) throw failure('missing', `${name} failed with exit code ${exitCode}`, next, [stderr.toString().trim()]);
+    return stdout.toString();
+  }
+
+  async checkHalts(): Promise<void> {
+    const problem = await this.#site.halts.refusal([`run/${this.#spec.run}`, ...(this.#spec.scopes ?? [])]);
+    if (problem !== null) unwrap({ ok: false, problem });
+  }
+
+  #rethrow(error: unknown): never {
+    throw error instanceof ForgeError ? failure('missing', error.message, this.#again) : error;
+  }
+}
+
+/** `skein pr` with the same arguments. */
+export function commandAgain(words: readonly string[], { remote, base }: PublishOptions): string {
+  return [
+    'skein pr',
+    ...words,
+    ...(remote === undefined ? [] : ['--remote', remote]),
+    ...(base === undefined ? [] : ['--base', base]),
+  ].join(' ');
+}

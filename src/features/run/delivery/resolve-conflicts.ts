@@ -1,0 +1,61 @@
+/** For `skein land` and `skein pr`: has a run merge a commit, and waits until that has landed or needs a person. */
+import { setTimeout as sleep } from 'node:timers/promises';
+import type { work } from '../../../core/contracts/index.ts';
+import { shellWord } from '../../../core/kernel/shell-quote.ts';
+import { failure, unwrap } from '../../../platform/problem.ts';
+import { currentTask } from '../core/conversation.ts';
+import { isBusy, isOver } from '../core/records.ts';
+import type { ResolveOptions, RunView } from '../types.ts';
+import { mergeIntoRun } from './merge-into-run.ts';
+import type { ReplySite } from './reply-to-task.ts';
+
+const POLL_MS = 500;
+
+/** Resolves with the run once its branch has the commit. `what` names the commit for people. Throws `ProblemError`. */
+export type Resolver = (commit: string, what: string, task?: string) => Promise<RunView>;
+
+export function resolverOf(site: ReplySite, run: string, options: ResolveOptions): Resolver {
+  return async (commit, what, preferred) => {
+    const before = unwrap(await site.read());
+    const named = preferred === undefined ? undefined : currentTask(before.view.tasks, preferred);
+    const current = named?.cancelledBy === undefined ? named : undefined;
+    const task = current?.spec.id;
+    const inTheWay =
+      before.view.tasks.find((one) => one.merge !== undefined && needsPerson(one)) ??
+      (current?.state !== 'landed' && current?.merge === undefined ? current : undefined) ??
+      // Resuming the run would pay for these too.
+      before.view.tasks.find((one) => !before.live && one.merge === undefined && (one.state === 'ready' || isBusy(one)));
+    if (inTheWay !== undefined) throw unfinished(before.view.run, inTheWay);
+    const { resumed } = unwrap(await mergeIntoRun(site, run, commit, { ...options, ...(task === undefined ? {} : { task }) }));
+    const isMeant = ({ merge, merges = [] }: work.TaskRecord): boolean =>
+      [merge, ...merges].some((one) => one?.commit === commit);
+    if (resumed !== null || before.live)
+      options.onResolve?.(`merging ${what} into run ${run}; an agent resolves any conflict: skein status ${run}`);
+    await resumed?.ended;
+    for (;;) {
+      const { view, live } = unwrap(await site.read());
+      const merging = view.tasks.findLast(isMeant);
+      if (merging === undefined || (merging.state === 'landed' && merging.merge?.commit === commit)) return view;
+      if (!live || needsPerson(merging) || (isOver(merging.state) && merging.state !== 'landed'))
+        throw unfinished(view.run, merging);
+      await sleep(POLL_MS);
+    }
+  };
+}
+
+function needsPerson({ state }: work.TaskRecord): boolean {
+  return state === 'held' || state === 'needs-input';
+}
+
+function unfinished({ spec: { run }, reason, detail: why }: work.RunRecord, { spec, state, detail }: work.TaskRecord): Error {
+  const [name, task] = [`task ${spec.id}`, `${run} ${shellWord(spec.id)}`];
+  if (state === 'held') return failure('refused', `${name} needs review: ${detail}`, `skein review ${task}`);
+  if (state === 'needs-input') return failure('refused', `${name} needs input: ${detail}`, `skein reply ${task} -m TEXT`);
+  if (isOver(state)) return failure('refused', `${name} is not done: ${detail}`, `skein reply ${task} -m TEXT`);
+  const isLimit = reason === 'budget' || reason === 'time' || reason === 'limit' || reason === 'quota';
+  return failure(
+    isLimit ? 'policy' : 'refused',
+    `${name} has not finished${why === '' ? '' : `: ${why}`}`,
+    `skein resume ${run}`,
+  );
+}

@@ -1,0 +1,97 @@
+/** `skein pr` with real git and a stand-in for `gh`. test/real/pull-requests.test.ts uses a real forge. */
+import { readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { afterEach, expect, it, vi } from 'vitest';
+import { commit, project } from './moving-main.ts';
+import { git } from './repositories.ts';
+
+const TIMEOUT = { timeout: 180_000 };
+const GH = `#!/usr/bin/env node
+const fs = require('node:fs'), [, , , verb, name] = process.argv, file = __dirname + '/pulls.json';
+const pulls = JSON.parse(fs.readFileSync(file)), flag = (key) => process.argv.find((_, i) => process.argv[i - 1] === key);
+const pull = pulls[/\\d+$/.exec(name) - 1], [head, baseRefName] = [flag('--head'), flag('--base') ?? pull?.baseRefName];
+const open = pulls.find((one) => one.head === head && one.baseRefName === baseRefName && one.state === 'OPEN');
+if (verb === 'view') return console.log(JSON.stringify(pull));
+if (open) return console.error('a pull request already exists:\\n' + open.url), process.exit(1);
+const url = 'https://example.invalid/pull/' + (pulls.length + 1), fields = { title: flag('--title'), body: fs.readFileSync(0, 'utf8'), baseRefName };
+if (verb === 'edit') Object.assign(pull, fields);
+else console.log(url), pulls.push({ ...fields, head, url, state: 'OPEN' });
+fs.writeFileSync(file, JSON.stringify(pulls));`;
+
+afterEach(() => void vi.unstubAllEnvs());
+
+/** `other` is a colleague's clone. */
+function hosted(name, files) {
+  const made = project(name, files);
+  const { top, outside } = made;
+  const [origin, other, file] = ['origin.git', 'other', 'pulls.json'].map((one) => join(outside, one));
+  git(outside, 'clone', '-q', '--bare', top, origin);
+  git(outside, 'clone', '-q', origin, other);
+  git(top, 'remote', 'add', 'origin', origin);
+  writeFileSync(join(outside, 'gh'), GH, { mode: 0o755 });
+  writeFileSync(file, '[]');
+  vi.stubEnv('PATH', `${outside}:${process.env.PATH}`);
+  const pulls = () => JSON.parse(readFileSync(file, 'utf8'));
+  return {
+    ...made,
+    origin,
+    other,
+    pulls,
+    edit: (at, fields) => writeFileSync(file, JSON.stringify(pulls().with(at, { ...pulls()[at], ...fields }))),
+    push: (branch, changed) => {
+      git(other, 'fetch', '-q');
+      git(other, 'checkout', '-q', '-B', branch, `origin/${branch}`);
+      const id = commit(other, changed);
+      git(other, 'push', '-q', 'origin', branch);
+      return id;
+    },
+  };
+}
+
+it("publishing a run again keeps people's commits and edits, and resolves a conflict with main", TIMEOUT, async () => {
+  const { origin, run, typed, reply, pulls, edit, push, calls } = hosted('pr-run', { notes: 'one\n' });
+  await run({ m: 'echo task >> notes' });
+  expect(await typed('pr')).toMatchObject({ code: 0, url: 'https://example.invalid/pull/1', title: 'Task m' });
+  edit(0, { title: 'WIP: Task m', body: `Mine\n\n${pulls()[0].body}` });
+  const [theirs, main] = [push('skein/1', { theirs: '' }), push('main', { notes: 'one\nmain\n' })];
+  await reply('m', 'echo > more');
+  calls();
+  expect(await typed('pr', '--print')).toMatchObject({ published: false });
+  expect(await typed('pr', '--no-resolve')).toMatchObject({ code: 4, what: expect.stringContaining('git push') });
+  expect(calls()).toEqual([]);
+  expect(await typed('pr')).toMatchObject({ code: 0, updated: true, body: expect.stringContaining('| m.4') });
+  expect(pulls()).toMatchObject([{ title: 'WIP: Task m', body: expect.stringMatching(/^Mine[^]*\| m\.4/) }]);
+  expect([git(origin, 'rev-list', theirs, main, '^skein/1'), git(origin, 'show', 'skein/1:notes')]).toEqual([
+    '',
+    'one\ntask\nmain',
+  ]);
+  expect(calls()).toEqual(['merge']);
+});
+
+it('tasks are stacked on those that they need or build on, and one failure does not stop the others', TIMEOUT, async () => {
+  const { origin, other, run, typed, reply, pulls, push, calls } = hosted('pr-tasks', { notes: 'one\n' });
+  const tasks = { a: 'echo a > a', b: 'echo b > b', 'both, needs: a, b': 'echo > both', taken: 'echo > taken' };
+  expect(await run(tasks)).toMatchObject({ code: 0 });
+  git(other, 'push', '-q', 'origin', 'main:refs/heads/skein/1-taken');
+  expect(await typed('pr', '1', 'bth')).toMatchObject({ code: 2, what: expect.stringContaining('did you mean both') });
+  const all = await typed('pr', '--each');
+  expect([all.code, all.pullRequests.find(({ task }) => task === 'taken').why]).toEqual([
+    1,
+    'origin has a branch skein/1-taken that is not from this run',
+  ]);
+  expect(
+    pulls()
+      .map(({ head, baseRefName }) => `${head} ${baseRefName}`)
+      .toSorted(),
+  ).toEqual(['skein/1-a main', 'skein/1-b main', 'skein/1-both skein/1-b']);
+  const filesOf = (task) => git(origin, 'diff', '--name-only', `main...skein/1-${task}`).split('\n');
+  expect(['a', 'b', 'both'].map(filesOf)).toEqual([['a'], ['b'], ['a', 'b', 'both']]);
+
+  const theirs = push('skein/1-b', { b: 'b\ntheirs\n' });
+  await reply('b', 'echo again >> b; echo b >> a');
+  calls();
+  const again = await typed('pr', '1', 'b');
+  expect(again).toMatchObject({ code: 0, task: 'b', updated: true, base: 'skein/1-a' });
+  expect([git(origin, 'rev-list', theirs, '^skein/1-b'), calls()]).toEqual(['', ['merge']]);
+  expect(['a', 'b'].map((file) => git(origin, 'show', `skein/1-b:${file}`))).toEqual(['a\nb', 'b\nagain\ntheirs']);
+});

@@ -1,0 +1,55 @@
+/** `skein pr RUN TASK` on a real Gitea. */
+import { expect, it, vi } from 'vitest';
+import { commit, project } from '../features/run/moving-main.ts';
+import { git } from '../features/run/repositories.ts';
+import { hasGitea, startGitea } from './gitea.ts';
+
+it.skipIf(!hasGitea)(
+  'with Gitea, a stack follows a conflict, a squash merge and a later reply',
+  { timeout: 300_000 },
+  async () => {
+    await using gitea = await startGitea();
+    const { admin } = gitea;
+    const hosted = await gitea.repository(admin, 'shop', { isEmpty: true, isPrivate: true });
+    const { top, run, typed, reply, calls } = project('pr-gitea', { notes: 'one\n', 'skein.yaml': 'forge: gitea\n' });
+    const remote = hosted.remoteUrlAs(admin);
+    git(top, 'remote', 'add', 'origin', hosted.remoteUrl);
+    git(top, 'push', '-q', remote, 'main');
+    await run({ a: 'echo a >> notes; echo a > a', 'b, needs: a': 'echo b >> a' });
+    const pull = (number) => admin.api('GET', `${hosted.path}/pulls/${number}`);
+    const squash = (number) =>
+      vi.waitFor(
+        () => admin.api('POST', `${hosted.path}/pulls/${number}/merge`, { Do: 'squash', MergeMessageField: 'Reworded' }),
+        { timeout: 60_000, interval: 200 }, // Gitea refuses while it checks for conflicts
+      );
+    try {
+      vi.stubEnv('SKEIN_FORGE_TOKEN', 'wrong');
+      expect(await typed('pr', '1', 'b')).toMatchObject({ code: 4 });
+      vi.stubEnv('SKEIN_FORGE_TOKEN', admin.token);
+      expect(await typed('pr', '1', 'b')).toMatchObject({ code: 0, pullRequests: [{ base: 'main' }, { base: 'skein/1-a' }] });
+      await hosted.edit(admin, 2, { body: `${(await pull(2)).body}\n\nMine` });
+
+      commit(top, { notes: 'one\nmain\n' });
+      git(top, 'push', '-q', remote, 'main');
+      calls();
+      expect(await typed('pr', '1', 'a')).toMatchObject({ code: 0, updated: true });
+      await squash(1);
+      expect(await typed('pr', '--each')).toMatchObject({ code: 0, pullRequests: [{ published: false }, { updated: true }] });
+      expect(await pull(2)).toMatchObject({ base: { ref: 'main' }, body: expect.stringMatching(/Cost: [^]*Mine$/) });
+      expect(git(top, 'diff', '--name-only', 'origin/main...origin/skein/1-b')).toBe('a');
+      await squash(2);
+
+      await reply('b', 'echo again >> a');
+      expect(await typed('pr', '1', 'b')).toMatchObject({ code: 0, url: expect.stringMatching(/\/3$/), base: 'main' });
+      await squash(3);
+      git(top, 'pull', '-q', '--ff-only', remote, 'main');
+      expect([git(top, 'diff', 'skein/1'), git(top, 'show', 'HEAD:notes'), calls()]).toEqual([
+        '',
+        'one\na\nmain',
+        ['merge', 'reply'],
+      ]);
+    } finally {
+      vi.unstubAllEnvs();
+    }
+  },
+);
