@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { proposalsDirectory } from '../../features/memory/location.ts';
 import { ActivityError } from '../../runtime/embedded/activity.ts';
 import { callHost } from '../../runtime/embedded/control/host-file.ts';
+import { PolicyFiles } from '../../runtime/embedded/policy/files.ts';
 import { emptyClaim } from '../../features/run/adapters/repository/claims.ts';
 import { unlandedCommits } from '../../features/run/adapters/repository/landed.ts';
 import { removeRun } from '../../features/run/adapters/repository/remove.ts';
@@ -51,6 +52,7 @@ export async function dropRun(
     return refuse('refused', error.message, [], `fix the cause, then repeat skein runs drop ${run}`);
   }
   await removeCheckouts(site, run);
+  new PolicyFiles(site.places.home).forgetDecisions(run);
   if (stored.ok) await rememberSpent(site.places.money, run, stored.value.view);
   await rm(site.places.workspaces(run), { recursive: true, force: true });
   await rm(join(proposalsDirectory(site.places.home), run), { recursive: true, force: true });

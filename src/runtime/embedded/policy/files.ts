@@ -252,6 +252,14 @@ export class PolicyFiles {
     }, DECISIONS_WAIT_MS);
   }
 
+  /** Removes the recorded decisions about a run's work, whose inputs hold its tasks and replies. */
+  forgetDecisions(run: string): void {
+    const lines = this.#lines('decisions.jsonl');
+    const own = `"run":${JSON.stringify(run)}`; // inside a JSON string, the quotes would be escaped
+    const kept = lines.filter((line) => !line.includes('"name":"work.') || !line.includes(own));
+    if (kept.length < lines.length) this.#write('decisions.jsonl', kept.map((line) => `${line}\n`).join(''));
+  }
+
   #writeDecisions(): void {
     const path = this.#decisions;
     const added = waiting.get(path);
