@@ -1,5 +1,4 @@
 /** A task that merges another commit into the run's branch. */
-import type { TipBaseline } from './records.ts';
 
 export interface MergeRequest {
   /** The run takes a request with this id only once. */
@@ -18,9 +17,4 @@ export interface MergeStart {
   /** The first 50 paths. */
   readonly conflicts: readonly string[];
   readonly conflictsTotal: number;
-}
-
-export interface TaskMerge extends MergeRequest {
-  /** Missing until git has merged, and again if the tip has moved in conflict. The checks are compared with `baseline`, that of `commit`. */
-  readonly prepared?: MergeStart & { readonly baseline: TipBaseline; readonly unstable: readonly string[] };
 }

@@ -3,7 +3,7 @@ import type { BlobRef } from '../../ports/index.ts';
 import type { AgentUsage, FileChange, Over, VetResult } from './attempt-activities.ts';
 import type { ProbeResult } from './goal-protocol.ts';
 import type { BaselineResult, CheckResult, Regeneration, UnusableCheck } from './landing-activities.ts';
-import type { MergeRequest, TaskMerge } from './merges.ts';
+import type { MergeRequest, MergeStart } from './merges.ts';
 import type { LandedChange } from './results.ts';
 import type { RouteReason } from './routing.ts';
 import type { ProbeSpec, RunSpec, TaskSpec } from './specs.ts';
@@ -247,6 +247,11 @@ export interface TaskMessage {
   readonly id?: string;
   /** The attempt that wrote or received it. Missing while a reply waits for the next attempt. */
   readonly fence?: number;
+}
+
+export interface TaskMerge extends MergeRequest {
+  /** Missing until git has merged, and again if the tip has moved in conflict. The checks are compared with `baseline`, that of `commit`. */
+  readonly prepared?: MergeStart & { readonly baseline: TipBaseline; readonly unstable: readonly string[] };
 }
 
 export interface TaskRecord {

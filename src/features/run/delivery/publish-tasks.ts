@@ -137,7 +137,10 @@ class TaskPublisher {
       }
       if (built.ok) {
         const changed = { from: built.from, to: built.commit, commits: own };
-        const { verdicts, violations, untested } = await recheck(site, this.#view, changed).finally(() => service.checkHalts());
+        const { verdicts, violations, untested } = await recheck(site, this.#view, changed).catch(async (error: unknown) => {
+          await service.checkHalts(); // a halt ends the checks
+          throw error;
+        });
         const details = [
           ...violations.map(({ rule, detail }) => `${rule}: ${detail}`),
           ...(untested === undefined ? [] : [untested]),

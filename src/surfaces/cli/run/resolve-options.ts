@@ -7,7 +7,7 @@ import { settingsOf } from '../config/config.ts';
 
 export async function resolveOptions(flags: Parsed, surface: Surface, repository: string): Promise<ResolveOptions> {
   if (flags.on('no-resolve')) return {};
-  const onResolve = (message: string): void => void surface.stderr.write(`skein: ${clean(message)}\n`);
+  const onResolve = (message: string): void => surface.stderr.write(`skein: ${clean(message)}\n`);
   const file = await skeinFile(repository);
   const day = file.ok ? file.value.limits?.['cost-day'] : undefined;
   const settings = settingsOf(flags, surface.env, day === undefined ? {} : { limits: { 'cost-day': day } });
