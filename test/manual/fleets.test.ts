@@ -2,6 +2,7 @@ import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import { documentOf, jsonLines, up } from '../features/fleet/running-fleets.ts';
 import { blockOf, blocksOf, scratchProject } from './examples.ts';
+import { projectWithAgent } from './run-project.ts';
 
 const page = blocksOf('docs/guides/fleets.md');
 
@@ -34,4 +35,16 @@ test('a subscription prints each report once, and AsyncAPI describes the fleet',
     info: { title: 'reports' },
     operations: { 'send.reports.event.report.v1': { action: 'send' } },
   });
+});
+
+test('a handler calls a coding agent, whose reported cost counts in the budget', async () => {
+  const project = projectWithAgent('', '*changelog*) echo first > CHANGELOG.md ;;', 0.4);
+  project.write(page.filter(({ file }) => file === 'coding.ts'));
+  const running = project.start('PATH="$PWD/tools:$PATH" exec skein up coding.ts');
+  await running.waitFor(/"started"/);
+  const { result } = await documentOf(project, blockOf(page, { containing: 'skein send fix' }).text);
+  expect(result).toBe('landed on skein/1 for 0.4 USD');
+  expect((await project.run('git show skein/1:CHANGELOG.md')).stdout).toBe('first\n');
+  expect((await project.run('skein status')).stdout).toMatch(/"usd": ?0.4\b/);
+  await running.stop();
 });

@@ -104,6 +104,7 @@ export class FlowActivities {
       confirmReservation: hooks.confirmReservation?.bind(null, plan),
       reservationOf: (id) =>
         port.ask(FLOW_ROOM, { ask: 'reservation', key: `${plan.name}/${id}` }) as Promise<Reservation | null>,
+      isSimulated: port.traceSource === undefined,
       holds: hooks.holds,
       extendContext: hooks.extendContext,
       blobs: port.blobs,

@@ -3,6 +3,8 @@ import type { Json } from '../../core/kernel/index.ts';
 import type { FlowAgent, Reservation, Spend } from './core/index.ts';
 
 export interface Meter {
+  /** False in a simulation, and with generated inputs. */
+  readonly isReal: boolean;
   /** What the running step has reserved; null if no budget in dollars covers the agent. */
   reservation(): Promise<Reservation | null>;
   /**

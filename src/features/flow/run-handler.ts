@@ -317,6 +317,7 @@ class HandlerRun implements SuspendedRun {
 
   #meter(): Meter {
     return {
+      isReal: this.#environment.flow?.isSimulated === false,
       reservation: async () => (await this.#environment.flow?.reservationOf(this.#payload.message.id)) ?? null,
       checkpoint: async (value, spend, notes) => {
         const { blobs, flow } = this.#environment;

@@ -36,6 +36,7 @@ export interface FlowServices {
   readonly now: () => number;
   readonly after: (ms: number, callback: () => void) => () => void;
   readonly onStorageFailure: (error: Error) => void;
+  readonly isSimulated: boolean;
   /** Whether a budget covers the agent. */
   readonly hasBudget: boolean;
   /** What a step of this message has reserved. */

@@ -389,8 +389,8 @@ export interface Replied {
 export interface MergeOptions extends Omit<ReplyOptions, 'edits'> {
   /** The task whose agent resolves conflicts. Default: the last one that changed a conflicting file, or else the last one that landed. */
   readonly task?: string;
-  /** If the run has to be resumed: its cost limit from now on, in millionths of a USD. Default: unchanged. */
-  readonly costMax?: number | null;
+  /** @internal The run's base has the work of `task`, so if that has had no attempt, it becomes the merge. */
+  readonly isDone?: boolean;
 }
 
 /** The result of `Runs.merge`. */

@@ -35,6 +35,8 @@ export interface TaskState {
   readonly pushed?: { readonly branch: string; readonly commit: string };
   /** The current run started from pushed work. */
   readonly isContinued?: boolean;
+  /** The current run started from this commit, which had landed elsewhere, only in order to merge others into it. */
+  readonly mergesInto?: string | undefined;
   /** The run has stopped because a budget's window had too little left. */
   readonly awaitsBudget?: boolean;
   /** Null while the task is being worked on. */
@@ -58,6 +60,7 @@ export function spendBetween(before: TaskState, after: TaskState): Spend {
 export function withCost(state: TaskState, runId: string, cost: number, view?: RunView): TaskState {
   const before = state.counted[runId] ?? { cost: 0, tokens: 0 };
   const tokens = Object.values(view?.run.used ?? {}).reduce((sum, one) => sum + one.tokens, 0);
+  if (cost <= before.cost && tokens <= before.tokens) return state;
   return {
     ...state,
     counted: { ...state.counted, [runId]: { cost: Math.max(before.cost, cost), tokens: Math.max(before.tokens, tokens) } },
@@ -81,19 +84,26 @@ export function remarksOf({ tasks }: RunView): Remark[] {
   }));
 }
 
+/** The state with which a task starts a new run. What the last one's agent had used by then is counted. */
+export function withNewRun(state: TaskState, runId: string): TaskState {
+  const { counted, earlier, recent, conversation, pushed } =
+    state.runId === null ? state : withCost(state, state.runId, state.running);
+  return { ...newState(conversation), runId, counted, earlier: [...earlier, ...recent], ...(pushed && { pushed }) };
+}
+
 /** The text of a task that starts with a conversation. If that does not fit, its oldest messages are left out, and the text says so. */
 export function taskText({ text = '' }: CodingRequest, remarks: readonly Remark[], isContinued: boolean): string {
   const parts = remarks.flatMap((one) => (one.text === '' ? [] : `${one.by} wrote:\n${one.text}`));
-  for (let omitted = 0; omitted < Math.max(1, parts.length); omitted++) {
-    const whole = [
+  for (let omitted = 0; ; omitted++) {
+    const sections = [
       text,
       isContinued ? 'Earlier work on this task is already committed. Continue from it.' : '',
       parts.length === 0 ? '' : 'The conversation about this task follows, oldest first. Act on the latest replies.',
       omitted === 0 ? '' : `(${omitted} earlier messages are left out.)`,
       ...parts.slice(omitted),
-    ].filter((part) => part !== '');
-    // A text that is still too long is refused when the run is prepared.
-    if (whole.join('\n\n').length <= TEXT_CHARS_MAX || omitted >= parts.length - 1) return whole.join('\n\n');
+    ];
+    const whole = sections.filter((part) => part !== '').join('\n\n');
+    // A text that is too long even with the last message alone is refused when the run is prepared.
+    if (whole.length <= TEXT_CHARS_MAX || omitted >= parts.length - 1) return whole;
   }
-  return text;
 }

@@ -8,13 +8,23 @@ import { InvalidOptionError, type Json } from '../../core/kernel/index.ts';
 import { type AgentContext, type Meter, meters, NonRetryableError } from '../../features/flow/index.ts';
 import { noteCall, readCaller } from '../../features/run/caller.ts';
 import { learnPending } from '../../features/run/context/learn-pending.ts';
-import type { LiveRun, RunView } from '../../features/run/index.ts';
+import type { LiveRun, MergeOptions, RunView } from '../../features/run/index.ts';
 import { Halts, type Outcome } from '../../platform/index.ts';
 import { callHost } from '../../runtime/embedded/index.ts';
 import { type Runs, usingMemory } from '../repo/index.ts';
 import type { CodingRequest, CodingVerdict } from './contract.ts';
 import { fleetMemory } from './memory.ts';
-import { costSoFar, newState, remarksOf, spendBetween, type TaskState, taskText, totalCost, withCost } from './task-state.ts';
+import {
+  costSoFar,
+  newState,
+  remarksOf,
+  spendBetween,
+  type TaskState,
+  taskText,
+  totalCost,
+  withCost,
+  withNewRun,
+} from './task-state.ts';
 import { attemptNotes, dollars, hasWorkLeft, isInterrupted, verdictOf } from './verdict.ts';
 import { formatProblem, orFail, type Workplace } from './workplace.ts';
 
@@ -38,6 +48,7 @@ export class CodingTask {
   readonly #ctx: AgentContext<null, never>;
   readonly #meter: Meter;
   #state: TaskState;
+  #saving = Promise.resolve();
   // These three are set for each step.
   #place!: Workplace;
   #runs!: Runs;
@@ -69,15 +80,16 @@ export class CodingTask {
       const found = await this.#find();
       const session = await this.#due(found, await this.#pushed());
       if (session === null) return null;
-      if (found === null) await this.#abandonRun();
       const { costMax, costDayMax = null } = await this.#place.request();
       const taskMax = reserved === null ? costMax : Math.min(costMax, before + Math.round(reserved.usd * 1e6));
-      const ofOtherRuns = totalCost(this.#state) - (this.#state.counted[this.#state.runId!]?.cost ?? 0);
+      const state = found === null ? withNewRun(this.#state, '') : this.#state;
+      const ofOtherRuns = totalCost(state) - (state.counted[state.runId!]?.cost ?? 0);
       this.#signal.throwIfAborted();
       const live = await session({ costMax: Math.max(0, taskMax - ofOtherRuns), costDayMax });
       if (live === null) return null;
       const view = await this.#follow(live);
       const { reason, detail } = view.run;
+      if (found === null && this.#state.mergesInto !== undefined) return null;
       if (isInterrupted(view)) throw new Error(`run ${live.run} was stopped: ${detail}`);
       const mayProgress = totalCost(this.#state) > before || (reason === 'budget' && reserved?.isWhole === false);
       const isShort = (reason === 'budget' || reason === 'limit') && hasWorkLeft(view) && mayProgress;
@@ -112,6 +124,8 @@ export class CodingTask {
 
   async #step<T>(body: () => Promise<T>): Promise<T> {
     const { signal, runtime } = this.#ctx;
+    if (!this.#meter.isReal)
+      throw new NonRetryableError('a coding agent spends real money, so it does not run in a simulation or a fuzz test');
     const place = await this.#open();
     return place.inTurn(this.#request.task, runtime, (closed) => {
       [this.#place, this.#signal] = [place, AbortSignal.any([signal, closed])];
@@ -167,74 +181,96 @@ export class CodingTask {
 
   /** The next session that the call needs; null if there is none. */
   async #due(found: Found | null, pushed: string | null): Promise<Session | null> {
-    const { reply, update, approve, branch } = this.#request;
-    const { earlier, recent, verdict, awaitsBudget, merges } = this.#state;
+    if (found === null) return this.#restart(pushed);
+    const { reply, update } = this.#request;
+    const { awaitsBudget, merges, mergesInto } = this.#state;
     const { id } = this.#ctx.message;
-    const isUnsent = reply !== undefined && ![...earlier, ...recent].some((one) => one.id === id);
-    if (found === null) {
-      // A verdict outlives its run, until somebody needs what only the run had.
-      const isUnpushed = branch !== undefined && verdict?.commit != null && verdict.commit !== this.#state.pushed?.commit;
-      const isApproved = approve !== undefined && verdict?.heldChange?.startsWith(approve.change) === true;
-      const isDue = verdict === null || isUnsent || isUnpushed || isApproved || (update === true && verdict.commit !== null);
-      return isDue ? (limits) => this.#start(pushed, limits.costMax) : null;
-    }
+    const isUnsent = this.#hasUnsentReply();
     const { run, view } = found;
     const send: Session = async (limits) => {
       const options = { ...limits, id, by: reply!.by, edits: false };
-      const replied = await this.#runs.reply(run, view.tasks.at(-1)!.spec.id, reply!.text, options);
+      const replied = await this.#runs.reply(run, view.tasks[0]!.spec.id, reply!.text, options);
       return (await this.#accepted(run, replied)).resumed;
     };
-    if (isInterrupted(view) || (awaitsBudget === true && hasWorkLeft(view))) {
-      const unchanged = { agentsMax: null, attemptsMax: null, wallTimeMs: null };
-      return isUnsent ? send : async (limits) => orRetry(await this.#runs.resume(run, { ...unchanged, ...limits }));
-    }
+    const unchanged = { agentsMax: null, attemptsMax: null, wallTimeMs: null };
+    const resume: Session = async (limits) => orRetry(await this.#runs.resume(run, { ...unchanged, ...limits }));
+    const isStopped = isInterrupted(view) || (awaitsBudget === true && hasWorkLeft(view));
+    const isDone = mergesInto !== undefined && view.tasks[0]!.attempts.length === 0 && view.tasks[0]!.merge === undefined;
+    if (isStopped && !isDone) return isUnsent ? send : resume;
     const merge = async (name: string, commit: string): Promise<Session | null> =>
       merges.includes(name) || (await this.#place.remote.contains(view.run.tip, commit))
         ? null
-        : (limits) => this.#merge(run, name, commit, limits);
+        : (limits) => this.#merge(run, commit, { ...limits, id: name, isDone });
     const isUpdating = update === true && !merges.includes(`update-${id}`);
     return (
       (pushed === null ? null : await merge(`pushed-${pushed}`, pushed)) ??
       (isUpdating ? await merge(`update-${id}`, (await this.#place.remote.base(this.#signal)).commit) : null) ??
-      (isUnsent ? send : null)
+      (isUnsent ? send : isStopped ? resume : null)
     );
   }
 
-  /** The task gets a new run, because it has none on this machine. */
-  async #abandonRun(): Promise<void> {
-    const { runId, running, earlier, recent, approval: _, ...rest } = this.#state;
-    const { counted } = runId === null ? this.#state : withCost(this.#state, runId, running);
+  #hasUnsentReply(): boolean {
+    const { earlier, recent } = this.#state;
+    return this.#request.reply !== undefined && [...earlier, ...recent].every(({ id }) => id !== this.#ctx.message.id);
+  }
+
+  /** The task has no run on this machine. Its verdict holds until the call needs what only a run can do. */
+  async #restart(pushed: string | null): Promise<Session | null> {
+    const { task, title, update, approve, branch } = this.#request;
+    const { verdict, recent } = this.#state;
+    const { remote } = this.#place;
+    const commit = verdict?.commit ?? null;
+    const isLost = branch !== undefined && commit !== null && (pushed === null || !(await remote.contains(pushed, commit)));
+    const isApproved = approve !== undefined && verdict?.heldChange?.startsWith(approve.change) === true;
+    const isAsked = this.#hasUnsentReply() || isLost || isApproved;
+    if (verdict !== null && !isAsked) {
+      const isBehind = async (): Promise<boolean> => !(await remote.contains(commit!, (await remote.base(this.#signal)).commit));
+      const isCurrent = (pushed ?? commit) === commit && !(update === true && commit !== null && (await isBehind()));
+      if (isCurrent || verdict.state !== 'landed') return null;
+    }
+    if (title === undefined) throw new NonRetryableError(`task ${task} has no run here, and starting one needs a title`);
+    const landed = verdict === null ? (recent.length === 0 ? this.#state.mergesInto : undefined) : commit!;
+    const mergesInto = isAsked || pushed === null ? undefined : landed;
     const notes =
-      runId !== null && counted[runId]!.cost + this.#state.noted.length > 0
+      this.#state.noted.length > 0 || this.#state.running > 0
         ? [{ note: 'the task starts again, because its run is not on this machine' }]
         : [];
-    const fresh = { runId: randomUUID(), running: 0, recent: [], noted: [], merges: [], verdict: null };
-    await this.#save({ ...rest, ...fresh, counted, earlier: [...earlier, ...recent] }, notes);
+    const state = { ...withNewRun(this.#state, randomUUID()), mergesInto };
+    return (limits) => this.#start(title, state, notes, pushed, limits.costMax);
   }
 
-  async #start(pushed: string | null, costMax: number): Promise<LiveRun> {
-    const { task, title, attributes = {}, reply } = this.#request;
-    const { id } = this.#ctx.message;
-    if (title === undefined) throw new NonRetryableError(`task ${task} has no run here, and starting one needs a title`);
+  async #start(
+    title: string,
+    fresh: TaskState,
+    notes: readonly Note[],
+    pushed: string | null,
+    costMax: number,
+  ): Promise<LiveRun> {
+    const { task, attributes = {}, reply } = this.#request;
+    const { conversation, runId, mergesInto } = fresh;
     const base = await this.#place.remote.base(this.#signal);
-    const isContinued = pushed !== null && !(await this.#place.remote.contains(base.commit, pushed));
-    const isNew = reply !== undefined && !this.#state.earlier.some((one) => one.id === id);
-    const earlier = isNew ? [...this.#state.earlier, { id, ...reply }] : this.#state.earlier;
-    const text = taskText(this.#request, earlier, isContinued);
+    const from = mergesInto ?? (pushed === null || (await this.#place.remote.contains(base.commit, pushed)) ? null : pushed);
+    const earlier = this.#hasUnsentReply() ? [...fresh.earlier, { id: this.#ctx.message.id, ...reply! }] : fresh.earlier;
+    const text = taskText(this.#request, earlier, from !== null);
     const tasks = [{ ...(/^[a-z][a-z0-9-]{0,39}$/.test(task) ? { id: task } : {}), title, text, attributes }];
-    const request = { ...(await this.#place.request()), tasks, costMax, base: isContinued ? { ...base, commit: pushed } : base };
+    const request = { ...(await this.#place.request()), tasks, costMax, base: { ...base, commit: from ?? base.commit } };
     const prepared = orFail(await this.#runs.prepare(request));
-    await this.#save({ ...this.#state, earlier, isContinued });
+    await this.#save({ ...fresh, earlier, isContinued: from !== null }, notes);
     this.#signal.throwIfAborted();
-    const { conversation, runId } = this.#state;
-    return orRetry(await this.#runs.start(prepared, { caller: { agent: this.#place.name, task, conversation, id: runId! } }));
+    const live = orRetry(
+      await this.#runs.start(prepared, { caller: { agent: this.#place.name, task, conversation, id: runId! } }),
+    );
+    // It stops after the baseline checks, and the next session has the merge.
+    if (mergesInto !== undefined) live.drain();
+    return live;
   }
 
-  async #merge(run: string, id: string, commit: string, limits: Parameters<Session>[0]): Promise<LiveRun | null> {
-    const { resumed } = await this.#accepted(run, await this.#runs.merge(run, commit, { ...limits, id, by: this.#place.name }));
-    // The run has the request, so after a crash it is resumed, or takes the same id for a duplicate.
-    this.#state = { ...this.#state, merges: [...this.#state.merges, id].slice(-MERGES_KEPT) };
-    if (resumed === null) await this.#meter.checkpoint(this.#state, {}, []);
+  async #merge(run: string, commit: string, options: MergeOptions & { readonly id: string }): Promise<LiveRun | null> {
+    const { resumed } = await this.#accepted(run, await this.#runs.merge(run, commit, { ...options, by: this.#place.name }));
+    // After a crash before this is stored, the run takes the same id for a duplicate.
+    const state = { ...this.#state, merges: [...this.#state.merges, options.id].slice(-MERGES_KEPT) };
+    if (resumed === null) await this.#save(state);
+    else this.#state = state; // stored with the start of the session, which must be followed at once
     return resumed;
   }
 
@@ -266,8 +302,9 @@ export class CodingTask {
       noteCall(this.#place.places, live.run, this.#ctx.message.id);
     });
     const unsubscribe = live.onChange((view) => record(() => this.#record(view, view.run.spent)));
-    const view = await ended.finally(unsubscribe);
+    await ended.catch(() => {}).finally(unsubscribe);
     await recording;
+    const view = await ended;
     await this.#record(view, view.run.spent);
     // Only ids, because a ledger cannot be erased.
     const { remembered = [], notes = [] } = view.memory ?? {};
@@ -308,7 +345,9 @@ export class CodingTask {
     if (before?.version === version && before.commit === commit) return verdict;
     const { root, sound } = orFail(await this.#runs.verify(run));
     const note = `run ${run}: ${verdict.state}${commit === null ? '' : ` at ${commit}`}, ${dollars(cost)} in all; its ledger ${sound ? 'has the root' : 'does not verify, with the root'} ${root}`;
-    await this.#save({ ...this.#state, verdict }, [{ note, run, verdict: verdict.state, commit, cost, root }]);
+    await this.#save({ ...this.#state, verdict, mergesInto: undefined }, [
+      { note, run, verdict: verdict.state, commit, cost, root },
+    ]);
     return verdict;
   }
 
@@ -337,7 +376,8 @@ export class CodingTask {
 
   async #save(state: TaskState, notes: readonly Note[] = []): Promise<void> {
     if (notes.length === 0 && JSON.stringify(state) === JSON.stringify(this.#state)) return;
-    await this.#meter.checkpoint(state, spendBetween(this.#state, state), notes);
+    // One that has failed may be stored all the same, so no later one may count the same cost.
+    await (this.#saving = this.#saving.then(() => this.#meter.checkpoint(state, spendBetween(this.#state, state), notes)));
     this.#state = state;
   }
 }

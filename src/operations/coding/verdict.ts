@@ -7,6 +7,7 @@ import type { CodingVerdict } from './contract.ts';
 const SETTLED: ReadonlySet<work.TaskState> = new Set(['landed', 'held', 'needs-input', 'open', 'blocked', 'failed']);
 /** `review`: a run that was opened for an approval starts no agent, even if the change then needs one. */
 const INTERRUPTIONS: ReadonlySet<work.RunRecord['reason']> = new Set(['killed', 'drained', 'review']);
+const CHECK_RESULTS: Readonly<Record<string, string>> = { green: 'passed', red: 'failed' };
 
 export function hasWorkLeft({ tasks }: RunView): boolean {
   return tasks.some(({ state, hasNewReply }) => !SETTLED.has(state) || hasNewReply === true);
@@ -22,14 +23,16 @@ export function verdictOf(view: RunView): Omit<CodingVerdict, 'commit' | 'costUs
   const { run, tasks } = view;
   const task = tasks.findLast(({ state }) => state !== 'landed') ?? tasks.at(-1)!;
   const { state, attempts, messages = [], needsReview = [] } = task;
-  const last = tasks.findLast((one) => one.state === 'landed');
+  // A merge shows nothing about whether the task is complete.
+  const landed = tasks.filter((one) => one.state === 'landed');
+  const last = landed.findLast(({ merge }) => merge === undefined) ?? landed.at(-1);
   const common = {
     run: run.spec.run,
     heldChange: state === 'held' ? attempts.at(-1)!.change : null,
     completion: last === undefined ? '' : completionText(last.verdicts, last.verifiedBy ?? [], last.newTests),
     description: pullRequestText(view).body,
   };
-  const said = attempts.at(-1)?.said ?? '';
+  const said = tasks.flatMap((one) => one.attempts).findLast((one) => one.said !== undefined)?.said ?? '';
   if (state === 'landed') return { ...common, state, message: said };
   if (state === 'needs-input')
     return { ...common, state, message: messages.findLast(({ from }) => from === 'agent')?.text ?? said };
@@ -40,30 +43,32 @@ export function verdictOf(view: RunView): Omit<CodingVerdict, 'commit' | 'costUs
   return { ...common, state: 'not-done', message: [...reasons].join('; ') || `the run has stopped: ${run.reason}` };
 }
 
-/** One line for each attempt that has ended, by a key that changes with its outcome. Nothing that a person or an agent wrote. */
+/** A line for each attempt that is at work or has ended, by a key that changes with it. Nothing that a person or an agent wrote. */
 export function attemptNotes({ run, tasks }: RunView): Map<string, string> {
-  const notes = tasks.flatMap((task, index) =>
-    task.attempts.flatMap(({ fence, agent, outcome, cost, reviewCost, violations, verdicts = [] }) => {
-      if (outcome === 'running') return [];
-      const rules = [...new Set(violations.map(({ rule }) => rule))];
-      const checks = (outcome === 'landed' ? task.verdicts : verdicts).map(
-        ({ check, status }) => `check ${check} ${CHECK_RESULTS[status] ?? status}`,
-      );
-      const parts = [
-        outcome === 'landed' ? `landed as ${task.commit}` : [outcome, ...rules].join(', '),
-        ...checks,
-        cost === null ? 'unknown cost' : dollars(cost),
-        ...(reviewCost === undefined ? [] : [`review ${dollars(reviewCost)}`]),
-      ];
-      return [
-        [`${index}/${fence}/${outcome}`, `run ${run.spec.run}, attempt ${fence} by ${agent}: ${parts.join('; ')}`] as const,
-      ];
-    }),
-  );
-  return new Map(notes);
+  const notes = new Map<string, string>();
+  for (const [index, task] of tasks.entries())
+    for (const attempt of task.attempts) {
+      const { fence, agent, automatic, editedBy, outcome } = attempt;
+      if (outcome === 'running' && task.state !== 'working') continue;
+      const who = automatic === true ? 'git' : editedBy === undefined ? agent : 'a person';
+      const what = outcome === 'running' ? 'started' : formatOutcome(task, attempt);
+      notes.set(`${index}/${fence}/${outcome}`, `run ${run.spec.run}, attempt ${fence} by ${who}: ${what}`);
+    }
+  return notes;
 }
 
-const CHECK_RESULTS: Readonly<Record<string, string>> = { green: 'passed', red: 'failed' };
+function formatOutcome(
+  task: work.TaskRecord,
+  { outcome, cost, reviewCost, violations, verdicts = [] }: work.AttemptRecord,
+): string {
+  const isLanded = outcome === 'landed';
+  return [
+    isLanded ? `landed as ${task.commit}` : [outcome, ...new Set(violations.map(({ rule }) => rule))].join(', '),
+    ...(isLanded ? task.verdicts : verdicts).map(({ check, status }) => `check ${check} ${CHECK_RESULTS[status] ?? status}`),
+    cost === null ? 'unknown cost' : dollars(cost),
+    ...(reviewCost === undefined ? [] : [`review ${dollars(reviewCost)}`]),
+  ].join('; ');
+}
 
 export function dollars(micros: number): string {
   return `$${(micros / 1e6).toFixed(2)}`;

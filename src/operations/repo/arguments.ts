@@ -115,7 +115,7 @@ const RULES: Readonly<Record<Method, Readonly<Record<string, OptionRule>>>> = {
   merge: {
     run,
     commit: text,
-    options: is.optional(is.shape({ by: text, id: text, task: text, costMax: micros, costDayMax: micros })),
+    options: is.optional(is.shape({ by: text, id: text, task: text, isDone: is.boolean, costMax: micros, costDayMax: micros })),
   },
   open: { run, task: text },
   land: { run, tasks: is.listOf(text), options: delivering },

@@ -92,35 +92,26 @@ it('stays within a budget that is smaller than its limit, and answers while the 
 });
 
 it('continues in the next window of a budget that had too little left', async () => {
-  const { top, starts } = scene();
+  const { top } = scene();
   writeFileSync(
     join(top, 'skein.yaml'),
-    `checks: [grep -q beta notes]\nagents: { script: { command: 'echo bad > value', price: 0.25 } }`,
+    `checks: [grep -q good value]\nagents: { script: { command: 'echo bad > value', price: 0.25 } }`,
   );
-  const { coder, definition } = team(
-    top,
-    {
-      maxCostUsd: 0.5,
-      request: {
-        sandbox: false,
-        checks: [{ name: null, command: 'grep -q good value', directory: '', kind: null, timeoutMs: null, source: 'test' }],
-      },
-    },
-    { budget: { usd: 0.3, perMs: 500 } },
-  );
+  const { coder, definition } = team(top, { maxCostUsd: 0.5 }, { budget: { usd: 0.3, perMs: 500 } });
   const app = await opened(definition);
   expect(await app.call(coder.contract, TASK)).toMatchObject({
     state: 'not-done',
     costUsd: 0.5,
     message: expect.stringContaining('$0.50 of $0.50'),
   });
-  expect([await spent(app), starts()]).toEqual([0.5, []]);
+  expect(await spent(app)).toBe(0.5);
 });
 
 it('refuses what it cannot do, with the cause, and obeys the policy', async () => {
   const { top, starts } = scene('', '');
-  const policy =
-    'forbid (principal, action == Action::"coding.intent.coder.v1", resource) when { context.input.task == "secret" };';
+  const rule = (task) =>
+    `forbid (principal, action == Action::"coding.intent.coder.v1", resource) when { context.input.task == "${task}" };`;
+  const policy = `${rule('secret')} @approval("it is risky") ${rule('risky')}`;
   const { coder, definition } = team(top, {}, { policy });
   const app = await opened(definition);
   await expect(app.call(Job, { request: TASK })).rejects.toThrow(
@@ -129,8 +120,14 @@ it('refuses what it cannot do, with the cause, and obeys the policy', async () =
   await expect(app.call(Job, { request: { ...TASK, task: 'secret' } })).rejects.toThrow(/denied|forbid/);
   await expect(app.call(coder.contract, { task: 'untitled' })).rejects.toThrow(/needs a title/);
   await expect(app.call(coder.contract, { ...TASK, task: 'b', branch: 'a b' })).rejects.toThrow(/not a valid name for a branch/);
+  await app.send(Job, { request: { ...TASK, task: 'risky' } });
+  await expect.poll(async () => JSON.stringify(await app.approvals())).toContain('it is risky');
   const other = await opened(team(top, { base: 'trunk' }).definition);
   await expect(other.call(coder.contract, TASK)).rejects.toThrow(/has no branch trunk/);
+  // As a fuzz test calls it.
+  const message = { id: 'a', type: coder.contract.type, data: TASK, approvals: [] };
+  const dry = { idempotencyKey: 'a', signal: new AbortController().signal, dry: true };
+  await expect(coder.run({ message, now: 0, attempt: 1 }, dry)).rejects.toThrow(/spends real money/);
   expect(starts()).toEqual([]);
 });
 

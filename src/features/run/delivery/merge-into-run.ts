@@ -39,7 +39,8 @@ export function mergeIntoRun(site: ReplySite, run: string, revision: string, opt
         options.task === undefined
           ? (replaced ?? resolverOf(view, merged.ok ? [] : merged.conflicts))
           : findTask(view, options.task);
-      const merge = { commit, ...(task === replaced ? { replaces: task.merge!.commit } : {}) };
+      const replaces = task === replaced ? task.merge!.commit : options.isDone === true ? commit : undefined;
+      const merge = { commit, ...(replaces === undefined ? {} : { replaces }) };
       const reply = { run, task: task.spec.id, id, by, text: '', merge };
       const why = whyNoReply(view.run, view.tasks.length, task, reply);
       if (why !== null) throw failure('refused', why, `skein status ${run}`);

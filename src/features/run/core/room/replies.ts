@@ -52,7 +52,8 @@ export class Replies {
 
   #receiveMerge(task: work.TaskRecord, request: work.MergeRequest, by: string, replaces: string | undefined): void {
     const isRetry = task.state === 'open' && replaces !== undefined && task.merge?.commit === replaces;
-    const next = isRetry ? { merge: request, hasNewReply: true } : { merges: [...(task.merges ?? []), request] };
+    const isInstead = replaces === request.commit && task.attempts.length === 0 && task.merge === undefined;
+    const next = isRetry || isInstead ? { merge: request, hasNewReply: true } : { merges: [...(task.merges ?? []), request] };
     this.#state.putTask({ ...task, ...next });
     const body = { run: this.#state.active.spec.run, task: task.spec.id, by, merge: request.commit };
     this.#state.effects.audit({ kind: 'decision', body });
