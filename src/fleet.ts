@@ -81,4 +81,19 @@ export { type CodingAgent, codingAgent } from './operations/coding/agent.ts';
 export type { CodingAgentOptions } from './operations/coding/options.ts';
 export type { CodingRequest, CodingVerdict } from './operations/coding/contract.ts';
 
+// # Tickets
+export { watchFleet, type WatchOptions } from './operations/watch/watch-fleet.ts';
+export type { TicketStatus } from './operations/watch/messages.ts';
+export { ForgeError } from './features/forges/errors.ts';
+export type {
+  Authored,
+  Comment as ForgeComment,
+  CommitCheck,
+  Forge,
+  ForgePullRequest,
+  PullRequestDraft,
+  Ticket,
+  Tracker,
+} from './features/forges/types.ts';
+
 export * from './contracts-and-errors.ts';

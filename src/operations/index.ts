@@ -35,3 +35,6 @@ export { connectToFleet, hasRunningFleet, type RunningFleetLink } from './runnin
 export type { DirectoryStatus, FleetStatus, HostRow, HostsStatus, NodeRow, Status } from './status.ts';
 export { explainTarget, haltTarget, hostTarget, ledgerTarget, type Target } from './targets.ts';
 export type { Explained, StoredApprovals, Verification } from './types.ts';
+export type { TicketStatus } from './watch/messages.ts';
+export { removeTokens, sourcesOf } from './watch/sources.ts';
+export { WATCH_DEFAULTS, watchFleet, type WatchOptions, withinRateLimits } from './watch/watch-fleet.ts';

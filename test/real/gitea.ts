@@ -43,8 +43,6 @@ export interface Gitea extends AsyncDisposable {
     name: string,
     options?: { writers?: readonly GiteaUser[]; isEmpty?: boolean; isPrivate?: boolean },
   ): Promise<GiteaRepository>;
-  /** Makes `url` reachable in the machine's network namespace too. */
-  forwardInto(machine: IsolatedMachine): Promise<void>;
 }
 
 export class GiteaRepository {
@@ -152,9 +150,7 @@ export async function startGitea(settings = ''): Promise<Gitea> {
   const script = 'exec 3<&0; gitea web --config "$1" > "$2" 2>&1 & pid=$!; (read -r _ <&3; kill -9 $pid) & wait $pid';
   const server = spawn('sh', ['-c', script, 'sh', config, join(top, 'log')], { env, stdio: ['pipe', 'ignore', 'ignore'] });
   const exited = once(server, 'exit');
-  const stops: (() => unknown)[] = [];
   const dispose = async (): Promise<void> => {
-    for (const stop of stops) await stop();
     server.stdin.end();
     await exited;
     rmSync(top, { recursive: true, force: true, maxRetries: 10 });
@@ -203,23 +199,25 @@ export async function startGitea(settings = ''): Promise<Gitea> {
         await owner.api('PUT', `${repository.path}/collaborators/${writer.name}`, { permission: 'write' });
       return repository;
     },
-    async forwardInto(machine) {
-      const socket = join(machine.home, '..', `gitea-${port}.sock`);
-      const bridge = createServer((inner) => {
-        const outer = connect(port, '127.0.0.1');
-        for (const each of [inner, outer]) each.on('error', () => (inner.destroy(), outer.destroy()));
-        inner.pipe(outer).pipe(inner);
-      });
-      await once(bridge.listen(socket), 'listening');
-      chmodSync(socket, 0o666);
-      const stop = new AbortController();
-      const relay = machine.run(['node', '-e', RELAY, socket, String(port)], stop.signal);
-      stops.push(() => (stop.abort(), bridge.close(), relay));
-      const failed = await Promise.race([once(bridge, 'connection').then(() => null), relay]);
-      if (failed !== null) throw new Error(`the relay to Gitea did not start: ${failed.stderr}`);
-    },
     [Symbol.asyncDispose]: dispose,
   };
+}
+
+/** Makes a port of loopback reachable in the machine's network namespace too. */
+export async function forwardPort(machine: IsolatedMachine, port: number): Promise<AsyncDisposable> {
+  const socket = join(machine.home, '..', `port-${port}.sock`);
+  const bridge = createServer((inner) => {
+    const outer = connect(port, '127.0.0.1');
+    for (const each of [inner, outer]) each.on('error', () => (inner.destroy(), outer.destroy()));
+    inner.pipe(outer).pipe(inner);
+  });
+  await once(bridge.listen(socket), 'listening');
+  chmodSync(socket, 0o666);
+  const stop = new AbortController();
+  const relay = machine.run(['node', '-e', RELAY, socket, String(port)], stop.signal);
+  const failed = await Promise.race([once(bridge, 'connection').then(() => null), relay]);
+  if (failed !== null) throw new Error(`the relay did not start: ${failed.stderr}`);
+  return { [Symbol.asyncDispose]: async () => void (stop.abort(), bridge.close(), await relay) };
 }
 
 function configuration(top: string, port: number): string {

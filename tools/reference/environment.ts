@@ -60,6 +60,22 @@ export const SECTIONS: readonly Section[] = [
     ],
   },
   {
+    title: 'Forges and trackers',
+    introduction: 'Read by [`skein watch`](../guides/watch.md#tokens), and by `skein pr` if `skein.yaml` names a `forge`.',
+    variables: [
+      ['SKEIN_FORGE_TOKEN', "The forge's token", '`GITHUB_TOKEN`, `GH_TOKEN` or `GITEA_TOKEN`'],
+      ['SKEIN_FORGE_TOKEN_FILE', 'A file with that token, which is read for each request. It takes precedence'],
+      [
+        'SKEIN_FORGE_URL',
+        "The forge's web address. Needed for an SSH alias, for SSH with a web port or sub-path, and to allow plain http",
+        "from the remote's URL",
+      ],
+      ['SKEIN_FORGE_REPOSITORY', 'The repository as `OWNER/NAME`', "from the remote's URL"],
+      ['LINEAR_API_KEY LINEAR_API_KEY_FILE', 'A personal API key or an OAuth token of Linear, or a file with it'],
+      ['SKEIN_LINEAR_URL', 'Another endpoint for Linear'],
+    ],
+  },
+  {
     title: 'Keys and tokens',
     variables: [
       ['SKEIN_API_TOKEN', 'Bearer token of the HTTP API, of at least 16 characters', '`api.token` in the state directory'],

@@ -134,6 +134,11 @@ export function openGitea(connection: Connection, server: string, repository: st
           isOwn: authorOf(pull) === account,
         }));
     },
+    async findEnded(_branch, commit) {
+      const [account, recent] = [await api.account(), await api.get<Pull[]>('/pulls?state=closed&sort=recentupdate&limit=50')];
+      const pull = recent.find((each) => each?.head.sha === commit && authorOf(each) === account);
+      return pull && { number: pull.number, url: pull.html_url };
+    },
     create: (fields) => api.post('/pulls', fields),
     update: (number, fields) => api.request('PATCH', `/pulls/${number}`, fields),
   };
@@ -175,10 +180,6 @@ export function openGitea(connection: Connection, server: string, repository: st
       const fields = { Do: pull.base.repo?.default_merge_style ?? 'merge', head_commit_id: head };
       const { status, json } = await api.request('POST', `/pulls/${number}/merge`, fields, [405, 409]);
       return status < 400 || (await api.get<Pull>(`/pulls/${number}`)).merged ? null : describeBody(json);
-    },
-    async close(number) {
-      if ((await api.get<Pull>(`/pulls/${number}`)).state === 'open')
-        await api.request('PATCH', `/pulls/${number}`, { state: 'closed' });
     },
   };
 }

@@ -122,6 +122,13 @@ export function openGitHub(
         isOwn: pull.viewerDidAuthor,
       }));
     },
+    async findEnded(branch, head) {
+      const filter =
+        'first: 100, states: [CLOSED, MERGED], headRefName: $branch, orderBy: { field: CREATED_AT, direction: DESC }';
+      const list = `page: pullRequests(${filter}) { nodes { number url headRefOid viewerDidAuthor } }`;
+      const { page } = (await api.repository<{ page: { nodes: Pull[] } }>('$branch: String!', list, { branch })).repository;
+      return page.nodes.find((pull) => pull.headRefOid === head && pull.viewerDidAuthor);
+    },
     create: async (fields) => (await api.request('POST', '/pulls', fields)).json as { number: number; html_url: string },
     update: (number, fields) => api.request('PATCH', `/pulls/${number}`, fields),
   };
@@ -168,9 +175,6 @@ export function openGitHub(
       const fields = { sha: head, merge_method: pull.repository.viewerDefaultMergeMethod.toLowerCase() };
       const { status, json } = await api.request('PUT', `/pulls/${number}/merge`, fields, [405, 409, 422]);
       return status < 400 || (await get(number, 'state')).state === 'MERGED' ? null : describeBody(json);
-    },
-    async close(number) {
-      if ((await get(number, 'state')).state === 'OPEN') await api.request('PATCH', `/pulls/${number}`, { state: 'closed' });
     },
   };
 }

@@ -18,6 +18,8 @@ export interface PullRequestWriter {
   readonly owner: string;
   /** The open pull requests from branches of this name, in any fork. */
   find(branch: string): Promise<readonly OpenPullRequest[]>;
+  /** A recently closed or merged pull request of the token's account with this commit. */
+  findEnded(branch: string, head: string): Promise<{ number: number; url: string } | undefined>;
   create(fields: Description & { head: string; base: string }): Promise<{ number: number; html_url: string }>;
   update(number: number, fields: Partial<Description> & { base?: string }): Promise<unknown>;
 }
@@ -32,6 +34,8 @@ export async function publish(writer: PullRequestWriter, draft: PullRequestDraft
   };
   let existing = await find();
   if (existing === undefined) {
+    const ended = draft.head === undefined ? undefined : await writer.findEnded(branch, draft.head);
+    if (ended !== undefined) return { number: ended.number, url: ended.url, isNew: false };
     try {
       const head = fork === null ? branch : `${fork}:${branch}`;
       const created = await writer.create({ ...mergeDescription(null, draft), head, base });

@@ -83,6 +83,8 @@ export interface PullRequestDraft {
   /** The owner of the fork that has `branch`. Default: the repository itself has it. */
   readonly fork?: string;
   readonly base: string;
+  /** The commit of `branch`. If Skein's pull request for it was closed or merged, no other is opened. */
+  readonly head?: string;
   readonly title: string;
   readonly body: string;
 }
@@ -98,8 +100,6 @@ export interface Forge {
   log(head: string, check: string): Promise<string | null>;
   /** Merges it only if its head is still `head`. Resolves with null once it is merged, and otherwise with the forge's reason. */
   merge(number: number, head: string): Promise<string | null>;
-  /** Closes it without merging, unless it is closed. */
-  close(number: number): Promise<void>;
   /** Variables that let one git process fetch and push over HTTP with the token. */
   gitEnvironment(): Promise<Readonly<Record<string, string>>>;
 }

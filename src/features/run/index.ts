@@ -101,3 +101,5 @@ export type { DraftOptions, PlanDraft } from './drafting/types.ts';
 export { DRAFT_PREFIX, draftWithAgent } from './drafting/draft-with-agent.ts';
 export { checkOutput, readSpec } from './drafting/files.ts';
 export { agentSandboxProblem } from './workspace/agent-sandbox.ts';
+export { readTasks } from './read-tasks.ts';
+export { tokenFiles } from './adapters/environment/credentials.ts';

@@ -21,7 +21,7 @@ const FOLDER_BYTES_MAX = 32 * 1024 * 1024;
 
 /** `otherIds`: tasks of a live run that those of the file may need. `directory`: the run's, relative to the top of the repository. */
 export async function readTasks(
-  request: Pick<RunRequest, 'cwd' | 'tasksFile' | 'messages' | 'readAs' | 'tasks'>,
+  request: Pick<RunRequest, 'cwd' | 'tasksFile' | 'messages' | 'readAs' | 'tasks'> & Pick<ReadOptions, 'hasStableIds'>,
   otherIds: readonly string[] = [],
   directory = '',
 ): Promise<Outcome<Tasks>> {
@@ -35,7 +35,7 @@ export async function readTasks(
       : isAbsolute(request.tasksFile)
         ? request.tasksFile
         : relative(request.cwd, path) || '.';
-    const options = { readAs: request.readAs, directory };
+    const options = { readAs: request.readAs, directory, hasStableIds: request.hasStableIds };
     let source: Buffer | FolderFile[] | TaskProblem;
     try {
       if (!isPiped && (await stat(path)).isDirectory()) source = readFolder(path);

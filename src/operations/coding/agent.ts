@@ -58,7 +58,14 @@ export function codingAgent(name: string, options: CodingAgentOptions): CodingAg
       if (renewsAt !== null) await ctx.sleep(new Date(renewsAt));
     }
   };
-  const limits = { concurrency, timeoutMs: Infinity, maxAttempts: CRASHES_MAX, ...(budget === undefined ? {} : { budget }) };
+  // A queue that is full would hold up every input of the fleet, and tasks queue for hours.
+  const limits = {
+    concurrency,
+    waitingMax: Infinity,
+    timeoutMs: Infinity,
+    maxAttempts: CRASHES_MAX,
+    ...(budget === undefined ? {} : { budget }),
+  };
   const defined = agent(name, { offers: [contract], ...limits, scopes, placement: { ...placement, ...label } }, handle);
   const ifPresent = (): Promise<Workplace | null> => workplace().catch(() => null);
   return {

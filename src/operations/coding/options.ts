@@ -11,7 +11,7 @@ export interface CodingAgentOptions extends Pick<AgentOptions<[], null>, 'budget
   readonly agent: string | readonly string[];
   /** The most that one task may cost over all its calls. */
   readonly maxCostUsd: number;
-  /** The remote to fetch from and push to. Default: `origin`, or none if the repository has no such remote. */
+  /** The remote to fetch from and push to; `.` is the repository itself. Default: `origin`, or none if the repository has no such remote. */
   readonly remote?: string;
   /** The branch that tasks start from. Default: the default branch of the remote, or without one the branch that is checked out. */
   readonly base?: string;

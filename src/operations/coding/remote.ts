@@ -63,6 +63,7 @@ export class Remote {
 
   /** Removes the remote-tracking ref that a push has left. */
   async untrack(branch: string): Promise<void> {
+    if (this.#name === '.') return;
     const { ok, errors } = await this.#git(['update-ref', '-d', `refs/remotes/${this.#name}/${branch}`]);
     if (!ok) throw new Error(`git update-ref failed in ${this.#repository}: ${errors}`);
   }
@@ -72,7 +73,7 @@ export class Remote {
   }
 
   async #exists(): Promise<boolean> {
-    return (await this.#git(['remote', 'get-url', this.#name])).ok;
+    return this.#name === '.' || (await this.#git(['remote', 'get-url', this.#name])).ok;
   }
 
   async #check(branch: string | undefined): Promise<void> {

@@ -8,6 +8,7 @@ import { InvalidOptionError, type Json } from '../../core/kernel/index.ts';
 import { type AgentContext, type Meter, meters, NonRetryableError } from '../../features/flow/index.ts';
 import { noteCall, readCaller } from '../../features/run/caller.ts';
 import { learnPending } from '../../features/run/context/learn-pending.ts';
+import { Notifier } from '../../features/run/delivery/notifications.ts';
 import type { LiveRun, MergeOptions, RunView } from '../../features/run/index.ts';
 import { Halts, type Outcome } from '../../platform/index.ts';
 import { callHost } from '../../runtime/embedded/index.ts';
@@ -301,14 +302,21 @@ export class CodingTask {
       ]);
       noteCall(this.#place.places, live.run, this.#ctx.message.id);
     });
-    const unsubscribe = live.onChange((view) => record(() => this.#record(view, view.run.spent)));
+    const target = process.env['SKEIN_NOTIFY'] ?? '';
+    const notifier = target === '' ? null : new Notifier(this.#runs.repository, live.run, target);
+    const unsubscribe = live.onChange((view) => {
+      notifier?.see(view);
+      record(() => this.#record(view, view.run.spent));
+    });
     await ended.catch(() => {}).finally(unsubscribe);
     await recording;
     const view = await ended;
     await this.#record(view, view.run.spent);
+    notifier?.see(view);
+    const failures = (await notifier?.close()) ?? [];
     // Only ids, because a ledger cannot be erased.
     const { remembered = [], notes = [] } = view.memory ?? {};
-    const lines = [...remembered.map(({ id, author }) => `remembered ${id} by ${author}`), ...notes];
+    const lines = [...remembered.map(({ id, author }) => `remembered ${id} by ${author}`), ...notes, ...failures];
     await this.#save(
       this.#state,
       lines.map((note) => ({ note })),

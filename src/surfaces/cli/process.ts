@@ -66,7 +66,8 @@ export function processSurface(openFleet?: OpenFleet): Surface {
 /** One call of `skein` as this whole process. */
 export async function start(openFleet?: OpenFleet): Promise<void> {
   const surface = processSurface(openFleet);
-  if (['run', 'resume', 'up'].includes(process.argv[2] ?? '')) (await import('./young-generation.ts')).limitYoungGeneration();
+  if (['run', 'resume', 'up', 'watch'].includes(process.argv[2] ?? ''))
+    (await import('./young-generation.ts')).limitYoungGeneration();
   const code = await main(process.argv.slice(2), surface);
   for (const signal of STOP_SIGNALS) process.on(signal, () => process.exit(code));
   // What is still open then (a reader of a socket, a worker) must not keep a finished command alive.

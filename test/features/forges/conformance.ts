@@ -39,7 +39,7 @@ export interface ForgeService {
   conflict(number: number, file: string): Eventually<unknown>;
   pullRequest(by: Person, head: string, base: string): Eventually<number>;
   stored(number: number): Eventually<{ title: string; body: string; base: string }>;
-  edit(by: Person, number: number, fields: { title?: string; body?: string }): Eventually<unknown>;
+  edit(by: Person, number: number, fields: { title?: string; body?: string; state?: 'closed' }): Eventually<unknown>;
   comment(by: Person, number: number, body: string): Eventually<unknown>;
   review(
     by: Person,
@@ -311,9 +311,9 @@ export function forgeConformance(getService: () => ForgeService): void {
       body: expect.stringMatching(/^Note above\s+<!--[^>]+>\s+Second text\s+<!--[^>]+>\s+Note below$/),
       base: `base-${serial}`,
     });
-    await forge.close(number);
-    await forge.close(number);
-    expect([(await forge.read(number)).state, proxy.writes()]).toEqual(['closed', 3]);
+    await service.edit('Ada', number, { state: 'closed' });
+    expect(await publish({ head })).toEqual({ number, url, isNew });
+    expect([(await forge.read(number)).state, proxy.writes()]).toEqual(['closed', 2]);
     expect(await forge.merge(number, head)).toMatch(/closed/);
     expect(await forge.versions(branch)).toEqual(new Map());
   });
@@ -392,7 +392,7 @@ export function forgeConformance(getService: () => ForgeService): void {
     proxy.losesNextWrite = true;
     await expect(forge.merge(number, head)).rejects.toMatchObject({ code: 'unavailable' });
     expect(await forge.merge(number, head)).toBeNull();
-    await forge.close(number);
+    expect((await publish({ head })).number).toBe(number);
     expect(await forge.read(number)).toMatchObject({ state: 'merged', head });
   });
 }

@@ -126,3 +126,4 @@ export { changeRef } from './repository/names.ts';
 export { madeFrom, RunHistory } from './repository/landed.ts';
 export type { ObjectOptions } from './repository/merge-commits.ts';
 export { type Blocked, type LandedCommit, type Rebase, Transplant } from './repository/transplant.ts';
+export { tokenFiles } from './environment/credentials.ts';

@@ -1,5 +1,6 @@
 /** The output of `skein up`: one line per event, for a person or as JSON. */
 import type { FleetDefinition, FleetEvent } from '../../../features/fleet/index.ts';
+import type { TicketStatus } from '../../../operations/index.ts';
 import type { Problem } from '../../../platform/index.ts';
 import { type TraceContext, traceIds } from '../../../core/ports/trace-context.ts';
 import { errorLines } from '../../shared/error-text.ts';
@@ -21,6 +22,8 @@ type ProcessEvent =
   | { readonly kind: 'stopped'; readonly unfinished: number }
   | { readonly kind: 'unhandled-rejection'; readonly detail: string; readonly stack: string | null }
   | { readonly kind: 'tracing'; readonly detail: string }
+  | ({ readonly kind: 'ticket'; readonly repository: string } & TicketStatus)
+  | { readonly kind: 'watching' | 'warning'; readonly detail: string }
   | { readonly kind: 'aborted' };
 
 export type EventLog = (event: FleetEvent | ProcessEvent) => void;
@@ -83,6 +86,15 @@ function lineOf(event: Parameters<EventLog>[0]): Line | null {
       return line('error', `a promise that nothing awaits was rejected: ${event.detail}`);
     case 'crashed':
       return line('error', event.detail);
+    case 'watching':
+      return line('info', event.detail);
+    case 'ticket': {
+      const { repository, ticket, state, summary, detail, run, pullRequest } = event;
+      const where = [...(run === null ? [] : [`run ${run}`]), ...(pullRequest === null ? [] : [pullRequest])].join(', ');
+      const text = `${repository} ${ticket}: ${summary}${where === '' ? '' : ` (${where})`}${detail === '' ? '' : `: ${detail}`}`;
+      return line(['working', 'blocked', 'in-review', 'merged', 'stopped'].includes(state) ? 'info' : 'warn', text);
+    }
+    case 'warning':
     case 'mesh':
     case 'tracing':
       return line('warn', event.detail);

@@ -9,6 +9,31 @@ const RUNNING_FLEET: Flags = {
   ...HOME,
 };
 
+export const SERVICE: Flags = {
+  listen: {
+    type: 'string',
+    value: '[HOST:]PORT',
+    help: 'Serve the HTTP API, the console, /metrics, /healthz and /readyz, on 127.0.0.1 unless HOST is given; 0 picks a free port',
+  },
+  ...ACCESS,
+  'drain-seconds': {
+    type: 'string',
+    value: 'N',
+    help: 'Time that running handlers get to finish on a stop or reload',
+    default: '25',
+  },
+  ...CLUSTER,
+  node: {
+    type: 'string',
+    value: 'NAME',
+    help: 'Name of this node, unique in the cluster',
+    default: 'SKEIN_NODE, or the name it had before',
+  },
+  label: { type: 'string', multiple: true, value: 'NAME=VALUE', help: 'Label of this node, such as `region=eu`' },
+  'lease-seconds': { type: 'string', value: 'N', help: 'Time for which a silent node keeps its partitions', default: '10' },
+  partitions: { type: 'string', value: 'N', help: 'Number of partitions of a new cluster', default: '12' },
+};
+
 export const FLEET: Commands = {
   up: {
     usage: '[file]',
@@ -25,28 +50,7 @@ export const FLEET: Commands = {
         help: 'Do not run it: test the open messages against this code, and exit with 1 if one would fail',
       },
       watch: { type: 'boolean', help: 'Reload when the file or one that it imports changes' },
-      listen: {
-        type: 'string',
-        value: '[HOST:]PORT',
-        help: 'Serve the HTTP API, the console, /metrics, /healthz and /readyz, on 127.0.0.1 unless HOST is given; 0 picks a free port',
-      },
-      ...ACCESS,
-      'drain-seconds': {
-        type: 'string',
-        value: 'N',
-        help: 'Time that running handlers get to finish on a stop or reload',
-        default: '25',
-      },
-      ...CLUSTER,
-      node: {
-        type: 'string',
-        value: 'NAME',
-        help: 'Name of this node, unique in the cluster',
-        default: 'SKEIN_NODE, or the name it had before',
-      },
-      label: { type: 'string', multiple: true, value: 'NAME=VALUE', help: 'Label of this node, such as `region=eu`' },
-      'lease-seconds': { type: 'string', value: 'N', help: 'Time for which a silent node keeps its partitions', default: '10' },
-      partitions: { type: 'string', value: 'N', help: 'Number of partitions of a new cluster', default: '12' },
+      ...SERVICE,
       ...HOME,
     },
     examples: [

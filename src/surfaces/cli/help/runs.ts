@@ -3,8 +3,11 @@ import { REVIEW_KINDS } from '../../../core/protocol/review-kinds.ts';
 import { ACCESS, FAIL_ON, type Flags, HOME, KEY, LIMITS, LISTEN, READ_AS, REMOTE, RUN, YES } from '../../shared/flags.ts';
 import { CLUSTER, ON_CLUSTER, ON_CLUSTER_FLEET } from './cluster-flags.ts';
 import type { Commands } from './command.ts';
+import { SERVICE } from './fleet.ts';
 
 const NEWEST = 'The default is the newest run.';
+
+const NOT_FOR_TICKETS = ['message', 'read-as', 'directory', 'goal', 'mutants', 'max-minutes', 'on', 'fail-on'];
 
 export const RUNNING: Commands = {
   run: {
@@ -27,6 +30,28 @@ export const RUNNING: Commands = {
     ],
     guide: 'guides/run.md',
     load: () => import('../run/commands/run.ts'),
+  },
+  watch: {
+    usage: '[repository...]',
+    argumentsMax: 64,
+    summary: 'Turn labelled tickets into pull requests, until stopped',
+    description: [
+      'Gives each labelled ticket of GitHub, Gitea or Linear, or each task of a file, to an agent, and opens a pull request with the change that passes the checks. CI failures, review comments and conflicts go back to the same agent session. Only the people that `skein.yaml` names can start or steer work.',
+      'Each repository (default: this one) needs `forge` and `watch` in its `skein.yaml`. The token comes from `SKEIN_FORGE_TOKEN`. Prints one line per event, as JSON lines when piped.',
+    ],
+    flags: {
+      ...Object.fromEntries(Object.entries(RUN).filter(([name]) => !NOT_FOR_TICKETS.includes(name))),
+      'max-agents': { type: 'string', value: 'N', help: 'Tickets of a repository that are worked on at once', default: '4' },
+      'max-cost': { type: 'string', value: 'USD', help: 'Budget of one ticket, with all its feedback', default: '5' },
+      'max-cost-day': { type: 'string', value: 'USD', help: 'Budget per day, divided among the repositories', default: '20' },
+      ...SERVICE,
+    },
+    examples: [
+      ['skein watch --agent claude', 'Watch the tickets of this repository'],
+      ['skein watch ~/shop ~/blog --agent claude --max-cost-day 50', 'Watch two repositories, with 25 USD a day each'],
+    ],
+    guide: 'guides/watch.md',
+    load: () => import('../fleet/commands/watch.ts'),
   },
   plan: {
     usage: '[tasks-file | -]',

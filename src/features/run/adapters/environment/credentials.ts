@@ -1,7 +1,7 @@
 /** The files in which common tools keep credentials. The full sandbox hides them unless the user grants them. */
 import { readFileSync } from 'node:fs';
 import { homedir, userInfo } from 'node:os';
-import { delimiter, isAbsolute, join } from 'node:path';
+import { delimiter, dirname, isAbsolute, join, resolve } from 'node:path';
 import { entryAt, namesIn, realPath } from '../../../../runtime/embedded/paths.ts';
 
 type Env = Readonly<Record<string, string | undefined>>;
@@ -28,6 +28,7 @@ const MOVED_BY = words(
   'GNUPGHOME NETRC GH_CONFIG_DIR CLOUDSDK_CONFIG GOOGLE_APPLICATION_CREDENTIALS AWS_SHARED_CREDENTIALS_FILE AZURE_CONFIG_DIR',
   'KUBECONFIG DOCKER_CONFIG PGPASSFILE CLAUDE_CONFIG_DIR CODEX_HOME COPILOT_HOME QWEN_HOME PI_CODING_AGENT_DIR',
 );
+const TOKEN_FILES = ['SKEIN_FORGE_TOKEN_FILE', 'LINEAR_API_KEY_FILE'];
 /** Settings of package managers. Offline builds need some of them (mirrors), so they are hidden only when they hold a secret. */
 const REGISTRIES_IN_HOME = words(
   '.npmrc .yarnrc .yarnrc.yml .bunfig.toml .pypirc .pip/pip.conf .condarc .gem/credentials .bundle/config .m2/settings.xml',
@@ -55,6 +56,9 @@ export function credentialPaths(env: Env, gitDirectory: string | null): string[]
     ...bases(env.XDG_DATA_HOME, join(home, '.local', 'share')).flatMap((base) => IN_DATA.map((name) => join(base, name))),
   ]);
   paths.push(...MOVED_BY.flatMap((name) => (env[name] ?? '').split(delimiter)).filter((path) => isAbsolute(path)));
+  paths.push(
+    ...tokenFiles(env, gitDirectory ?? '').flatMap(({ file, directory }) => [file, ...(directory === null ? [] : [directory])]),
+  );
   paths.push(...registryConfiguration(env).filter((path) => path.endsWith('credentials') || holds(path, HOLDS_SECRET)));
   const settings = homes(env).flatMap((home) => [join(home, '.gitconfig'), join(home, '.config', 'git', 'config')]);
   if (gitDirectory !== null) {
@@ -63,6 +67,19 @@ export function credentialPaths(env: Env, gitDirectory: string | null): string[]
   }
   paths.push(...settings.filter((path) => holds(path, GIT_HOLDS_SECRET)));
   return [...new Set(paths.flatMap((path) => realPath(path) ?? []))];
+}
+
+/**
+ * The token files of forges and trackers. Only a hidden directory also hides the file that replaces a token while an agent runs.
+ * `directory` is null where it cannot be hidden, because it holds the home directory, `repository` or files of the system.
+ */
+export function tokenFiles(env: Env, repository: string): { readonly file: string; readonly directory: string | null }[] {
+  const needed = [...homes(env), repository, '/etc', '/tmp', '/run', '/var/tmp'].map((path) => `${realPath(path) ?? path}/`);
+  return TOKEN_FILES.flatMap((name) => env[name] || []).map((path) => {
+    const directory = realPath(dirname(resolve(path))) ?? '/';
+    const isShared = needed.some((one) => one.startsWith(join(directory, '/')));
+    return { file: resolve(path), directory: isShared ? null : directory };
+  });
 }
 
 /** The user's package manager settings and logins, for the `readable` list of a step that installs dependencies. */

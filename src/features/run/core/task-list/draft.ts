@@ -36,6 +36,8 @@ export interface ReadOptions {
   readonly readAs?: readonly TaskReading[] | undefined;
   /** The working directory of tasks that name none, relative to the top of the repository. */
   readonly directory?: string | undefined;
+  /** A derived id ends with a hash of the title, so that it stays when other tasks are added, moved or removed. */
+  readonly hasStableIds?: boolean | undefined;
 }
 
 /** A dependency on a done or cancelled task is fulfilled. One on a postponed task leaves the dependent task out too. */

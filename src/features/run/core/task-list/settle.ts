@@ -1,9 +1,10 @@
 /** Turns the drafts of one list into tasks. */
 import type { work } from '../../../../core/contracts/index.ts';
+import { sha256Hex } from '../../../../core/kernel/index.ts';
 import { lineage, resolveNeeds } from './dependencies.ts';
 import { directoryOf } from './directory.ts';
 import { type Diagnostics, type Draft, EXAMPLE, TASKS_MAX } from './draft.ts';
-import { assignIds } from './ids.ts';
+import { assignIds, slugOf } from './ids.ts';
 import { specOf } from './task-spec.ts';
 
 /** What a sub-task takes from its parent, unless it has its own. */
@@ -16,6 +17,7 @@ export function settle(
   diagnostics: Diagnostics,
   reserved: readonly string[] = outside,
   directory = '',
+  hasStableIds = false,
 ): work.TaskSpec[] {
   const open = drafts.filter((draft) => draft.state === 'open');
   if (open.length > TASKS_MAX) {
@@ -35,8 +37,25 @@ export function settle(
   const placeOf = (draft: Draft): string => ((draft.fields.directory ?? '') === '' ? directory : directoryOf(draft, diagnostics));
   const ids = assignIds(drafts, reserved, diagnostics);
   const resolved = resolveNeeds(drafts, ids, outside, diagnostics);
+  const stable = hasStableIds ? stableIds(ids) : new Map<string, string>();
+  const final = (id: string): string => stable.get(id) ?? id;
   return [...resolved].map(([draft, needs]) => {
     const place = { directory: placeOf(draft), claimsFrom: placeOf(claimants.get(draft)!) };
-    return specOf(draft, { id: ids.get(draft)!, needs, ...place }, diagnostics);
+    return specOf(draft, { id: final(ids.get(draft)!), needs: needs.map(final), ...place }, diagnostics);
   });
+}
+
+/** For each derived id, one that depends only on the titles of the task and of its parents. */
+function stableIds(ids: ReadonlyMap<Draft, string>): Map<string, string> {
+  const repeats = new Map<string, number>();
+  const derived = [...ids].filter(([{ fields }, id]) => fields.id !== id && fields.id !== Number(id));
+  return new Map(
+    derived
+      .toSorted(([a], [b]) => a.line - b.line)
+      .map(([draft, id]) => {
+        const titles = JSON.stringify(lineage(draft).map(({ fields }) => fields.title));
+        repeats.set(titles, (repeats.get(titles) ?? 0) + 1);
+        return [id, `${slugOf(draft) || 'task'}-${sha256Hex(`${titles} ${repeats.get(titles)}`).slice(0, 6)}`];
+      }),
+  );
 }

@@ -153,7 +153,7 @@ function settled(
     const drafts = drafted();
     if (readAs.includes('ordered')) orderInSequence(drafts);
     if (readAs.includes('unordered')) for (const draft of drafts) draft.after = [];
-    return resultOf(settle(drafts, otherIds, diagnostics, [], directory), diagnostics, 'line');
+    return resultOf(settle(drafts, otherIds, diagnostics, [], directory, options.hasStableIds), diagnostics, 'line');
   } catch (error) {
     if (!(error instanceof RangeError)) throw error;
     return refused(0, `the file is nested too deeply: ${clip(error.message)}`, 'flatten it');

@@ -1,0 +1,170 @@
+/** Decides the next thing to do for an active ticket. Pure: it looks only at the stored state and at what was just read. */
+import { work } from '../../core/contracts/index.ts';
+import { sha256Hex } from '../../core/kernel/index.ts';
+import type { CommitCheck } from '../../features/forges/index.ts';
+import { type CodingVerdict, TEXT_CHARS_MAX } from '../coding/contract.ts';
+import type { Observation, Remark } from './observation.ts';
+import type { Handled, TicketState } from './ticket-state.ts';
+import { editText, remarkText, type Status } from './ticket-text.ts';
+
+export interface Rules {
+  readonly merge: boolean | 'approved';
+  readonly rounds: number;
+  readonly hasForge: boolean;
+}
+
+export interface RoundAction {
+  readonly is: 'round';
+  readonly handles: Handled;
+  /** For the first round. */
+  readonly task?: NonNullable<TicketState['task']>;
+  readonly reply?: { readonly text: string; readonly by: string };
+  readonly approve?: { readonly by: string; readonly change: string };
+  readonly update?: true;
+  /** The checks that the reply is to report. */
+  readonly failed?: readonly CommitCheck[];
+  readonly isFeedback?: boolean;
+}
+
+export type Action =
+  | RoundAction
+  | { readonly is: 'wait'; readonly status: Status }
+  | { readonly is: 'retry'; readonly handles: Handled }
+  /** Text that is too long for a reply. */
+  | { readonly is: 'refuse'; readonly handles: Handled; readonly by: string; readonly chars: number }
+  | { readonly is: 'publish'; readonly handles: Handled; readonly content: string }
+  | { readonly is: 'merge'; readonly head: string };
+
+const TITLE_CHARS_MAX = 200;
+const SEPARATOR = '\n\n';
+
+export function nextAction(state: TicketState, seen: Observation, rules: Rules): Action {
+  const { verdict, handled } = state;
+  const { pull } = seen;
+  const fresh = seen.remarks.filter(({ id }) => handled.remarks?.includes(id) !== true);
+  if (state.round !== null) return wait({ state: 'working' });
+  const retries = fresh.filter(({ command }) => command === 'retry');
+  if (retries.length > 0) return { is: 'retry', handles: { remarks: idsOf(retries), failedHead: null, conflictHead: null } };
+  if (state.failure !== null) return wait({ state: 'failed', error: state.failure });
+  if (pull?.state === 'closed') return wait({ state: 'declined' });
+  if (state.task === null) return firstRound(seen, fresh);
+  if (verdict === null || state.isInterrupted) return fromPeople(state, seen, fresh) ?? { is: 'round', handles: {} };
+
+  const content = sha256Hex(`${verdict.commit} ${verdict.description}`).slice(0, 16);
+  // An approval counts only for what was published before it.
+  if (rules.hasForge && verdict.commit !== null && content !== state.published)
+    return { is: 'publish', content, handles: { remarks: idsOf(fresh.filter(isApproval)) } };
+
+  const { heldChange } = verdict;
+  const approval = fresh.find(({ command, change }) => command === 'approve' && heldChange?.startsWith(change ?? '-') === true);
+  if (approval !== undefined)
+    return { is: 'round', approve: { by: approval.by, change: heldChange! }, handles: { remarks: [approval.id] } };
+  if (seen.runVersion !== null && seen.runVersion !== verdict.version && seen.runVersion !== handled.runVersion)
+    return { is: 'round', handles: { runVersion: seen.runVersion } };
+  if (pull !== null && !state.heads.includes(pull.head) && pull.head !== handled.pushedHead)
+    return { is: 'round', handles: { pushedHead: pull.head } };
+
+  const feedback = fromPeople(state, seen, fresh) ?? fromForge(state, seen, verdict);
+  if (feedback?.is === 'round' && pull !== null)
+    return state.feedbackRounds < rules.rounds
+      ? { ...feedback, isFeedback: true }
+      : wait({ state: 'paused', rounds: rules.rounds });
+  if (feedback !== null) return feedback;
+  if (state.isRetried && verdict.state === 'not-done')
+    return { is: 'round', reply: { text: 'Try again.', by: 'skein' }, handles: {} };
+
+  const obstacle = rules.merge === false ? '' : mergeObstacle(seen, fresh, verdict, rules);
+  if (obstacle === null) return { is: 'merge', head: pull!.head };
+  if (verdict.state === 'landed') return wait({ state: 'in-review', obstacle });
+  return wait({ state: verdict.state === 'forgotten' ? 'not-done' : verdict.state });
+}
+
+/** If a stranger wrote the ticket, the named people's comments are the whole task. */
+function firstRound({ description, blockers }: Observation, fresh: readonly Remark[]): Action {
+  if (blockers.length > 0) return wait({ state: 'blocked', blockers });
+  const remarks = fresh.filter(isMessage);
+  const title =
+    description?.title ??
+    remarks[0]?.text
+      .split(/[\r\n]/, 1)[0]!
+      .slice(0, TITLE_CHARS_MAX)
+      .toWellFormed();
+  if (title === undefined) return wait({ state: 'needs-description' });
+  const text = [description?.text ?? '', ...remarks.map(remarkText)].join(SEPARATOR).trim();
+  if (text.length > TEXT_CHARS_MAX)
+    return wait({
+      state: 'unusable',
+      error: `its text and comments have ${text.length} characters; the limit is ${TEXT_CHARS_MAX}`,
+    });
+  return {
+    is: 'round',
+    task: { title, text },
+    handles: { remarks: idsOf(remarks), ...(description === null ? {} : { description }) },
+  };
+}
+
+/** As many messages as fit into one reply. The others follow in the next round. */
+function fromPeople({ handled }: TicketState, { description }: Observation, fresh: readonly Remark[]): Action | null {
+  const isEdited =
+    description !== null && (description.title !== handled.description?.title || description.text !== handled.description.text);
+  const messages: { readonly text: string; readonly by: string; readonly handles: Handled }[] = [
+    ...(isEdited ? [{ text: editText(description), by: description.by, handles: { description } }] : []),
+    ...fresh.filter(isMessage).map((one) => ({ text: remarkText(one), by: one.by, handles: { remarks: [one.id] } })),
+  ];
+  const [first] = messages;
+  if (first === undefined) return null;
+  if (first.text.length > work.REPLY_CHARS_MAX)
+    return { is: 'refuse', handles: first.handles, by: first.by, chars: first.text.length };
+  let room = work.REPLY_CHARS_MAX + SEPARATOR.length;
+  const taken = messages.filter(({ text }) => (room -= text.length + SEPARATOR.length) >= 0);
+  return {
+    is: 'round',
+    reply: { text: taken.map(({ text }) => text).join(SEPARATOR), by: first.by },
+    handles: { ...first.handles, remarks: taken.flatMap(({ handles }) => handles.remarks ?? []) },
+  };
+}
+
+function fromForge({ handled }: TicketState, { pull }: Observation, verdict: CodingVerdict): Action | null {
+  // A reply would withdraw a held change, and a task that is not done waits for a person.
+  if (pull === null || pull.head !== verdict.commit || verdict.state === 'held' || verdict.state === 'not-done') return null;
+  if (pull.hasConflict === true && handled.conflictHead !== pull.head)
+    return { is: 'round', update: true, handles: { conflictHead: pull.head } };
+  const failed = pull.checks.filter(({ state }) => state === 'failed');
+  return failed.length > 0 && handled.failedHead !== pull.head
+    ? { is: 'round', failed, handles: { failedHead: pull.head } }
+    : null;
+}
+
+/** What a merge waits for; null if nothing. */
+function mergeObstacle(seen: Observation, fresh: readonly Remark[], verdict: CodingVerdict, rules: Rules): string | null {
+  const { pull, blockers, remarks } = seen;
+  if (pull === null || pull.head !== verdict.commit || pull.hasConflict === null) return 'the forge to examine the latest commit';
+  if (verdict.state !== 'landed' && verdict.state !== 'needs-input') return 'the agent';
+  if (pull.hasConflict) return 'a conflict to be resolved';
+  if (blockers.length > 0) return 'the tickets that block it';
+  if (pull.checks.some(({ state }) => state !== 'passed')) return 'CI to pass';
+  const decisions = remarks.filter(({ review }) => review === 'approved' || review === 'changes-requested');
+  const latest = [...new Map(decisions.map((one) => [one.by, one])).values()];
+  if (!latest.every(isApproval)) return 'the approval of everyone who requested changes';
+  if (latest.some((one) => fresh.includes(one))) return null;
+  // An agent that only answered a comment may not have satisfied it.
+  if (rules.merge === 'approved' || verdict.state !== 'landed') return 'an approving review';
+  // CI takes a moment to report its first job, and until then looks the same as no CI.
+  return pull.checks.length > 0 ? null : 'a passing CI check or an approving review';
+}
+
+function wait(status: Status): Action {
+  return { is: 'wait', status };
+}
+
+function isApproval({ review }: Remark): boolean {
+  return review === 'approved';
+}
+
+function isMessage(remark: Remark): boolean {
+  return remark.text !== '' && !isApproval(remark);
+}
+
+function idsOf(remarks: readonly Remark[]): string[] {
+  return remarks.map(({ id }) => id);
+}

@@ -1,0 +1,94 @@
+/** Reads a ticket and its pull request, and drops all text that is not from named people. Nothing else in the service reads them. */
+import { sha256Hex } from '../../core/kernel/index.ts';
+import type { Authored, Comment, Forge, ForgePullRequest, Ticket, Tracker } from '../../features/forges/index.ts';
+import type { CodingRequest } from '../coding/contract.ts';
+
+const COMMAND = /^\s*`?\/skein[ \t]+(retry|approve)\b[ \t]*([0-9a-f]{7,64})?`?/i;
+
+/** A task of a file also has attributes. */
+export type TaskTicket = Ticket & Pick<CodingRequest, 'attributes'>;
+
+/** What a named person wrote. */
+export interface Remark extends Omit<Comment, 'authors'> {
+  readonly by: string;
+  readonly command?: 'retry' | 'approve';
+  /** The held change that `approve` names. */
+  readonly change?: string;
+}
+
+export interface Description {
+  readonly title: string;
+  readonly text: string;
+  readonly by: string;
+}
+
+export interface Observation {
+  /** It is open, and a named person has labelled it. */
+  readonly isActive: boolean;
+  /** The account that labelled it, if that is not a named person. */
+  readonly stranger: string | null;
+  /** Null if someone else wrote or edited it. */
+  readonly description: Description | null;
+  readonly reference: string;
+  readonly blockers: readonly string[];
+  readonly attributes?: NonNullable<TaskTicket['attributes']>;
+  /** From the ticket and the pull request, oldest first. */
+  readonly remarks: readonly Remark[];
+  readonly pull: Omit<ForgePullRequest, 'comments'> | null;
+  /** Of the ticket's run, if it is on this machine. */
+  readonly runVersion: string | null;
+}
+
+export interface Sources {
+  readonly tracker: Tracker;
+  readonly forge: Forge | null;
+  /** In lower case. */
+  readonly people: ReadonlySet<string>;
+  readonly runVersions: () => Promise<ReadonlyMap<string, string>>;
+}
+
+export async function observe(sources: Sources, id: string, pullNumber: number | null): Promise<Observation> {
+  const { tracker, forge, people } = sources;
+  // The ticket first: a merge closes it, and must then be seen as the reason.
+  const ticket: TaskTicket | null = await tracker.read(id);
+  const read = pullNumber === null || forge === null ? null : await forge.read(pullNumber);
+  const isNamed = (account: string): boolean => people.has(account.toLowerCase());
+  const isTrusted = ({ authors }: Authored): boolean => authors.length > 0 && authors.every(isNamed);
+  const { comments = [], ...pull } = read ?? {};
+  const isLabelled = ticket?.isActive === true;
+  return {
+    isActive: isLabelled && isNamed(ticket.labelledBy),
+    stranger: isLabelled && !isNamed(ticket.labelledBy) ? ticket.labelledBy : null,
+    description: ticket !== null && isTrusted(ticket) ? { title: ticket.title, text: ticket.text, by: ticket.authors[0]! } : null,
+    reference: ticket?.reference ?? '',
+    blockers: ticket?.blockers ?? [],
+    ...(ticket?.attributes === undefined ? {} : { attributes: ticket.attributes }),
+    remarks: [...(ticket?.comments ?? []), ...comments]
+      .filter(isTrusted)
+      .toSorted((a, b) => a.at - b.at)
+      .flatMap(remarksOf),
+    pull: read === null ? null : (pull as Observation['pull']),
+    runVersion: (await sources.runVersions()).get(taskKey(id)) ?? null,
+  };
+}
+
+/** The coding agent's task for a ticket. It is also valid in the name of a branch. */
+export function taskKey(id: string): string {
+  const safe = id.replaceAll(/[^\w-]+/g, '-').slice(0, 64);
+  return `ticket-${safe}${safe === id ? '' : `-${sha256Hex(id).slice(0, 6)}`}`;
+}
+
+export function branchOf(id: string): string {
+  return `skein/${taskKey(id)}`;
+}
+
+/** A command is a remark of its own, and what follows it is another. */
+function remarksOf({ authors, text, ...comment }: Comment): Remark[] {
+  const by = authors[0]!;
+  const [line, command, change] = COMMAND.exec(text) ?? [];
+  const rest = { ...comment, by, text: text.slice(line?.length ?? 0).trim() };
+  if (command === undefined) return [rest];
+  const name = command.toLowerCase() === 'retry' ? 'retry' : 'approve';
+  const named = change === undefined ? {} : { change: change.toLowerCase() };
+  return [{ id: `${comment.id}/command`, at: comment.at, by, text: '', command: name, ...named }, rest];
+}

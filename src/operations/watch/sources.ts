@@ -1,0 +1,104 @@
+/** Opens the tracker and the forge that a repository's `skein.yaml` names, and keeps their tokens from other programs. */
+import { existsSync } from 'node:fs';
+import { basename, join, resolve } from 'node:path';
+import { sha256Hex } from '../../core/kernel/index.ts';
+import { FORGE_SECRET_VARIABLES, ForgeError, openForge, openLinear, type ServiceClient } from '../../features/forges/index.ts';
+import type { SkeinFile } from '../../features/run/config/index.ts';
+import { asUser, tokenFiles } from '../../features/run/index.ts';
+import { failure } from '../../platform/problem.ts';
+import type { Runs } from '../repo/index.ts';
+import { FILE_AUTHOR, taskFileTracker } from './task-file-tracker.ts';
+import type { WatchOptions } from './watch-fleet.ts';
+
+type Environment = Readonly<Record<string, string | undefined>>;
+
+export interface WatchSources extends Pick<WatchOptions, 'tickets' | 'forge' | 'people' | 'base' | 'remote'> {
+  readonly clients: readonly ServiceClient[];
+  /** Where the tickets come from, in words. */
+  readonly origin: string;
+  /** A fleet name that is the same for every clone of the repository. */
+  readonly name: string;
+}
+
+const EXAMPLE = 'add to skein.yaml, for example:  forge: github  and  watch: { people: [octocat] }';
+const TOKEN_CHARS_MIN = 16; // a shorter value could be part of another by chance
+
+/** Throws `ProblemError`. A service that is down is no reason to refuse, but a token that it rejects is. */
+export async function sourcesOf(
+  { repository, home }: Runs,
+  { forge: kind, watch = {} }: SkeinFile,
+  env: Environment,
+  isClustered: boolean,
+): Promise<WatchSources> {
+  const { tickets: source, label = 'skein', people = [], merge = false } = watch;
+  const team = /^linear:(.+)$/.exec(source ?? '')?.[1];
+  const isFile = source !== undefined && team === undefined;
+  const refused = (what: string, next = EXAMPLE): Error => failure('missing', `${join(repository, 'skein.yaml')}: ${what}`, next);
+  if (kind === undefined && source === undefined)
+    throw refused('neither "forge" nor "watch.tickets" says where tickets come from');
+  if (kind === undefined && merge !== false) throw refused('"watch.merge" needs a "forge"');
+  if (people.length === 0 && (kind !== undefined || !isFile)) throw refused('"watch.people" names nobody who may steer work');
+  if (isFile && isClustered)
+    throw refused('a cluster cannot take tickets from a file, which only one node has', 'remove --store');
+  if (isFile && !existsSync(resolve(repository, source)))
+    throw refused(`there is no task file ${source}`, 'correct "watch.tickets"');
+  const exposed = tokenFiles(env, repository).find(({ directory }) => directory === null);
+  if (exposed !== undefined)
+    throw failure(
+      'policy',
+      `the sandbox cannot hide the directory of ${exposed.file}`,
+      'move the file to a directory of its own',
+    );
+
+  const git = async (...args: string[]): Promise<string> => (await asUser(repository, ['git', ...args])).stdout.toString().trim();
+  const remotes = (await git('remote')).split('\n').filter((one) => one !== '');
+  const named = remotes.length === 1 ? remotes[0] : remotes.find((one) => one === 'origin');
+  if (kind !== undefined && named === undefined)
+    throw failure('missing', `${repository} has no remote "origin"`, 'git remote add origin URL');
+  const remoteUrl = named === undefined ? repository : await git('remote', 'get-url', '--', named);
+  // Without a forge, nothing leaves the machine: the branches are local.
+  const remote = kind === undefined ? '.' : named!;
+  const usual = kind === undefined ? '' : await git('symbolic-ref', '--short', `refs/remotes/${remote}/HEAD`);
+  const base = watch.base ?? (usual.slice(remote.length + 1) || (await git('branch', '--show-current')));
+  if (base === '') throw refused('no branch is checked out', 'name one with "watch.base"');
+
+  const forge = kind === undefined ? undefined : await openForge({ kind, remoteUrl, env });
+  const linear = team === undefined ? undefined : await openLinear({ team, label, env });
+  const clients = [forge, linear].filter((client) => client !== undefined);
+  for (const client of clients)
+    await client.account().catch((error: unknown) => {
+      if (!(error instanceof ForgeError)) throw error;
+      if (error.code === 'token' || error.code === 'refused') throw failure('missing', error.message, 'check the token');
+    });
+  const done = join(home, 'watch', `merged-${sha256Hex(source ?? '').slice(0, 12)}`);
+  const path = remoteUrl
+    .toLowerCase()
+    .replace(/(\.git)?\/*$/, '')
+    .split(/[/:]/)
+    .slice(-2)
+    .join('/');
+  return {
+    tickets: isFile ? taskFileTracker(resolve(repository, source), done) : (linear ?? forge!.tickets(label)),
+    ...(forge === undefined ? {} : { forge }),
+    people: isFile ? [...people, FILE_AUTHOR] : people,
+    base,
+    remote,
+    clients,
+    origin: isFile ? source : `the tickets labelled "${label}" on ${team === undefined ? kind : 'linear'}`,
+    name: `watch-${basename(path)
+      .replaceAll(/[^a-z0-9]+/g, '-')
+      .slice(0, 32)}-${sha256Hex(path).slice(0, 6)}`,
+  };
+}
+
+/**
+ * Deletes the tokens from the environment, once the clients have them, so that no setting can pass one to an agent. Returns the names
+ * of other variables that held the same value. The names of token files stay, because the sandbox hides those files by them.
+ */
+export function removeTokens(env: Record<string, string | undefined>): string[] {
+  const names = FORGE_SECRET_VARIABLES.filter((name) => !name.endsWith('_FILE'));
+  const tokens = names.flatMap((name) => env[name]?.trim() ?? []).filter(({ length }) => length >= TOKEN_CHARS_MIN);
+  const copies = Object.keys(env).filter((name) => !names.includes(name) && tokens.some((token) => env[name]?.includes(token)));
+  for (const name of [...names, ...copies]) delete env[name];
+  return copies;
+}

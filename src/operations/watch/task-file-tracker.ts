@@ -1,0 +1,64 @@
+/** The open tasks of a task file or folder as tickets. The file is only read; which tasks are merged is kept in the state directory. */
+import { appendFile, mkdir, readFile } from 'node:fs/promises';
+import { dirname } from 'node:path';
+import type { work } from '../../core/contracts/index.ts';
+import { sha256Hex } from '../../core/kernel/index.ts';
+import { ForgeError, type Ticket, type Tracker } from '../../features/forges/index.ts';
+import { readTasks } from '../../features/run/index.ts';
+import type { TaskTicket } from './observation.ts';
+
+/** Whoever can write the file may start work. No forge allows a space in the name of an account. */
+export const FILE_AUTHOR = 'task file';
+const NO_TASKS = /the file (?:is empty|contains no task|has no task)|no Markdown file in the folder/;
+
+/** `doneFile` has the ids of the merged tasks, one per line. */
+export function taskFileTracker(path: string, doneFile: string): Tracker {
+  let latest: Promise<ReadonlyMap<string, Ticket>> | null = null;
+  const load = async (): Promise<ReadonlyMap<string, Ticket>> => {
+    const read = await readTasks({ cwd: dirname(path), tasksFile: path, messages: [], hasStableIds: true });
+    if (!read.ok && !(read.problem.details.length === 1 && NO_TASKS.test(read.problem.details[0]!)))
+      throw new ForgeError('unavailable', [read.problem.what, ...read.problem.details].join(': '));
+    const done = new Set((await readFile(doneFile, 'utf8').catch(orEmpty)).split('\n'));
+    const open = read.ok ? read.value.list.filter(({ id }) => !done.has(id)) : [];
+    const ids = new Set(open.map(({ id }) => id));
+    return new Map(open.map((task) => [task.id, ticketOf(task, path, ids)]));
+  };
+  const reload = async (): Promise<ReadonlyMap<string, Ticket>> => {
+    const tickets = await load();
+    latest = Promise.resolve(tickets);
+    return tickets;
+  };
+  return {
+    versions: async () => new Map([...(await reload())].map(([id, ticket]) => [id, sha256Hex(JSON.stringify(ticket))])),
+    read: async (id) => (await (latest ?? reload())).get(id) ?? null,
+    comment: async () => {}, // the log of the service has the status
+    complete: async (id) => {
+      await mkdir(dirname(doneFile), { recursive: true });
+      await appendFile(doneFile, `\n${id}\n`, { flush: true });
+      latest = null;
+    },
+  };
+}
+
+function ticketOf(task: work.TaskSpec, url: string, open: ReadonlySet<string>): TaskTicket {
+  const { id, title, text, needs, claims, checks, agent, allow, capabilities, directory, mends } = task;
+  const given = Object.entries({ claims, checks, agent, allow, capabilities, directory, mends });
+  return {
+    id,
+    title,
+    text,
+    url,
+    authors: [FILE_AUTHOR],
+    labelledBy: FILE_AUTHOR,
+    isActive: true,
+    blockers: needs.filter((other) => open.has(other)),
+    comments: [],
+    reference: '',
+    attributes: Object.fromEntries(given.filter(([, value]) => value != null && value.length > 0)),
+  };
+}
+
+function orEmpty(error: NodeJS.ErrnoException): string {
+  if (error.code === 'ENOENT') return '';
+  throw error;
+}

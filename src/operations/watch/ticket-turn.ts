@@ -1,0 +1,245 @@
+/** Brings one ticket up to date: reads it, and carries out what `nextAction` decides, each effect as a step that is safe to repeat. */
+import { messageOf, sha256Hex } from '../../core/kernel/index.ts';
+import type { RunningFleet } from '../../features/fleet/index.ts';
+import { type AgentContext, NonRetryableError, type Step } from '../../features/flow/index.ts';
+import { ForgeError } from '../../features/forges/index.ts';
+import type { CodingRequest } from '../coding/contract.ts';
+import { PATIENT, Remind, StatusChanged, Work } from './messages.ts';
+import { type Action, nextAction, type RoundAction, type Rules } from './next-action.ts';
+import { branchOf, type Observation, observe, type Sources, taskKey } from './observation.ts';
+import { NEW_TICKET, type TicketState, withHandled } from './ticket-state.ts';
+import * as text from './ticket-text.ts';
+
+export interface Service extends Sources, Rules {
+  readonly base: string;
+  readonly fleet: () => Promise<Pick<RunningFleet, 'send' | 'cancel'>>;
+}
+
+/** A ticket that is reopened within this time continues its session. */
+const KEEP_STOPPED_MS = 86_400_000;
+/** A tracker may show a ticket as open for a moment after it was closed. */
+const SETTLE_MS = 60_000;
+const MERGE_PAUSES_MS = [2_000, 8_000, 30_000, 120_000, 480_000];
+
+export class TicketTurn {
+  readonly #service: Service;
+  readonly #ctx: AgentContext<TicketState>;
+  readonly #id: string;
+  #state: TicketState;
+
+  constructor(service: Service, ctx: AgentContext<TicketState>, id: string) {
+    [this.#service, this.#ctx, this.#id, this.#state] = [service, ctx, id, ctx.state];
+  }
+
+  /** Returns the state to store, or null once nothing is left of the ticket. */
+  async run(): Promise<TicketState | null> {
+    let seen = await this.#observe();
+    if (this.#state.mergedAt !== null) {
+      if (!seen.isActive) return null;
+      if (this.#ctx.now - this.#state.mergedAt < SETTLE_MS) return this.#state;
+      if (this.#state.failure !== null && !seen.remarks.some((one) => this.#isNewRetry(one))) return this.#state;
+      [this.#state, seen] = [NEW_TICKET, { ...seen, pull: null }];
+    }
+    if (seen.pull?.state === 'merged') return this.#finish();
+    if (!seen.isActive) return this.#stop(seen);
+    this.#change({ stoppedAt: null });
+    if (seen.pull?.hasConflict === false) this.#state = withHandled(this.#state, { conflictHead: null });
+    for (let now: Observation | null = seen; now !== null;)
+      now = await this.#act(nextAction(this.#state, now, this.#service), now);
+    return this.#state;
+  }
+
+  /** Returns what to decide by next, or null to end the turn. */
+  async #act(action: Action, seen: Observation): Promise<Observation | null> {
+    const { tracker, forge, base } = this.#service;
+    if (action.is !== 'round' && 'handles' in action) this.#state = withHandled(this.#state, action.handles);
+    switch (action.is) {
+      case 'wait':
+        this.#change({ isRetried: false });
+        await this.#show(action.status);
+        return null;
+      case 'round':
+        await this.#startRound(action, seen);
+        return seen;
+      case 'retry':
+        this.#change({ failure: null, feedbackRounds: 0, mergeRefusals: 0, isRetried: true });
+        return seen;
+      case 'refuse': {
+        const comment = text.refusalComment(action.by, action.chars);
+        await this.#write('comment', () => tracker.comment(this.#id, `long-${shortHash(action.handles)}`, comment));
+        return seen;
+      }
+      case 'publish': {
+        const { task, verdict, handled } = this.#state;
+        const title = handled.description?.title ?? task!.title;
+        const body = `${seen.reference}\n\n${verdict!.description}`.trim();
+        const draft = { branch: branchOf(this.#id), base, title, body, head: verdict!.commit! };
+        const known = this.#state.pull;
+        const pull = await this.#write('publish', async () =>
+          known !== null && (await forge!.read(known.number)).state !== 'open' ? null : forge!.publish(draft),
+        );
+        if (pull === null) return null; // the next poll finds it closed
+        if (pull instanceof Error) this.#change({ failure: pull.message });
+        else this.#change({ pull: { number: pull.number, url: pull.url }, published: action.content });
+        return pull instanceof Error ? seen : this.#observe();
+      }
+      case 'merge':
+        await this.#merge(action.head);
+        return null;
+    }
+  }
+
+  async #startRound(
+    { task, handles, failed, reply, approve, update, isFeedback }: RoundAction,
+    seen: Observation,
+  ): Promise<void> {
+    const { forge } = this.#service;
+    this.#change({ task: task ?? this.#state.task, isRetried: false });
+    // The task is stored with these, however the round ends.
+    if (task !== undefined) this.#state = withHandled(this.#state, handles);
+    const logs: (string | null)[] = [];
+    for (const { name } of failed?.slice(0, text.CHECKS_REPORTED_MAX) ?? []) {
+      const log = await this.#write('read log', () => forge!.log(seen.pull!.head, name));
+      logs.push(log instanceof Error ? null : log);
+    }
+    const message = failed === undefined ? reply : { text: text.failureText(failed, logs), by: 'CI' };
+    const round = await this.#send({
+      ...(seen.attributes === undefined ? {} : { attributes: seen.attributes }),
+      ...(message === undefined ? {} : { reply: message }),
+      ...(approve === undefined ? {} : { approve }),
+      ...(update === undefined ? {} : { update }),
+    });
+    this.#change({
+      round: { ...round, handles },
+      work: round.message,
+      feedbackRounds: this.#state.feedbackRounds + (isFeedback === true ? 1 : 0),
+    });
+  }
+
+  async #merge(head: string): Promise<void> {
+    const { pull, mergeRefusals } = this.#state;
+    const outcome = await this.#write('merge', async () => {
+      // This step may start long after the decision, because of a halt or an outage.
+      const now = await observe(this.#service, this.#id, pull!.number);
+      if (now.pull!.state === 'merged') return null;
+      const action = now.isActive ? nextAction(this.#state, now, this.#service) : null;
+      return action?.is === 'merge' ? this.#service.forge!.merge(pull!.number, head) : '';
+    });
+    if (outcome === null) return void (await this.#finish());
+    const pause = MERGE_PAUSES_MS[mergeRefusals];
+    if (pause !== undefined) this.#remind(pause);
+    this.#change({ mergeRefusals: mergeRefusals + 1 });
+    if (outcome !== '') await this.#show({ state: 'in-review', obstacle: '', refusal: messageOf(outcome) });
+  }
+
+  async #finish(): Promise<TicketState> {
+    await this.#cancelRound();
+    await this.#show({ state: 'merged' });
+    const closed = await this.#write('close ticket', () => this.#service.tracker.complete(this.#id));
+    await this.#send({ forget: true, deleteBranch: true });
+    // The ticket stays open then, and must not look like a new one.
+    const failure = closed instanceof Error ? `it is merged, but the ticket could not be closed: ${closed.message}` : null;
+    if (failure !== null) await this.#show({ state: 'failed', error: failure });
+    this.#state = { ...NEW_TICKET, handled: { remarks: this.#state.handled.remarks ?? [] }, mergedAt: this.#ctx.now, failure };
+    return this.#remind(SETTLE_MS);
+  }
+
+  async #stop({ stranger }: Observation): Promise<TicketState | null> {
+    const { task, stoppedAt, shown } = this.#state;
+    if (task === null) {
+      if (stranger !== null) await this.#show({ state: 'ignored', account: stranger });
+      else if (shown !== '' && !shown.startsWith('ignored')) await this.#show({ state: 'stopped' });
+      return stranger === null ? null : this.#state;
+    }
+    if (stoppedAt === null) {
+      await this.#cancelRound();
+      await this.#show({ state: 'stopped' });
+      this.#change({ stoppedAt: this.#ctx.now });
+      return this.#remind(KEEP_STOPPED_MS);
+    }
+    if (this.#ctx.now - stoppedAt < KEEP_STOPPED_MS) return this.#state;
+    await this.#send({ forget: true });
+    return null;
+  }
+
+  async #cancelRound(): Promise<void> {
+    const { round } = this.#state;
+    if (round !== null)
+      await this.#ctx.step('stop work', async () => (await this.#service.fleet()).cancel(round.message), PATIENT);
+    this.#change({ round: null, isInterrupted: round !== null || this.#state.isInterrupted });
+  }
+
+  #send(request: Partial<CodingRequest>): Promise<{ readonly message: string; readonly key: string }> {
+    const whole = { task: taskKey(this.#id), ...this.#state.task!, branch: branchOf(this.#id), ...request };
+    const send = async ({ idempotencyKey: key }: Step): Promise<{ message: string; key: string }> => {
+      const { id } = await (await this.#service.fleet()).send(Work, { ticket: this.#id, key, request: whole }, key);
+      return { message: id, key };
+    };
+    return this.#ctx.step(request.forget === true ? 'clean up' : 'start work', send, PATIENT);
+  }
+
+  async #show(status: text.Status): Promise<void> {
+    const [id, state, { tracker }] = [this.#id, this.#state, this.#service];
+    const words = text.statusText(status, state, branchOf(id));
+    const comment = text.statusComment(words, state);
+    // A question that is asked again after a reply is a new one.
+    const key = `${status.state}-${shortHash([comment, words.detail, words.next === '' ? 0 : state.handled.remarks?.length])}`;
+    if (key === state.shown) return;
+    this.#change({ shown: key });
+    const writes = status.state === 'ignored' ? [] : [{ key: 'status', markdown: comment }];
+    if (words.next !== '') writes.push({ key, markdown: text.requestComment(words) });
+    let { detail } = words;
+    for (const one of writes) {
+      const written = await this.#write('comment', () => tracker.comment(id, one.key, one.markdown));
+      if (written instanceof Error) detail = `${words.detail}\nThe ticket could not be updated: ${written.message}`.trim();
+    }
+    const [run, pullRequest] = [state.verdict?.run ?? null, state.pull?.url ?? null];
+    this.#ctx.emit(StatusChanged, {
+      ticket: id,
+      state: status.state,
+      summary: words.summary,
+      detail,
+      run,
+      work: state.work,
+      pullRequest,
+    });
+  }
+
+  #observe(): Promise<Observation> {
+    const read = (): Promise<Observation> =>
+      observe(this.#service, this.#id, this.#state.pull?.number ?? null).catch((error: unknown) => {
+        throw isRefusal(error) ? new NonRetryableError(error.message) : error;
+      });
+    return this.#ctx.step('read', read, PATIENT);
+  }
+
+  /** A refusal is a result, because it must not undo the rest of the turn. */
+  #write<T>(name: string, write: () => Promise<T>): Promise<T | Error> {
+    const refusal = (error: unknown): Error => {
+      if (isRefusal(error)) return new Error(error.message);
+      throw error;
+    };
+    return this.#ctx.step(name, () => write().catch(refusal), PATIENT);
+  }
+
+  #isNewRetry({ id, command }: Observation['remarks'][number]): boolean {
+    return command === 'retry' && this.#state.handled.remarks?.includes(id) !== true;
+  }
+
+  #remind(afterMs: number): TicketState {
+    this.#ctx.emit(Remind, { ticket: this.#id, afterMs });
+    return this.#state;
+  }
+
+  #change(changes: Partial<TicketState>): void {
+    this.#state = { ...this.#state, ...changes };
+  }
+}
+
+function isRefusal(error: unknown): error is ForgeError {
+  return error instanceof ForgeError && error.code === 'refused';
+}
+
+function shortHash(value: unknown): string {
+  return sha256Hex(JSON.stringify(value)).slice(0, 12);
+}

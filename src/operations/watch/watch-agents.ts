@@ -1,0 +1,88 @@
+/** The agents of the watch service, beside its coding agent. */
+import { messageOf, sha256Hex } from '../../core/kernel/index.ts';
+import type { Contract } from '../../core/protocol/index.ts';
+import type { Agent, AgentContext } from '../../features/flow/index.ts';
+import { agent } from '../../features/flow/open.ts';
+import type { CodingRequest, CodingVerdict } from '../coding/contract.ts';
+import { Changed, PATIENT, Poll, Remind, StatusChanged, Work, Worked } from './messages.ts';
+import { branchOf, taskKey } from './observation.ts';
+import { NEW_TICKET, type TicketState, withVerdict } from './ticket-state.ts';
+import type { Service } from './ticket-turn.ts';
+
+/** By ticket: a hash of what the tracker and the forge say, and the version of its run. */
+type Versions = readonly (readonly [ticket: string, remote: string, local: string])[];
+
+/** A full queue would hold up the polls, and with them the news that a ticket was closed. */
+const UNBOUNDED = { waitingMax: Infinity } as const;
+const TICKETS_AT_ONCE = 4; // GitHub asks for few concurrent requests
+
+export function watchAgents(service: Service, coding: Contract<CodingRequest, CodingVerdict>, pauseMs: () => number): Agent[] {
+  const state = { versions: [] as Versions };
+  const poll = agent('poll', { offers: [Poll], outputs: [Changed], order: 'all', state }, async (_poll, ctx) => {
+    const before = new Map(ctx.state.versions.map((one) => [one[0], one]));
+    const { changed, gone } = await ctx.step('compare', () => compare(service, before), PATIENT);
+    for (const ticket of gone) if (before.delete(ticket)) ctx.emit(Changed, { ticket });
+    for (const one of changed) {
+      ctx.emit(Changed, { ticket: one[0], isLocal: before.get(one[0])?.[1] === one[1] });
+      before.set(one[0], one);
+    }
+    if (changed.length + gone.length > 0) ctx.setState({ versions: [...before.values()] });
+    return pauseMs();
+  });
+
+  const options = { inputs: [Changed, Worked], outputs: [Changed, Remind, StatusChanged], state: NEW_TICKET, ...UNBOUNDED };
+  const tickets = agent('ticket', { ...options, concurrency: TICKETS_AT_ONCE }, async (message, context) => {
+    const ctx = context as AgentContext<TicketState>;
+    const { round } = ctx.state;
+    if (!('key' in message)) {
+      if (message.isLocal === true && round !== null) return;
+      const { TicketTurn } = await import('./ticket-turn.ts');
+      ctx.setState(await new TicketTurn(service, ctx, message.ticket).run());
+    } else if (round?.key === message.key) {
+      // A turn of its own follows, so that the verdict is stored whatever the forge does.
+      const { verdict, error = '' } = message;
+      ctx.setState(
+        verdict === undefined
+          ? { ...ctx.state, round: null, isInterrupted: true, failure: error }
+          : withVerdict(ctx.state, round, verdict),
+      );
+      ctx.emit(Changed, { ticket: message.ticket });
+    }
+  });
+
+  const rounds = agent('round', { inputs: [Work], outputs: [Worked], ...UNBOUNDED }, async ({ ticket, key, request }, ctx) => {
+    const cancelled = { ticket, key, error: 'the work was cancelled' };
+    ctx.onAbort('report', async ({ idempotencyKey }) => (await service.fleet()).send(Worked, cancelled, idempotencyKey), PATIENT);
+    const outcome = await ctx.call(coding, request).then(
+      (verdict) => ({ verdict }),
+      (error: unknown) => ({ error: messageOf(error) }),
+    );
+    ctx.emit(Worked, { ticket, key, ...outcome });
+  });
+
+  const reminders = agent(
+    'reminder',
+    { inputs: [Remind], outputs: [Changed], ...UNBOUNDED },
+    async ({ ticket, afterMs }, ctx) => {
+      await ctx.sleep(afterMs);
+      ctx.emit(Changed, { ticket });
+    },
+  );
+  return [poll, tickets, rounds, reminders];
+}
+
+/** Whole listings are compared, so nothing is missed while the service is down. Only the difference is stored. */
+async function compare(
+  { tracker, forge, runVersions, people, merge, rounds }: Service,
+  before: ReadonlyMap<string, Versions[number]>,
+): Promise<{ readonly changed: Versions; readonly gone: readonly string[] }> {
+  const tickets = await tracker.versions();
+  const [pulls, runs] = [await forge?.versions(branchOf('')), await runVersions()];
+  const settings = JSON.stringify([[...people], merge, rounds]);
+  const changed = [...tickets].flatMap(([id, version]) => {
+    const remote = sha256Hex(`${settings} ${version} ${pulls?.get(branchOf(id))}`).slice(0, 16);
+    const local = runs.get(taskKey(id)) ?? '';
+    return before.get(id)?.[1] === remote && before.get(id)?.[2] === local ? [] : [[id, remote, local] as const];
+  });
+  return { changed, gone: [...before.keys()].filter((id) => !tickets.has(id)) };
+}

@@ -1,0 +1,137 @@
+/** `watchFleet`: the fleet behind `skein watch`, which turns the tickets of one repository into pull requests. */
+import { setTimeout as sleep } from 'node:timers/promises';
+import { checkOptions, InvalidOptionError, is, type OptionRule } from '../../core/kernel/index.ts';
+import { fleet } from '../../features/fleet/definition.ts';
+import type { FleetDefinition, RunningFleet } from '../../features/fleet/index.ts';
+import type { Forge, ServiceClient, Tracker } from '../../features/forges/index.ts';
+import { codingAgent } from '../coding/agent.ts';
+import type { CodingAgentOptions } from '../coding/options.ts';
+import { Poll, type TicketStatus, Worked } from './messages.ts';
+import type { Service } from './ticket-turn.ts';
+import { watchAgents } from './watch-agents.ts';
+
+/** The options of `watchFleet`. */
+export interface WatchOptions extends Pick<CodingAgentOptions, 'repository' | 'agent' | 'remote' | 'concurrency' | 'request'> {
+  /** The branch that pull requests are for. */
+  readonly base: string;
+  /** Where the tickets come from. */
+  readonly tickets: Tracker;
+  /** Where the pull requests go. Without it, a ticket ends as a branch of the remote. */
+  readonly forge?: Forge;
+  /** The accounts that may start and steer work, in any case. Everyone else's text is dropped. */
+  readonly people: readonly string[];
+  /** The fleet's name. Default: `watch`. */
+  readonly name?: string;
+  /** `true` merges once CI has passed or a named person has approved, and `approved` always waits for that person. Default: false. */
+  readonly merge?: boolean | 'approved';
+  /** How often the agent gets feedback on one pull request before a person has to allow more. Default: 5. */
+  readonly rounds?: number;
+  /** The most that one ticket may cost. Default: 5. */
+  readonly maxCostUsd?: number;
+  /** The most that all tickets may cost in a day, from midnight UTC. Default: 20. */
+  readonly dailyBudgetUsd?: number;
+  /** The pause between polls in milliseconds, or a function that returns it. Default: 30,000. */
+  readonly intervalMs?: number | (() => number);
+  /** Called when a ticket's status has changed. */
+  readonly onStatus?: (status: TicketStatus) => void;
+}
+
+export const WATCH_DEFAULTS = { rounds: 5, maxCostUsd: 5, dailyBudgetUsd: 20, intervalMs: 30_000 } as const;
+const DAY_MS = 86_400_000;
+const HISTORY_MS = 30 * DAY_MS;
+
+const withMethods = (...names: readonly string[]): OptionRule =>
+  is.rule(`an object with the methods ${names.join(', ')}`, (value) =>
+    names.every((name) => typeof (value as Record<string, unknown> | null)?.[name] === 'function'),
+  );
+
+const RULES = {
+  base: is.required(is.text),
+  tickets: is.required(withMethods('versions', 'read', 'comment', 'complete')),
+  forge: withMethods('versions', 'read', 'publish', 'log', 'merge', 'gitEnvironment'),
+  people: is.required(is.listOf(is.text, 1)),
+  merge: is.rule("true, false or 'approved'", (value) => typeof value === 'boolean' || value === 'approved'),
+  rounds: is.integer(0, 1000),
+  dailyBudgetUsd: is.number(0, 1_000_000),
+  intervalMs: (value: unknown, name: string) => (typeof value === 'function' ? null : is.number(1, DAY_MS)(value, name)),
+  onStatus: is.function,
+  // Checked by `codingAgent` and `fleet`.
+  name: is.anything,
+  repository: is.anything,
+  agent: is.anything,
+  remote: is.anything,
+  concurrency: is.anything,
+  request: is.anything,
+  maxCostUsd: is.anything,
+};
+
+/**
+ * Defines the fleet that `skein watch` runs, for your own tracker or forge. It polls while it is open.
+ *
+ * @throws InvalidOptionError if an option is unknown or invalid.
+ * @example
+ * export default watchFleet({ repository: '.', base: 'main', agent: 'claude', tickets, forge, people: ['octocat'] });
+ */
+export function watchFleet(options: WatchOptions): FleetDefinition {
+  checkOptions<WatchOptions>('watchFleet', options, RULES);
+  const { name = 'watch', tickets, forge, people, merge = false, onStatus, ...rest } = options;
+  const { rounds = WATCH_DEFAULTS.rounds, maxCostUsd = WATCH_DEFAULTS.maxCostUsd, ...others } = rest;
+  const { dailyBudgetUsd = WATCH_DEFAULTS.dailyBudgetUsd, intervalMs = WATCH_DEFAULTS.intervalMs, ...coding } = others;
+  if (merge !== false && forge === undefined) throw new InvalidOptionError('watchFleet: "merge" needs a "forge"');
+  const credentials = forge === undefined ? {} : { gitEnvironment: () => forge.gitEnvironment() };
+  // A budget of the whole fleet would also pause the agents that publish results and notice closed tickets.
+  const coder = codingAgent('coder', { ...coding, ...credentials, maxCostUsd, budget: { usd: dailyBudgetUsd, perMs: DAY_MS } });
+  let opening: Promise<RunningFleet>;
+  const service: Service = {
+    tracker: tickets,
+    forge: forge ?? null,
+    hasForge: forge !== undefined,
+    people: new Set(people.map((person) => person.toLowerCase())),
+    base: options.base,
+    merge,
+    rounds,
+    runVersions: () => coder.versions(),
+    fleet: () => opening,
+  };
+  const pauseMs = typeof intervalMs === 'function' ? intervalMs : () => intervalMs;
+  const definition = fleet({
+    name,
+    agents: [...watchAgents(service, coder.contract, pauseMs), coder],
+    inputs: [Worked],
+    retention: { maxAgeMs: HISTORY_MS },
+    keepOutputs: 1000,
+    onOutput: ({ message }) => onStatus?.(message.data as unknown as TicketStatus),
+  });
+  const open: FleetDefinition['open'] = async (how) => {
+    const running = await (opening = definition.open(how));
+    const stopped = new AbortController();
+    void pollUntil(stopped.signal, running, pauseMs());
+    return {
+      ...running,
+      drain: (drain) => (stopped.abort(), running.drain(drain)),
+      close: () => (stopped.abort(), running.close()),
+    };
+  };
+  return Object.freeze({ ...definition, open });
+}
+
+/** Never shorter than the services' rate limits allow. `share`: the number of repositories that use the same tokens. */
+export function withinRateLimits(intervalMs: number, clients: readonly ServiceClient[], share: number): () => number {
+  return () => Math.max(intervalMs, ...clients.map((client) => client.minimumIntervalMs() * share));
+}
+
+/** One poll is in flight at a time, so a halt or an outage lets none pile up. The nodes of a cluster send the same keys. */
+async function pollUntil(stopped: AbortSignal, running: RunningFleet, firstMs: number): Promise<void> {
+  for (
+    let pauseMs = firstMs, key = `start-${Date.now()}`;
+    !stopped.aborted;
+    key = `${pauseMs}-${Math.floor(Date.now() / pauseMs)}`
+  ) {
+    try {
+      pauseMs = await running.call(Poll, {}, { key: `poll-${key}`, traceparent: '' });
+    } catch {
+      // The fleet has logged why, and the next poll compares everything again.
+    }
+    await sleep(pauseMs - (Date.now() % pauseMs) + 1, undefined, { signal: stopped, ref: false }).catch(() => {});
+  }
+}

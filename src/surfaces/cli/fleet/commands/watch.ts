@@ -1,0 +1,87 @@
+/** `skein watch`: runs one fleet for each repository, which turns its tickets into pull requests. */
+import { basename, resolve } from 'node:path';
+import { requestOf, settingsOf, skeinFile } from '../../../../features/run/config/index.ts';
+import { removeTokens, sourcesOf } from '../../../../operations/watch/sources.ts';
+import { WATCH_DEFAULTS, watchFleet, withinRateLimits } from '../../../../operations/watch/watch-fleet.ts';
+import { failure, unwrap } from '../../../../platform/problem.ts';
+import type { Parsed } from '../../../shared/flags.ts';
+import { type ExitCode, type Surface, wantsJson } from '../../../shared/surface.ts';
+import { type EventLog, eventLog } from '../event-log.ts';
+import { runFleets, type ServedFleet, serviceSettings } from '../service.ts';
+
+/** The status of the tickets says more than these. */
+const ROUTINE = new Set(['completed', 'waiting', 'cancelled', 'output']);
+
+export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
+  const settings = unwrap(serviceSettings('watch', flags, surface));
+  const directories = flags.words.length === 0 ? ['.'] : flags.words;
+  if (settings.address !== null && directories.length > 1)
+    throw failure('usage', '--listen serves one repository', 'run skein console in each repository instead');
+  const log = eventLog(surface, wantsJson(surface, flags.on('json')));
+  const fleets: ServedFleet[] = [];
+  for (const directory of directories) {
+    const isClustered = settings.cluster.store !== undefined;
+    const fleet = await fleetOf(resolve(surface.cwd, directory), directories.length, isClustered, log, flags, surface);
+    if (fleets.some(({ home }) => home === fleet.home)) throw failure('usage', `${directory} is named twice`, 'name it once');
+    fleets.push(fleet);
+  }
+  for (const name of removeTokens(process.env)) log({ kind: 'warning', detail: `agents do not get ${name}: it holds the token` });
+  if (flags.on('no-sandbox')) log({ kind: 'warning', detail: "without a sandbox, agents can read the forge's token" });
+  return runFleets(fleets, settings, flags, surface);
+}
+
+/** `count` repositories share the budget that the command line gives, and the rate limits. */
+async function fleetOf(
+  directory: string,
+  count: number,
+  isClustered: boolean,
+  log: EventLog,
+  flags: Parsed,
+  surface: Surface,
+): Promise<ServedFleet> {
+  const runs = unwrap(await surface.openFleet(directory));
+  const { repository, home } = runs;
+  const file = unwrap(await skeinFile(repository));
+  const limits = unwrap(settingsOf(flags, surface.env, file));
+  const configured = unwrap(requestOf(surface.cwd, { ...flags, words: [] }, surface.env, file, limits));
+  const { agents } = configured;
+  if (agents.length === 0)
+    throw failure('missing', 'Skein starts an agent only if you name it with --agent', flags.commandLine('--agent', 'claude'));
+  const { costMax, costDayMax, agentsMax } = limits;
+  const maxCostUsd = costMax.value === null ? WATCH_DEFAULTS.maxCostUsd : costMax.value / 1e6;
+  const dailyUsd = costDayMax.value === null ? WATCH_DEFAULTS.dailyBudgetUsd : costDayMax.value / 1e6;
+  const dailyBudgetUsd = costDayMax.from === 'skein.yaml' ? dailyUsd : dailyUsd / count;
+  const request = { ...configured, cwd: repository, costMax: Math.round(maxCostUsd * 1e6), costDayMax: null, agentsMax: null };
+  const { clients, name, origin, ...sources } = await sourcesOf(runs, file, surface.env, isClustered);
+  // What would fail every ticket is reported now.
+  const { spec } = unwrap(await runs.prepare({ ...request, tasks: [{ title: 'A ticket' }] }));
+  if (clients.length > 0 && spec.sandbox !== 'full' && request.sandbox)
+    throw failure(
+      'policy',
+      'without the full sandbox, agents could read the token',
+      'skein doctor; or accept that with --no-sandbox',
+    );
+
+  const { merge = false, rounds = WATCH_DEFAULTS.rounds, seconds = WATCH_DEFAULTS.intervalMs / 1000 } = file.watch ?? {};
+  const definition = watchFleet({
+    ...sources,
+    ...(isClustered ? { name } : {}),
+    ...(agentsMax.value === null ? {} : { concurrency: agentsMax.value }),
+    repository,
+    agent: agents.map((agent) => agent.spec),
+    request,
+    merge,
+    rounds,
+    maxCostUsd,
+    dailyBudgetUsd,
+    intervalMs: withinRateLimits(Math.round(seconds * 1000), clients, count),
+    onStatus: (status) => log({ kind: 'ticket', repository: basename(repository), ...status }),
+  });
+  const watching = `watching ${origin} for ${repository}: ${maxCostUsd} USD per ticket, ${Number(dailyBudgetUsd.toFixed(2))} USD per day`;
+  const filtered: EventLog = (event) => {
+    if (event.kind === 'started') log({ kind: 'watching', detail: watching });
+    else if (event.kind === 'alert' && event.alert.rule === 'message-slo-missed') return; // agents keep the machine busy
+    else if (!ROUTINE.has(event.kind)) log(event);
+  };
+  return { definition, home, load: async () => ({ ok: true, value: definition }), log: filtered };
+}

@@ -1,0 +1,106 @@
+/** Runs fleets as a service until a signal stops them, for `skein up` and `skein watch`. */
+import { fleetProbes } from '../../../features/fleet/health.ts';
+import type { ClusterOptions, FleetDefinition } from '../../../features/fleet/index.ts';
+import { messageOf } from '../../../core/kernel/index.ts';
+import { makeHome, type Outcome, startTraceExport } from '../../../platform/index.ts';
+import type { ApiServer } from '../../http/index.ts';
+import { ACCESS, type Parsed, usage } from '../../shared/flags.ts';
+import { type ExitCode, fail, type Surface, wantsJson } from '../../shared/surface.ts';
+import { nodeOptions } from '../cluster/address.ts';
+import type { EventLog } from './event-log.ts';
+import { Supervisor } from './supervisor.ts';
+
+const DRAIN_SECONDS = '25'; // Kubernetes kills a pod 30 seconds after SIGTERM
+
+export interface ServedFleet {
+  readonly definition: FleetDefinition;
+  readonly home: string;
+  readonly load: () => Promise<Outcome<FleetDefinition>>;
+  readonly log: EventLog;
+}
+
+export interface ServiceSettings {
+  readonly drainMs: number;
+  readonly address: Address | null;
+  readonly cluster: ClusterOptions;
+}
+
+interface Address {
+  readonly host: string;
+  readonly port: number;
+}
+
+export function serviceSettings(command: string, flags: Parsed, surface: Surface): Outcome<ServiceSettings> {
+  const seconds = flags.text('drain-seconds') ?? DRAIN_SECONDS;
+  if (!/^\d{1,6}(\.\d+)?$/.test(seconds))
+    return usage(`--drain-seconds takes a number of seconds, not "${seconds}"`, `skein help ${command}`);
+  const text = flags.text('listen');
+  const [, bracketed, plain, port] = /^(?:(?:\[([^\]]+)\]|([^:]+)):)?(\d{1,5})$/.exec(text ?? '0') ?? [];
+  if (port === undefined || Number(port) > 65_535)
+    return usage(`--listen takes a port or HOST:PORT, not "${text}"`, `skein ${command} --listen 9090`);
+  const address = text === null ? null : { host: bracketed ?? plain ?? '127.0.0.1', port: Number(port) };
+  const unused = Object.keys(ACCESS).find((flag) => address === null && flags.text(flag) !== null);
+  if (unused !== undefined) return usage(`--${unused} needs --listen`, `skein help ${command}`);
+  const cluster = nodeOptions(flags, surface);
+  return cluster.ok
+    ? { ok: true, value: { drainMs: Math.round(Number(seconds) * 1000), address, cluster: cluster.value } }
+    : cluster;
+}
+
+/** `--listen` serves the first fleet. If one fleet fails, the others are stopped too. */
+export async function runFleets(
+  fleets: readonly ServedFleet[],
+  { drainMs, address, cluster }: ServiceSettings,
+  flags: Parsed,
+  surface: Surface,
+): Promise<ExitCode> {
+  const json = wantsJson(surface, flags.on('json'));
+  const { definition, home, log } = fleets[0]!;
+  const resource = { 'service.name': definition.name, 'service.instance.id': cluster.node };
+  const flushTraces = await startTraceExport(resource, (detail) => log({ kind: 'tracing', detail }));
+  const supervisors = fleets.map((fleet) => new Supervisor({ ...fleet, cluster, drainMs }));
+  const served = address === null ? null : await serve({ ...address, home }, supervisors[0]!, flags, surface);
+  if (served?.ok === false) return fail(surface, json, served.problem);
+  const running = new Set(supervisors);
+  let isStopping = false;
+  const stop = (why: string): void => {
+    isStopping = true;
+    for (const supervisor of running) supervisor.stop(why);
+  };
+  const stopListening = surface.onSignal(stop);
+  // By default Node would end the process, and with it every agent, for one handler's missing `await`.
+  const onRejection = (error: unknown): void =>
+    log({ kind: 'unhandled-rejection', detail: messageOf(error), stack: error instanceof Error ? (error.stack ?? null) : null });
+  process.on('unhandledRejection', onRejection);
+  const run = async (supervisor: Supervisor, i: number): Promise<ExitCode> => {
+    const started = await supervisor.start(fleets[i]!.definition, {
+      watch: flags.on('watch'),
+      url: served?.value.origin ?? null,
+    });
+    // The URL has a token, so it is only for a person at a terminal: JSON logs are collected.
+    if (started.ok && served !== null && !json) surface.stdout.write(`  console  ${served.value.url}\n\n`);
+    const code = started.ok ? await supervisor.ended : fail(surface, json, started.problem);
+    running.delete(supervisor);
+    if (!isStopping) stop('another fleet has failed');
+    return code;
+  };
+  try {
+    return (await Promise.all(supervisors.map(run))).find((code) => code !== 0) ?? 0;
+  } finally {
+    process.off('unhandledRejection', onRejection);
+    await served?.value.close();
+    await flushTraces();
+    stopListening();
+  }
+}
+
+async function serve(
+  place: Address & { readonly home: string },
+  supervisor: Supervisor,
+  flags: Parsed,
+  surface: Surface,
+): Promise<Outcome<ApiServer>> {
+  const { startApiServer } = await import('../api-server.ts');
+  makeHome(place.home);
+  return startApiServer('up', flags, surface, { ...place, probes: fleetProbes(supervisor) });
+}

@@ -1,0 +1,66 @@
+// `skein watch` on task files, which needs no server.
+import { appendFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { expect, test } from 'vitest';
+import { documentOf, jsonLines } from '../features/fleet/running-fleets.ts';
+import { type Project, scratchProject } from '../manual/examples.ts';
+
+const AGENT = `case "$1" in *Answer*) ;; *Ask*) echo 'Which one?'; exit ;; esac
+echo turn >> "$(echo "$1" | grep -o 'file-[a-z]*' | head -1).txt"`;
+const SETTINGS = `checks: [{ command: sh -n agent.sh, kind: build }]
+agents: { script: { command: 'sh agent.sh {prompt}', price: 0.25 }, priceless: { command: sh agent.sh } }\n`;
+const SLOWLY = { timeout: 180_000, interval: 200 };
+
+const repository = (tasks: string, watch = 'watch: { tickets: tasks.md, seconds: 0.2 }') =>
+  scratchProject({ git: true, files: { 'agent.sh': AGENT, 'tasks.md': tasks, 'skein.yaml': SETTINGS + watch } });
+const show = async (project: Project, path: string) => (await project.run(`git show ${path}`)).stdout;
+
+test('tasks of two repositories become branches, follow their files and take replies', async ({ annotate }) => {
+  await annotate('six rounds of real runs');
+  const rest = '- [ ] Change file-b (id: b, needs: a)\n- [ ] Change file-c (id: c, agent: nobody)\n';
+  const shop = repository(`- [ ] Change file-a (id: a, checks: test -f file-a.txt)\n${rest}`);
+  const blog = repository('- [ ] Спросить\n      Ask about file-q\n');
+  shop.write({ '../log': '' });
+  const running = shop.start(
+    `SKEIN_NOTIFY='cat > ../told' exec skein watch . ${blog.directory} --agent script --max-cost-day 10 > ../log`,
+  );
+  const events = () => jsonLines(shop.read('../log').replace(/[^\n]*$/, ''));
+  const statesOf = (id: RegExp) => events().flatMap(({ ticket, state }) => (id.test(ticket ?? '') ? state : []));
+  const latest = () => [/^a$/, /^b$/, /^c$/, /^task-/].map((id) => statesOf(id).at(-1));
+  await expect.poll(latest, SLOWLY).toEqual(['in-review', 'blocked', 'failed', 'needs-input']);
+  expect(JSON.parse(blog.read('../told')).message).toBe('Which one?');
+  expect(events()[0].message).toContain('5 USD per day');
+  expect(await show(shop, 'skein/ticket-a:file-a.txt')).toBe('turn\n');
+  expect((await shop.run('git log -1 skein/ticket-a')).stdout).toContain('test -f file-a.txt');
+
+  // A file that cannot be read stops nothing, and a task keeps its identity when another is put before it.
+  shop.write({ 'tasks.md': '- [ ] Broken (needs: nothing)\n' });
+  await expect.poll(() => events().find(({ event }) => event === 'failed')?.detail, SLOWLY).toContain('tasks.md:1');
+  shop.write({ 'tasks.md': `- [x] Change file-a (id: a)\n${rest}` });
+  blog.write({ 'tasks.md': `- [x] Готово\n${blog.read('tasks.md')}` });
+  const { ticket } = events().find(({ state }) => state === 'needs-input');
+  expect((await blog.run(`skein reply 1 ticket-${ticket} -m Answer`)).code).toBe(0);
+  await expect.poll(latest, SLOWLY).toEqual(['stopped', 'in-review', 'failed', 'in-review']);
+  appendFileSync(join(blog.directory, 'tasks.md'), '      And once more\n');
+  await expect.poll(() => show(blog, `skein/ticket-${ticket}:file-q.txt`), SLOWLY).toBe('turn\nturn\n');
+  expect(new Set(events().flatMap((one) => one.ticket ?? []))).toEqual(new Set(['a', 'b', 'c', ticket]));
+  expect((await running.stop()).code).toBe(0);
+  expect((await shop.run('git status --short')).stdout).toBe(' M tasks.md\n');
+});
+
+test('what would fail every ticket is refused at the start', async ({ annotate }) => {
+  await annotate('one process for each mistake');
+  const file = 'watch: { tickets: tasks.md }';
+  for (const [watch, command, exit, expected] of [
+    ['', 'skein watch --agent script', 4, /neither "forge" nor "watch.tickets"/],
+    [file, 'skein watch', 4, /only if you name it with --agent/],
+    [file, 'skein watch --agent priceless', 2, /does not report its cost/],
+    [file, 'skein watch . . --agent script', 2, /named twice/],
+    [file, 'SKEIN_FORGE_TOKEN_FILE=token skein watch --agent script', 3, /cannot hide the directory/],
+    ['watch: { tickets: none.md }', 'skein watch --agent script', 4, /no task file none.md/],
+    ['watch: { tickets: tasks.md, merge: true }', 'skein watch --agent script', 4, /needs a "forge"/],
+    ['forge: gitea', 'skein watch --agent script', 4, /names nobody/],
+    ['forge: gitea\nwatch: { people: [a] }', 'skein watch --agent script', 4, /no remote "origin"/],
+  ])
+    expect((await documentOf(repository('- [ ] A task', watch), command, exit)).what).toMatch(expected);
+});

@@ -1,0 +1,155 @@
+// What people, limits and outages do to `skein watch`, on a real Gitea with an agent that is a shell script.
+import { execFileSync } from 'node:child_process';
+import { mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { afterAll, expect, it } from 'vitest';
+import { documentOf, jsonLines } from '../features/fleet/running-fleets.ts';
+import { scratchProject } from '../manual/examples.ts';
+import { type Gitea, hasGitea, startGitea } from './gitea.ts';
+import { watchedRepository } from './watched-repository.ts';
+
+// Each turn adds a line to a file that is named after the ticket.
+const AGENT = `case "$1" in
+  *Resume*) ;;
+  *Hang*) exec sleep 987 ;;
+  *workflow*) mkdir -p .github/workflows; echo 'on: push' > .github/workflows/ci.yml; exit ;;
+  *Spy*) cat "$2" "$(dirname "$2")"/*; echo 'Was that all?'; exit ;;
+esac
+echo turn >> "$(echo "$1" | grep -o 'file-[a-z]*' | head -1).txt"
+`;
+const SLOWLY = { timeout: 180_000, interval: 200 };
+
+let started: Promise<Gitea> | undefined;
+afterAll(async () => (await started)?.[Symbol.asyncDispose]());
+
+async function watched(name: string, settings = '', flags = '') {
+  const site = await watchedRepository(await (started ??= startGitea()), name);
+  const project = scratchProject({ files: { 'agent.sh': AGENT } });
+  const tokenFile = join(project.directory, '../secrets/token');
+  const yaml = `forge: gitea
+watch: { people: [${site.maintainer.name.toUpperCase()}], seconds: 0.3, ${settings} }
+checks: [{ command: sh -n agent.sh, kind: build }]
+agents: { script: { command: 'sh agent.sh {prompt} ${tokenFile}', price: 1 } }\n`;
+  writeFileSync(join(project.directory, 'skein.yaml'), yaml);
+  const setUp = `git init -qb main && git add -A && git -c user.name=t -c user.email=t@example.invalid commit -qm first
+    git remote add origin ${site.remoteUrl} && git push -q ${site.repository.remoteUrlAs(site.maintainer)} main`;
+  execFileSync('sh', ['-ec', setUp], { cwd: project.directory, stdio: 'pipe' });
+  mkdirSync(join(tokenFile, '..'));
+  writeFileSync(tokenFile, site.bot.token);
+  const running = project.start(`SKEIN_FORGE_TOKEN_FILE=${tokenFile} exec skein watch --agent script ${flags} > ../log`);
+  const events = () =>
+    jsonLines(readFileSync(join(project.directory, '../log'), { encoding: 'utf8', flag: 'a+' }).replace(/[^\n]*$/, ''));
+  const states = (ticket: number) => events().flatMap((one) => (one.ticket === String(ticket) ? one.state : []));
+  return Object.assign(site, {
+    project,
+    running,
+    tokenFile,
+    events,
+    states,
+    reaches: (ticket: number, state: string) => expect.poll(() => states(ticket).at(-1), SLOWLY).toBe(state),
+    open: (title: string) => site.repository.issue(site.maintainer, title, '', ['skein']),
+    turns: async (ticket: number, file: string) => {
+      const path = `${site.repository.path}/contents/${file}.txt?ref=skein/ticket-${ticket}`;
+      return atob((await site.maintainer.api('GET', path)).content).split('\n').length - 1;
+    },
+  });
+}
+
+const withGitea = it.skipIf(!hasGitea);
+
+withGitea('with Gitea, only named people start, describe, approve and stop work', async () => {
+  using site = await watched('people', '', '--max-agents 1');
+  const { repository, maintainer, stranger, bot } = site;
+  const unnamed = await repository.issue(bot, 'Change file-unnamed', '', ['skein']);
+  await site.reaches(unnamed, 'ignored');
+  expect(await repository.comments(unnamed)).toEqual([]);
+
+  const foreign = await repository.issue(stranger, 'Change file-intruder', 'Hang');
+  await repository.label(maintainer, foreign, 'skein');
+  await site.reaches(foreign, 'needs-description');
+  await repository.comment(maintainer, foreign, 'Change file-restated');
+  await site.reaches(foreign, 'in-review');
+  expect((await site.pullOf(foreign)).title).toBe('Change file-restated');
+  expect(await site.turns(foreign, 'file-restated')).toBe(1);
+
+  const hanging = await site.open('Hang on file-slow');
+  const isWorking = () => execFileSync('ps', ['-axo', 'args=']).toString().split('\n').includes('sleep 987');
+  await expect.poll(isWorking, SLOWLY).toBe(true);
+  await repository.edit(maintainer, hanging, { state: 'closed' });
+  await site.reaches(hanging, 'stopped');
+  await expect.poll(isWorking, SLOWLY).toBe(false);
+  await repository.comment(maintainer, hanging, 'Resume');
+  await repository.edit(maintainer, hanging, { state: 'open' });
+  await site.reaches(hanging, 'in-review');
+
+  const held = await site.open('Add a workflow');
+  await site.reaches(held, 'held');
+  const [command] = /\/skein approve \w+/.exec((await site.written(held)).at(-1));
+  await repository.comment(stranger, held, command);
+  await repository.comment(maintainer, held, '/skein approve');
+  const spy = await site.open('Spy');
+  await site.reaches(spy, 'needs-input');
+  expect((await site.written(spy)).join()).not.toContain(bot.token);
+  expect([await site.pullOf(held), site.states(held)]).toEqual([undefined, ['working', 'held']]);
+  await repository.comment(maintainer, held, command);
+  await site.reaches(held, 'in-review');
+  expect((await site.pullOf(held)).merged).toBe(false);
+  expect((await site.running.stop()).code).toBe(0);
+});
+
+withGitea('with Gitea, feedback is bounded, a push by a person is kept, and a merge waits for approval', async () => {
+  using site = await watched('rounds', 'rounds: 1, merge: approved');
+  const { repository, maintainer } = site;
+  const ticket = await site.open('Change file-a');
+  await site.reaches(ticket, 'in-review');
+  const { number, head } = await site.pullOf(ticket);
+  await repository.status(head.sha, 'ci', 'failure');
+  await expect.poll(() => site.turns(ticket, 'file-a'), SLOWLY).toBe(2);
+  await site.reaches(ticket, 'in-review');
+  await repository.comment(maintainer, number, 'Once more');
+  await site.reaches(ticket, 'paused');
+  expect(await site.turns(ticket, 'file-a')).toBe(2);
+
+  await repository.commit(maintainer, `skein/ticket-${ticket}`, 'by-hand.txt', 'kept\n');
+  await repository.comment(maintainer, number, '/skein retry');
+  await expect.poll(() => site.turns(ticket, 'file-a'), SLOWLY).toBe(3);
+  await site.reaches(ticket, 'in-review');
+  const { work } = site.events().findLast(({ event }) => event === 'ticket');
+  expect(JSON.stringify(await documentOf(site.project, `skein explain ${work}`))).toMatch(/attempt \d by script: landed/);
+  await repository.status((await site.pullOf(ticket)).head.sha, 'ci', 'success');
+  await expect.poll(async () => (await site.written(ticket))[0], SLOWLY).toContain('waits for an approving review');
+  await repository.review(maintainer, number, 'APPROVED', 'Thanks');
+  await site.reaches(ticket, 'merged');
+  expect(atob((await maintainer.api('GET', `${repository.path}/contents/by-hand.txt`)).content)).toBe('kept\n');
+  expect(await site.pulls()).toHaveLength(1);
+  await site.running.stop();
+});
+
+withGitea('with Gitea, an outage and an expired token lose nothing, and the daily budget holds', async () => {
+  using site = await watched('outage', '', '--max-cost-day 2 --max-agents 1');
+  const failures = () => site.events().flatMap(({ event, detail }) => (event === 'failed' ? detail : []));
+  await expect.poll(() => site.events().length, SLOWLY).toBe(1);
+  site.hooks.refuse = ({ method }) => (method === 'POST' ? 503 : null);
+  const first = await site.open('Change file-a');
+  await expect.poll(() => failures().join(), SLOWLY).toContain('503');
+  const rotate = (token: string) => {
+    writeFileSync(`${site.tokenFile}.new`, token);
+    renameSync(`${site.tokenFile}.new`, site.tokenFile);
+  };
+  rotate('0'.repeat(40));
+  site.hooks.refuse = () => null;
+  await expect.poll(() => failures().join(), SLOWLY).toContain('SKEIN_FORGE_TOKEN_FILE');
+  rotate(site.bot.token);
+  await site.reaches(first, 'in-review');
+  expect([await site.turns(first, 'file-a'), (await site.written(first)).length]).toEqual([1, 1]);
+
+  // The ticket that uses up the budget is still published, and the one after it can still be stopped.
+  const second = await site.open('Change file-b');
+  await site.reaches(second, 'in-review');
+  const third = await site.open('Change file-c');
+  await expect.poll(() => site.events().some(({ event, agent }) => event === 'paused' && agent === 'coder'), SLOWLY).toBe(true);
+  await site.repository.unlabel(site.maintainer, third, 'skein');
+  await site.reaches(third, 'stopped');
+  expect(await site.pulls()).toHaveLength(2);
+  await site.running.stop();
+});
