@@ -24,6 +24,7 @@ interface GitHub extends AsyncDisposable {
 
 const STAND_IN = new URL('../test/features/forges/github-server.ts', import.meta.url);
 const [FIRST, OPEN, ALL] = [100, 500, 1000];
+const HISTORY = ['hosts', 'memory', 'policy', 'reputation'];
 const IDLE_POLLS = 2;
 const SETTLE_MS = 10_000;
 const GITHUB_HOURLY_LIMIT = 5000;
@@ -85,7 +86,7 @@ export default async function watchBench(): Promise<readonly Measurement[]> {
     const runs = join(clone, '.skein/runs');
     await until(() => count('merged') === tickets && !(existsSync(runs) && readdirSync(runs).some((name) => /^\d/.test(name))));
     await sleep(SETTLE_MS);
-    const disk = megabytes('--exclude=hosts', '--exclude=memory', '--exclude=reputation', '.skein');
+    const disk = megabytes(...HISTORY.map((name) => `--exclude=${name}`), '.skein');
     return { memory: rssMb(), disk, history: megabytes('.skein') - disk };
   };
   /** Resolves when a poll begins after a pause. */

@@ -103,3 +103,4 @@ export { checkOutput, readSpec } from './drafting/files.ts';
 export { agentSandboxProblem } from './workspace/agent-sandbox.ts';
 export { readTasks } from './read-tasks.ts';
 export { tokenFiles } from './adapters/environment/credentials.ts';
+export { storeVersion } from './reputation/archive.ts';

@@ -10,6 +10,8 @@ const PUSH = ['push', '--porcelain', '--no-follow-tags', '--recurse-submodules=n
 /** The server's rules reject the push, so trying again is of no use. */
 const FORBIDDEN = /\[remote rejected\].*(?:declined|protected|prohibited|refusing|denied)/;
 
+const PLAIN_BRANCH = /^\w[\w-]*(?:\/\w[\w-]*)*$/;
+
 export interface Tip {
   readonly commit: string;
   readonly branch: string;
@@ -25,6 +27,7 @@ export class Remote {
   readonly #repository: string;
   readonly #options: CodingAgentOptions;
   readonly #name: string;
+  #isKnown = false;
 
   constructor(repository: string, options: CodingAgentOptions) {
     [this.#repository, this.#options, this.#name] = [repository, options, options.remote ?? 'origin'];
@@ -33,7 +36,7 @@ export class Remote {
   /** The newest commit of the base branch, fetched. */
   async base(signal: AbortSignal): Promise<Tip> {
     const { base, remote } = this.#options;
-    const isLocal = remote === undefined && !(await this.#exists());
+    const isLocal = remote === undefined && !this.#isKnown && !(await this.#exists());
     const ref = base === undefined ? 'HEAD' : `refs/heads/${base}`;
     if (!isLocal) await this.#check(base);
     const tip = await this.#tip(isLocal ? '.' : this.#name, ref, signal);
@@ -76,9 +79,12 @@ export class Remote {
     return this.#name === '.' || (await this.#git(['remote', 'get-url', this.#name])).ok;
   }
 
+  /** A start of git costs a large process milliseconds, so what has passed is not checked again. */
   async #check(branch: string | undefined): Promise<void> {
+    if (this.#isKnown && (branch === undefined || PLAIN_BRANCH.test(branch))) return;
     if (!(await this.#exists()))
       throw new NonRetryableError(`${this.#repository} has no remote ${this.#name}: add it with git remote add`);
+    this.#isKnown = true;
     if (branch !== undefined && (branch.includes('\0') || !(await this.#git(['check-ref-format', `refs/heads/${branch}`])).ok))
       throw new NonRetryableError(`${JSON.stringify(branch)} is not a valid name for a branch`);
   }

@@ -4,6 +4,7 @@ import { join, resolve } from 'node:path';
 import { type AgentRuntime, NonRetryableError } from '../../features/flow/index.ts';
 import { readCaller, type RunCaller } from '../../features/run/caller.ts';
 import { type Overrides, requestOf, settingsOf, skeinFile } from '../../features/run/config/index.ts';
+import { storeVersion } from '../../features/run/reputation/archive.ts';
 import type { RunRequest } from '../../features/run/index.ts';
 import type { Outcome, Problem } from '../../platform/index.ts';
 import { type Places, placesOf } from '../../runtime/embedded/index.ts';
@@ -81,12 +82,8 @@ export class Workplace {
     return new Map(this.#owned().map(({ task, version }) => [task, version]));
   }
 
-  /** Changes with every commit of the run. A reader may create an empty write-ahead log, which does not count. */
   versionOf(run: string): string {
-    const stats = ['', '-wal'].map((suffix) =>
-      statSync(this.places.store(run) + suffix, { bigint: true, throwIfNoEntry: false }),
-    );
-    return stats.flatMap((one) => (one === undefined || one.size === 0n ? [] : `${one.mtimeNs}.${one.size}`)).join('+');
+    return storeVersion(this.places.store(run));
   }
 
   #owned(): (RunCaller & { readonly run: string; readonly version: string })[] {

@@ -108,7 +108,9 @@ export async function pruneRuns(
 ): Promise<readonly string[]> {
   const oldest = Date.now() - options.days * 24 * 60 * 60 * 1000;
   const pruned: string[] = [];
-  for (const [index, row] of (await listRuns(site)).entries()) {
+  // A fleet removes its own runs, and may have hundreds open.
+  const rows = await listRuns(site, (run) => readCaller(site.places, run)?.calls === undefined);
+  for (const [index, row] of rows.entries()) {
     const over = row.phase === 'finished' || row.phase === 'stopped';
     const old = over ? index >= options.keep && row.startedAt <= oldest : await neverStarted(site, row);
     if (!old || (over && readCaller(site.places, row.run) !== null)) continue;

@@ -42,13 +42,13 @@ export const HOST_ANSWERS_MS = 3000;
 const STARTING_MS = 30_000; // a younger run without a record is reported as starting, not as dead
 
 /** Newest first. */
-export async function listRuns(site: Site): Promise<readonly RunRow[]> {
+export async function listRuns(site: Site, isListed: (run: string) => boolean = () => true): Promise<readonly RunRow[]> {
   const names = await readdir(join(site.places.home, 'runs')).catch(() => [] as string[]);
   const numbers = names.filter((name) => /^[1-9]\d{0,8}$/.test(name));
   const claimed = await claimedHere(site);
   const runs = [...new Set([...numbers, ...claimed])].toSorted((a, b) => Number(b) - Number(a));
   const rows: RunRow[] = [];
-  for (const run of runs) {
+  for (const run of runs.filter(isListed)) {
     const branch = `skein/${run}`;
     const stored = await storedRun(site, run);
     if (!stored.ok) {

@@ -2,7 +2,7 @@
  * What is learned from runs. It is derived from their records on every read, so a crash or a concurrent run cannot count anything twice.
  * Before a run is dropped, its extract is written to a file of its own.
  */
-import { existsSync, readFileSync } from 'node:fs';
+import { existsSync, readFileSync, statSync } from 'node:fs';
 import { mkdir, readdir, rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { messageOf } from '../../../core/kernel/errors.ts';
@@ -25,15 +25,30 @@ export interface Found<T> {
   readonly unreadable: readonly string[];
 }
 
+/** The results of the last call with each function, by store and version. A service starts runs while hundreds of others are kept. */
+const extracted = new WeakMap<object, ReadonlyMap<string, readonly unknown[]>>();
+
+/** Changes with every commit of the store at `path`. A reader may create an empty write-ahead log, which does not count. */
+export function storeVersion(path: string): string {
+  const stats = ['', '-wal'].map((suffix) => statSync(path + suffix, { bigint: true, throwIfNoEntry: false }));
+  return stats.flatMap((one) => (one === undefined || one.size === 0n ? [] : `${one.mtimeNs}.${one.size}`)).join('+');
+}
+
 /** An extract of each run that still has a store, live ones included, oldest first. `extract` may throw on damaged records. */
 export async function fromStores<T>(places: Places, extract: (view: RunView) => T): Promise<Found<T>> {
   const names = await readdir(join(places.home, 'runs')).catch(() => [] as string[]);
   const runs = names.filter((name) => /^[1-9]\d{0,8}$/.test(name)).toSorted((a, b) => Number(a) - Number(b));
   const unreadable: string[] = [];
+  const [known, now] = [extracted.get(extract), new Map<string, readonly unknown[]>()];
+  extracted.set(extract, now);
   const items = runs.flatMap((run) => {
     try {
-      const view = viewOf(readStore(places.store(run)).records);
-      return view === null ? [] : [extract(view)];
+      const key = `${places.store(run)} ${storeVersion(places.store(run))}`;
+      const read = (): T[] =>
+        [viewOf(readStore(places.store(run)).records)].flatMap((view) => (view === null ? [] : [extract(view)]));
+      const found = (known?.get(key) as T[] | undefined) ?? read();
+      now.set(key, found);
+      return found;
     } catch (error) {
       const cause = error instanceof StoreError ? error.message : `its records are damaged: ${messageOf(error)}`;
       if (!(error instanceof EmptyStoreError) && existsSync(places.store(run))) unreadable.push(`run ${run}: ${cause}`);
