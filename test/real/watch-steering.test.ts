@@ -97,8 +97,8 @@ withGitea('with Gitea, only named people start, describe, approve and stop work'
   expect((await site.running.stop()).code).toBe(0);
 });
 
-withGitea('with Gitea, feedback is bounded, a push by a person is kept, and a merge waits for approval', async () => {
-  using site = await watched('rounds', 'rounds: 1, merge: approved');
+withGitea('with Gitea, feedback is bounded, and a push by a person is kept and merged only after an approval', async () => {
+  using site = await watched('rounds', 'rounds: 1, merge: true');
   const { repository, maintainer } = site;
   const ticket = await site.open('Change file-a');
   await site.reaches(ticket, 'in-review');

@@ -35,6 +35,8 @@ export interface CodingVerdict {
   readonly run: string;
   /** The newest commit that has landed, in any state; pushed if `branch` was given. Null if there is none. */
   readonly commit: string | null;
+  /** Present if it includes commits that someone else pushed to `branch`. Those were checked, but not screened. */
+  readonly hasPushes?: true;
   /** The change that waits for review. */
   readonly heldChange: string | null;
   /** The question, the reasons for the hold, why the task is not done, or the agent's last message. */
@@ -82,6 +84,7 @@ export function codingContract(agent: string): Contract<CodingRequest, CodingVer
     state: Type.Enum(['landed', 'needs-input', 'held', 'not-done', 'forgotten']),
     run: Text,
     commit: MaybeText,
+    hasPushes: Flag,
     heldChange: MaybeText,
     message: Text,
     completion: Text,

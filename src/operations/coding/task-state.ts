@@ -33,6 +33,8 @@ export interface TaskState {
   readonly approval?: { readonly message: string; readonly step: number };
   /** The newest commit that a branch of the remote is known to have. */
   readonly pushed?: { readonly branch: string; readonly commit: string };
+  /** It has taken in commits that it did not push itself. */
+  readonly hasPushes?: true;
   /** The current run started from pushed work. */
   readonly isContinued?: boolean;
   /** The current run started from this commit, which had landed elsewhere, only in order to merge others into it. */
@@ -86,9 +88,16 @@ export function remarksOf({ tasks }: RunView): Remark[] {
 
 /** The state with which a task starts a new run. What the last one's agent had used by then is counted. */
 export function withNewRun(state: TaskState, runId: string): TaskState {
-  const { counted, earlier, recent, conversation, pushed } =
+  const { counted, earlier, recent, conversation, pushed, hasPushes } =
     state.runId === null ? state : withCost(state, state.runId, state.running);
-  return { ...newState(conversation), runId, counted, earlier: [...earlier, ...recent], ...(pushed && { pushed }) };
+  return {
+    ...newState(conversation),
+    runId,
+    counted,
+    earlier: [...earlier, ...recent],
+    ...(pushed && { pushed }),
+    ...(hasPushes && { hasPushes }),
+  };
 }
 
 /** The text of a task that starts with a conversation. If that does not fit, its oldest messages are left out, and the text says so. */

@@ -256,7 +256,8 @@ export class CodingTask {
     const tasks = [{ ...(/^[a-z][a-z0-9-]{0,39}$/.test(task) ? { id: task } : {}), title, text, attributes }];
     const request = { ...(await this.#place.request()), tasks, costMax, base: { ...base, commit: from ?? base.commit } };
     const prepared = orFail(await this.#runs.prepare(request));
-    await this.#save({ ...fresh, earlier, isContinued: from !== null }, notes);
+    const foreign = from !== null && from !== fresh.pushed?.commit ? { hasPushes: true as const } : {};
+    await this.#save({ ...fresh, ...foreign, earlier, isContinued: from !== null }, notes);
     this.#signal.throwIfAborted();
     const live = orRetry(
       await this.#runs.start(prepared, { caller: { agent: this.#place.name, task, conversation, id: runId! } }),
@@ -267,6 +268,7 @@ export class CodingTask {
   }
 
   async #merge(run: string, commit: string, options: MergeOptions & { readonly id: string }): Promise<LiveRun | null> {
+    if (options.id.startsWith('pushed-')) await this.#save({ ...this.#state, hasPushes: true });
     const { resumed } = await this.#accepted(run, await this.#runs.merge(run, commit, { ...options, by: this.#place.name }));
     // After a crash before this is stored, the run takes the same id for a duplicate.
     const state = { ...this.#state, merges: [...this.#state.merges, options.id].slice(-MERGES_KEPT) };
@@ -349,7 +351,15 @@ export class CodingTask {
     }
     const [cost, before] = [totalCost(this.#state), this.#state.verdict];
     const restarted = cost > view.run.spent ? `\nWith the runs before this one, the task has cost ${dollars(cost)}.\n` : '';
-    const verdict = { ...outcome, description: outcome.description + restarted, commit, costUsd: cost / 1e6, version };
+    const foreign = this.#state.hasPushes === true ? { hasPushes: true as const } : {};
+    const verdict = {
+      ...outcome,
+      ...foreign,
+      description: outcome.description + restarted,
+      commit,
+      costUsd: cost / 1e6,
+      version,
+    };
     if (before?.version === version && before.commit === commit) return verdict;
     const { root, sound } = orFail(await this.#runs.verify(run));
     const note = `run ${run}: ${verdict.state}${commit === null ? '' : ` at ${commit}`}, ${dollars(cost)} in all; its ledger ${sound ? 'has the root' : 'does not verify, with the root'} ${root}`;

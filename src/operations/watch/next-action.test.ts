@@ -56,6 +56,7 @@ test.for([
   ],
   ["a stranger's approval", { merge: 'approved', pull: { comments: [{ ...approved, authors: ['stranger'] }] } }, 'wait'],
   ['an approval of an earlier push', { merge: 'approved', pull: { comments: [approved] }, handled: { remarks: ['5'] } }, 'wait'],
+  ['commits that someone else pushed', { state: { verdict: { ...verdict, hasPushes: true } } }, 'wait'],
   ['an answer without a change', { state: { verdict: { ...verdict, state: 'needs-input' } } }, 'wait'],
   ['a held follow-up', { state: { verdict: { ...verdict, state: 'held' } }, pull: { comments: [approved] } }, 'wait'],
   ['an unread comment', { pull: { comments: [said('1', 'Wait')] } }, 'round'],

@@ -147,8 +147,8 @@ function mergeObstacle(seen: Observation, fresh: readonly Remark[], verdict: Cod
   const latest = [...new Map(decisions.map((one) => [one.by, one])).values()];
   if (!latest.every(isApproval)) return 'the approval of everyone who requested changes';
   if (latest.some((one) => fresh.includes(one))) return null;
-  // An agent that only answered a comment may not have satisfied it.
-  if (rules.merge === 'approved' || verdict.state !== 'landed') return 'an approving review';
+  // An agent that only answered a comment may not have satisfied it, and whoever pushed to the branch may not be a named person.
+  if (rules.merge === 'approved' || verdict.state !== 'landed' || verdict.hasPushes === true) return 'an approving review';
   // CI takes a moment to report its first job, and until then looks the same as no CI.
   return pull.checks.length > 0 ? null : 'a passing CI check or an approving review';
 }
