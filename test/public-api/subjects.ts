@@ -262,6 +262,19 @@ export const FUNCTIONS: Readonly<Record<string, () => Example>> = {
     'a',
     { repository: 'absent', agent: 'true', maxCostUsd: 1, remote: 'a', base: 'a', concurrency: 1, request: {} },
   ],
+  watchFleet: () => [
+    {
+      repository: 'absent',
+      agent: 'true',
+      base: 'a',
+      people: ['a'],
+      tickets: guarded({ versions: noop, read: noop, comment: noop, complete: noop }),
+      merge: false,
+      rounds: 1,
+      dailyBudgetUsd: 1,
+      intervalMs: 1,
+    },
+  ],
   aiUsage: () => [
     { inputTokens: 1, outputTokens: 1 },
     { inputPerMillion: 1, outputPerMillion: 1 },

@@ -27,7 +27,7 @@ export const DEPRECATED_NAMES: ReadonlyMap<string, string> = new Map([['fleet', 
 
 /** What `skein --help` shows; it must fit on a screen of 24 lines. */
 export const EVERYDAY: readonly { readonly title: string; readonly names: readonly string[] }[] = [
-  { title: 'Give coding agents tasks', names: ['run', 'watch', 'reply', 'review', 'land'] },
+  { title: 'Give coding agents tasks', names: ['run', 'reply', 'review', 'land'] },
   { title: 'Run a fleet of your own agents', names: ['init', 'up', 'send', 'dlq'] },
   { title: 'For both', names: ['status', 'explain', 'console', 'halt', 'resume', 'doctor'] },
 ];

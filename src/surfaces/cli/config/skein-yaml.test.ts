@@ -130,6 +130,7 @@ describe('the file that skein init writes', () => {
       "echo 'it''s' # x",
       '{a}',
       'a\nb',
+      'a\u2028b',
       ' x ',
       '"',
       '&a',

@@ -90,7 +90,8 @@ export function changedLines(there: string, wanted: string): string[] {
 
 /** On one line, quoted where YAML would read something else. */
 function scalar(text: string): string {
-  return text.includes('\n') ? JSON.stringify(text) : stringify(text, { lineWidth: 0 }).replace(/\n$/, '');
+  if (!/[\n\r\u2028\u2029]/.test(text)) return stringify(text, { lineWidth: 0 }).replace(/\n$/, '');
+  return JSON.stringify(text).replaceAll('\u2028', '\\u2028').replaceAll('\u2029', '\\u2029');
 }
 
 function oneLine(text: string): string {
