@@ -23,7 +23,8 @@ interface GitHub extends AsyncDisposable {
 }
 
 const STAND_IN = new URL('../test/features/forges/github-server.ts', import.meta.url);
-const [FIRST, OPEN, ALL] = [100, 500, 1000];
+const ALL = Number(process.env.BENCH_TICKETS ?? 1000); // about 1.5 s each on two cores
+const [FIRST, OPEN] = [ALL / 10, ALL / 2];
 const HISTORY = ['hosts', 'memory', 'policy', 'reputation'];
 const IDLE_POLLS = 2;
 const SETTLE_MS = 10_000;
@@ -117,15 +118,15 @@ export default async function watchBench(): Promise<readonly Measurement[]> {
     for (const commit of github.branches.values()) github.status(commit, 'ci', 'success');
     const large = await afterMerging(ALL);
     const grown = (name: string, key: keyof typeof small): Measurement => ({
-      name: `${name} after 1,000 tickets`,
+      name: `${name} after ${ALL.toLocaleString('en')} tickets`,
       unit: 'MB',
       samples: [large[key]],
-      baseline: { name: 'after 100', samples: [small[key]] },
+      baseline: { name: `after ${FIRST}`, samples: [small[key]] },
       ...(key === 'history' ? {} : { target: { ratio: 1.5 } }),
     });
     const tenth = { value: GITHUB_HOURLY_LIMIT / 10 };
     return [
-      { name: 'CPU while 500 tickets wait', unit: '% of a core', samples: perMs('cpu', 100), target: { value: 1 } },
+      { name: `CPU while ${OPEN} tickets wait`, unit: '% of a core', samples: perMs('cpu', 100), target: { value: 1 } },
       { name: 'Memory while they wait', unit: 'MB', samples: [idleMb], target: { value: 200 } },
       { name: 'Requests while they wait', unit: 'per hour', samples: perMs('requests', 3_600_000), target: tenth },
       { name: 'GraphQL points while they wait', unit: 'per hour', samples: perMs('points', 3_600_000), target: tenth },

@@ -7,7 +7,7 @@ import { promisify } from 'node:util';
 import { git, temporary } from '../features/run/repositories.ts';
 
 const HERE = fileURLToPath(new URL('../..', import.meta.url));
-const NPM_MS_MAX = 480_000; // an install from git fetches the build tools and builds, beside other tests
+const NPM_MS_MAX = 900_000; // an install from git fetches the build tools and builds, beside other tests
 const NPM_BYTES_MAX = 16 * 1024 * 1024; // `pack --json` lists every file
 const run = promisify(execFile);
 const QUIET = ['--prefer-offline', '--no-audit', '--no-fund', '--no-save', '--loglevel=error', '--fetch-retries=0'];

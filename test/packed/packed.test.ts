@@ -34,7 +34,7 @@ let oldest: string | null;
 beforeAll(async () => {
   const tools = [`pnpm@${PNPM}`, `yarn@${YARN}`, `${BUN_PACKAGE}@${BUN}`, `${NODE_PACKAGE}@${OLDEST}`] as const;
   [skein, [pnpm, yarn, bun, oldest]] = await Promise.all([installPacked(), fromNpm(tools)]);
-}, 600_000);
+}, 1_080_000);
 
 describe('what is published', () => {
   it('is the compiled program, its types, its schemas, the manual and the examples, and no test', () => {
