@@ -132,6 +132,6 @@ async function pollUntil(stopped: AbortSignal, running: RunningFleet, firstMs: n
     } catch {
       // The fleet has logged why, and the next poll compares everything again.
     }
-    await sleep(pauseMs - (Date.now() % pauseMs) + 1, undefined, { signal: stopped, ref: false }).catch(() => {});
+    await sleep(pauseMs + 1, undefined, { signal: stopped, ref: false }).catch(() => {});
   }
 }
