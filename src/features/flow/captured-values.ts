@@ -4,11 +4,15 @@ import { types } from 'node:util';
 import { runInThisContext } from 'node:vm';
 import { messageOf } from '../../core/kernel/index.ts';
 
-const VALUES_MAX = 32;
+const VALUES_MAX = 64;
 const NESTING_MAX = 2;
 const GROUP = 'skein';
-const IDENTIFIER = /[\p{ID_Start}$_][\p{ID_Continue}$]*/gu;
-const SHARED_SCOPE = /^(?:Module|Script|Global)/;
+const NAME = String.raw`[\p{ID_Start}$_][\p{ID_Continue}$]*`;
+const IDENTIFIER = new RegExp(NAME, 'gu');
+/** A variable that is passed on or has a method called, so that any of its fields may be used. */
+const WHOLE = new RegExp(String.raw`(${NAME})(?![\p{ID_Continue}$]|\??\.${NAME}(?![\p{ID_Continue}$(]))`, 'gu');
+/** `items[worker]` and `items.get(worker)`. */
+const LOOKUP = new RegExp(String.raw`(${NAME})(?:\[|\.get\()(${NAME})[\])]`, 'gu');
 
 type Scope = { readonly description: string; readonly object: Readonly<Record<string, unknown>> };
 type Connection = { readonly session: Session; readonly boxId: string };
@@ -17,42 +21,79 @@ type Connection = { readonly session: Session; readonly boxId: string };
 const box: { value?: unknown } = {};
 let connection: Connection | null | undefined;
 
-/** The local variables and their fields that `fn` names, its bound arguments, and those of functions among them, by their path. */
+export interface Captured {
+  /** By their path, such as `job.id`. */
+  readonly values: Map<string, unknown>;
+  /** The function may use more than these: the inspector does not show the `this` of an arrow function. */
+  isPartial: boolean;
+}
+
+/** The variables and their fields that `fn` names, its bound arguments, and those of functions among them. */
 export function capturedValues(
   fn: Function,
-  values: Map<string, unknown> = new Map(),
-  path: string[] = [],
-): Map<string, unknown> {
-  const { scopes, bound } = internalsOf(fn);
+  captured: Captured = { values: new Map(), isPartial: false },
+  path: readonly string[] = [],
+): Captured {
+  const { scopes, bound, receiver } = internalsOf(fn);
+  const text = Function.prototype.toString.call(fn);
+  const words = new Set(text.match(IDENTIFIER));
+  const variables = new Map<string, unknown>();
   const found = Array.from(bound, (value, index): [string, unknown] => [`argument ${index + 1}`, value]);
-  const locals = Array.from(scopes).filter(({ description }) => !SHARED_SCOPE.test(description));
-  const words = new Set(Function.prototype.toString.call(fn).match(IDENTIFIER));
+  if (receiver !== undefined) found.push(['this', receiver]);
+  const whole = new Set([...found.map(([name]) => name), ...Array.from(text.matchAll(WHOLE), ([, name]) => name)]);
+  const searched = Array.from(scopes).filter(({ description }) => !description.startsWith('Global'));
   for (const name of words) {
     try {
-      const scope = locals.find(({ object }) => Object.hasOwn(object, name));
-      if (scope !== undefined) found.push([name, scope.object[name]]);
+      const scope = searched.find(({ object }) => Object.hasOwn(object, name));
+      if (scope === undefined) continue;
+      const value = scope.object[name];
+      variables.set(name, value);
+      // The objects and functions of a module are mostly clients and libraries, and the same for every branch.
+      if (!/^(?:Module|Script)/.test(scope.description) || Object(value) !== value) found.push([name, value]);
     } catch {
       // It is not initialised yet.
     }
   }
-  found.push(...found.flatMap(([name, value]) => fieldsOf(name, value, words)));
-  for (const [name, value] of found)
-    if (typeof value !== 'function' && values.size < VALUES_MAX) values.set([...path, name].join('.'), value);
+  for (const [, name, key] of text.matchAll(LOOKUP))
+    if (variables.has(key!)) found.push([`${name}[${key}]`, entryOf(variables.get(name!), variables.get(key!))]);
+  const named = found.flatMap(([name, value]) => fieldsOf(name, value, words));
+  const others = found.flatMap(([name, value]) => (whole.has(name) ? fieldsOf(name, value, null) : []));
+  const { values } = captured;
+  const add = (list: readonly [string, unknown][]): void => {
+    for (const [name, value] of list)
+      if (typeof value !== 'function' && values.size < VALUES_MAX) values.set([...path, name].join('.'), value);
+  };
+  add([...found, ...named]);
   for (const [name, value] of found)
     if (typeof value === 'function' && path.length < NESTING_MAX && values.size < VALUES_MAX)
-      capturedValues(value, values, [...path, name]);
-  return values;
+      capturedValues(value, captured, [...path, name]);
+  add(others);
+  captured.isPartial ||= words.has('this') && (path.length === 0 || !('prototype' in fn));
+  return captured;
 }
 
-function fieldsOf(name: string, value: unknown, words: ReadonlySet<string>): [string, unknown][] {
+/** Runs no getter and no trap. */
+function entryOf(value: unknown, key: unknown): unknown {
+  if (typeof value !== 'object' || value === null || types.isProxy(value)) return undefined;
+  if (types.isMap(value)) return Map.prototype.get.call(value, key);
+  return typeof key === 'string' || typeof key === 'number' ? Object.getOwnPropertyDescriptor(value, key)?.value : undefined;
+}
+
+/** `keys`: null for all fields of an object that is not a list. */
+function fieldsOf(name: string, value: unknown, keys: Iterable<string> | null): [string, unknown][] {
   if (typeof value !== 'object' || value === null || types.isProxy(value)) return [];
-  return [...words].flatMap((word): [string, unknown][] => {
-    const field: unknown = Object.getOwnPropertyDescriptor(value, word)?.value;
-    return field === undefined || typeof field === 'function' ? [] : [[`${name}.${word}`, field]];
+  const isList = Array.isArray(value) || ArrayBuffer.isView(value);
+  return [...(keys ?? (isList ? [] : Object.keys(value).slice(0, VALUES_MAX)))].flatMap((key): [string, unknown][] => {
+    const field: unknown = Object.getOwnPropertyDescriptor(value, key)?.value;
+    return field === undefined || typeof field === 'function' ? [] : [[`${name}.${key}`, field]];
   });
 }
 
-function internalsOf(fn: Function): { readonly scopes: ArrayLike<Scope>; readonly bound: ArrayLike<unknown> } {
+function internalsOf(fn: Function): {
+  readonly scopes: ArrayLike<Scope>;
+  readonly bound: ArrayLike<unknown>;
+  readonly receiver?: unknown;
+} {
   if (connection === undefined) connection = connect();
   if (connection === null) return { scopes: [], bound: [] };
   const { session, boxId } = connection;
@@ -63,13 +104,13 @@ function internalsOf(fn: Function): { readonly scopes: ArrayLike<Scope>; readonl
     box.value = fn;
     const { objectId } = onBox('function () { return this.value }');
     const { internalProperties = [] } = post(session, 'Runtime.getProperties', { objectId, ownProperties: true });
-    const read = (name: string): never[] => {
-      const list = internalProperties.find((property) => property.name === name)?.value?.objectId;
-      if (list === undefined) return [];
-      onBox('function (value) { this.value = value }', { objectId: list });
+    const read = (name: string): never[] | undefined => {
+      const id = internalProperties.find((property) => property.name === name)?.value?.objectId;
+      if (id === undefined) return undefined;
+      onBox('function (value) { this.value = value }', { objectId: id });
       return box.value as never[];
     };
-    return { scopes: read('[[Scopes]]'), bound: read('[[BoundArgs]]') };
+    return { scopes: read('[[Scopes]]') ?? [], bound: read('[[BoundArgs]]') ?? [], receiver: read('[[BoundThis]]') };
   } finally {
     box.value = undefined;
     post(session, 'Runtime.releaseObjectGroup', { objectGroup: GROUP });

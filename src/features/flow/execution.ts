@@ -4,7 +4,7 @@
  * parallel branches start their next operations in the same order in every run.
  */
 import { type Json, NonDeterminismError } from '../../core/kernel/index.ts';
-import { BranchInputs } from './branch-inputs.ts';
+import { BranchInputs, type Swap } from './branch-inputs.ts';
 import { currentBranch, skeinHandlerRoot } from './call-sites.ts';
 import {
   COMPENSATIONS,
@@ -402,10 +402,14 @@ export class Execution {
   }
 
   /** It is not reported as a mismatch, because the plain retry of such a dead letter would repeat the finished steps. */
-  #failIfSwapped(started: Started, input: string | null): void {
-    if (input === null) return;
+  #failIfSwapped(started: Started, swap: Swap | null): void {
+    if (swap === null) return;
+    const problem =
+      swap === 'hidden'
+        ? 'now starts in another order, and no local variable shows which item each branch has, so stored results could be swapped; name each step by its item'
+        : `one branch now has the ${JSON.stringify(swap.variable)} that another had in an earlier run, so stored results would be swapped; take each item from its queue before that I/O`;
     const error = new NonDeterminismError(
-      `NonDeterminismError: ${describe(started)} ran in parallel after I/O outside a step, and one branch now has the ${JSON.stringify(input)} that another had in an earlier run, so stored results would be swapped; take each item from its queue before that I/O, or move the I/O into a step`,
+      `NonDeterminismError: ${describe(started)} ran in parallel after I/O outside a step, and ${problem}, or move the I/O into a step`,
     );
     this.#stop({ is: 'threw', error: asFinal(error) });
   }

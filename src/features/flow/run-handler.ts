@@ -269,7 +269,7 @@ class HandlerRun implements SuspendedRun {
         operations.onAbort(name, run, options);
       },
       patched: (name) => operations.patched(name, isReplay && io.isCheck !== true),
-      currentTime: () => step('current time', () => this.#environment.now()),
+      currentTime: () => step('current time', this.#now.bind(this)), // see `Captured.isPartial`
       sleep: (duration) => operations.sleep(duration),
       waitForSignal: (name: Contract | string, options?: object) => operations.waitForSignal(name, options),
       call: (contract, value) => operations.call(contract, value),
@@ -296,6 +296,10 @@ class HandlerRun implements SuspendedRun {
           ctx,
           extend(ctx, this.#plan, (task) => void this.#beforeCommit.push(task)),
         );
+  }
+
+  #now(): number {
+    return this.#environment.now();
   }
 
   #emit(contract: Contract, data: unknown): void {

@@ -6,10 +6,30 @@ import { agent, defineContract, fleet, simulateFleet, Type } from '../../../src/
 
 const Job = defineContract('job', Type.Object({}));
 const Charge = defineContract('charge', Type.Object({ n: Type.Integer(), token: Type.String() }));
-const SWAPPED = /NonDeterminismError: .* (?:would be swapped|the handler now)/;
+const SWAPPED = /NonDeterminismError: .* (?:[cw]ould be swapped|the handler now)/;
 
 const wrapped = (run) => (step) => run(step);
+const moduleItems = new Map();
+class Worker {
+  constructor(n, charge) {
+    Object.assign(this, { n, charge, id: randomUUID() });
+  }
+  run(step) {
+    return this.charge(this.n, step);
+  }
+  start(ctx) {
+    return ctx.step('charge', (step) => this.run(step));
+  }
+}
 const charges = {
+  'a deep object': (ctx, n, charge, job = { a: { b: { c: { d: { e: { n } } } } } }) =>
+    ctx.step('charge', (step) => charge(job.a.b.c.d.e.n, step)),
+  'a method': (ctx, n, charge, worker = new Worker(n, charge)) => ctx.step('charge', (step) => worker.run(step)),
+  'a bound method': (ctx, n, charge, worker = new Worker(n, charge)) => ctx.step('charge', worker.run.bind(worker)),
+  "a module's map": (ctx, n, charge, slot = randomUUID()) => {
+    moduleItems.set(slot, n);
+    return ctx.step('charge', (step) => charge(moduleItems.get(slot), step));
+  },
   'a number': (ctx, n, charge) => ctx.step('charge', (step) => charge(n, step)),
   'an object': (ctx, n, charge, order = { customer: { id: n } }) => ctx.step('charge', (step) => charge(order.customer.id, step)),
   'a name of its own': (ctx, n, charge) => ctx.step(`charge ${n}`, (step) => charge(n, step)),
@@ -109,6 +129,21 @@ it.each(['a suspension', 'a failure', 'a crash'])('a pool goes on after %s if ea
   expect(await interrupted(pool(7, 'before'), charges['a fresh token'], how)).toEqual(receipts(7));
 });
 
+const throughThis = (ctx, n, charge) => new Worker(n, charge).start(ctx);
+
+it.each(['a suspension', 'a failure', 'a crash'])('steps that use `this` fail after %s only in another order', async (how) => {
+  for (const size of [3, 7]) expect(await interrupted(pool(size), throughThis, how)).toMatch(SWAPPED);
+  expect(await interrupted(mapped, throughThis, how, false)).toEqual(receipts(3));
+});
+
+it('steps that all have the same input and a client go on in any order', async () => {
+  const sampling = (io, each, ctx) => {
+    const client = new Worker({ a: { b: { c: { d: {} } } } }, () => 'a sample');
+    return Promise.all(range(3).map(async (n) => (await io(n), await ctx.step('sample', () => client.run()), each(n))));
+  };
+  expect(await interrupted(sampling, charges['a number'], 'a suspension')).toEqual(receipts(3));
+});
+
 it('a pool fails if it takes its items between two pieces of I/O', async () => {
   expect(await interrupted(pool(3, 'between'), charges['a number'], 'a suspension')).toMatch(SWAPPED);
 });
@@ -120,6 +155,7 @@ it('a pool fails if a worker takes the item of one that finds the queue empty', 
     return Promise.all(range(2).map(async (worker) => (await io(worker), worker === lucky && each(0))));
   };
   expect(await interrupted(oneWorker, charges['a number'], 'a suspension')).toMatch(SWAPPED);
+  expect(await interrupted(oneWorker, throughThis, 'a suspension')).toMatch(SWAPPED);
 });
 
 it('a map goes on if it loops, and its steps read a shared counter, a flag and a stock level', async () => {
