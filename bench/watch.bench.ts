@@ -25,7 +25,7 @@ interface GitHub extends AsyncDisposable {
 const STAND_IN = new URL('../test/features/forges/github-server.ts', import.meta.url);
 const ALL = Number(process.env.BENCH_TICKETS ?? 1000); // about 1.5 s each on two cores
 const [FIRST, OPEN] = [ALL / 10, ALL / 2];
-const HISTORY = ['hosts', 'memory', 'policy', 'reputation'];
+const HISTORY = ['hosts', 'memory', 'policy', 'reputation', 'witness'];
 const IDLE_POLLS = 2;
 const SETTLE_MS = 10_000;
 const GITHUB_HOURLY_LIMIT = 5000;

@@ -2,6 +2,7 @@ import type { DatabaseSync } from 'node:sqlite';
 
 export const SQLITE_BUSY = 5;
 const AGAIN_MS = 2; // the other one has one page to sync
+const WAL_PAGES = 128; // SQLite's default lets the log of each of these small files grow to 4 MB
 
 /**
  * Makes a file one that processes share, with commits that survive a power cut. Of two who do so to a new file at the same instant
@@ -11,7 +12,9 @@ export function shareDurably(database: DatabaseSync, waitMs: number): void {
   const until = performance.now() + waitMs;
   for (;;) {
     try {
-      return database.exec('PRAGMA journal_mode = WAL; PRAGMA synchronous = FULL; PRAGMA fullfsync = ON;');
+      return database.exec(
+        `PRAGMA journal_mode = WAL; PRAGMA synchronous = FULL; PRAGMA fullfsync = ON; PRAGMA wal_autocheckpoint = ${WAL_PAGES}`,
+      );
     } catch (error) {
       if (codeOf(error) !== SQLITE_BUSY || performance.now() >= until) throw error;
       Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, AGAIN_MS);

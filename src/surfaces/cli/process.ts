@@ -65,6 +65,8 @@ export function processSurface(openFleet?: OpenFleet): Surface {
 
 /** One call of `skein` as this whole process. */
 export async function start(openFleet?: OpenFleet): Promise<void> {
+  // A program that brings its own runs has done work that a restart would repeat.
+  if (process.argv[2] === 'watch' && openFleet === undefined) (await import('./allocator.ts')).restartWithSmallAllocator();
   const surface = processSurface(openFleet);
   if (['run', 'resume', 'up', 'watch'].includes(process.argv[2] ?? ''))
     (await import('./young-generation.ts')).limitYoungGeneration();
