@@ -1,4 +1,4 @@
-import { readFileSync, rmSync, symlinkSync } from 'node:fs';
+import { readFileSync, rmSync, symlinkSync, utimesSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { direct } from '../../../../src/runtime/embedded/index.ts';
@@ -84,6 +84,11 @@ it('takes a run away with its attempts, claim and branch, unless the branch is c
   await expect(repository.removeRun(b.io, b.top, b.run)).rejects.toThrow(`is checked out in ${b.top}`);
   expect(sh(b.top, 'for-each-ref', '--format=%(refname)')).toBe(before);
   sh(b.top, 'switch', '-q', 'main');
+  // A git that was killed has left these.
+  for (const ref of [`heads/skein/${b.run}`, `skein/base/${b.run}`]) {
+    writeFileSync(join(b.top, `.git/refs/${ref}.lock`), '');
+    utimesSync(join(b.top, `.git/refs/${ref}.lock`), 0, 0);
+  }
   await repository.removeRun(b.io, b.top, b.run);
   expect(sh(b.top, 'for-each-ref', '--format=%(refname)')).toBe('refs/heads/main');
 });

@@ -85,21 +85,44 @@ export async function moveRef(
   const old = expected === undefined ? [] : [expected ?? '0'.repeat(to.length)];
   const args = ['update-ref', '--create-reflog', '-m', `skein: ${reason}`, ref, to, ...old];
   const options = { ...inside(repository), config: DURABLE };
-  let done = await git(io, args, options);
+  const done = await despiteLocks(io, repository, [ref], () => git(io, args, options));
+  if (done.code === 0) return true;
+  if (expected !== undefined && /is at|reference already exists|unable to resolve reference/.test(done.err)) return false;
+  throw failure(args, options, done);
+}
+
+export async function deleteRefs(io: GitIo, repository: Repository, refs: readonly string[]): Promise<void> {
+  assert(
+    refs.every((ref) => OWN.test(ref)),
+    `the runtime deletes only its own refs, not all of ${refs.join(', ')}`,
+  );
+  const args = ['update-ref', '--stdin'];
+  const options = { ...inside(repository), stdin: refs.map((ref) => `delete ${ref}\n`).join('') };
+  const done = await despiteLocks(io, repository, refs, () => git(io, args, options));
+  if (done.code !== 0) throw failure(args, options, done);
+}
+
+/** Repeats an update while one of its refs is locked, and removes a lock that a killed process has left. */
+async function despiteLocks(
+  io: GitIo,
+  repository: Repository,
+  refs: readonly string[],
+  update: () => ReturnType<typeof git>,
+): ReturnType<typeof git> {
+  let done = await update();
   for (
     let waited = 0;
     done.code !== 0 && /\.lock': File exists|couldn't set /.test(done.err) && waited <= LOCK_AGE_MS_MAX;
     waited += LOCK_WAIT_MS
   ) {
-    const lock = join(repository.commonDir, `${ref}.lock`);
-    const left = await stat(lock).catch(() => null);
-    if (left !== null && Date.now() - left.mtimeMs > LOCK_AGE_MS_MAX) await rm(lock, { force: true });
+    const locks = refs.map((ref) => join(repository.commonDir, `${ref}.lock`));
+    const left = await Promise.all(locks.map((lock) => stat(lock).catch(() => null)));
+    const stale = locks.filter((_, i) => Date.now() - (left[i]?.mtimeMs ?? Infinity) > LOCK_AGE_MS_MAX);
+    if (stale.length > 0) await Promise.all(stale.map((lock) => rm(lock, { force: true })));
     else await setTimeout(LOCK_WAIT_MS, undefined, io.signal === undefined ? {} : { signal: io.signal });
-    done = await git(io, args, options);
+    done = await update();
   }
-  if (done.code === 0) return true;
-  if (expected !== undefined && /is at|reference already exists|unable to resolve reference/.test(done.err)) return false;
-  throw failure(args, options, done);
+  return done;
 }
 
 /** Working trees that have this branch checked out. */

@@ -1,8 +1,8 @@
 /** Takes away what a run put into the user's repository: its branch, its refs and the claim of its number. Objects go with git's own gc. */
 import { ActivityError } from '../../../../runtime/embedded/activity.ts';
-import { git, gitOk, type GitIo, repositoryAt } from './git.ts';
+import { git, type GitIo, repositoryAt } from './git.ts';
 import { baseRef, branchOf } from './names.ts';
-import { checkedOutIn } from './refs.ts';
+import { checkedOutIn, deleteRefs } from './refs.ts';
 
 /** Rejects with `ActivityError` when the branch is checked out somewhere. */
 export async function removeRun(io: GitIo, top: string, run: string): Promise<void> {
@@ -17,6 +17,5 @@ export async function removeRun(io: GitIo, top: string, run: string): Promise<vo
   const inside = { cwd: repository.commonDir, gitDir: repository.commonDir };
   const listed = await git(io, ['for-each-ref', '--format=%(refname)', branch, `refs/skein/${run}/`, baseRef(run)], inside);
   const refs = listed.out.split('\n').filter((ref) => ref !== '');
-  if (refs.length > 0)
-    await gitOk(io, ['update-ref', '--stdin'], { ...inside, stdin: refs.map((ref) => `delete ${ref}\n`).join('') });
+  if (refs.length > 0) await deleteRefs(io, repository, refs);
 }
