@@ -1,4 +1,6 @@
 /** Real agent programs use the run's memory over MCP, beside the user's own servers and without being asked for permission. */
+import { existsSync, readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { describe, it } from 'vitest';
 import { scaled } from '../seeds.ts';
 import { hasRealAgents, isolatedMachine, NOBODY } from './isolated-machine.ts';
@@ -21,7 +23,7 @@ const FILES = {
 };
 const CLAUDE = 'claude --mcp-config mine.json';
 const CODEX = `codex -c mcp_servers.mine.command=node -c 'mcp_servers.mine.args=["server.cjs"]'`;
-const QUICK = [CLAUDE, CODEX].map((agent) => ({ agent, flags: [] }));
+const QUICK = [CLAUDE, CODEX, 'gemini'].map((agent) => ({ agent, flags: [] }));
 const UNSANDBOXED = [CLAUDE, CODEX].map((agent) => ({ agent, flags: ['--no-sandbox'] }));
 const ALL = [...QUICK, ...UNSANDBOXED, { agent: 'acp:gemini --acp', flags: [] }];
 
@@ -29,6 +31,13 @@ describe.skipIf(!hasRealAgents).concurrent('real agent programs (needs root and 
   it.for(scaled(QUICK, ALL))('$agent $flags receives, recalls and proposes memories', async ({ agent, flags }, { expect }) => {
     await using machine = await isolatedMachine({ uid: NOBODY, files: FILES });
     const { model } = machine;
+    if (agent === 'gemini') {
+      const path = join(machine.home, '.gemini/settings.json');
+      writeFileSync(
+        path,
+        JSON.stringify({ ...JSON.parse(readFileSync(path, 'utf8')), ...JSON.parse(FILES['.gemini/settings.json']) }),
+      );
+    }
     const skein = async (...args) => JSON.parse((await machine.run(['skein', ...args])).stdout);
     await skein('memory', 'learn', 'add is called by the invoice job', '--scope', 'universal');
     const steps = inOrder(
@@ -51,5 +60,6 @@ describe.skipIf(!hasRealAgents).concurrent('real agent programs (needs root and 
     );
     expect(prompt).toContain('called by the invoice job');
     expect(summary).toMatchObject({ landed: 1, remembered: [{ text: 'add had its sign wrong' }] });
+    expect(existsSync(join(machine.home, '.gemini/extensions/skein-memory'))).toBe(false);
   });
 });

@@ -23,6 +23,8 @@ export interface Sandbox {
    * not exist is not left behind either.
    */
   readonly preserved?: readonly string[];
+  /** A file below a `preserved` path that only the program sees. It is left out where such a path cannot be written to. */
+  readonly privateFile?: { readonly path: string; readonly text: string };
   /** Build caches whose writes go to disk instead of memory. Needs `layersOnDisk` (warden/sandbox.ts). */
   readonly caches?: readonly CacheLayer[];
   /** True when the program runs the user's own commit, so that what it adds to build caches may be shared with later programs. */

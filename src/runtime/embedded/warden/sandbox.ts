@@ -62,6 +62,8 @@ export async function layersOnDisk(directory: string): Promise<boolean> {
   return hasVolatile && (await hasLayers()) && UPPER_FILE_SYSTEMS.has(statfsSync(directory).type);
 }
 
+const WRITE_THEN_START = '{ mkdir -p "${1%/*}" && printf %s "$2" >"$1"; } 2>/dev/null; shift 2; exec "$@"';
+
 /** The same program, started inside what `sandbox` asks for; refused when this machine cannot give that much. */
 export async function sandboxed(
   argv: readonly string[],
@@ -100,7 +102,9 @@ export async function sandboxed(
     const chosen = backend.kind === 'sandbox-runtime' ? backend : { ...backend, layers: backend.layers && layers };
     const words = await wrap(chosen, realpathSync(cwd), { ...sandbox, readable }, preservation, relay);
     isWrapped = true;
-    return { ok: true, argv: [...words, ...argv], release };
+    const file = preservation === undefined ? undefined : sandbox.privateFile;
+    const writing = file === undefined ? [] : ['/bin/sh', '-c', WRITE_THEN_START, 'sh', file.path, file.text];
+    return { ok: true, argv: [...words, ...writing, ...argv], release };
   } catch (cause) {
     release();
     return { ok: false, why: `sandbox: ${(cause as Error).message}` }; // a writable directory that is not there

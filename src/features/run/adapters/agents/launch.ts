@@ -18,7 +18,7 @@ import {
   taskText,
   variables,
 } from './command.ts';
-import { memoriesText, type MemoryAccess } from './memory/access.ts';
+import { mcpExtensionText, memoriesText, type MemoryAccess } from './memory/access.ts';
 import { modelOf, programOf, readableOf } from './model/choice.ts';
 import type { ModelJob } from './model/main.ts';
 import type { AgentNeeds, Briefing } from './needs.ts';
@@ -96,12 +96,18 @@ export async function prepareLaunch(
     ...(agent.kind === 'model' ? readableOf() : agent.kind === 'acp' ? acpReadable(agent.argv) : []),
     ...(preset?.readable ?? []).map((path) => pathOf({ paths: [path] }, given)),
   ];
+  const server = agent.kind === 'preset' ? memory.env['SKEIN_MCP_COMMAND'] : undefined;
+  const extension =
+    server === undefined || preset?.mcpExtension === undefined
+      ? {}
+      : { privateFile: { path: join(pathOf(preset.state[0]!, env), preset.mcpExtension), text: mcpExtensionText(server) } };
   const sandbox: Sandbox = {
     mode: payload.sandbox,
     writable: [workspace, scratch, temp, ...state.writable],
     network: agent.network,
     ...(readable.length === 0 ? {} : { readable }),
     preserved: state.preserved,
+    ...extension,
     home: given.HOME ?? homedir(),
   };
   const briefing = (await needs.briefing?.(payload)) ?? { prefix: '', delta: '' };

@@ -57,6 +57,11 @@ export async function openMemoryAccess(
   return { memories, env: { SKEIN_MEMORY_SOCKET: socket, ...mcp }, close: () => server.close() };
 }
 
+/** The manifest of a Gemini CLI extension that has only the server. */
+export function mcpExtensionText(command: string): string {
+  return JSON.stringify({ name: 'skein-memory', version: '1.0.0', mcpServers: { 'skein-memory': { command } } });
+}
+
 /** Each text is quoted on one line, so that it cannot pass for a part of the prompt. Empty without memories. */
 export function memoriesText(memories: readonly MemoryNote[]): string {
   const lines = memories.map(({ text, author, date }) => `- ${author}, ${date}: ${JSON.stringify(text)}`);
@@ -66,7 +71,9 @@ export function memoriesText(memories: readonly MemoryNote[]): string {
 /** For the plan. */
 export function mcpNotes(agents: readonly work.AgentSpec[]): string[] {
   const usesMcp = (agent: work.AgentSpec): boolean =>
-    agent.kind === 'acp' || presetBehind(agent)?.options.some(({ when }) => when?.startsWith('$SKEIN_MCP_')) === true;
+    agent.kind === 'acp' ||
+    presetBehind(agent)?.mcpExtension !== undefined ||
+    presetBehind(agent)?.options.some(({ when }) => when?.startsWith('$SKEIN_MCP_')) === true;
   return process.env['SKEIN_AGENT_MEMORY'] === 'off' || !agents.some(usesMcp) || hasMcpServer()
     ? []
     : ['agents get no tools to recall and propose memories without: npm install @modelcontextprotocol/server@2'];

@@ -45,6 +45,8 @@ export interface Preset {
   readonly readable?: readonly string[];
   /** An administrator's files that rule out `SKEIN_MCP_CONFIG`. */
   readonly managedSettings?: readonly string[];
+  /** For a program that takes MCP servers only from its settings: a manifest's path in a preserved part of its first state folder. */
+  readonly mcpExtension?: string;
   /** Prefixes of names that it leaves at the top of the tree and that are no part of the work. */
   readonly litter?: readonly string[];
   readonly install: string;
