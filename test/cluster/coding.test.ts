@@ -1,10 +1,13 @@
 import { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
+import { readClusterStatus } from '../../src/features/fleet/cluster/control/status.ts';
+import { agent, defineContract, fleet, openRuns, Type } from '../../src/index.ts';
 import { git } from '../features/run/repositories.ts';
 import { isRunning, Job, scene, team } from '../operations/coding/scene.ts';
 import { hasCluster, until, useCluster } from './cluster.ts';
 
+const Count = defineContract('count', Type.Object({ key: Type.String() }), { orderingKey: 'key', result: Type.Number() });
 const FLEET = `
 import { team } from ${JSON.stringify(new URL('../operations/coding/scene.ts', import.meta.url).href)};
 export default team(process.env.REPOSITORY, {}, { budget: { usd: 2 } }).definition;
@@ -48,11 +51,11 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a coding agent', { timeo
     expect(git(origin, 'show', 'work:notes')).toBe('one\nalpha\nbeta');
     expect(await skein('explain', id)).toMatch(/starts again[^]*run 1, attempt 1 by script: landed/);
 
-    // Back on the first machine, run 1 is another run, and out of date. A verdict and a clean merge need no agent.
+    // The first machine returns and removes its run, which is out of date. A verdict and a clean merge need no agent.
     await second.drain();
     await open('c', top);
+    await until(() => readdirSync(join(top, '.skein/runs')).length === 0);
     expect(await call()).toEqual(restarted);
-    expect(readdirSync(join(top, '.skein/runs'))).toEqual([]);
     const moved = push('main', 'other', 'a line');
     expect(await call({ update: true })).toMatchObject({ state: 'landed', run: '1', costUsd: 1 });
     for (const commit of [restarted.commit, moved]) git(origin, 'merge-base', '--is-ancestor', commit, 'work');
@@ -60,5 +63,61 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a coding agent', { timeo
     expect(await call({ reply: { text: 'USE gamma', by: 'reviewer' } })).toMatchObject({ state: 'landed', costUsd: 1.25 });
     await call({ forget: true });
     expect(existsSync(join(top, '.skein/runs/1'))).toBe(false);
+  });
+
+  it('joins a cluster that is running, and leaves nothing on a node after it was forgotten on another', async () => {
+    const { top, at, clone } = scene();
+    const cluster = await servers.create({ partitions: 1 });
+    const counter = agent('counter', { offers: [Count], state: 0 }, (_, ctx) => (ctx.setState(ctx.state + 1), ctx.state + 1));
+    const open = (node, repository) => {
+      const { agents } = team(repository).definition;
+      return cluster.open(fleet({ name: 'team', agents: [counter, ...agents], budget: { usd: 9 } }), { node });
+    };
+    const old = await cluster.open(fleet({ name: 'team', agents: [counter], budget: { usd: 9 } }), { node: 'old' });
+    expect(await old.call(Count, { key: 'k' })).toBe(1);
+    await expect(open('bare', at('absent'))).rejects.toThrow('first on a node with these labels');
+    const link = await cluster.link();
+    const leaseReleasedNode = (interval) =>
+      link.database.query(
+        `INSERT INTO skein.cluster_node SELECT fleet, 'released', 's', started_at, now() + $1::interval,
+        info::jsonb - 'seesAddedPartitions' || '{"nats":"down","accepts":[]}' FROM skein.cluster_node WHERE name = 'old'
+        ON CONFLICT (fleet, name) DO UPDATE SET expires_at = excluded.expires_at`,
+        [interval],
+      );
+    await leaseReleasedNode('1 hour');
+    await expect(open('early', top)).rejects.toThrow('on the node released cannot reach: upgrade every node first');
+    await leaseReleasedNode('-1 hour');
+
+    // The node with the old code holds the first partition, and takes the outputs and requests of the added one.
+    const first = await open('a', top);
+    const { contract } = team(top).coder;
+    const task = { task: 't1', title: 'Add a word', text: 'USE alpha', branch: 'work' };
+    const { id } = await first.send(contract, task);
+    expect(await old.result(id)).toMatchObject({ state: 'landed', costUsd: 0.25 });
+    expect((await old.status()).agents.map(({ name }) => name)).toContain('coder');
+    expect(await first.call(Count, { key: 'k' })).toBe(2);
+    expect((await readClusterStatus(link)).partitions.map(({ node }) => node)).toEqual(['old', 'a']);
+    await old.drain();
+    expect(await first.call(Job, { request: { task: 'kept', title: 'Ask' } })).toMatchObject({ state: 'needs-input', run: '2' });
+    await first.drain();
+
+    // Run 1 costs more than the fleet knows, and run 3 belongs to an embedded fleet with the same names.
+    const { resumed } = (await (await openRuns(top)).value.reply('1', 't1', 'USE beta')).value;
+    await resumed.ended;
+    const embedded = await team(top).definition.open({ home: at('home') });
+    await embedded.call(contract, { task: 't1', title: 'Ask' }).finally(() => embedded.close());
+    const second = await open('b', clone());
+    expect(await second.call(contract, { ...task, forget: true })).toMatchObject({ state: 'forgotten', costUsd: 0.25 });
+    await open('a', top);
+    await until(() => !existsSync(join(top, '.skein/runs/1')));
+    await second.settled();
+    expect((await second.status()).budget.total.usd).toBe(0.75);
+    expect(git(top, 'for-each-ref')).not.toMatch(/skein\/(base\/)?1\b|origin\/work/);
+
+    // A node that stays up does the same.
+    expect(readdirSync(join(top, '.skein/runs'))).toEqual(['2', '3']);
+    await second.call(contract, { task: 'kept', forget: true });
+    await until(() => !existsSync(join(top, '.skein/runs/2')));
+    expect([readdirSync(join(top, '.skein/runs')), (await second.status()).budget.total.usd]).toEqual([['3'], 0.75]);
   });
 });

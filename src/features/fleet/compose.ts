@@ -10,7 +10,7 @@ interface FleetParts extends Omit<FleetDefinition, 'compose' | 'open' | 'replay'
   readonly shared: SharedFlowOptions;
 }
 
-export function composeFleet(parts: FleetParts, { memory, remote, flags }: FleetServices): ComposedFleet {
+export function composeFleet(parts: FleetParts, { memory, remote, flags, cluster }: FleetServices): ComposedFleet {
   const { name, agents, inputs, outputs, timetables, policy, shared } = parts;
   const offered = new Set(parts.offers.map(({ type }) => type));
   // The memory's agent starts first, so that a message that becomes ready in the same commit recalls what was just learned.
@@ -24,7 +24,7 @@ export function composeFleet(parts: FleetParts, { memory, remote, flags }: Fleet
       ...(policy === undefined ? {} : { restriction: policy }),
       extendContext(ctx, agent, beforeCommit) {
         const address = agentAddress(name, agent.name);
-        if (agent.isMetered === true) fleetMemories.set(ctx, { store: memory.of?.(address) ?? memory, fleet: name });
+        if (agent.isMetered === true) fleetMemories.set(ctx, { store: memory.of?.(address) ?? memory, fleet: name, cluster });
         return {
           ...memoryMethods(memory, ctx, address, beforeCommit),
           ...callMethods(offered, ctx, address),

@@ -5,6 +5,8 @@ import { locateHome } from '../../platform/home-location.ts';
 import { hostId } from '../../platform/host-address.ts';
 
 export const OPERATION_REALM = 'actions';
+/** The id of an input ends with its partition, as two hexadecimal digits. */
+export const PARTITIONS_MAX = 256;
 
 export const aFleetName: OptionRule = is.matching(
   /^[a-z][a-z0-9-]{0,47}$/,
@@ -29,6 +31,16 @@ export function agentAddress(fleet: string, agent: string): string {
  */
 export function partitionHost(fleet: string, partition: number): string {
   return partition === 0 ? fleet : `${fleet}/${partition}`;
+}
+
+/** The partitions that a cluster was created with, and those that were added since, which have a lease each. */
+export function partitionCount(
+  fleet: { readonly name: string; readonly partitions: number },
+  leases: readonly { readonly host: string }[],
+): number {
+  let count = fleet.partitions;
+  while (count < leases.length && leases.some(({ host }) => host === partitionHost(fleet.name, count))) count += 1;
+  return count;
 }
 
 export function partitionDirectory(home: string, fleet: string, partition: number): string {

@@ -36,8 +36,11 @@ export interface RecallStore {
   };
 }
 
-/** By the context of a metered agent: its memory, for the programs that it starts. */
-export const fleetMemories: WeakMap<object, { readonly store: RecallStore; readonly fleet: string }> = new WeakMap();
+/** By the context of a metered agent: its memory, for the programs that it starts, and the id of its cluster. */
+export const fleetMemories: WeakMap<
+  object,
+  { readonly store: RecallStore; readonly fleet: string; readonly cluster: string | undefined }
+> = new WeakMap();
 
 const STORAGE_CODES: ReadonlySet<unknown> = new Set(['disk-full', 'full', 'storage', 'ENOSPC', 'EDQUOT']);
 

@@ -137,6 +137,8 @@ export interface FleetServices {
   readonly remote: RemoteCalls;
   /** Default: every flag has its default. */
   readonly flags?: Pick<FlagStore, 'read'>;
+  /** The id of the fleet's cluster, if it has one. */
+  readonly cluster?: string;
 }
 
 export interface ComposedFleet {

@@ -24,6 +24,7 @@ import {
   type RunOutcome,
   type Said,
 } from './core/index.ts';
+import type { NodeUpkeep } from './meter.ts';
 import { acceptPayload } from './payloads.ts';
 import { somePauses, aLimit, aPause, aTimeLimit, type Backoff, retryPolicy, timeLimit } from './retry-options.ts';
 import { encodeValue } from './values.ts';
@@ -158,6 +159,8 @@ export interface Agent<I extends Contracts = Contracts, O extends Contracts = Co
   readonly acting?: Acting;
   /** @internal The labels that a node of a cluster has because of what this agent finds on it. */
   readonly nodeLabels?: () => Promise<Readonly<Record<string, string>>>;
+  /** @internal A node of a cluster calls it when it starts, and then periodically. */
+  readonly tidyNode?: (node: NodeUpkeep) => Promise<void>;
   /** Its options with their defaults. Internal. */
   readonly plan: FlowAgent;
   /** Runs the handler once. Only within a flow can it be suspended. Internal. */

@@ -272,7 +272,7 @@ export class FlowClient {
       const { sent } = await totals();
       await this.#until(async () => {
         const { acknowledged } = await totals();
-        return destinations.every((to) => acknowledged[to]! >= sent[to]!);
+        return destinations.every((to) => (acknowledged[to] ?? 0) >= (sent[to] ?? 0));
       });
     });
   }

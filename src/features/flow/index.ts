@@ -88,5 +88,6 @@ export { aName } from './operations.ts';
 export { aTimeout, newId, resultWithin } from './real-time.ts';
 export type { Acting, ActingOptions, ActionContext, ActionHandlers } from './actions.ts';
 export { acceptSendOptions, type OnBehalf, type SendOptions } from './send-options.ts';
-export { type Meter, metered, meters } from './meter.ts';
+export { type Meter, metered, meters, type NodeUpkeep } from './meter.ts';
+export { PARTS_MAX, readState } from './state-text.ts';
 export type { Reservation } from './core/index.ts';

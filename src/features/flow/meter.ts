@@ -1,5 +1,6 @@
 /** What the handler of a metered agent can do beyond its context. Such an agent pays for work that outlives an attempt. */
 import type { Json } from '../../core/kernel/index.ts';
+import type { Contract } from '../../core/protocol/index.ts';
 import type { FlowAgent, Reservation, Spend } from './core/index.ts';
 
 export interface Meter {
@@ -12,6 +13,17 @@ export interface Meter {
    * cancelled. A later attempt starts with this state, so only steps may depend on it. Rejects if it could not be stored.
    */
   checkpoint(state: unknown, spend: Spend, notes: readonly Readonly<Record<string, Json>>[]): Promise<void>;
+}
+
+/** What a metered agent needs in order to remove what its work has left on a node of a cluster. */
+export interface NodeUpkeep {
+  /** The id of the cluster. */
+  readonly cluster: string;
+  /** Aborted when the node stops. */
+  readonly signal: AbortSignal;
+  /** The agent's committed state for an ordering key, on whichever node; null if it has none. */
+  readState(key: string): Promise<unknown>;
+  send(contract: Contract, data: unknown, idempotencyKey: string): Promise<unknown>;
 }
 
 /** By context. */

@@ -5,7 +5,7 @@ import type { StateChange, StatePart } from './core/index.ts';
 import { loadPayload, storePayload } from './payloads.ts';
 
 const SNAPSHOT_CHARS_MAX = 512; // up to here a patch saves nothing
-const PARTS_MAX = 64; // all are read for each message
+export const PARTS_MAX = 64; // all are read for each message
 const PROBE_CHARS = 64;
 const NO_MIDDLE = { from: 0, to: 0, at: 0 };
 

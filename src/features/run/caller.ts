@@ -11,6 +11,12 @@ export interface RunCaller {
   readonly conversation: string;
   /** Identifies this run on every machine. */
   readonly id: string;
+  /** The id of the cluster that the fleet runs in. Its nodes remove the run once the task no longer has it. */
+  readonly cluster?: string;
+  /** In a cluster: the least that the fleet has counted for this run, in millionths of a USD. */
+  readonly counted?: number;
+  /** The branch of the remote that its work was pushed to. */
+  readonly branch?: string;
   readonly calls?: readonly { readonly message: string; readonly at: number }[];
 }
 
@@ -31,6 +37,12 @@ export function noteCall(places: Places, run: string, message: string): void {
   const { calls = [], ...caller } = readCaller(places, run)!;
   if (calls.every((call) => call.message !== message))
     writeCaller(places, run, { ...caller, calls: [...calls, { message, at: Date.now() }] });
+}
+
+export function updateCaller(places: Places, run: string, change: Pick<RunCaller, 'cluster' | 'counted' | 'branch'>): void {
+  const before = readCaller(places, run)!;
+  const after = { ...before, ...change };
+  if (JSON.stringify(after) !== JSON.stringify(before)) writeCaller(places, run, after);
 }
 
 function pathOf(places: Places, run: string): string {

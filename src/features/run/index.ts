@@ -37,7 +37,7 @@ export type {
   RunNews,
   SwarmView,
 } from './types.ts';
-export { noteCall, readCaller, type RunCaller, writeCaller } from './caller.ts';
+export { noteCall, readCaller, type RunCaller, updateCaller, writeCaller } from './caller.ts';
 export { RunWatch } from './watch.ts';
 export { viewOf } from './projection.ts';
 export {

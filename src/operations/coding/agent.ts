@@ -49,6 +49,7 @@ export function codingAgent(name: string, options: CodingAgentOptions): CodingAg
   const handle = async (request: CodingRequest, ctx: AgentContext<null, never>): Promise<CodingVerdict> => {
     const { CodingTask } = await import('./task.ts');
     const task = new CodingTask(workplace, request, ctx);
+    if (request.lostRun !== undefined) return ctx.step('count a lost run', () => task.countLostRun(), PATIENT);
     ctx.onAbort('count the cost', () => task.settle(), PATIENT);
     if (request.forget === true) return ctx.step('forget', () => task.forget(), PATIENT);
     for (;;) {
@@ -72,6 +73,10 @@ export function codingAgent(name: string, options: CodingAgentOptions): CodingAg
     ...metered(defined),
     contract,
     nodeLabels: async () => ((await ifPresent()) === null ? {} : label),
+    async tidyNode(node) {
+      const place = await ifPresent();
+      if (place !== null) await (await import('./lost-runs.ts')).removeLostRuns(place, contract, node);
+    },
     versions: async () => (await ifPresent())?.versions() ?? new Map(),
   };
 }

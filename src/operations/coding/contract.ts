@@ -25,6 +25,8 @@ export interface CodingRequest {
   readonly forget?: true;
   /** With `forget`: also deletes `branch` on the remote, unless it has commits that the task has not seen. */
   readonly deleteBranch?: true;
+  /** @internal From a node that removes a run which the task no longer has: its cost, and what of that was certainly counted. */
+  readonly lostRun?: { readonly conversation: string; readonly id: string; readonly cost: number; readonly counted: number };
 }
 
 /** How a task stands after a call. */
@@ -57,6 +59,7 @@ export function codingContract(agent: string): Contract<CodingRequest, CodingVer
   const closed = { additionalProperties: false } as const;
   const [Name, Text] = [Type.String({ minLength: 1, maxLength: 200 }), Type.String()];
   const [Flag, Word, Texts] = [Type.Optional(Type.Literal(true)), Type.Optional(Text), Type.Optional(Type.Array(Text))];
+  const Micros = Type.Number({ minimum: 0 });
   const MaybeText = Type.Union([Text, Type.Null()]);
   const request = Type.Object(
     {
@@ -77,6 +80,7 @@ export function codingContract(agent: string): Contract<CodingRequest, CodingVer
       branch: Type.Optional(Name),
       forget: Flag,
       deleteBranch: Flag,
+      lostRun: Type.Optional(Type.Object({ conversation: Name, id: Name, cost: Micros, counted: Micros }, closed)),
     },
     closed,
   );

@@ -5,8 +5,9 @@
 import { randomUUID } from 'node:crypto';
 import { work } from '../../core/contracts/index.ts';
 import { InvalidOptionError, type Json } from '../../core/kernel/index.ts';
+import { fleetMemories } from '../../features/fleet/recall.ts';
 import { type AgentContext, type Meter, meters, NonRetryableError } from '../../features/flow/index.ts';
-import { noteCall, readCaller } from '../../features/run/caller.ts';
+import { noteCall, readCaller, updateCaller } from '../../features/run/caller.ts';
 import { learnPending } from '../../features/run/context/learn-pending.ts';
 import { Notifier } from '../../features/run/delivery/notifications.ts';
 import type { LiveRun, MergeOptions, RunView } from '../../features/run/index.ts';
@@ -26,11 +27,10 @@ import {
   withCost,
   withNewRun,
 } from './task-state.ts';
-import { attemptNotes, dollars, hasWorkLeft, isInterrupted, verdictOf } from './verdict.ts';
-import { formatProblem, orFail, type Workplace } from './workplace.ts';
+import { attemptNotes, dollars, emptyVerdict, hasWorkLeft, isInterrupted, verdictOf } from './verdict.ts';
+import { formatProblem, orFail, orRetry, type Workplace } from './workplace.ts';
 
 const MERGES_KEPT = 16;
-const RUNNING_COST_STEP = 50_000; // a running agent's cost is stored each time it has grown by 5 cents
 const KILL_MS = 3000;
 
 interface Found {
@@ -48,6 +48,7 @@ export class CodingTask {
   readonly #request: CodingRequest;
   readonly #ctx: AgentContext<null, never>;
   readonly #meter: Meter;
+  readonly #cluster: { readonly cluster: string } | null;
   #state: TaskState;
   #saving = Promise.resolve();
   // These three are set for each step.
@@ -58,6 +59,8 @@ export class CodingTask {
   constructor(open: () => Promise<Workplace>, request: CodingRequest, ctx: AgentContext<null, never>) {
     [this.#open, this.#request, this.#ctx, this.#meter] = [open, request, ctx, meters.get(ctx)!];
     this.#state = (ctx.state as TaskState | null) ?? newState(ctx.message.id);
+    const cluster = fleetMemories.get(ctx)?.cluster;
+    this.#cluster = cluster === undefined ? null : { cluster };
   }
 
   /** Starts no agent. Returns the verdict, or what to reserve for the work that is due. */
@@ -118,9 +121,21 @@ export class CodingTask {
       if (pushed !== undefined) await remote.untrack(pushed.branch);
       const last = runId === null ? this.#state : withCost(this.#state, runId, running);
       await this.#meter.checkpoint(null, spendBetween(this.#state, last), [{ note: 'the task was forgotten' }]);
-      const nothing = { run: '', commit: null, heldChange: null, message: '', completion: '', description: '', version: '' };
-      return { state: 'forgotten', ...nothing, costUsd: totalCost(last) / 1e6 };
+      return emptyVerdict(totalCost(last));
     });
+  }
+
+  /** Counts what a run on another node has cost beyond its last checkpoint, also if the task was forgotten since. */
+  async countLostRun(): Promise<CodingVerdict> {
+    const { conversation, id, cost, counted } = this.#request.lostRun!;
+    const notes = [{ note: `a run that was left on another node has cost ${dollars(cost)}` }];
+    if (conversation !== this.#state.conversation) {
+      await this.#meter.checkpoint(this.#ctx.state, { usd: Math.max(0, cost - counted) / 1e6 }, notes);
+      return emptyVerdict(cost);
+    }
+    const state = withCost(this.#state, id, cost);
+    await this.#save({ ...state, verdict: state.verdict && { ...state.verdict, costUsd: totalCost(state) / 1e6 } }, notes);
+    return emptyVerdict(cost);
   }
 
   async #step<T>(body: () => Promise<T>): Promise<T> {
@@ -172,7 +187,7 @@ export class CodingTask {
     await this.#count(run, id).catch((error: unknown) => {
       if (!(error instanceof NonRetryableError)) throw error; // a run that cannot be read can still be removed
     });
-    orRetry(await this.#runs.drop(run, { force: true }));
+    await this.#place.drop(run, this.#runs);
   }
 
   async #pushed(): Promise<string | null> {
@@ -260,7 +275,7 @@ export class CodingTask {
     await this.#save({ ...fresh, ...foreign, earlier, isContinued: from !== null }, notes);
     this.#signal.throwIfAborted();
     const live = orRetry(
-      await this.#runs.start(prepared, { caller: { agent: this.#place.name, task, conversation, id: runId! } }),
+      await this.#runs.start(prepared, { caller: { agent: this.#place.name, task, conversation, id: runId!, ...this.#cluster } }),
     );
     // It stops after the baseline checks, and the next session has the merge.
     if (mergesInto !== undefined) live.drain();
@@ -346,6 +361,7 @@ export class CodingTask {
     } else if (branch !== undefined && commit !== null) {
       const problem = pushed === tip ? null : await new Halts(places).refusal([`run/${run}`, ...(view.run.spec.scopes ?? [])]);
       if (problem !== null) throw new Error(formatProblem(problem));
+      updateCaller(places, run, { branch });
       if (pushed !== tip) await remote.push(tip, branch, this.#signal);
       await this.#save({ ...this.#state, pushed: { branch, commit } });
     }
@@ -377,12 +393,11 @@ export class CodingTask {
   }
 
   async #record(view: RunView, cost: number): Promise<void> {
-    const { runId, noted, running } = this.#state;
+    const { runId, noted } = this.#state;
     const fresh = [...attemptNotes(view)].filter(([key]) => !noted.includes(key));
-    const soFar = costSoFar(view);
     const state = {
       ...withCost(this.#state, runId!, cost, view),
-      running: soFar > running && soFar < running + RUNNING_COST_STEP ? running : soFar,
+      running: costSoFar(view),
       recent: remarksOf(view),
       noted: [...noted, ...fresh.map(([key]) => key)],
     };
@@ -390,6 +405,8 @@ export class CodingTask {
       state,
       fresh.map(([, note]) => ({ note })),
     );
+    const counted = Math.max(state.running, state.counted[runId!]?.cost ?? 0);
+    if (this.#cluster !== null) updateCaller(this.#place.places, view.run.spec.run, { ...this.#cluster, counted });
   }
 
   async #save(state: TaskState, notes: readonly Note[] = []): Promise<void> {
@@ -398,9 +415,4 @@ export class CodingTask {
     await (this.#saving = this.#saving.then(() => this.#meter.checkpoint(state, spendBetween(this.#state, state), notes)));
     this.#state = state;
   }
-}
-
-function orRetry<T>(outcome: Outcome<T>): T {
-  if (outcome.ok) return outcome.value;
-  throw new Error(formatProblem(outcome.problem));
 }

@@ -9,6 +9,11 @@ const SETTLED: ReadonlySet<work.TaskState> = new Set(['landed', 'held', 'needs-i
 const INTERRUPTIONS: ReadonlySet<work.RunRecord['reason']> = new Set(['killed', 'drained', 'review']);
 const CHECK_RESULTS: Readonly<Record<string, string>> = { green: 'passed', red: 'failed' };
 
+export function emptyVerdict(cost: number): CodingVerdict {
+  const nothing = { run: '', commit: null, heldChange: null, message: '', completion: '', description: '', version: '' };
+  return { state: 'forgotten', ...nothing, costUsd: cost / 1e6 };
+}
+
 export function hasWorkLeft({ tasks }: RunView): boolean {
   return tasks.some(({ state, hasNewReply }) => !SETTLED.has(state) || hasNewReply === true);
 }
@@ -43,7 +48,7 @@ export function verdictOf(view: RunView): Omit<CodingVerdict, 'commit' | 'costUs
   return { ...common, state: 'not-done', message: [...reasons].join('; ') || `the run has stopped: ${run.reason}` };
 }
 
-/** A line for each attempt that is at work or has ended, by a key that changes with it. Nothing that a person or an agent wrote. */
+/** A line for each attempt that is running or has ended, by a key that changes with it. Nothing that a person or an agent wrote. */
 export function attemptNotes({ run, tasks }: RunView): Map<string, string> {
   const notes = new Map<string, string>();
   for (const [index, task] of tasks.entries())

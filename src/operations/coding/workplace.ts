@@ -62,7 +62,22 @@ export class Workplace {
       });
     }
     const { closed, steps } = this.#runtimes.get(runtime)!;
-    const result = Promise.resolve(this.#turns.get(task)).then(() => step(closed.signal));
+    return this.#enqueue(task, () => step(closed.signal), steps);
+  }
+
+  /** Runs `work` between the steps of a task, or not at all if one is running. */
+  async ifIdle(task: string, work: () => Promise<void>): Promise<void> {
+    if (!this.#turns.has(task)) await this.#enqueue(task, work, new Set());
+  }
+
+  async drop(run: string, runs: Runs = this.runs): Promise<void> {
+    const branch = readCaller(this.places, run)?.branch;
+    if (branch !== undefined) await this.remote.untrack(branch);
+    orRetry(await runs.drop(run, { force: true }));
+  }
+
+  #enqueue<T>(task: string, step: () => Promise<T>, steps: Set<Promise<unknown>>): Promise<T> {
+    const result = Promise.resolve(this.#turns.get(task)).then(step);
     const release = (): void => {
       steps.delete(ended);
       if (this.#turns.get(task) === ended) this.#turns.delete(task);
@@ -75,18 +90,19 @@ export class Workplace {
 
   /** Oldest first. */
   runsOf(conversation: string): (RunCaller & { readonly run: string })[] {
-    return this.#owned().filter((caller) => caller.conversation === conversation);
+    return this.owned().filter((caller) => caller.conversation === conversation);
   }
 
   versions(): Map<string, string> {
-    return new Map(this.#owned().map(({ task, version }) => [task, version]));
+    return new Map(this.owned().map(({ task, version }) => [task, version]));
   }
 
   versionOf(run: string): string {
     return storeVersion(this.places.store(run));
   }
 
-  #owned(): (RunCaller & { readonly run: string; readonly version: string })[] {
+  /** The runs of all its tasks. */
+  owned(): (RunCaller & { readonly run: string; readonly version: string })[] {
     const directory = join(this.places.home, 'runs');
     const names = statSync(directory, { throwIfNoEntry: false }) === undefined ? [] : readdirSync(directory);
     const runs = names.filter((name) => /^\d+$/.test(name)).toSorted((a, b) => Number(a) - Number(b));
@@ -106,6 +122,11 @@ export class Workplace {
 export function orFail<T>(outcome: Outcome<T>): T {
   if (outcome.ok) return outcome.value;
   throw new NonRetryableError(formatProblem(outcome.problem));
+}
+
+export function orRetry<T>(outcome: Outcome<T>): T {
+  if (outcome.ok) return outcome.value;
+  throw new Error(formatProblem(outcome.problem));
 }
 
 export function formatProblem({ what, details, next }: Problem): string {

@@ -2,6 +2,7 @@
 import { messageOf } from '../../../core/kernel/index.ts';
 import { connectNats } from '../../../runtime/nats/client.ts';
 import type { Database } from '../../../runtime/postgres/index.ts';
+import { partitionCount } from '../names.ts';
 import { clockProblem, conflictWith } from './admission.ts';
 import { refusalsOf } from './asker.ts';
 import { connectCluster, type ConnectClusterOptions, openDatabase } from './client.ts';
@@ -76,7 +77,7 @@ async function checkFleet(
   hasNats: boolean | undefined,
 ): Promise<ClusterCheck[]> {
   const live = roster.nodes.filter(isLive);
-  const settings = `the fleet ${fleet.name} has ${fleet.partitions} partitions and a lease of ${fleet.leaseMs / 1000} s`;
+  const settings = `the fleet ${fleet.name} has ${partitionCount(fleet, roster.owners)} partitions and a lease of ${fleet.leaseMs / 1000} s`;
   const checks = [check('settings', disagreement(fleet, options, live.length > 0), settings)];
   if (options.node !== undefined) {
     const own = options.home === undefined ? undefined : readRecord(options.home, fleet.name)?.session;

@@ -312,6 +312,7 @@ export function entryOf(
     home,
     pid: process.pid,
     nats,
+    seesAddedPartitions: true,
     accepts: [],
     refuses: {},
   };

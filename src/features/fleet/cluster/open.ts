@@ -19,6 +19,7 @@ import { nodeReadiness } from './readiness.ts';
 import { startRegions } from './regions/start.ts';
 import { encryptedFields } from './security/fields.ts';
 import type { ClusterLink, NodePlugin } from './types.ts';
+import { startUpkeep } from './upkeep.ts';
 
 export async function clusterBackend(context: BackendContext, store: string): Promise<FleetBackend> {
   const { definition, telemetry, stopping } = context;
@@ -56,6 +57,7 @@ export async function clusterBackend(context: BackendContext, store: string): Pr
       const server = new CommandServer(definition, directory, Promise.resolve(flow), log, mesh, flags, node.name);
       plug({ close: node.serve({ fleet: (request) => server.answer(request) }) });
       await node.hold(hosts.map(control.govern).map(regions.place));
+      plug(startUpkeep(node, definition.agents, partitions, stopping.signal));
       const health = control.expose({
         metrics: async () =>
           (await metricsOf(local, telemetry, memory.metrics(), storeFailures(local.host.alerts).length > 0)) +

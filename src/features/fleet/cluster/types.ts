@@ -20,6 +20,7 @@ export interface FleetSettings {
   readonly name: string;
   /** Random. It keeps fleets of the same name in different databases apart on one NATS server. */
   readonly id: string;
+  /** Without those that were added for a new placement: see `partitionCount`. */
   readonly partitions: number;
   readonly leaseMs: number;
 }
@@ -41,6 +42,8 @@ export interface NodeInfo {
   readonly nats: 'none' | 'up' | 'down';
   /** Present while it runs a sector coordinator of the mesh. */
   readonly isSector?: true;
+  /** Absent on a node of Skein 0.2.0. */
+  readonly seesAddedPartitions?: true;
   /** Milliseconds since the epoch, on the database's clock. */
   readonly startedAt: number;
   readonly expiresAt: number;

@@ -9,12 +9,12 @@ export function clusterFlags(node: ClusterNode, link: PartitionLink): FlagStore 
   // The first partition has no placement, so it is in the main database.
   const first = {
     database: node.database,
-    fleet: { ...node.fleet, partitions: 1 },
+    fleet: node.fleet,
     cipher: () => node.cipher(),
     stores: () => Promise.resolve({ databases: [node.database], unreached: [] }),
   };
   const query = async (): Promise<FlagSettings> => {
-    const [partition] = await readPartitions(first, FLAG_ROOM, [FLAG_TABLE]);
+    const [partition] = await readPartitions(first, FLAG_ROOM, [FLAG_TABLE], 1);
     return new Map(partition?.records.map(({ key, value }) => [key, value as FlagSetting]));
   };
   return { read: shared(query), change: (change, token) => link.request(0, { op: 'flag', change, token }) };

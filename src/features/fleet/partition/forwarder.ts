@@ -28,7 +28,7 @@ export class Forwarder {
   readonly #host: Promise<Pick<OpenHost, 'ask' | 'say'>>;
   readonly #blobs: Blobs;
   readonly #ended: AbortSignal;
-  readonly #streams: readonly Stream[];
+  readonly #streams = new Map<number, Stream>();
 
   constructor(from: number, link: PartitionLink, host: Promise<Pick<OpenHost, 'ask' | 'say'>>, blobs: Blobs, ended: AbortSignal) {
     this.#blobs = blobs;
@@ -36,16 +36,17 @@ export class Forwarder {
     this.#link = link;
     this.#host = host;
     this.#ended = ended;
-    this.#streams = link.all.map((to) => ({ to, receipt: NOTHING, hasNews: false, isRunning: false }));
   }
 
   onCommitted(writes: readonly RecordWrite[], loaded: boolean): void {
-    if (loaded) for (const stream of this.#streams) stream.receipt = NOTHING;
+    if (loaded) for (const stream of this.#streams.values()) stream.receipt = NOTHING;
     for (const { room, table, key, value } of writes)
-      if (table === OUTBOUND_TABLE && room === FLOW_ROOM && value !== null) this.#wake(this.#streams[Number.parseInt(key, 10)]!);
+      if (table === OUTBOUND_TABLE && room === FLOW_ROOM && value !== null) this.#wake(Number.parseInt(key, 10));
   }
 
-  #wake(stream: Stream): void {
+  #wake(to: number): void {
+    const stream = this.#streams.get(to) ?? { to, receipt: NOTHING, hasNews: false, isRunning: false };
+    this.#streams.set(to, stream);
     stream.hasNews = true;
     if (!stream.isRunning) void this.#run(stream);
   }
@@ -87,7 +88,7 @@ export class Forwarder {
     // Not awaited: if it is lost, the transfers are only sent again.
     host.say(contracts.TransferredIntent, { to, upTo, congested: [...congested] }, { priority: 0 }).catch(() => {
       stream.receipt = NOTHING;
-      this.#wake(stream);
+      this.#wake(to);
     });
     return true;
   }

@@ -16,6 +16,8 @@ export type AskPartition = (partition: number, request: ControlRequest, signal: 
 export interface LinkOptions {
   readonly fleet: string;
   readonly count: number;
+  /** For partitions that another node adds later: the number of all as last seen, and a way to look again. */
+  readonly added?: { count(): number; refresh(): Promise<unknown> };
   /** By partition: the region of its placement. */
   readonly regions?: readonly (string | undefined)[];
   readonly ask: AskPartition;
@@ -25,8 +27,6 @@ export interface LinkOptions {
 }
 
 export class PartitionLink {
-  /** The numbers of all partitions. */
-  readonly all: readonly number[];
   readonly #options: LinkOptions;
   readonly #closed = new AbortController();
   /** By partition. */
@@ -34,8 +34,22 @@ export class PartitionLink {
 
   constructor(options: LinkOptions) {
     this.#options = options;
-    this.all = Array.from({ length: options.count }, (_, number) => number);
     setMaxListeners(0, this.#closed.signal);
+  }
+
+  /** The numbers of all partitions. */
+  get all(): readonly number[] {
+    return Array.from({ length: this.#count }, (_, number) => number);
+  }
+
+  get #count(): number {
+    return Math.max(this.#options.count, this.#options.added?.count() ?? 0);
+  }
+
+  /** Whether the fleet has this partition, which may have been added a moment ago. */
+  async has(partition: number): Promise<boolean> {
+    if (partition >= this.#count) await this.#options.added?.refresh().catch(() => {});
+    return partition < this.#count;
   }
 
   /** Its reason is a `ClosedError`. */
@@ -45,7 +59,8 @@ export class PartitionLink {
 
   /** Whether the two partitions may be in different databases. */
   crossesRegions(from: number, to: number): boolean {
-    return this.#options.regions?.[from] !== this.#options.regions?.[to];
+    const { count, regions } = this.#options;
+    return Math.max(from, to) >= count || regions?.[from] !== regions?.[to];
   }
 
   /** Rejects with the code `unreachable` if the partition stays away. */

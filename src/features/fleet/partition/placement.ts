@@ -2,6 +2,7 @@
 import { canonicalJson, InvalidOptionError } from '../../../core/kernel/index.ts';
 import type { FlowAgent, Layout } from '../../flow/core/index.ts';
 import type { Labels } from '../cluster/options.ts';
+import { PARTITIONS_MAX } from '../names.ts';
 
 /** Null: any node. */
 export type Placement = Labels | null;
@@ -10,9 +11,7 @@ type Placed = Pick<FlowAgent, 'name' | 'placement'>;
 
 /** The placement of each partition of a new fleet. The first has none, because it holds the output log and the schedules. */
 export function dividePartitions(fleet: string, agents: readonly Placed[], count: number): Placement[] {
-  const placed = new Map(
-    agents.flatMap(({ placement }) => (placement === undefined ? [] : [[canonicalJson(placement), placement] as const])),
-  );
+  const placed = placementsOf(agents);
   if (count <= placed.size)
     throw new InvalidOptionError(
       `the fleet ${fleet} has ${count} partition${count === 1 ? '' : 's'}, but needs one for each placement of its agents and one more: create it with --partitions ${placed.size + 1} or more`,
@@ -20,6 +19,28 @@ export function dividePartitions(fleet: string, agents: readonly Placed[], count
   const shares: Placement[] = [...placed.keys()].toSorted().map((key) => placed.get(key)!);
   if (agents.some(({ placement }) => placement === undefined)) shares.push(null);
   return Array.from({ length: count }, (_, number) => (number === 0 ? null : shares[(number - 1) % shares.length]!));
+}
+
+/**
+ * The partitions to append for the placements that none has yet. Each gets the share that it would have in a new fleet of `created`
+ * partitions. Only a node that can hold one of them adds any, so that a mistyped label leaves no partition without a node.
+ */
+export function addedPartitions(
+  agents: readonly Placed[],
+  stored: readonly Placement[],
+  created: number,
+  labels: Labels,
+): Labels[] {
+  const known = new Set(stored.map((one) => canonicalJson(one)));
+  const added = [...placementsOf(agents)].flatMap(([key, placement]) => (known.has(key) ? [] : [placement]));
+  if (!added.some((placement) => Object.entries(placement).every(([name, value]) => labels[name] === value))) return [];
+  const room = Math.floor((PARTITIONS_MAX - stored.length) / added.length);
+  if (room === 0)
+    throw new InvalidOptionError(
+      `${describe(added[0]!)} needs a partition, but a fleet has at most ${PARTITIONS_MAX}: use a new fleet`,
+    );
+  const share = Math.min(room, Math.max(1, Math.floor(created / (known.size + added.length))));
+  return added.flatMap((placement) => Array.from({ length: share }, () => placement));
 }
 
 /** `before`: by agent, the placement with which it has first run. */
@@ -41,11 +62,17 @@ export function layoutOf(
     if (placement === null) continue;
     if (having(placement).length === 0)
       throw new InvalidOptionError(
-        `the agent ${name} has ${describe(placement)}, but no partition of the fleet ${fleet} does: placements are fixed when a fleet is created, so put the agent in a new fleet`,
+        `the agent ${name} has ${describe(placement)}, but no partition of the fleet ${fleet} does: start this code first on a node with these labels, which adds partitions for it`,
       );
     placed.set(name, having(placement));
   }
   return { count: partitions.length, common: having(null), placed };
+}
+
+function placementsOf(agents: readonly Placed[]): Map<string, Labels> {
+  return new Map(
+    agents.flatMap(({ placement }) => (placement === undefined ? [] : [[canonicalJson(placement), placement] as const])),
+  );
 }
 
 function describe(placement: Placement): string {

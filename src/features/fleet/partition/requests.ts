@@ -23,6 +23,7 @@ export type PartitionRequest =
   | ({ readonly op: 'cancel'; readonly id: string; readonly key: string } & OnBehalf)
   | { readonly op: 'retry'; readonly letter: string; readonly key: string; readonly options?: RetryOptions | undefined }
   | { readonly op: 'ask'; readonly room: string; readonly question: unknown }
+  | { readonly op: 'state'; readonly owner: string }
   | { readonly op: 'status' | 'settled' | 'approvals' | 'dead-letters' | 'flush-outputs' }
   | ({ readonly op: 'transfer'; readonly from: number } & TransferBatch)
   /** The content of a blob that a later transfer names. */

@@ -1,11 +1,20 @@
 /** Presents the partitions of a fleet as one flow, wherever they are open. */
 import { randomUUID } from 'node:crypto';
 import type { host as own } from '../../../core/contracts/index.ts';
-import { checkArgument, ClosedError, is, MessageFailedError } from '../../../core/kernel/index.ts';
+import { canonicalJson, checkArgument, ClosedError, is, type Json, MessageFailedError } from '../../../core/kernel/index.ts';
 import { type Contract, isContract } from '../../../core/protocol/index.ts';
 import type { ApprovalRequest } from '../../flow/approval-store.ts';
 import { acceptInput, acceptRetryOptions, anId, type FlowClient, inputFor, inputsOf } from '../../flow/client.ts';
-import { FLOW_ROOM, type FlowPlan, type FlowStatus, type Layout, OUTPUT_PARTITION } from '../../flow/core/index.ts';
+import {
+  FLOW_ROOM,
+  type FlowAgent,
+  type FlowPlan,
+  type FlowStatus,
+  type Layout,
+  OUTPUT_PARTITION,
+  ownerOf,
+  stateOwner,
+} from '../../flow/core/index.ts';
 import type { Flow, FlowOutput, OnBehalf, Receipt, ResultOptions, RetryOptions, SendOptions } from '../../flow/index.ts';
 import { warnOfConflict } from '../../flow/key-conflict.ts';
 import { aName } from '../../flow/operations.ts';
@@ -47,7 +56,8 @@ export class FleetRouter {
   readonly #stopping: AbortSignal;
   readonly #inputs: ReadonlyMap<string, Contract>;
   readonly #sender: Sender;
-  readonly #pollers: readonly ResultPoller[];
+  readonly #layout: Layout;
+  readonly #pollers: ResultPoller[] = [];
   /** By message: the last signal that is under way, so that the next does not overtake it. */
   readonly #signals = new Map<string, Promise<boolean>>();
 
@@ -56,7 +66,7 @@ export class FleetRouter {
     this.#stopping = stopping;
     this.#inputs = inputsOf(plan);
     this.#sender = new Sender(link, layout, plan.agents, claim);
-    this.#pollers = link.all.map((partition) => new ResultPoller(link, partition));
+    this.#layout = layout;
     this.log = this.#outputLog(plan.says.map(({ type }) => type));
     const methods: Record<keyof RoutedMethods, unknown> = {
       send: (contract: Contract, data: unknown, how?: string | SendOptions) => this.#send(contract, data, how, false),
@@ -78,9 +88,15 @@ export class FleetRouter {
   }
 
   /** Queries an actor: in the partition of the input that the question has as `id`, else in the first. */
-  ask(room: string, question: unknown): Promise<unknown> {
+  async ask(room: string, question: unknown): Promise<unknown> {
     const { id } = Object(question) as { readonly id?: unknown };
-    return this.#link.request(anId(id, 'id') === null ? this.#homeOf(id as string) : 0, { op: 'ask', room, question });
+    return this.#link.request(anId(id, 'id') === null ? await this.#homeOf(id as string) : 0, { op: 'ask', room, question });
+  }
+
+  /** The committed state of an agent for an ordering key; null if it has none. */
+  readState(agent: FlowAgent, key: string): Promise<Json> {
+    const lane = canonicalJson(key);
+    return this.#link.request(ownerOf(this.#layout, agent, lane)!, { op: 'state', owner: stateOwner(agent.name, lane).owner });
   }
 
   async #send(given: Contract, data: unknown, how: string | SendOptions | undefined, isCall: boolean): Promise<Receipt> {
@@ -94,7 +110,12 @@ export class FleetRouter {
 
   async #result(id: string, signal?: AbortSignal): Promise<unknown> {
     checkArgument('result', 'id', id, anId);
-    return this.#pollers[this.#homeOf(id)]!.result(id, signal);
+    const poll = (partition: number): Promise<unknown> =>
+      (this.#pollers[partition] ??= new ResultPoller(this.#link, partition)).result(id, signal);
+    const home = await this.#homeOf(id);
+    // A fleet that was imported has inputs in its first partition whose ids end at random.
+    const mayBeImported = home !== 0 && this.#layout.common.length === 1;
+    return poll(home).catch((error: unknown) => (mayBeImported && isNotFound(error) ? poll(0) : Promise.reject(error)));
   }
 
   async #signal(
@@ -127,7 +148,7 @@ export class FleetRouter {
 
   /** The partition of an input reaches all its work, except a retried dead letter. That, or an emitted message, can be anywhere. */
   async #whereOpen(id: string, request: PartitionRequest): Promise<boolean> {
-    const home = this.#homeOf(id);
+    const home = await this.#homeOf(id);
     // A partition journals a signal that it does not take, so its data must not be offered to other regions.
     const asksFirst = request.op === 'signal' && this.#link.all.some((one) => this.#link.crossesRegions(0, one));
     const question = { op: 'ask', room: FLOW_ROOM, question: { ask: 'takes-signal', id } } as const;
@@ -155,7 +176,7 @@ export class FleetRouter {
     const answers = await Promise.allSettled(this.#link.all.map((one) => this.#link.request(one, request)));
     const errors = answers.flatMap((one) => (one.status === 'rejected' ? [one.reason as unknown] : []));
     if (errors.length < answers.length) return;
-    throw errors.find((error) => !(error instanceof MessageFailedError && error.reason === 'not-found')) ?? errors[0];
+    throw errors.find((error) => !isNotFound(error)) ?? errors[0];
   }
 
   async #outputs(after = 0, limit: number = OUTPUTS_LIMIT): Promise<FlowOutput[]> {
@@ -202,7 +223,12 @@ export class FleetRouter {
     return Promise.all(this.#link.all.map((partition) => this.#link.request<T>(partition, request)));
   }
 
-  #homeOf(id: string): number {
-    return partitionOfInput(id, this.#link.all.length);
+  async #homeOf(id: string): Promise<number> {
+    const partition = partitionOfInput(id);
+    return (await this.#link.has(partition)) ? partition : 0;
   }
+}
+
+function isNotFound(error: unknown): boolean {
+  return error instanceof MessageFailedError && error.reason === 'not-found';
 }

@@ -34,8 +34,8 @@ interface Send extends PromiseWithResolvers<Receipt> {
 }
 
 /** The id of an input ends with its partition. */
-export function partitionOfInput(id: string, count: number): number {
-  return Number.parseInt(id.slice(-2), 16) % count;
+export function partitionOfInput(id: string): number {
+  return Number.parseInt(id.slice(-2), 16);
 }
 
 export class Sender {
@@ -46,7 +46,7 @@ export class Sender {
   readonly #receivers = new Map<string, FlowAgent[]>();
   readonly #unclaimed: Send[] = [];
   /** By partition. A batch stays in its queue until it is acknowledged. */
-  readonly #queues: readonly Send[][];
+  readonly #queues: Send[][] = [];
   /** By lane: the last input that is not acknowledged. */
   readonly #last = new Map<string, Send>();
 
@@ -54,7 +54,6 @@ export class Sender {
     this.#link = link;
     this.#layout = layout;
     this.#claim = claim;
-    this.#queues = link.all.map(() => []);
     const rank = ({ name, order }: FlowAgent): number => (layout.placed.has(name) ? 0 : order === 'all' ? 1 : 2);
     for (const agent of agents.toSorted((a, b) => rank(a) - rank(b)))
       for (const { type } of agent.takes) this.#receivers.set(type, [...(this.#receivers.get(type) ?? []), agent]);
@@ -115,7 +114,7 @@ export class Sender {
 
   #enqueue(send: Send): void {
     send.queued = null;
-    if (this.#queues[send.partition]!.push(send) === 1) setImmediate(() => void this.#sendAll(send.partition));
+    if ((this.#queues[send.partition] ??= []).push(send) === 1) setImmediate(() => void this.#sendAll(send.partition));
   }
 
   async #sendAll(partition: number): Promise<void> {

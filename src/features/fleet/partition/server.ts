@@ -4,8 +4,17 @@ import { OverloadedError, SkeinError } from '../../../core/kernel/index.ts';
 import type { Contract } from '../../../core/protocol/index.ts';
 import type { Blobs, ControlAnswer, ControlRequest } from '../../../runtime/embedded/index.ts';
 import type { FlowClient } from '../../flow/client.ts';
-import { FLOW_ROOM, type FlowStatus, OUTPUT_PARTITION, type StreamTotals } from '../../flow/core/index.ts';
+import {
+  FLOW_ROOM,
+  type FlowStatus,
+  OUTPUT_PARTITION,
+  STATE_TABLE,
+  type StatePart,
+  statePrefix,
+  type StreamTotals,
+} from '../../flow/core/index.ts';
 import type { Flow, Receipt } from '../../flow/index.ts';
+import { PARTS_MAX, readState } from '../../flow/state-text.ts';
 import { decodeValue } from '../../flow/values.ts';
 import { hostFlags } from '../flags/store.ts';
 import type { OutputLog } from '../subscriptions.ts';
@@ -92,6 +101,8 @@ export class PartitionServer {
         return client.guard(() => hostFlags(Promise.resolve(flow)).change(request.change, request.token));
       case 'ask':
         return client.guard(() => flow.host.ask(request.room, request.question));
+      case 'state':
+        return client.guard(() => this.#state(request.owner));
       case 'status':
         return this.status();
       case 'settled':
@@ -142,6 +153,17 @@ export class PartitionServer {
       ({ received } = await this.#totals());
       if (received === before) return received;
     }
+  }
+
+  async #state(owner: string): Promise<unknown> {
+    const { flow, blobs } = this.#served;
+    const records = await flow.host.read(FLOW_ROOM, { table: STATE_TABLE, prefix: statePrefix(owner), limit: PARTS_MAX });
+    const { text } = await readState(
+      blobs,
+      records.map(({ value }) => value as StatePart),
+      `the state of ${owner}`,
+    );
+    return JSON.parse(text ?? 'null');
   }
 
   #totals(): Promise<StreamTotals> {

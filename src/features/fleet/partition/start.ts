@@ -1,7 +1,7 @@
 /** The partitions of a fleet on a node: the hosts that the node may hold, and the router that reaches all of them. */
 import { setMaxListeners } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { InvalidOptionError, messageOf, SkeinError } from '../../../core/kernel/index.ts';
+import { messageOf, SkeinError } from '../../../core/kernel/index.ts';
 import { hostAddress } from '../../../platform/host-address.ts';
 import type { OpenHost } from '../../../platform/open-host.ts';
 import { Metrics } from '../../../runtime/embedded/index.ts';
@@ -11,7 +11,7 @@ import type { HostInternals } from '../../flow/open.ts';
 import type { ClusterLink, ClusterNode, HeldHost, HostLease, LeasedHost } from '../cluster/types.ts';
 import { clusterFlags } from '../flags/cluster-store.ts';
 import type { FlagStore } from '../flags/store.ts';
-import { partitionHost } from '../names.ts';
+import { partitionCount, partitionHost } from '../names.ts';
 import type { RecallStore } from '../recall.ts';
 import { runTimetable } from '../schedule-timer.ts';
 import type { OutputLog } from '../subscriptions.ts';
@@ -53,6 +53,7 @@ export interface Partitions {
   /** All partitions as one flow. */
   readonly flow: RoutedMethods & Pick<Flow, 'host'>;
   readonly calls: FleetRouter['calls'];
+  readonly readState: FleetRouter['readState'];
   /** Only the partitions that this node holds. */
   readonly local: Pick<Flow, 'host' | 'status'>;
   readonly log: OutputLog;
@@ -69,15 +70,15 @@ export async function startPartitions(
 ): Promise<Partitions> {
   const { name: fleet, timetables } = definition;
   const { memory, onEvent, telemetry, stopping } = services;
-  const { partitions: count, leaseMs } = node.fleet;
-  refuseCanaries(definition, count);
+  const { partitions: created, leaseMs } = node.fleet;
   const closed = new AbortController();
   setMaxListeners(0, closed.signal);
   const tables = new FleetTables(node.database, fleet, closed.signal);
-  const { layout, placements } = await tables.settle(definition, count);
+  const { layout, placements } = await tables.settle(definition, created, node.labels);
   const link = new PartitionLink({
     fleet,
-    count,
+    count: placements.length,
+    added: { count: () => partitionCount(node.fleet, node.view.owners), refresh: () => node.owners() },
     regions: placements.map((labels) => labels?.['region']),
     ask: (number, request, signal) => node.ask({ host: partitionHost(fleet, number) }, request, { timeoutMs: ASK_MS, signal }),
     patienceMs: Math.max(PATIENCE_MS_MIN, 3 * leaseMs),
@@ -86,7 +87,7 @@ export async function startPartitions(
   const calls = new FleetCalls((type) => tables.findOfferer(type), services.connect);
   const flags = clusterFlags(node, link);
   const compose = (until: AbortSignal, own: RecallStore = memory): ComposedFleet =>
-    definition.compose({ memory: own, remote: calls.until(until), flags });
+    definition.compose({ memory: own, remote: calls.until(until), flags, cluster: node.fleet.id });
   const router = new FleetRouter({
     link,
     layout,
@@ -159,6 +160,7 @@ export async function startPartitions(
     })),
     flow: { ...router.methods, host },
     calls: router.calls,
+    readState: (agent, key) => router.readState(agent, key),
     local: { host, status },
     log: router.log,
     flags,
@@ -168,15 +170,6 @@ export async function startPartitions(
       return calls.close();
     },
   };
-}
-
-/** Each partition would judge a canary by its own few messages, so that some promote what others roll back. */
-function refuseCanaries({ name, agents }: FleetDefinition, count: number): void {
-  const found = agents.find(({ plan }) => plan.next !== undefined);
-  if (found !== undefined && count > 1)
-    throw new InvalidOptionError(
-      `the agent ${found.plan.name} has a canary, which the fleet ${name} cannot run on ${count} partitions: remove it and upgrade one node at a time`,
-    );
 }
 
 async function expireClaims(tables: FleetTables, node: ClusterNode, signal: AbortSignal): Promise<void> {

@@ -1,12 +1,14 @@
 /** What the partitions of a fleet share in PostgreSQL: their placements, the claims of idempotency keys, rate limits and offers. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { sha256Hex } from '../../../core/kernel/index.ts';
+import { InvalidOptionError, sha256Hex } from '../../../core/kernel/index.ts';
 import { hostId } from '../../../platform/host-address.ts';
 import { type Database, despiteOutage, migrate } from '../../../runtime/postgres/index.ts';
-import { burstOf, type Layout, type RateLimit } from '../../flow/core/index.ts';
+import { burstOf, type FlowAgent, type Layout, type RateLimit } from '../../flow/core/index.ts';
+import { isLive, readRoster } from '../cluster/roster.ts';
+import type { Labels } from '../cluster/options.ts';
 import { partitionHost } from '../names.ts';
 import type { FleetDefinition } from '../types.ts';
-import { dividePartitions, layoutOf, type Placement } from './placement.ts';
+import { addedPartitions, dividePartitions, layoutOf, type Placement } from './placement.ts';
 import type { KeyClaim } from './sender.ts';
 
 const STEPS = [
@@ -62,8 +64,12 @@ export class FleetTables {
     this.#closed = closed;
   }
 
-  /** Stores the placements of a new fleet, checks the definition against those that are stored, and publishes its offers. */
-  async settle({ agents, offers }: Pick<FleetDefinition, 'agents' | 'offers'>, count: number): Promise<StoredLayout> {
+  /** Stores the placements that are new, checks the definition against the others, and publishes its offers. `labels` are the node's. */
+  async settle(
+    { agents, offers }: Pick<FleetDefinition, 'agents' | 'offers'>,
+    count: number,
+    labels: Labels,
+  ): Promise<StoredLayout> {
     const [fleet, plans] = [this.#fleet, agents.map(({ plan }) => plan)];
     await migrate(this.#database, 'partitions', STEPS);
     return this.#database.transaction(async (transaction) => {
@@ -76,7 +82,15 @@ export class FleetTables {
         transaction.query(`SELECT * FROM skein.${table} WHERE fleet = $1 ORDER BY 2`, [fleet]);
       await transaction.query('SELECT pg_advisory_xact_lock(hashtext($1))', [`skein partitions ${fleet}`]);
       const stored = (await select('fleet_partition')).map(({ placement }) => placement);
-      const placements = stored.length > 0 ? stored : dividePartitions(fleet, plans, count);
+      const added = stored.length > 0 ? addedPartitions(plans, stored, count, labels) : [];
+      const placements = stored.length > 0 ? [...stored, ...added] : dividePartitions(fleet, plans, count);
+      refuseCanaries(fleet, plans, placements.length);
+      const nodes = added.length === 0 ? [] : (await readRoster(transaction, fleet)).nodes;
+      const old = nodes.find((node) => isLive(node) && node.seesAddedPartitions !== true);
+      if (old !== undefined)
+        throw new InvalidOptionError(
+          `a new placement adds partitions to the fleet ${fleet}, which the version of Skein on the node ${old.name} cannot reach: upgrade every node first`,
+        );
       const before = new Map((await select<{ agent: string }>('fleet_agent')).map(({ agent, placement }) => [agent, placement]));
       const layout = layoutOf(fleet, plans, placements, before);
       const partitions = placements.map((placement, number) => {
@@ -132,4 +146,13 @@ export class FleetTables {
   #query<Row>(text: string, values: readonly unknown[]): Promise<Row[]> {
     return despiteOutage(() => this.#database.query<Row>(text, values), this.#closed);
   }
+}
+
+/** Each partition would judge a canary by its own few messages, so that some promote what others roll back. */
+function refuseCanaries(name: string, agents: readonly FlowAgent[], count: number): void {
+  const found = agents.find(({ next }) => next !== undefined);
+  if (found !== undefined && count > 1)
+    throw new InvalidOptionError(
+      `the agent ${found.name} has a canary, which the fleet ${name} cannot run on ${count} partitions: remove it and upgrade one node at a time`,
+    );
 }

@@ -79,17 +79,15 @@ export class Streams {
   /** Transfers that are not acknowledged. */
   size = 0;
   /** By destination, then by number. */
-  readonly #outbound: Map<number, Transfer>[];
-  readonly #sent: number[];
-  readonly #received: number[];
+  readonly #outbound: Map<number, Transfer>[] = [];
+  readonly #sent: number[] = [];
+  readonly #received: number[] = [];
   readonly #congested = new Map<number, readonly string[]>();
   readonly #changed = new Set<number>();
   #inTransit = 0;
 
   constructor(count: number) {
-    this.#outbound = Array.from({ length: count }, () => new Map<number, Transfer>());
-    this.#sent = this.#outbound.map(() => 0);
-    this.#received = this.#outbound.map(() => 0);
+    this.#include(count - 1);
   }
 
   get totals(): StreamTotals {
@@ -103,11 +101,13 @@ export class Streams {
 
   load(table: string, key: string, value: Json): void {
     const [first, second] = key.split('/');
+    this.#include(Number(table === OUTBOUND_TABLE ? first : second));
     if (table === OUTBOUND_TABLE) this.#keep(Number(first), Number(second), value as unknown as Transfer);
     else (first === 'sent' ? this.#sent : this.#received)[Number(second)] = value as number;
   }
 
   send(to: number, transfer: Transfer, out: Effects): void {
+    this.#include(to);
     const number = (this.#sent[to]! += 1);
     this.#keep(to, number, transfer);
     this.#changed.add(to);
@@ -145,6 +145,7 @@ export class Streams {
   }
 
   receivedFrom(source: number): number {
+    this.#include(source);
     return this.#received[source]!;
   }
 
@@ -157,6 +158,15 @@ export class Streams {
   flush(out: Effects): void {
     for (const to of this.#changed) out.put(STREAM_TABLE, `sent/${to}`, this.#sent[to]!);
     this.#changed.clear();
+  }
+
+  /** Partitions can be added while this one is open. */
+  #include(partition: number): void {
+    while (this.#outbound.length <= partition) {
+      this.#outbound.push(new Map());
+      this.#sent.push(0);
+      this.#received.push(0);
+    }
   }
 
   #acknowledged(to: number): number {

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { dividePartitions, layoutOf } from '../../../../src/features/fleet/partition/placement.ts';
+import { addedPartitions, dividePartitions, layoutOf } from '../../../../src/features/fleet/partition/placement.ts';
 import { subscribe } from '../../../../src/features/fleet/subscriptions.ts';
 import { ownerOf } from '../../../../src/features/flow/core/index.ts';
 import { agent, defineContract, fleet, NonRetryableError, Type } from '../../../../src/index.ts';
@@ -294,6 +294,18 @@ describe('placement', () => {
       'us',
     ]);
     expect(() => dividePartitions('f', [us, eu], 2)).toThrow('--partitions 3');
+  });
+
+  it('adds a share of partitions for new placements, on a node that has the labels of one', () => {
+    const stored = dividePartitions('f', [{ name: 'c' }], 12);
+    const regions = (...args) => addedPartitions(...args).map(({ region }) => region);
+    expect(regions([eu], stored, 12, {})).toEqual([]);
+    expect(regions([eu], stored, 12, eu.placement)).toEqual(Array(6).fill('eu'));
+    expect(regions([eu, us], stored, 12, eu.placement)).toEqual([...Array(4).fill('eu'), ...Array(4).fill('us')]);
+    expect(regions([eu], [...stored, eu.placement], 12, eu.placement)).toEqual([]);
+    expect(regions([eu], [null], 1, eu.placement)).toEqual(['eu']);
+    expect(regions([eu], Array(254).fill(null), 254, eu.placement)).toEqual(['eu', 'eu']);
+    expect(() => regions([eu], Array(256).fill(null), 256, eu.placement)).toThrow('at most 256');
   });
 
   it('refuses a placement that is new, changed or invalid', () => {

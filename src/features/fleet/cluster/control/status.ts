@@ -12,7 +12,7 @@ import { FLOW_ROOM, WHOLE } from '../../../flow/core/plan.ts';
 import { readStatus, STATUS_TABLES } from '../../../flow/core/status.ts';
 import type { FlowHalt } from '../../../flow/halt-state.ts';
 import type { FlowReading } from '../../../flow/inspect.ts';
-import { partitionHost } from '../../names.ts';
+import { partitionCount, partitionHost } from '../../names.ts';
 import { mergeStatus } from '../../partition/status.ts';
 import type { ClusterClient } from '../client.ts';
 import { isLive } from '../roster.ts';
@@ -67,7 +67,7 @@ export async function readClusterStatus(link: ClusterClient): Promise<ClusterSta
     ({ value }) => basename((value as unknown as DeadLetter).audience),
   );
   const halts = log.inForce(null).map((one) => rowOf(one, log));
-  const partitions = Array.from({ length: fleet.partitions }, (_, number): PartitionRow => {
+  const partitions = Array.from({ length: partitionCount(fleet, owners) }, (_, number): PartitionRow => {
     const name = partitionHost(fleet.name, number);
     const node = owners.find(({ host }) => host === name)?.node ?? null;
     if (unreached.some((one) => one.partitions.includes(name))) return { name, node, open: null, deadLetters: null };

@@ -7,7 +7,7 @@ import type { Blobs } from '../../../../runtime/embedded/index.ts';
 import { postgresBlobs } from '../../../../runtime/postgres/blobs.ts';
 import { type Database, readLedger } from '../../../../runtime/postgres/index.ts';
 import type { Account } from '../../../flow/core/budgets.ts';
-import { partitionHost } from '../../names.ts';
+import { partitionHost, PARTITIONS_MAX } from '../../names.ts';
 import type { ClusterClient } from '../client.ts';
 import { readStoredAccounts } from '../regions/progress.ts';
 
@@ -28,9 +28,14 @@ export interface StoredPartition {
  * The partitions that were ever opened, in order, with their records in some tables of one actor, as of one moment in each database.
  * Those of a region that is not reached are left out: see `unreadRegions`.
  */
-export async function readPartitions(link: Link, room: string, tables: readonly string[]): Promise<StoredPartition[]> {
+export async function readPartitions(
+  link: Link,
+  room: string,
+  tables: readonly string[],
+  count: number = PARTITIONS_MAX,
+): Promise<StoredPartition[]> {
   const { fleet } = link;
-  const names = Array.from({ length: fleet.partitions }, (_, number) => partitionHost(fleet.name, number));
+  const names = Array.from({ length: count }, (_, number) => partitionHost(fleet.name, number));
   type Row = { host: string; id: number; at: string; table: string | null; key: Buffer; version: number; value: string };
   const read = (database: Database): Promise<Row[]> =>
     database.query<Row>(

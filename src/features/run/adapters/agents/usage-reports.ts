@@ -8,19 +8,21 @@ export class UsageReports {
   #latest: work.AgentUsage = { cost: null, tokens: null, session: null };
   #sent = this.#latest;
   #sending = Promise.resolve();
+  #isQueued = false;
   #pause: NodeJS.Timeout | undefined;
 
   constructor(send: (usage: work.AgentUsage) => Promise<void>) {
     this.#send = send;
   }
 
-  /** Sends a change at once, or at the end of the interval since the last report. */
+  /** Sends a higher cost at once, because a crash must not lose it. Other changes wait for the interval since the last report. */
   update({ cost, isEstimate, tokens, session }: work.AgentUsage): void {
     const latest = this.#latest;
     if (cost === latest.cost && isEstimate === latest.isEstimate && tokens === latest.tokens && session === latest.session)
       return;
     this.#latest = { cost, tokens, session, ...(isEstimate === true ? { isEstimate } : {}) };
     if (this.#pause === undefined) this.#sendAndPause();
+    else if ((cost ?? 0) > (latest.cost ?? 0)) this.#queue();
   }
 
   /** Resolves when no report is in flight. With `flush`, the latest usage is sent first. */
@@ -33,8 +35,18 @@ export class UsageReports {
   #sendAndPause(): void {
     this.#pause = undefined;
     if (this.#latest === this.#sent) return;
-    this.#sending = this.#sending.then(() => this.#sendLatest());
+    this.#queue();
     this.#pause = setTimeout(() => this.#sendAndPause(), INTERVAL_MS);
+  }
+
+  /** At most one report waits behind the one in flight. */
+  #queue(): void {
+    if (this.#isQueued) return;
+    this.#isQueued = true;
+    this.#sending = this.#sending.then(() => {
+      this.#isQueued = false;
+      return this.#sendLatest();
+    });
   }
 
   async #sendLatest(): Promise<void> {

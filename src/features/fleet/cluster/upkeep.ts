@@ -1,0 +1,41 @@
+/** Lets agents remove what they have left on this node, such as the files of work that has since moved to another. */
+import { setTimeout as sleep } from 'node:timers/promises';
+import { messageOf } from '../../../core/kernel/index.ts';
+import type { Agent } from '../../flow/index.ts';
+import type { NodeUpkeep } from '../../flow/meter.ts';
+import { unlessAborted } from '../abort.ts';
+import type { Partitions } from '../partition/start.ts';
+import type { ClusterNode, NodePlugin } from './types.ts';
+
+const EVERY_LEASES = 3;
+
+export function startUpkeep(
+  node: ClusterNode,
+  agents: readonly Agent[],
+  partitions: Partitions,
+  stopping: AbortSignal,
+): NodePlugin {
+  const closed = new AbortController();
+  const signal = AbortSignal.any([stopping, closed.signal]);
+  const loops = agents.map(async ({ plan, tidyNode }) => {
+    if (tidyNode === undefined) return;
+    const upkeep: NodeUpkeep = {
+      cluster: node.fleet.id,
+      signal,
+      readState: (key) => unlessAborted(partitions.readState(plan, key), signal),
+      send: (contract, data, key) => unlessAborted(partitions.flow.send(contract, data, key), signal),
+    };
+    for (let reported: string | null = null; !signal.aborted;) {
+      const problem = await tidyNode(upkeep).then(() => null, messageOf);
+      if (problem !== null && problem !== reported && !signal.aborted) node.report('warn', `the agent ${plan.name}: ${problem}`);
+      reported = problem;
+      await sleep(EVERY_LEASES * node.fleet.leaseMs, undefined, { signal }).catch(() => {});
+    }
+  });
+  return {
+    async close() {
+      closed.abort();
+      await Promise.all(loops);
+    },
+  };
+}
