@@ -1,7 +1,7 @@
 /** A coding agent in an embedded fleet, with real git, real runs and a bare remote. */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { existsSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import { openRuns } from '../../../src/index.ts';
@@ -181,7 +181,7 @@ it('stops its agent on a halt of the fleet or the run, a cancellation and a clos
   expect(await spent(app)).toBe(1.25);
 });
 
-it('finds the same run after kill -9, and repeats no reply and no cost', async () => {
+it('finds the same run after kill -9, and repeats no reply and no cost', { timeout: 300_000 }, async () => {
   const { top, at, origin, starts } = scene();
   const request = { ...TASK, branch: 'work' };
   const program = `
@@ -193,7 +193,9 @@ it('finds the same run after kill -9, and repeats no reply and no cost', async (
     const args = ['--conditions=skein-source', '--input-type=module', '-e', program, JSON.stringify(data), key];
     const child = spawn(process.execPath, args, { stdio: ['ignore', 'ignore', 'inherit'] });
     onTestFinished(() => void child.kill('SIGKILL'));
-    await expect.poll(isReady, { interval: 5 }).toBe(true);
+    // It loads all of Skein from source, which on a busy machine takes most of the default time for a poll.
+    await expect.poll(() => isReady() || child.exitCode, { interval: 5, timeout: 240_000 }).not.toBeNull();
+    expect(child.exitCode).toBeNull();
     child.kill('SIGKILL');
     await once(child, 'exit');
   };
@@ -224,6 +226,43 @@ it('finds the same run after kill -9, and repeats no reply and no cost', async (
     3,
     ['1'],
   ]);
+});
+
+it('counts every cent that an agent has reported when its machine is lost', { timeout: 300_000 }, async () => {
+  const { top, at, clone } = scene();
+  const step = JSON.stringify({ type: 'step_finish', part: { reason: 'tool-calls', tokens: { total: 10 }, cost: 0.01 } });
+  mkdirSync(at('bin'));
+  writeFileSync(at('bin/opencode'), `#!/bin/sh\nfor i in 1 2 3; do echo '${step}'; sleep 0.3; done; sleep 600`, { mode: 0o755 });
+  const source = (path) => JSON.stringify(new URL(`../../../src/features/flow/${path}`, import.meta.url).href);
+  const program = `
+    import { team } from ${JSON.stringify(new URL('scene.ts', import.meta.url).href)};
+    import { FLOW_ROOM, STATE_TABLE } from ${source('core/index.ts')};
+    import { readState } from ${source('index.ts')};
+    const { coder, definition } = team(${JSON.stringify(top)}, { agent: 'opencode' });
+    const app = await definition.open({ home: ${JSON.stringify(at('home'))} });
+    await app.send(coder.contract, ${JSON.stringify(TASK)}, 'first');
+    setInterval(async () => {
+      const records = await app.host.read(FLOW_ROOM, { table: STATE_TABLE, prefix: 'coder/', limit: 64 });
+      const { text } = await readState(null, records.map(({ value }) => value), 'state');
+      if (JSON.parse(text)?.running === 30_000) process.kill(process.pid, 'SIGKILL');
+    }, 200);`;
+  const env = {
+    PATH: `${at('bin')}:${process.env.PATH}`,
+    HOME: at('bin'),
+    SKEIN_CACHE: process.env.SKEIN_CACHE,
+    NODE_COMPILE_CACHE: process.env.NODE_COMPILE_CACHE,
+    ANTHROPIC_API_KEY: 'dummy',
+  };
+  const child = spawn(process.execPath, ['--conditions=skein-source', '--input-type=module', '-e', program], {
+    env,
+    stdio: ['ignore', 'ignore', 'inherit'],
+  });
+  onTestFinished(() => void child.kill('SIGKILL'));
+  expect(await once(child, 'exit')).toEqual([null, 'SIGKILL']);
+
+  const { coder, definition } = team(clone());
+  const app = await opened(definition, { home: at('home') });
+  expect([(await app.call(coder.contract, TASK, 'first')).costUsd, await spent(app)]).toEqual([0.28, 0.28]);
 });
 
 it("gives its agent the fleet's memories, and remembers a reviewer's reason there", async () => {
