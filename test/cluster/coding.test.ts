@@ -105,7 +105,8 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a coding agent', { timeo
     const { resumed } = (await (await openRuns(top)).value.reply('1', 't1', 'USE beta')).value;
     await resumed.ended;
     const embedded = await team(top).definition.open({ home: at('home') });
-    await embedded.call(contract, { task: 't1', title: 'Ask' }).finally(() => embedded.close());
+    await embedded.call(contract, { task: 't1', title: 'Ask' });
+    await embedded.close();
     const second = await open('b', clone());
     expect(await second.call(contract, { ...task, forget: true })).toMatchObject({ state: 'forgotten', costUsd: 0.25 });
     await open('a', top);
