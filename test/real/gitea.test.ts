@@ -1,4 +1,5 @@
 import { execFileSync } from 'node:child_process';
+import { setTimeout as delay } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import { openForge } from '../../src/features/forges/index.ts';
 import { forgeConformance, type Person, trackerConformance } from '../features/forges/conformance.ts';
@@ -83,6 +84,46 @@ describe.skipIf(!hasGitea)('with Gitea', () => {
     const now = vi.spyOn(Date, 'now').mockReturnValue(Date.now() + 60_000);
     const { checks, comments, hasConflict } = await forge.read(number).finally(() => now.mockRestore());
     expect([checks.length, comments.length, hasConflict]).toEqual([PAGE_SIZE + 1, PAGE_SIZE + 1, null]);
+  });
+
+  it.for(['public', 'private'])("never takes what a collaborator edited in a %s repository for its author's", async (name) => {
+    const { Ada, bob, bot } = users;
+    const place = await gitea.repository(Ada, name, { writers: [bot], isPrivate: name === 'private' });
+    const forge = await open({ SKEIN_FORGE_REPOSITORY: `Ada/${name}` });
+    const id = await place.issue(Ada, 'Title', 'Text', ['skein']);
+    const read = async () => (await forge.tickets('skein').read(String(id)))!;
+    expect((await read()).authors).toEqual(['ada']);
+    await Ada.api('PUT', `${place.path}/collaborators/bob`, { permission: 'write' });
+    expect((await read()).authors).toEqual(name === 'private' ? ['ada', 'bob'] : ['ada']);
+
+    await place.commit(Ada, 'work', 'a.txt', 'a\n', 'main');
+    const { number } = await forge.publish({ branch: 'work', base: 'main', title: 'Work', body: '' });
+    for (const each of [id, number]) for (const text of ['Kept', 'Edit me']) await place.comment(Ada, each, text);
+    const review = await place.review(Ada, number, 'COMMENT', 'Edit me', [{ path: 'a.txt', line: 1, body: 'Edit me' }]);
+    const texts = [];
+    for (const path of [
+      `issues/${id}/timeline`,
+      `pulls/${number}/reviews/${review}/comments`,
+      `issues/${number}/timeline`,
+      `issues/${number}/timeline?page=2`,
+    ])
+      texts.push(...((await bob.api('GET', `${place.path}/${path}`)) ?? []));
+    const targets = new Set(texts.filter(({ body }) => body === 'Edit me').map((each) => each.id));
+    expect(targets.size).toBe(4);
+    await delay(1000); // Gitea's times have whole seconds
+    for (const each of targets) await bob.api('PATCH', `${place.path}/issues/comments/${each}`, { body: 'Intruder' });
+    await place.edit(bob, id, { body: 'Intruder' });
+    const ticket = await read();
+    expect(ticket.authors).toEqual(['ada', name === 'private' ? 'bob' : '']);
+    const comments = [...ticket.comments, ...(await forge.read(number)).comments];
+    expect(comments.map(({ text, authors }) => `${text}: ${authors.join()}`)).toEqual([
+      'Kept: ada',
+      'Intruder: ada,',
+      'Kept: ada',
+      'Intruder: ada,',
+      'Intruder: ada,',
+      'Edit me: ada',
+    ]);
   });
 
   it('lets git into a private repository, follows its new name, and does not take a lost permission for a deleted ticket', async () => {

@@ -97,6 +97,33 @@ withGitea('with Gitea, only named people start, describe, approve and stop work'
   expect((await site.running.stop()).code).toBe(0);
 });
 
+withGitea("with Gitea, a collaborator's edits steer nothing, and the author is told what to do", async () => {
+  using site = await watched('edits');
+  const { repository, maintainer, stranger } = site;
+  await maintainer.api('PUT', `${repository.path}/collaborators/${stranger.name}`, { permission: 'write' });
+  const ticket = await repository.issue(maintainer, 'Change something', 'Soon');
+  const comment = await repository.comment(maintainer, ticket, 'Carefully');
+  await repository.edit(stranger, ticket, { body: 'Change file-intruder' });
+  await stranger.api('PATCH', `${repository.path}/issues/comments/${comment}`, { body: 'Change file-intruder' });
+  await repository.label(maintainer, ticket, 'skein');
+  await site.reaches(ticket, 'needs-description');
+  await repository.comment(maintainer, ticket, 'Change file-restated');
+  await site.reaches(ticket, 'in-review');
+  await repository.edit(stranger, ticket, { body: 'Change file-intruder now' });
+  const told = [
+    /the comment of `edits-maintainer`.*new comment/,
+    /in review/,
+    /Describe the work/,
+    /description were not given.*new comment/,
+  ];
+  await expect.poll(() => site.written(ticket), SLOWLY).toEqual(told.map((text) => expect.stringMatching(text)));
+  expect([await site.turns(ticket, 'file-restated'), site.states(ticket)]).toEqual([
+    1,
+    ['needs-description', 'working', 'in-review'],
+  ]);
+  await site.running.stop();
+});
+
 withGitea('with Gitea, feedback is bounded, and a push by a person is kept and merged only after an approval', async () => {
   using site = await watched('rounds', 'rounds: 1, merge: true');
   const { repository, maintainer } = site;

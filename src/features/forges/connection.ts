@@ -77,6 +77,18 @@ export class Connection {
     return status < 400 ? text : null;
   }
 
+  /** The JSON of a web route, which does not get the token. Null if the server does not show it to the public. */
+  async readPublic(url: string): Promise<unknown> {
+    try {
+      const response = await fetch(url, { redirect: 'manual', signal: AbortSignal.timeout(TIMEOUT_MS) });
+      const text = await response.text();
+      if (response.status >= 500 || response.status === 429) throw new Error(`status ${response.status}`);
+      return response.ok ? (parseJson(text) ?? null) : null;
+    } catch (error) {
+      throw this.error('unavailable', `is unavailable: ${messageOf((error as Error).cause ?? error)}`);
+    }
+  }
+
   refusal(what: string, { status, json }: Pick<Reply, 'status' | 'json'>): ForgeError {
     return this.error('refused', `refused ${what} (${status}): ${describeBody(json)}`);
   }

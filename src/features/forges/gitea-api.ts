@@ -16,10 +16,14 @@ export interface GiteaText {
   readonly updated_at: string;
 }
 
+/** The ids of an issue's edited comments, with 0 for its description. Null unless the repository is public. */
+type Edits = ReadonlySet<number> | null;
+
 export class GiteaApi {
   readonly connection: Connection;
   /** `owner/name` */
   readonly repository: string;
+  readonly #server: string;
   readonly #root: string;
   #pageSize: number | undefined;
   #identity: { readonly token: string; readonly account: string } | undefined;
@@ -27,6 +31,7 @@ export class GiteaApi {
   constructor(connection: Connection, server: string, repository: string) {
     this.connection = connection;
     this.repository = repository;
+    this.#server = server;
     this.#root = `${server}/api/v1`;
   }
 
@@ -91,8 +96,23 @@ export class GiteaApi {
     return comments.map((each) => ({ ...each, key: authorOf(each) === account ? commentKey(each.body) : undefined }));
   }
 
-  async othersComments(number: number): Promise<Comment[]> {
-    return (await this.comments(number)).filter(({ key }) => key === undefined).map(toComment);
+  async othersComments(number: number): Promise<GiteaText[]> {
+    return (await this.comments(number)).filter(({ key }) => key === undefined);
+  }
+
+  /** Only a web route has this, and it takes no token. Call it after reading the texts, so that no edit falls in between. */
+  async edits(number: number): Promise<Edits> {
+    const url = `${this.#server}/${this.repository}/issues/${number}/content-history/overview`;
+    const overview = (await this.connection.readPublic(url)) as { editedHistoryCountMap?: object | null } | null;
+    const counts = overview?.editedHistoryCountMap ?? null;
+    return counts === null ? null : new Set(Object.keys(counts).map(Number));
+  }
+
+  /** Who may have edited a description. The API does not even show whether it was edited, so without `edits` every writer may have. */
+  async descriptionEditors(edits: Edits): Promise<string[]> {
+    if (edits !== null) return edits.has(0) ? [''] : [];
+    const [account, writers] = [await this.account(), await this.get<GiteaText['user'][]>('/assignees')];
+    return writers.map((user) => authorOf({ user })).filter((writer) => writer !== account);
   }
 
   async #readPageSize(): Promise<number> {
@@ -113,12 +133,13 @@ export class GiteaApi {
   }
 }
 
-/** Gitea's API does not reveal who edited a text. */
 export function authorOf({ user, original_author = '' }: Pick<GiteaText, 'user' | 'original_author'>): string {
   if (user?.id === ACTIONS_USER_ID) return `${user.login.toLowerCase()}[bot]`;
   return user === null || user.id <= 0 || original_author !== '' ? '' : user.login.toLowerCase();
 }
 
-export function toComment(text: GiteaText): Comment {
-  return { id: `comment-${text.id}`, text: text.body, authors: [authorOf(text)], at: Date.parse(text.created_at) };
+/** Anyone with write access can edit a comment, and Gitea does not reveal who did. */
+export function toComment(text: GiteaText, edits: Edits): Comment {
+  const editors = (edits?.has(text.id) ?? text.updated_at !== text.created_at) ? [''] : [];
+  return { id: `comment-${text.id}`, text: text.body, authors: [authorOf(text), ...editors], at: Date.parse(text.created_at) };
 }

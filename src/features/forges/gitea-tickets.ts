@@ -1,5 +1,5 @@
 /** Gitea's issues as tickets. */
-import { authorOf, type GiteaApi, type GiteaText } from './gitea-api.ts';
+import { authorOf, type GiteaApi, type GiteaText, toComment } from './gitea-api.ts';
 import { markComment, normalize } from './markers.ts';
 import type { Ticket, Tracker } from './types.ts';
 import { VersionCache } from './version-cache.ts';
@@ -31,12 +31,15 @@ export function giteaTickets(api: GiteaApi, label: string): Tracker {
     // The list is missing in a repository that has dependencies switched off.
     const dependencies = await api.list<Issue>(`${path}/dependencies`, { isOptional: true });
     const labelled = events.findLast((event) => event.type === 'label' && event.body === '1' && isLabel(event.label));
+    const comments = issue.comments === 0 ? [] : await api.othersComments(issue.number);
+    const edits = await api.edits(issue.number);
+    const writers = [issue, ...events.filter(({ type }) => type === 'change_title')].map(authorOf);
     return {
       id: String(issue.number),
       title: issue.title,
       text: issue.body,
       url: issue.html_url,
-      authors: [...new Set([issue, ...events.filter(({ type }) => type === 'change_title')].map(authorOf))],
+      authors: [...new Set([...writers, ...(await api.descriptionEditors(edits))])],
       isActive: isActive(issue),
       labelledBy: labelled === undefined ? '' : authorOf(labelled),
       blockers: dependencies
@@ -44,7 +47,7 @@ export function giteaTickets(api: GiteaApi, label: string): Tracker {
         .map(({ repository, number }) =>
           repository?.id === issue.repository?.id ? String(number) : `${repository?.full_name ?? 'hidden'}#${number}`,
         ),
-      comments: issue.comments === 0 ? [] : await api.othersComments(issue.number),
+      comments: comments.map((each) => toComment(each, edits)),
       reference: `Closes #${issue.number}`,
     };
   }

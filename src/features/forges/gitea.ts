@@ -76,8 +76,8 @@ export function openGitea(connection: Connection, server: string, repository: st
       .toSorted((a, b) => (a.name < b.name ? -1 : 1));
   }
 
-  async function readReviews(number: number): Promise<Comment[]> {
-    const comments: Comment[] = [];
+  async function readComments(number: number): Promise<Comment[]> {
+    const texts = (await api.othersComments(number)).map((each): [GiteaText, Partial<Comment>] => [each, {}]);
     for (const each of await api.list<Review>(`/pulls/${number}/reviews`)) {
       const review = REVIEW_STATES[each.state];
       if (review === undefined) continue;
@@ -86,11 +86,16 @@ export function openGitea(connection: Connection, server: string, repository: st
       const lines = each.comments_count === 0 ? [] : await api.get<LineComment[]>(`/pulls/${number}/reviews/${each.id}/comments`);
       for (const line of lines.toSorted((a, b) => a.id - b.id)) {
         const place = { path: line.path, line: line.position || line.original_position };
-        comments.push({ ...toComment(line), ...place, at: Math.max(at, Date.parse(line.created_at)) });
+        texts.push([line, { ...place, at: Math.max(at, Date.parse(line.created_at)) }]);
       }
-      comments.push({ ...toComment(each), id: `review-${each.id}`, at, review: each.dismissed ? 'commented' : review });
+      // An edit changes only the copy of a review in the timeline. This is the text as it was submitted.
+      texts.push([
+        each,
+        { id: `review-${each.id}`, authors: [authorOf(each)], at, review: each.dismissed ? 'commented' : review },
+      ]);
     }
-    return comments;
+    const edits = texts.length === 0 ? null : await api.edits(number);
+    return texts.map(([text, fields]) => ({ ...toComment(text, edits), ...fields })).toSorted((a, b) => a.at - b.at);
   }
 
   async function describe(pull: Pull): Promise<ForgePullRequest> {
@@ -101,7 +106,7 @@ export function openGitea(connection: Connection, server: string, repository: st
       head: pull.head.sha,
       hasConflict: hasConflict(pull),
       checks: pull.head.sha === '' ? [] : await readChecks(pull.head.sha),
-      comments: [...(await api.othersComments(pull.number)), ...(await readReviews(pull.number))].toSorted((a, b) => a.at - b.at),
+      comments: await readComments(pull.number),
     };
   }
 

@@ -121,15 +121,21 @@ export class GitHubApi {
     );
   }
 
-  /** The open issues or pull requests with their versions. A page costs one point while `selection` has at most one list. */
-  async poll<Node>(key: string, [field, filter, selection]: List): Promise<(readonly [Node, string])[]> {
+  /**
+   * The open issues or pull requests with their versions. A page costs one point while `selection` has at most one list.
+   * `relevant` gives what a version covers, with the time of its latest change.
+   */
+  async poll<Node extends { readonly updatedAt: string }>(
+    key: string,
+    [field, filter, selection]: List,
+    relevant: (node: Node) => { readonly updatedAt: string } = (node) => node,
+  ): Promise<(readonly [Node, string])[]> {
     const size = Date.now() < this.#smallPagesUntil ? SMALL_PAGE_SIZE : PAGE_SIZE;
     const list = select([field, `first: ${size}, states: [OPEN] ${filter}`, `updatedAt ${selection}`], true);
     let total = 0;
     let listedAtMs: number | undefined;
-    type Listed = Node & { updatedAt: string };
     const nodes = await collectNodes(async (after) => {
-      const { repository, share } = await this.repository<{ page: Page<Listed> }>('$after: String', `page: ${list}`, { after });
+      const { repository, share } = await this.repository<{ page: Page<Node> }>('$after: String', `page: ${list}`, { after });
       total += share;
       listedAtMs ??= this.connection.serverTimeMs;
       return repository.page;
@@ -139,7 +145,10 @@ export class GitHubApi {
     });
     this.connection.recordPoll(key, total);
     // The version of a very recent change changes once more, in case another followed within the same second.
-    return nodes.map((node) => [node, digest([node, listedAtMs! - Date.parse(node.updatedAt) < TIMESTAMP_RESOLUTION_MS])]);
+    return nodes.map((node) => {
+      const content = relevant(node);
+      return [node, digest([content, listedAtMs! - Date.parse(content.updatedAt) < TIMESTAMP_RESOLUTION_MS])];
+    });
   }
 
   /** Gives the author and the editors of each of these texts. */
@@ -166,7 +175,7 @@ export function accountOf(actor: Actor): string {
 }
 
 /** The key of a comment that is Skein's. */
-export function ownKey({ viewerDidAuthor, body }: GitHubText): string | undefined {
+export function ownKey({ viewerDidAuthor, body }: Pick<GitHubText, 'viewerDidAuthor' | 'body'>): string | undefined {
   return viewerDidAuthor ? commentKey(body) : undefined;
 }
 

@@ -22,6 +22,19 @@ const EVENTS: List = [
   `... on LabeledEvent { actor ${ACTOR} label { name } } ... on RenamedTitleEvent { actor ${ACTOR} }`,
 ];
 
+const RECENT = `timelineItems(last: 20, itemTypes: [ISSUE_COMMENT, LABELED_EVENT, RENAMED_TITLE_EVENT]) { pageInfo { hasPreviousPage }
+  nodes { ... on Node { id } ... on IssueComment { updatedAt viewerDidAuthor body } } }`;
+
+interface Polled {
+  readonly number: number;
+  readonly updatedAt: string;
+  readonly lastEditedAt: string | null;
+  readonly timelineItems: {
+    readonly pageInfo: { readonly hasPreviousPage: boolean };
+    readonly nodes: readonly ({ updatedAt?: string; viewerDidAuthor?: boolean; body?: string } | null)[];
+  };
+}
+
 interface Listed {
   readonly number: number;
   readonly state: string;
@@ -51,8 +64,12 @@ export function githubTickets(api: GitHubApi, label: string): Tracker {
   return {
     async versions() {
       const blockers = await ifDependencies('issueDependenciesSummary { blockedBy totalBlockedBy }');
-      const selection = `number title lastEditedAt comments(last: 1) { totalCount nodes { updatedAt } } ${blockers}`;
-      const issues = await api.poll<Listed>(`label ${label}`, ['issues', `labels: [${JSON.stringify(label)}]`, selection]);
+      const selection = `number title lastEditedAt ${RECENT} ${blockers}`;
+      const issues = await api.poll<Polled>(
+        `label ${label}`,
+        ['issues', `labels: [${JSON.stringify(label)}]`, selection],
+        withoutOwnComments,
+      );
       return new Map(issues.map(([{ number }, version]) => [String(number), version]));
     },
     async read(id) {
@@ -96,4 +113,13 @@ export function githubTickets(api: GitHubApi, label: string): Tracker {
         await api.request('PATCH', `/issues/${id}`, { state: 'closed', state_reason: 'completed' });
     },
   };
+}
+
+/** Skein's comments change an issue's `updatedAt` too, so that counts only if the list does not show everything else. */
+function withoutOwnComments(issue: Polled): Polled {
+  const { nodes, pageInfo } = issue.timelineItems;
+  if (pageInfo.hasPreviousPage) return issue;
+  const others = nodes.filter((each) => ownKey({ viewerDidAuthor: false, body: '', ...each }) === undefined);
+  const times = [issue.lastEditedAt ?? '', ...others.map((each) => each?.updatedAt ?? '')];
+  return { ...issue, updatedAt: times.toSorted().at(-1)!, timelineItems: { pageInfo, nodes: others } };
 }

@@ -39,7 +39,9 @@ interface Review extends GitHubText {
 }
 
 /** Each query selects some of these fields. */
-interface Pull extends Readonly<Record<'id' | 'url' | 'title' | 'body' | 'headRefName' | 'headRefOid' | 'baseRefName', string>> {
+interface Pull extends Readonly<
+  Record<'id' | 'url' | 'title' | 'body' | 'updatedAt' | 'headRefName' | 'headRefOid' | 'baseRefName', string>
+> {
   readonly number: number;
   readonly state: 'OPEN' | 'MERGED' | 'CLOSED';
   readonly mergeable: 'MERGEABLE' | 'CONFLICTING' | 'UNKNOWN';

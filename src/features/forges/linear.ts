@@ -9,6 +9,8 @@ import type { ServiceClient, Tracker } from './types.ts';
 const OWN_ID_PREFIX = '5ce19c0d-e5ce-';
 const CLOSED_STATES = ['completed', 'canceled', 'duplicate'];
 const WRITES_REMEMBERED_MAX = 5000;
+/** Skein's status, its request to a person, and one more. */
+const COMMENTS_POLLED = 3;
 
 const USER = '{ email app isMe }';
 const BOT = 'botActor { name type }';
@@ -25,7 +27,8 @@ const RELATIONS: List = ['inverseRelations', 'first: 50', RELATION];
 const POLLED: List = [
   'issues',
   'first: 250, filter: $filter',
-  'identifier updatedAt comments(first: 1, orderBy: updatedAt) { nodes { updatedAt } }',
+  `identifier title description history(first: 1, orderBy: updatedAt) { nodes { updatedAt } }
+   comments(first: ${COMMENTS_POLLED}, orderBy: updatedAt) { nodes { id updatedAt } }`,
 ];
 const BLOCKED: List = [
   'issues',
@@ -161,7 +164,9 @@ export function linearTickets(
       for (const issue of await listIssues(BLOCKED, { ...active, hasBlockedByRelations: { eq: true } }))
         blockers.set(issue.identifier, await readBlockers(issue, cost));
       connection.recordPoll('issues', Math.max(cost.requests, cost.complexity));
-      return new Map(issues.map((issue) => [issue.identifier, digest([issue, blockers.get(issue.identifier) ?? []])]));
+      return new Map(
+        issues.map((issue) => [issue.identifier, digest([withoutOwnComments(issue), blockers.get(issue.identifier) ?? []])]),
+      );
     },
     async read(id) {
       const fields = `identifier title description url archivedAt state { type } team { key } user: creator ${USER} ${BOT}`;
@@ -219,6 +224,12 @@ export function linearTickets(
       await mutate('$id: String!, $state: String!', call, { id: issue.id, state: state.id });
     },
   };
+}
+
+/** Keeps the comment that someone else changed last. If Skein's fill the page, they may hide one, so they count. */
+function withoutOwnComments({ comments: { nodes }, ...issue }: Issue): unknown {
+  const other = nodes.find((each) => each?.id.startsWith(OWN_ID_PREFIX) === false);
+  return [issue, other ?? (nodes.length < COMMENTS_POLLED ? null : nodes)];
 }
 
 function isOpen({ state, trashed }: Issue): boolean {

@@ -6,7 +6,7 @@
 /** Text with everyone who had a hand in it. */
 export interface Authored {
   readonly text: string;
-  /** The account that wrote it, followed by those that edited it. An unknown or deleted account is the empty string. */
+  /** The account that wrote it, followed by those that edited it or may have. An unknown or deleted account is the empty string. */
   readonly authors: readonly string[];
 }
 
@@ -43,7 +43,7 @@ export interface Ticket extends Authored {
 
 /** A source of tickets. */
 export interface Tracker {
-  /** A version for each active ticket, by id. It changes with the ticket, its comments and its open blockers. */
+  /** A version for each active ticket, by id. It changes with the ticket, other people's comments and its open blockers. */
   versions(): Promise<ReadonlyMap<string, string>>;
   /** Null if the ticket does not exist any more. */
   read(id: string): Promise<Ticket | null>;

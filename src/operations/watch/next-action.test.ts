@@ -9,6 +9,7 @@ const description = { title: 'Fix it', text: 'Soon', by: 'owner' };
 const verdict = { state: 'landed', run: '1', commit: HEAD, heldChange: null, message: '', description: '', version: 'v' };
 const green = { name: 'ci', state: 'passed', summary: '', url: '' };
 const said = (id, text, more = {}) => ({ id, at: Number(id), text, authors: ['Owner'], ...more });
+const edited = said('1', 'Wait', { authors: ['owner', ''] });
 const approved = said('5', 'Fine', { review: 'approved' });
 
 /** The action for a published ticket with green CI, after these changes. */
@@ -61,8 +62,18 @@ test.for([
   ['a held follow-up', { state: { verdict: { ...verdict, state: 'held' } }, pull: { comments: [approved] } }, 'wait'],
   ['an unread comment', { pull: { comments: [said('1', 'Wait')] } }, 'round'],
   ['an unread comment after the last round', { pull: { comments: [said('1', 'Wait')] }, state: { feedbackRounds: 2 } }, 'wait'],
-  ['a comment that a stranger edited', { pull: { comments: [said('1', 'Wait', { authors: ['owner', 'stranger'] })] } }, 'merge'],
-  ['a description that a stranger edited', { ticket: { text: 'Other', authors: ['owner', ''] } }, 'merge'],
+  ['a comment that a stranger edited', { pull: { comments: [said('1', 'Wait', { authors: ['owner', 'stranger'] })] } }, 'report'],
+  ['an edited comment that was reported', { pull: { comments: [edited] }, handled: { remarks: ['1/withheld'] } }, 'wait'],
+  ['an approval after that', { pull: { comments: [edited, approved] }, handled: { remarks: ['1/withheld'] } }, 'merge'],
+  ['an edit of a comment that the agent has', { pull: { comments: [edited] }, handled: { remarks: ['1'] } }, 'merge'],
+  [
+    'an edited request for changes',
+    { pull: { comments: [{ ...edited, review: 'changes-requested' }] }, handled: { remarks: ['1'] } },
+    'wait',
+  ],
+  ["a stranger's edited comment", { pull: { comments: [{ ...edited, authors: ['stranger', ''] }] } }, 'merge'],
+  ['a description that a stranger edited', { ticket: { text: 'Other', authors: ['owner', ''] } }, 'report'],
+  ['an unchanged description that a stranger could edit', { ticket: { authors: ['owner', 'stranger'] } }, 'merge'],
   ['a comment that is too long', { pull: { comments: [said('1', 'x'.repeat(8000))] } }, 'refuse'],
 ])('%s', async ([, changes, expected]) => {
   expect((await decide(changes)).is).toBe(expected);

@@ -3,7 +3,7 @@ import { work } from '../../core/contracts/index.ts';
 import { sha256Hex } from '../../core/kernel/index.ts';
 import type { CommitCheck } from '../../features/forges/index.ts';
 import { type CodingVerdict, TEXT_CHARS_MAX } from '../coding/contract.ts';
-import type { Observation, Remark } from './observation.ts';
+import { descriptionId, type Observation, type Remark, type Withheld } from './observation.ts';
 import type { Handled, TicketState } from './ticket-state.ts';
 import { editText, remarkText, type Status } from './ticket-text.ts';
 
@@ -28,7 +28,8 @@ export interface RoundAction {
 
 export type Action =
   | RoundAction
-  | { readonly is: 'wait'; readonly status: Status }
+  | { readonly is: 'wait'; readonly status: Status; readonly handles?: Handled }
+  | { readonly is: 'report'; readonly handles: Handled; readonly withheld: Withheld }
   | { readonly is: 'retry'; readonly handles: Handled }
   /** Text that is too long for a reply. */
   | { readonly is: 'refuse'; readonly handles: Handled; readonly by: string; readonly chars: number }
@@ -43,6 +44,11 @@ export function nextAction(state: TicketState, seen: Observation, rules: Rules):
   const { pull } = seen;
   const fresh = seen.remarks.filter(({ id }) => handled.remarks?.includes(id) !== true);
   if (state.round !== null) return wait({ state: 'working' });
+  const given = [...(handled.remarks ?? []), handled.description && descriptionId(handled.description)];
+  const missed = seen.withheld.filter(({ id }) => !given.includes(id));
+  // Until the first round, the status speaks for the description.
+  const withheld = missed.find((one) => !given.includes(reportId(one)) && (one.at !== null || state.task !== null));
+  if (withheld !== undefined) return { is: 'report', withheld, handles: { remarks: [reportId(withheld)] } };
   const retries = fresh.filter(({ command }) => command === 'retry');
   if (retries.length > 0) return { is: 'retry', handles: { remarks: idsOf(retries), failedHead: null, conflictHead: null } };
   if (state.failure !== null) return wait({ state: 'failed', error: state.failure });
@@ -73,14 +79,14 @@ export function nextAction(state: TicketState, seen: Observation, rules: Rules):
   if (state.isRetried && verdict.state === 'not-done')
     return { is: 'round', reply: { text: 'Try again.', by: 'skein' }, handles: {} };
 
-  const obstacle = rules.merge === false ? '' : mergeObstacle(seen, fresh, verdict, rules);
+  const obstacle = rules.merge === false ? '' : mergeObstacle(seen, fresh, missed, verdict, rules);
   if (obstacle === null) return { is: 'merge', head: pull!.head };
   if (verdict.state === 'landed') return wait({ state: 'in-review', obstacle });
   return wait({ state: verdict.state === 'forgotten' ? 'not-done' : verdict.state });
 }
 
 /** If a stranger wrote the ticket, the named people's comments are the whole task. */
-function firstRound({ description, blockers }: Observation, fresh: readonly Remark[]): Action {
+function firstRound({ description, blockers, withheld }: Observation, fresh: readonly Remark[]): Action {
   if (blockers.length > 0) return wait({ state: 'blocked', blockers });
   const remarks = fresh.filter(isMessage);
   const title =
@@ -89,7 +95,8 @@ function firstRound({ description, blockers }: Observation, fresh: readonly Rema
       .split(/[\r\n]/, 1)[0]!
       .slice(0, TITLE_CHARS_MAX)
       .toWellFormed();
-  if (title === undefined) return wait({ state: 'needs-description' });
+  if (title === undefined)
+    return { is: 'wait', status: { state: 'needs-description' }, handles: { remarks: withheld.map(reportId) } };
   const text = [description?.text ?? '', ...remarks.map(remarkText)].join(SEPARATOR).trim();
   if (text.length > TEXT_CHARS_MAX)
     return wait({
@@ -136,13 +143,21 @@ function fromForge({ handled }: TicketState, { pull }: Observation, verdict: Cod
 }
 
 /** What a merge waits for; null if nothing. */
-function mergeObstacle(seen: Observation, fresh: readonly Remark[], verdict: CodingVerdict, rules: Rules): string | null {
+function mergeObstacle(
+  seen: Observation,
+  fresh: readonly Remark[],
+  missed: readonly Withheld[],
+  verdict: CodingVerdict,
+  rules: Rules,
+): string | null {
   const { pull, blockers, remarks } = seen;
   if (pull === null || pull.head !== verdict.commit || pull.hasConflict === null) return 'the forge to examine the latest commit';
   if (verdict.state !== 'landed' && verdict.state !== 'needs-input') return 'the agent';
   if (pull.hasConflict) return 'a conflict to be resolved';
   if (blockers.length > 0) return 'the tickets that block it';
   if (pull.checks.some(({ state }) => state !== 'passed')) return 'CI to pass';
+  if (missed.some(({ at }) => at !== null && remarks.every((one) => one.at <= at)))
+    return 'a new comment in place of the edited one';
   const decisions = remarks.filter(({ review }) => review === 'approved' || review === 'changes-requested');
   const latest = [...new Map(decisions.map((one) => [one.by, one])).values()];
   if (!latest.every(isApproval)) return 'the approval of everyone who requested changes';
@@ -155,6 +170,10 @@ function mergeObstacle(seen: Observation, fresh: readonly Remark[], verdict: Cod
 
 function wait(status: Status): Action {
   return { is: 'wait', status };
+}
+
+function reportId({ id }: Withheld): string {
+  return `${id}/withheld`;
 }
 
 function isApproval({ review }: Remark): boolean {

@@ -22,6 +22,15 @@ export interface Description {
   readonly by: string;
 }
 
+/** A named person's text that someone else has edited, or may have. The text itself is not kept. */
+export interface Withheld {
+  /** The comment's id, or `descriptionId`. */
+  readonly id: string;
+  readonly by: string;
+  /** When the comment was written. Null for the ticket's title and description. */
+  readonly at: number | null;
+}
+
 export interface Observation {
   /** It is open, and a named person has labelled it. */
   readonly isActive: boolean;
@@ -34,6 +43,7 @@ export interface Observation {
   readonly attributes?: NonNullable<TaskTicket['attributes']>;
   /** From the ticket and the pull request, oldest first. */
   readonly remarks: readonly Remark[];
+  readonly withheld: readonly Withheld[];
   readonly pull: Omit<ForgePullRequest, 'comments'> | null;
   /** Of the ticket's run, if it is on this machine. */
   readonly runVersion: string | null;
@@ -55,6 +65,12 @@ export async function observe(sources: Sources, id: string, pullNumber: number |
   const isNamed = (account: string): boolean => people.has(account.toLowerCase());
   const isTrusted = ({ authors }: Authored): boolean => authors.length > 0 && authors.every(isNamed);
   const { comments = [], ...pull } = read ?? {};
+  const isWithheld = (text: Authored): boolean => isNamed(text.authors[0] ?? '') && !isTrusted(text);
+  const all = [...(ticket?.comments ?? []), ...comments].toSorted((a, b) => a.at - b.at);
+  const withheld: Withheld[] = all
+    .filter(isWithheld)
+    .map(({ id: comment, authors, at }) => ({ id: comment, by: authors[0]!, at }));
+  if (ticket !== null && isWithheld(ticket)) withheld.push({ id: descriptionId(ticket), by: ticket.authors[0]!, at: null });
   const isLabelled = ticket?.isActive === true;
   return {
     isActive: isLabelled && isNamed(ticket.labelledBy),
@@ -63,13 +79,19 @@ export async function observe(sources: Sources, id: string, pullNumber: number |
     reference: ticket?.reference ?? '',
     blockers: ticket?.blockers ?? [],
     ...(ticket?.attributes === undefined ? {} : { attributes: ticket.attributes }),
-    remarks: [...(ticket?.comments ?? []), ...comments]
-      .filter(isTrusted)
-      .toSorted((a, b) => a.at - b.at)
-      .flatMap(remarksOf),
+    remarks: all.flatMap((one) => {
+      // Editing a request for changes does not withdraw it.
+      if (isWithheld(one) && one.review === 'changes-requested') return remarksOf({ ...one, text: '' });
+      return isTrusted(one) ? remarksOf(one) : [];
+    }),
+    withheld,
     pull: read === null ? null : (pull as Observation['pull']),
     runVersion: (await sources.runVersions()).get(taskKey(id)) ?? null,
   };
+}
+
+export function descriptionId({ title, text }: Pick<Description, 'title' | 'text'>): string {
+  return `description-${sha256Hex(JSON.stringify([title, text])).slice(0, 16)}`;
 }
 
 /** The coding agent's task for a ticket. It is also valid in the name of a branch. */

@@ -1,7 +1,7 @@
 /** The words of the service: what it tells the agent, and what it writes on tickets. */
 import { work } from '../../core/contracts/index.ts';
 import type { CommitCheck } from '../../features/forges/index.ts';
-import type { Description, Remark } from './observation.ts';
+import type { Description, Remark, Withheld } from './observation.ts';
 import type { TicketState } from './ticket-state.ts';
 
 export type Status =
@@ -33,7 +33,7 @@ export function statusText(status: Status, { verdict, pull }: TicketState, branc
       return text(`blocked by ${status.blockers.join(', ')}`);
     case 'needs-description':
       return text(
-        'not started: someone who is not a named person wrote or edited this ticket',
+        'not started: someone who is not a named person wrote this ticket, or may have edited it',
         '',
         'Describe the work in a comment. The agent sees only what named people write.',
       );
@@ -84,6 +84,12 @@ export function requestComment({ summary, detail, next }: StatusText): string {
 
 export function refusalComment(by: string, chars: number): string {
   return `**Skein:** a message of \`${by}\` was not given to the agent. It has ${chars} characters, and the limit is ${work.REPLY_CHARS_MAX}. Send it in several comments.`;
+}
+
+export function withheldComment({ by, at }: Withheld): string {
+  const what =
+    at === null ? 'the current title and description were' : `the comment of \`${by}\` from ${new Date(at).toUTCString()} was`;
+  return `**Skein:** ${what} not given to the agent, because someone who is not a named person may have edited the text. Write what the agent should know in a new comment, and do not edit it.`;
 }
 
 export function remarkText({ by, text, path, line }: Remark): string {

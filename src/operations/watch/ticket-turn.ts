@@ -69,6 +69,11 @@ export class TicketTurn {
         await this.#write('comment', () => tracker.comment(this.#id, `long-${shortHash(action.handles)}`, comment));
         return seen;
       }
+      case 'report': {
+        const comment = text.withheldComment(action.withheld);
+        await this.#write('comment', () => tracker.comment(this.#id, `withheld-${shortHash(action.handles)}`, comment));
+        return seen;
+      }
       case 'publish': {
         const { task, verdict, handled } = this.#state;
         const title = handled.description?.title ?? task!.title;

@@ -116,8 +116,7 @@ export function trackerConformance(getService: () => TrackerService): void {
     const { authors, ...rest } = (await tracker.read(id))!;
     expect(rest).toMatchObject({ title: 'Renamed', text: 'Edited', labelledBy: service.account('Ada') });
     expect(authors[0]).toBe(service.account('eve'));
-    const editors: Person[] = service.revealsEditors ? ['Ada', 'bob'] : ['bob'];
-    expect(authors.slice(1).toSorted()).toEqual(editors.map((each) => service.account(each)));
+    expect(authors.slice(1).toSorted()).toEqual([service.revealsEditors ? service.account('Ada') : '', service.account('bob')]);
   });
 
   it('changes the version with the ticket, its comments and its open blockers', async () => {
@@ -134,6 +133,29 @@ export function trackerConformance(getService: () => TrackerService): void {
       await change();
       await expectChange();
       expect((await tracker.read(id))!.blockers).toEqual(blockers);
+    }
+  });
+
+  it("keeps the version after its own comments, which hide nobody else's change", async () => {
+    const id = await ticket();
+    const before = await tracker.versions();
+    await tracker.comment(id, 'status', 'Queued');
+    await tracker.comment(id, 'status', 'Working');
+    await tracker.comment(id, 'question', 'Which one?');
+    expect(await (await open()).versions()).toEqual(before);
+    const expectChange = versionWatcher(() => tracker.versions(), id);
+    await expectChange();
+    for (const change of [
+      () => service.comment('bot', id, 'A person who uses the same account'),
+      () => service.edit('Ada', id, { title: 'Renamed' }),
+      () => service.edit('Ada', id, { body: 'Edited' }),
+      async () => (await service.label('bob', id, label, false), service.label('bob', id, label, true)),
+      async () => (await service.comment('Ada', id, 'This one'), tracker.comment(id, 'third', 'Thanks')),
+    ]) {
+      await change();
+      await tracker.comment(id, 'status', `Step ${++serial}`);
+      await tracker.comment(id, 'question', `Question ${serial}`);
+      await expectChange();
     }
   });
 

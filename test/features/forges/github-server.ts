@@ -107,7 +107,7 @@ export class GitHubServer {
   label(by: string, number: number, name: string): void {
     const item = this.#touch(number);
     item.labels.push({ name });
-    item.timelineItems.push({ __typename: 'LabeledEvent', actor: actor(by), label: { name } });
+    item.events.push(this.#node('LabeledEvent', { actor: actor(by), label: { name } }));
   }
 
   unlabel(number: number, name: string): void {
@@ -121,7 +121,7 @@ export class GitHubServer {
     { title, body, state, base }: Partial<Record<'title' | 'body' | 'state' | 'base', string>>,
   ): void {
     const item = this.#touch(number);
-    if (title !== undefined) item.timelineItems.push({ __typename: 'RenamedTitleEvent', actor: actor(by) });
+    if (title !== undefined) item.events.push(this.#node('RenamedTitleEvent', { actor: actor(by) }));
     if (body !== undefined) this.editText(by, item, body);
     Object.assign(item, {
       title: title ?? item.title,
@@ -322,7 +322,13 @@ export class GitHubServer {
     const number = this.#numbers++;
     const url = `${this.url}/${REPOSITORY}/${type === 'Issue' ? 'issues' : 'pull'}/${number}`;
     const repository = { nameWithOwner: REPOSITORY, viewerDefaultMergeMethod: 'SQUASH' };
-    const lists = { labels: [], timelineItems: [], comments: [] };
+    const timelineItems = ({ itemTypes }) => {
+      const { events, comments } = this.items.get(number);
+      return [...events, ...(itemTypes.includes('ISSUE_COMMENT') ? comments : [])].toSorted(
+        (a, b) => a.databaseId - b.databaseId,
+      );
+    };
+    const lists = { labels: [], events: [], timelineItems, comments: [] };
     this.items.set(number, this.#text(type, by, body, { number, title, url, state: 'OPEN', repository, ...lists, ...fields }));
     return this.items.get(number);
   }

@@ -129,6 +129,16 @@ describe('GitHub', () => {
     expect([large.usage.requests, large.violations]).toEqual([12, []]);
   });
 
+  it('notices an edit of a comment that is older than those in the list', async () => {
+    const number = github.issue('ada', 'Title', '', ['long']);
+    const [first] = Array.from({ length: 21 }, () => github.comment('ada', number, 'Text'));
+    const tickets = (await open(github)).tickets('long');
+    const before = await tickets.versions();
+    github.editText('ada', first, 'Edited');
+    github.items.get(number).updatedAt = first.updatedAt;
+    expect(await tickets.versions()).not.toEqual(before);
+  });
+
   it('polls with smaller pages after a query has timed out', async () => {
     await using proxy = await startProxy(github.url);
     for (let i = 0; i < 30; i++) github.issue('ada', 'Title', '', ['slow']);
@@ -151,7 +161,10 @@ describe('GitHub', () => {
       await using server = await startProxy(github.url);
       const tickets = (await open(github, { SKEIN_FORGE_URL: server.url })).tickets('recent');
       await tickets.versions();
-      const page = { nodes: [{ number, updatedAt }], pageInfo: {} };
+      const page = {
+        nodes: [{ number, updatedAt, lastEditedAt: updatedAt, timelineItems: { nodes: [], pageInfo: {} } }],
+        pageInfo: {},
+      };
       server.fault = {
         status: 200,
         headers: { date },

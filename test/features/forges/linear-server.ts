@@ -75,6 +75,7 @@ export class LinearServer {
       actor,
       botActor,
       createdAt,
+      updatedAt: createdAt,
       addedLabelIds:
         fields.labels?.filter((name) => !issue.labels.some((old) => old.name === name)).map((name) => toLabel(name).id) ?? null,
       toTitle: fields.title ?? null,
@@ -94,7 +95,7 @@ export class LinearServer {
       throw new Error('id must be a UUID v4');
     const action = this.#action(by);
     const comment = { id: commentId, body: rewrite(body), externalUser: null, updatedAt: action.createdAt, ...action };
-    this.#find(id).stored.push(comment);
+    Object.assign(this.#find(id), { updatedAt: action.createdAt }).stored.push(comment);
     return comment;
   }
 

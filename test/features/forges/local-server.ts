@@ -101,7 +101,11 @@ export class GraphqlService {
     const size = first ?? last ?? 0;
     if (size < 1 || size > this.#pageSizeMax) throw new Error(`a page must have 1 to ${this.#pageSizeMax} nodes`);
     const start = last === undefined ? Number(atob(after ?? '')) : Math.max(0, all.length - last);
-    const pageInfo = { hasNextPage: start + size < all.length, endCursor: btoa(String(start + size)) };
+    const pageInfo = {
+      hasPreviousPage: start > 0,
+      hasNextPage: start + size < all.length,
+      endCursor: btoa(String(start + size)),
+    };
     return {
       ...Object.fromEntries(Object.entries(all)),
       nodes: all.slice(start, start + size),
