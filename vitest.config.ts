@@ -58,7 +58,7 @@ const LONG = [
   'examples/delegation/demonstration.test.ts',
   'examples/incident/main.test.ts',
   'examples/{trading,watch}/main.test.ts',
-  'test/operations/watch.test.ts',
+  'test/operations/watch{,-linear}.test.ts',
   'test/features/flow/{example,killed}.test.ts',
   'test/features/memory/{cutting-world,verbs}.test.ts',
   'test/features/mesh/{cascade,halted,interrupted,known}.test.ts',

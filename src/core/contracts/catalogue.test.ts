@@ -62,6 +62,7 @@ const NUMBERS = [
   '109 work.intent.cancel-task.v1',
   '110 work.intent.delivery.v1',
   '111 work.intent.reply.v1',
+  '112 work.intent.outward.v1',
   '200 fleet.event.offer.v1',
   '201 fleet.intent.need.v1',
   '202 fleet.intent.request.v1',

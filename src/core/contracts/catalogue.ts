@@ -51,6 +51,7 @@ export const CATALOGUE: readonly (readonly [number: number, contract: Contract])
   [109, work.CancelTaskIntent],
   [110, work.DeliveryIntent],
   [111, work.ReplyIntent],
+  [112, work.OutwardIntent],
 
   [200, fleet.OfferEvent],
   [201, fleet.NeedIntent],

@@ -54,15 +54,17 @@ const SIGNED_INTENTS: Readonly<Record<SignedVerb, Contract>> = {
   'add-task': work.AddTaskIntent,
   'cancel-task': work.CancelTaskIntent,
   delivery: work.DeliveryIntent,
+  outward: work.OutwardIntent,
   reply: work.ReplyIntent,
 };
 
-/** Why the run is opened: it is new, it continues with these limits, or a person's decision or landing is to be recorded. */
+/** Why the run is opened: it is new, it continues with these limits, or a person's decision, a landing or an outward action is to be recorded. */
 export type Beginning =
   | { readonly kind: 'start'; readonly spec: work.RunSpec }
   | ({ readonly kind: 'resume' } & Omit<work.Resume, 'run'>)
   | { readonly kind: 'review'; readonly review: work.Review }
-  | { readonly kind: 'delivery'; readonly delivery: work.Delivery };
+  | { readonly kind: 'delivery'; readonly delivery: work.Delivery }
+  | { readonly kind: 'outward'; readonly outward: work.Outward };
 
 export interface LiveOptions {
   readonly repository: string;
@@ -267,6 +269,7 @@ export async function openLive(options: LiveOptions): Promise<LiveRun> {
         case 'add-task':
         case 'cancel-task':
         case 'reply':
+        case 'outward':
         case 'delivery': {
           const data = { ...(request[request.verb] as object), run };
           if (!(await isProven(places, request.verb, data, request['proof'])))
@@ -290,6 +293,7 @@ export async function openLive(options: LiveOptions): Promise<LiveRun> {
     if (beginning.kind === 'start') await host.say(work.RunIntent, beginning.spec);
     else if (beginning.kind === 'review') await host.say(work.ReviewIntent, beginning.review);
     else if (beginning.kind === 'delivery') await host.say(work.DeliveryIntent, beginning.delivery);
+    else if (beginning.kind === 'outward') await host.say(work.OutwardIntent, beginning.outward);
     else {
       const { kind: _kind, ...resume } = beginning;
       await host.say(work.ResumeIntent, { run, ...resume });

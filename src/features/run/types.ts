@@ -537,9 +537,13 @@ export interface RunEvidence {
     | null;
 }
 
-export type PullRequest =
+export type PullRequest = (
   | { readonly published: true; readonly url: string; readonly updated?: true }
-  | { readonly published: false; readonly why: string; readonly commands: readonly string[] };
+  | { readonly published: false; readonly why: string; readonly commands: readonly string[] }
+) & {
+  /** Set if the ledger could not record what was sent. */
+  readonly notes?: readonly string[];
+};
 
 /** One result of `Runs.publishTasks`. */
 export type TaskPullRequest = PullRequest & {

@@ -334,6 +334,7 @@ export class CodingTask {
     // Only ids, because a ledger cannot be erased.
     const { remembered = [], notes = [] } = view.memory ?? {};
     const lines = [...remembered.map(({ id, author }) => `remembered ${id} by ${author}`), ...notes, ...failures];
+    for (const { state, via } of notifier?.sent ?? []) lines.push(`sent a ${state} notification by ${via}`);
     await this.#save(
       this.#state,
       lines.map((note) => ({ note })),

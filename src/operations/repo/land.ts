@@ -13,11 +13,16 @@ import type {
   TaskPullRequest,
 } from '../../features/run/types.ts';
 import type { Resolver } from '../../features/run/delivery/resolve-conflicts.ts';
+import type { LandSite } from '../../features/run/delivery/land-run.ts';
+import type { Beginning } from '../../features/run/live.ts';
 import { type Site, storedRun } from './run-records.ts';
 
 // A host that is starting or closing owns the store, but does not listen.
 const RECORD_TRIES = 150;
 const RECORD_RETRY_MS = 200;
+const ACTIONS_PER_MESSAGE = 100;
+
+type Entry = Extract<Beginning, { kind: 'delivery' | 'outward' }>;
 
 export async function land(
   site: Site,
@@ -36,25 +41,39 @@ export async function land(
   const landed = await landRun(site, stored.value.view, tasks, options, resolve);
   if (!landed.ok || landed.value.how === 'already there') return landed;
   const { branch, from, to, notes = [] } = landed.value;
-  const failure = await record(site, { run, by, branch, from, to }).catch(messageOf);
+  const failure = await record(site, by, (person) => ({
+    kind: 'delivery',
+    delivery: { run, by: person, branch, from, to },
+  })).catch(messageOf);
   if (failure === null) return landed;
   return { ok: true, value: { ...landed.value, notes: [...notes, `the ledger may not have this landing: ${failure}`] } };
 }
 
+/** Writes what has left the machine to the run's ledger. Returns a sentence if that failed. */
+export async function recordSent(site: Site, run: string, all: readonly work.OutwardAction[]): Promise<string[]> {
+  for (let start = 0; start < all.length; start += ACTIONS_PER_MESSAGE) {
+    const actions = all.slice(start, start + ACTIONS_PER_MESSAGE);
+    const failure = await record(site, '', (by) => ({ kind: 'outward', outward: { run, by, actions } })).catch(messageOf);
+    if (failure !== null) return [`the ledger may not have what was sent: ${failure}`];
+  }
+  return [];
+}
+
 /** Tells the run's host, or opens the run for it. Returns why that failed, or null. */
-async function record(site: Site, delivery: work.Delivery): Promise<string | null> {
+async function record(site: Site, by: string, entryBy: (person: string) => Entry): Promise<string | null> {
   const { personOf, sendSigned } = await import('../../features/run/delivery/signed-commands.ts');
-  const named = { ...delivery, by: await personOf(site.repository, delivery.by) };
+  const entry = entryBy(await personOf(site.repository, by));
+  const data = entry.kind === 'delivery' ? entry.delivery : entry.outward;
   for (let tries = 0; tries < RECORD_TRIES; tries++) {
-    const stored = await storedRun(site, delivery.run);
+    const stored = await storedRun(site, data.run);
     if (!stored.ok) return stored.problem.what;
     const { view, reading } = stored.value;
     if (reading.owner === null) {
       if (view.run.endedAt === null) return 'the run was interrupted';
-      const live = await (await import('./run-start.ts')).reopenRun(site, view, { kind: 'delivery', delivery: named });
+      const live = await (await import('./run-start.ts')).reopenRun(site, view, entry);
       return live.ok ? live.value.ended.then(() => null) : live.problem.what;
     }
-    const reply = await sendSigned(site.places, 'delivery', named);
+    const reply = await sendSigned(site.places, entry.kind, data);
     if (reply.kind === 'answer') return reply.answer.ok ? null : reply.answer.detail;
     if (reply.kind === 'no-answer') return reply.detail;
     await sleep(RECORD_RETRY_MS);
@@ -71,7 +90,8 @@ export async function publish(
   const stored = await storedRun(site, run);
   if (!stored.ok) return stored;
   const { publishRun } = await import('../../features/run/delivery/publish-run.ts');
-  return publishRun(site, stored.value.view, text, options, resolverFor(site, run, options));
+  const { view } = stored.value;
+  return recording(site, run, (noting) => publishRun(noting, view, text, options, resolverFor(site, run, options)), withNotes);
 }
 
 export async function publishTasks(
@@ -83,7 +103,34 @@ export async function publishTasks(
   const stored = await storedRun(site, run);
   if (!stored.ok) return stored;
   const publishing = await import('../../features/run/delivery/publish-tasks.ts');
-  return publishing.publishTasks(site, stored.value.view, tasks, options, resolverFor(site, run, options));
+  return recording(
+    site,
+    run,
+    (noting) => publishing.publishTasks(noting, stored.value.view, tasks, options, resolverFor(site, run, options)),
+    (results, notes) => results.map((result) => withNotes(result, notes)),
+  );
+}
+
+/** Also records what a command that failed has sent. */
+async function recording<T>(
+  site: Site,
+  run: string,
+  send: (site: LandSite) => Promise<Outcome<T>>,
+  annotate: (value: T, notes: readonly string[]) => T,
+): Promise<Outcome<T>> {
+  const actions: work.OutwardAction[] = [];
+  const outcome = await send({ ...site, onSent: (action) => actions.push(action) }).catch(async (error: unknown) => {
+    await recordSent(site, run, actions);
+    throw error;
+  });
+  const notes = await recordSent(site, run, actions);
+  if (notes.length === 0) return outcome;
+  if (outcome.ok) return { ok: true, value: annotate(outcome.value, notes) };
+  return { ok: false, problem: { ...outcome.problem, details: [...outcome.problem.details, ...notes] } };
+}
+
+function withNotes<T extends PullRequest>(result: T, notes: readonly string[]): T {
+  return { ...result, notes };
 }
 
 function resolverFor(site: Site, run: string, options: ResolveOptions): Resolver | undefined {

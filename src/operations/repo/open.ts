@@ -14,7 +14,7 @@ import type { Outcome } from '../../platform/types.ts';
 import { isRestoring } from '../backup/restoring.ts';
 import type { Fleet, OpenFleet, Runs } from './types.ts';
 import { type Site, listRuns, readRun, runMetrics, runEvidence, saveReport, savedReport, siteOfRun } from './run-records.ts';
-import { land, publish, publishTasks } from './land.ts';
+import { land, publish, publishTasks, recordSent } from './land.ts';
 import { orderHalt } from './run-halts.ts';
 import { verifyOne, verifyAll, prove, replay, explain, fork, readLetters, decideLetter } from './ledger-queries.ts';
 
@@ -87,6 +87,11 @@ export function actingFor(fleet: Fleet, person: string): Fleet {
 /** The same repository, where every run that is started, resumed, replied to or reviewed uses `memory` in place of the repository's. */
 export function usingMemory(runs: Fleet, memory: AgentMemory): Fleet {
   return fleetAt({ ...sites.get(runs)!, memory });
+}
+
+/** Writes notifications to the run's ledger. Returns a sentence if that failed. */
+export function recordNotifications(runs: Fleet, run: string, sent: Parameters<typeof recordSent>[2]): Promise<string[]> {
+  return recordSent(sites.get(runs)!, run, sent);
 }
 
 function fleetAt(site: Site): Fleet {

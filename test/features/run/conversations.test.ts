@@ -6,6 +6,8 @@ import { createServer } from 'node:http';
 import { dirname, join } from 'node:path';
 import { text as readAll } from 'node:stream/consumers';
 import { afterEach, expect, it, vi } from 'vitest';
+import { Notifier } from '../../../src/features/run/delivery/notifications.ts';
+import { sentBy } from './moving-main.ts';
 import { skein, typedHere } from './process.ts';
 import { git, repository } from './repositories.ts';
 
@@ -138,4 +140,15 @@ it('a person is notified once, by a webhook or a command, and again only after a
   vi.stubEnv('SKEIN_NOTIFY', 'cat > ../notification');
   await typed(top, 'reply', 'm', '-m', 'guess');
   expect(JSON.parse(readFileSync(join(top, '../notification'), 'utf8'))).toMatchObject({ next: 'skein reply 1 m -m TEXT' });
+  const sent = { sent: 'notification', task: 'm', state: 'needs-input' };
+  expect(await sentBy(top)).toMatchObject([
+    { ...sent, via: 'webhook' },
+    { ...sent, via: 'command' },
+  ]);
+  expect(await typed(top, 'verify', '1')).toMatchObject({ code: 0, findings: [] });
+
+  await typed(top, 'halt');
+  const notifier = new Notifier(top, '1', 'touch ../halted');
+  notifier.see({ run: { spec: { run: '1' } }, tasks: [{ spec: { id: 'other' }, state: 'held', step: 1 }] });
+  expect([await notifier.close(), existsSync(join(top, '../halted'))]).toEqual([[expect.stringContaining('nothing can start')], false]);
 });

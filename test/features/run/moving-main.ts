@@ -1,6 +1,7 @@
 /** A repository whose main moves while a run works, and an agent that follows the scripts which a test gives it. */
 import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
+import { openRuns } from '../../../src/operations/repo/index.ts';
 import { typedHere } from './process.ts';
 import { git, repository } from './repositories.ts';
 
@@ -49,6 +50,12 @@ echo $s >> ${outside}/calls; printf %s "$SKEIN_PROMPT" > ${outside}/prompt; sh $
       return all;
     },
   };
+}
+
+/** What the ledger of run 1 says was sent. */
+export async function sentBy(top) {
+  const { ledger } = await (await openRuns(top)).value.evidence('1', []);
+  return ledger.rows.flatMap(({ body }) => (body?.sent === undefined ? [] : body));
 }
 
 /** Null deletes a file. */

@@ -2,7 +2,7 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, expect, it, vi } from 'vitest';
-import { commit, project } from './moving-main.ts';
+import { commit, project, sentBy } from './moving-main.ts';
 import { git } from './repositories.ts';
 
 const TIMEOUT = { timeout: 180_000 };
@@ -49,7 +49,7 @@ function hosted(name, files) {
 }
 
 it("publishing a run again keeps people's commits and edits, and resolves a conflict with main", TIMEOUT, async () => {
-  const { origin, run, typed, reply, pulls, edit, push, calls } = hosted('pr-run', { notes: 'one\n' });
+  const { top, origin, run, typed, reply, pulls, edit, push, calls } = hosted('pr-run', { notes: 'one\n' });
   await run({ m: 'echo task >> notes' });
   expect(await typed('pr')).toMatchObject({ code: 0, url: 'https://example.invalid/pull/1', title: 'Task m' });
   edit(0, { title: 'WIP: Task m', body: `Mine\n\n${pulls()[0].body}` });
@@ -66,10 +66,18 @@ it("publishing a run again keeps people's commits and edits, and resolves a conf
     'one\ntask\nmain',
   ]);
   expect(calls()).toEqual(['merge']);
+
+  const pull = { sent: 'pull-request', branch: 'skein/1', url: 'https://example.invalid/pull/1' };
+  const pushed = { sent: 'push', remote: 'origin', commit: git(origin, 'rev-parse', 'skein/1') };
+  await typed('halt');
+  expect(await typed('pr')).toMatchObject({ code: 3 });
+  expect(await sentBy(top)).toMatchObject([{ sent: 'push' }, { ...pull, isNew: true }, pushed, { ...pull, isNew: false }]);
+  expect(await typed('verify', '1')).toMatchObject({ code: 0, findings: [] });
+  expect(await typed('replay', '1')).toMatchObject({ code: 0 });
 });
 
 it('tasks are stacked on those that they need or build on, and one failure does not stop the others', TIMEOUT, async () => {
-  const { origin, other, run, typed, reply, pulls, push, calls } = hosted('pr-tasks', { notes: 'one\n' });
+  const { top, origin, other, run, typed, reply, pulls, push, calls } = hosted('pr-tasks', { notes: 'one\n' });
   const tasks = { a: 'echo a > a', b: 'echo b > b', 'both, needs: a, b': 'echo > both', taken: 'echo > taken' };
   expect(await run(tasks)).toMatchObject({ code: 0 });
   git(other, 'push', '-q', 'origin', 'main:refs/heads/skein/1-taken');
@@ -84,6 +92,7 @@ it('tasks are stacked on those that they need or build on, and one failure does 
       .map(({ head, baseRefName }) => `${head} ${baseRefName}`)
       .toSorted(),
   ).toEqual(['skein/1-a main', 'skein/1-b main', 'skein/1-both skein/1-b']);
+  expect((await sentBy(top)).flatMap(({ url }) => url ?? [])).toEqual(pulls().map(({ url }) => url));
   const filesOf = (task) => git(origin, 'diff', '--name-only', `main...skein/1-${task}`).split('\n');
   expect(['a', 'b', 'both'].map(filesOf)).toEqual([['a'], ['b'], ['a', 'b', 'both']]);
 

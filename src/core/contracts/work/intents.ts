@@ -140,5 +140,16 @@ export type Delivery = Static<typeof Delivery>;
 /** A person has landed the run's commits on a branch of the repository. It is only recorded. */
 export const DeliveryIntent: Contract<Delivery> = builtInContract('work.intent.delivery.v1', Delivery);
 
+const OutwardAction = Type.Union([
+  Type.Object({ sent: Type.Literal('push'), remote: Type.String(), branch: Type.String(), commit: Sha }, closed),
+  Type.Object({ sent: Type.Literal('pull-request'), branch: Type.String(), url: Type.String(), isNew: Type.Boolean() }, closed),
+  Type.Object({ sent: Type.Literal('notification'), task: Name, state: Name, via: Name }, closed),
+]);
+export type OutwardAction = Static<typeof OutwardAction>;
+const Outward = Type.Object({ run: Name, by: Name, actions: Type.Array(OutwardAction) }, closed);
+export type Outward = Static<typeof Outward>;
+/** Skein has pushed, published or sent these for the run. They are only recorded. */
+export const OutwardIntent: Contract<Outward> = builtInContract('work.intent.outward.v1', Outward);
+
 /** A task that a probe found. It is validated first, because a probe may be a third-party program. */
 export const TaskFound: Contract<TaskSpec> = builtInContract('work.event.task-found.v1', TaskSpec, { minor: 1 });

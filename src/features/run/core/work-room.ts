@@ -56,6 +56,7 @@ export class WorkRoom implements Room<RoomInput, WorkQuestion, WorkView> {
     work.CancelTaskIntent,
     work.DeliveryIntent,
     work.ReplyIntent,
+    work.OutwardIntent,
   ];
   readonly #state: RunState = new RunState();
   readonly #stopping: Stopping = new Stopping(this.#state);
@@ -126,6 +127,8 @@ export class WorkRoom implements Room<RoomInput, WorkQuestion, WorkView> {
         return this.#control.cancel(envelope.data as work.CancelTask);
       case work.DeliveryIntent.type:
         return this.#sessions.onDelivery(envelope.data as work.Delivery);
+      case work.OutwardIntent.type:
+        return this.#sessions.onOutward(envelope.data as work.Outward);
       case work.ReplyIntent.type:
         return this.#replies.receive(envelope.data as work.Reply);
       case work.ResumeIntent.type: {

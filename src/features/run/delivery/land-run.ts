@@ -32,6 +32,8 @@ export interface LandSite {
   readonly repository: string;
   readonly places: Places;
   readonly halts: Halts;
+  /** Called after each push and each change of a pull request. */
+  readonly onSent?: (action: work.OutwardAction) => void;
 }
 
 export async function landRun(

@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import type { work } from '../../../core/contracts/index.ts';
 import { messageOf } from '../../../core/kernel/index.ts';
 import { shellWord } from '../../../core/kernel/shell-quote.ts';
+import { Halts } from '../../../platform/halt/halts.ts';
 import { placesOf } from '../../../runtime/embedded/places.ts';
 import type { RunView } from '../types.ts';
 import { asUser } from './as-user.ts';
@@ -11,6 +12,8 @@ import { asUser } from './as-user.ts';
 const TIMEOUT_MS = 10_000;
 
 export class Notifier {
+  /** What was sent, for the ledger. It names neither the command nor the URL, which may hold a secret. */
+  readonly sent: Extract<work.OutwardAction, { sent: 'notification' }>[] = [];
   readonly #repository: string;
   readonly #target: string;
   readonly #marker: string;
@@ -33,8 +36,14 @@ export class Notifier {
       if (this.#seen.has(key)) continue;
       this.#seen.add(key);
       this.#sending = this.#sending
-        .then(() => this.#send(JSON.stringify(this.#documentOf(run.spec.run, task))))
-        .then(() => appendFileSync(this.#marker, `${key}\n`))
+        .then(async () => {
+          const halted = await new Halts(placesOf(this.#repository)).refusal([`run/${run.spec.run}`, ...(run.spec.scopes ?? [])]);
+          if (halted !== null) throw new Error(halted.what);
+          const via = /^https?:\/\//i.test(this.#target) ? 'webhook' : 'command';
+          await this.#send(via, JSON.stringify(this.#documentOf(run.spec.run, task)));
+          this.sent.push({ sent: 'notification', task: task.spec.id, state: task.state, via });
+          appendFileSync(this.#marker, `${key}\n`);
+        })
         .catch(
           (error: unknown) =>
             void this.#failures.add(`a notification failed, and is sent again on a resume: ${messageOf(error)}`),
@@ -65,8 +74,8 @@ export class Notifier {
     };
   }
 
-  async #send(body: string): Promise<void> {
-    if (!/^https?:\/\//i.test(this.#target)) {
+  async #send(via: 'webhook' | 'command', body: string): Promise<void> {
+    if (via === 'command') {
       const { exitCode, ended, stderr } = await asUser(this.#repository, ['sh', '-c', this.#target], body, TIMEOUT_MS);
       if (exitCode !== 0) throw new Error(`the command ended with ${exitCode ?? ended}: ${stderr.toString().trim().slice(-200)}`);
       return;

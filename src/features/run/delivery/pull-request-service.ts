@@ -72,11 +72,11 @@ export class PullRequestService {
   /** Never with force, so nothing that a person pushed is lost. */
   async push(source: string, branch: string, next: string = this.#again): Promise<void> {
     await this.checkHalts();
-    await this.#run(
-      ['git', 'push', this.target.remote, `${source}:refs/heads/${branch}`],
-      `git push to ${this.target.remote}`,
-      next,
-    );
+    const { remote } = this.target;
+    const commit = (await this.#run(['git', 'rev-parse', '--verify', source], 'git rev-parse')).trim();
+    await this.#run(['git', 'push', remote, `${source}:refs/heads/${branch}`], `git push to ${remote}`, next);
+    // A branch may track a URL that has a password.
+    this.#site.onSent?.({ sent: 'push', remote: remote.replace(/\/\/[^/]*@/, '//'), branch, commit });
   }
 
   async read(number: number): Promise<Pick<ForgePullRequest, 'state' | 'head' | 'url'>> {
@@ -88,6 +88,12 @@ export class PullRequestService {
   /** Opens or updates it, and keeps people's edits. `known`: the URL of the branch's open pull request, whose base may change. */
   async publish(draft: Draft, known?: string): Promise<{ readonly url: string; readonly isNew: boolean }> {
     await this.checkHalts();
+    const { url, isNew } = await this.#openOrUpdate(draft, known);
+    this.#site.onSent?.({ sent: 'pull-request', branch: draft.branch, url, isNew });
+    return { url, isNew };
+  }
+
+  async #openOrUpdate(draft: Draft, known?: string): Promise<{ readonly url: string; readonly isNew: boolean }> {
     const { fork } = this.target;
     if (this.#forge !== null) {
       const base = draft.base ?? (await this.fetchBase())?.name ?? '';

@@ -10,7 +10,7 @@ import { asUser } from './as-user.ts';
 const HOST_ANSWERS_MS = 30_000;
 const NAME_MAX = 200;
 
-export type SignedVerb = 'review' | 'add-task' | 'cancel-task' | 'delivery' | 'reply';
+export type SignedVerb = 'review' | 'add-task' | 'cancel-task' | 'delivery' | 'outward' | 'reply';
 interface OfRun {
   readonly run: string;
 }

@@ -275,8 +275,8 @@ function toldBy(entries: readonly LedgerEntry[]): Told {
     } else if (kind === 'decision') {
       const { task, fence, agent } = said as { task: string; fence: number; agent: string };
       if (said['refused'] !== undefined) tell(task, fence, { agent, end: 'refused' });
-      // An ended run that was opened only to record a landing has the records that it had.
-      if (said['delivered'] !== undefined && end !== '') records ??= beforeOpening;
+      // An ended run that was opened only to record a landing or an outward action has the records that it had.
+      if ((said['delivered'] ?? said['sent']) !== undefined && end !== '') records ??= beforeOpening;
     } else if (said['forked'] !== undefined) {
       inherited = said;
       [sums, end, tasks] = [inherited.sums ?? null, null, inherited.tasks ?? 0];

@@ -164,7 +164,7 @@ export async function superviseRun(
   notifier?.see(view);
   const notes = [
     ...options.notes,
-    ...((await notifier?.close()) ?? []),
+    ...(notifier === null ? [] : await closeNotifier(notifier, options.fleet, live.run)),
     ...unguarded(view),
     ...meanwhile,
     ...(await exportTrace(view)),
@@ -176,6 +176,11 @@ export async function superviseRun(
   const summary = { ...ended, report: kept.path, notes: [...ended.notes, ...(kept.note === null ? [] : [kept.note])] };
   emit(surface, options.json, summary, (style) => report(summary, style));
   return summary.exit.code as ExitCode;
+}
+
+async function closeNotifier(notifier: Notifier, fleet: Fleet, run: string): Promise<string[]> {
+  const { recordNotifications } = await import('../../../operations/repo/open.ts');
+  return [...(await notifier.close()), ...(await recordNotifications(fleet, run, notifier.sent))];
 }
 
 /** Warns when changes landed although no check, and no single test, passed at the start: nothing could have regressed. */

@@ -113,6 +113,11 @@ export class Sessions {
     this.#state.effects.audit({ kind: 'decision', body: { run, delivered: branch, from, to, by } });
   }
 
+  /** Changes no record either. */
+  onOutward({ run, by, actions }: work.Outward): void {
+    for (const action of actions) this.#state.effects.audit({ kind: 'decision', body: { run, ...action, by } });
+  }
+
   /** Alerts are recorded for reports and do not affect the run. */
   onAlert(alert: system.Alert): void {
     const run = this.#state.run;

@@ -1,7 +1,7 @@
 /** `skein pr`: opens or updates the pull request of a run, or one for each of its tasks. */
 import { tasksToPublish } from '../../../../features/run/delivery/publish-tasks.ts';
 import { pullRequestText } from '../../../../features/run/delivery/pull-request-text.ts';
-import type { TaskPullRequest } from '../../../../features/run/index.ts';
+import type { PullRequest, TaskPullRequest } from '../../../../features/run/index.ts';
 import { chosenRun } from '../../../../operations/run-names.ts';
 import { failure, unwrap } from '../../../../platform/problem.ts';
 import type { Parsed } from '../../../shared/flags.ts';
@@ -9,7 +9,7 @@ import { type Reply, skeinFile, type Surface } from '../../../shared/surface.ts'
 import { clean } from '../../../shared/terminal.ts';
 import { resolveOptions } from '../resolve-options.ts';
 
-const PRINTED = { published: false as const, why: '--print', commands: [] };
+const PRINTED: PullRequest = { published: false, why: '--print', commands: [] };
 
 export async function verb(flags: Parsed, surface: Surface): Promise<Reply> {
   const runs = unwrap(await surface.openFleet(surface.cwd));
@@ -34,7 +34,7 @@ export async function verb(flags: Parsed, surface: Surface): Promise<Reply> {
       document: { schema, run, ...text, ...result },
       text: (style) =>
         result.published
-          ? [result.updated === true ? `updated ${result.url}` : result.url]
+          ? [result.updated === true ? `updated ${result.url}` : result.url, ...(result.notes ?? []).map(clean)]
           : [
               style.paint('strong', text.title),
               '',
@@ -52,12 +52,14 @@ export async function verb(flags: Parsed, surface: Surface): Promise<Reply> {
     document: { schema, run, ...pullRequests.at(-1), pullRequests },
     exit: problems.length === 0 ? 0 : problems.some(({ kind }) => kind === 'policy') ? 3 : 1,
     text: (style) =>
-      pullRequests.flatMap((one) => {
-        if (isPrinting) return [style.paint('strong', one.title), '', one.body];
-        const name = style.paint('strong', clean(one.task));
-        if (one.published) return `${name}  ${one.updated === true ? 'updated ' : ''}${one.url}  ${one.branch} → ${one.base}`;
-        const more = [...(one.problem?.details ?? []), ...one.commands.map((command) => `next:  ${command}`)];
-        return [`${name}  no pull request: ${clean(one.why)}`, ...more.map((line) => `  ${clean(line)}`)];
-      }),
+      pullRequests
+        .flatMap((one) => {
+          if (isPrinting) return [style.paint('strong', one.title), '', one.body];
+          const name = style.paint('strong', clean(one.task));
+          if (one.published) return `${name}  ${one.updated === true ? 'updated ' : ''}${one.url}  ${one.branch} → ${one.base}`;
+          const more = [...(one.problem?.details ?? []), ...one.commands.map((command) => `next:  ${command}`)];
+          return [`${name}  no pull request: ${clean(one.why)}`, ...more.map((line) => `  ${clean(line)}`)];
+        })
+        .concat((pullRequests.at(-1)?.notes ?? []).map(clean)),
   };
 }
