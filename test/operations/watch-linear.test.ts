@@ -6,10 +6,11 @@ import { startGitHub } from '../features/forges/github-server.ts';
 import { startLinear } from '../features/forges/linear-server.ts';
 import { scratchProject } from '../manual/examples.ts';
 
+// As pasted: a mention, a label with a decomposed accent and a no-break space, and carriage returns.
 const SETTINGS = `forge: github
-watch: { tickets: 'linear:ENG', people: [ada, ada@example.invalid], base: main, merge: true, seconds: 0.2 }
+watch: { tickets: 'linear:ENG', label: cafe\u0301\u00A0bot, people: ['@ada', ada@example.invalid], base: main, merge: true, seconds: 0.2 }
 checks: [{ command: sh -n agent.sh, kind: build }]
-agents: { script: { command: 'sh agent.sh {prompt}', price: 0.25 } }\n`;
+agents: { script: { command: 'sh agent.sh {prompt}', price: 0.25 } }\n`.replaceAll('\n', '\r');
 const SLOWLY = { timeout: 180_000, interval: 200 };
 
 test('a Linear ticket waits for its label and blocker, becomes a pull request, and is closed', async ({ annotate }) => {
@@ -25,7 +26,7 @@ test('a Linear ticket waits for its label and blocker, becomes a pull request, a
     github.branches.set(branch, project.read(join('../shop.git/refs/heads', branch)).trim()).size > 0;
 
   const [blocker, ticket] = [linear.issue('ada', 'First'), linear.issue('ada', 'Fix the total', 'It is off by one.')];
-  const unnamed = linear.issue('eve', 'Other', '', ['skein']);
+  const unnamed = linear.issue('eve', 'Other', '', ['café bot']);
   linear.relate(ticket, 'blocks', blocker);
   linear.comment('eve', ticket, 'INTRUDER');
   linear.comment('ada', ticket, 'Round it down');
@@ -45,7 +46,7 @@ test('a Linear ticket waits for its label and blocker, becomes a pull request, a
       .stored.slice(2)
       .map(({ body }) => body);
   await expect.poll(() => states(unnamed), SLOWLY).toEqual(['ignored']);
-  linear.edit('ada', ticket, { labels: ['skein'] });
+  linear.edit('ada', ticket, { labels: ['café bot'] });
   await expect.poll(written, SLOWLY).toEqual([`**Skein:** blocked by ${blocker}.`]);
   linear.edit('ada', blocker, { stateId: 'done' });
   await expect.poll(written, SLOWLY).toEqual([expect.stringMatching(/in review[^]*\/pull\/1[^]*0\.25 USD/)]);
@@ -58,7 +59,7 @@ test('a Linear ticket waits for its label and blocker, becomes a pull request, a
   });
   const prompt = (await project.run(`git -C ../shop.git show ${pull.head}:prompt.txt`)).stdout;
   expect([/off by one[^]*Round it down/.test(prompt), prompt.includes('INTRUDER')]).toEqual([true, false]);
-  github.status(pull.headRefOid(), 'ci', 'success');
+  github.review('ada', 1, 'APPROVED', '');
   await expect.poll(() => linear.issues.get(ticket).state.id, SLOWLY).toBe('done');
   expect([pull.state, github.items.size, written()]).toEqual(['MERGED', 1, [expect.stringContaining('merged.')]]);
   expect((await running.stop()).code).toBe(0);

@@ -30,7 +30,10 @@ export async function sourcesOf(
   env: Environment,
   isClustered: boolean,
 ): Promise<WatchSources> {
-  const { tickets: source, label = 'skein', people = [], merge = false } = watch;
+  const { tickets: source, merge = false } = watch;
+  // Pasted text looks like the service's label or account, and would match nothing.
+  const label = (watch.label ?? 'skein').normalize('NFC').replaceAll('\u00A0', ' ');
+  const people = (watch.people ?? []).map((person) => person.replace(/^@(?=.)/, ''));
   const team = /^linear:(.+)$/.exec(source ?? '')?.[1];
   const isFile = source !== undefined && team === undefined;
   const refused = (what: string, next = EXAMPLE): Error => failure('missing', `${join(repository, 'skein.yaml')}: ${what}`, next);

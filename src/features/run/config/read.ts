@@ -14,5 +14,6 @@ export async function skeinFile(repository: string): Promise<Outcome<SkeinFile>>
     const what = `cannot read skein.yaml: ${(error as Error).message}`;
     return { ok: false, problem: { kind: 'missing', what, details: [], next: 'make the file readable, or remove it' } };
   }
-  return (await import('./skein-file.ts')).parseSkeinFile(text);
+  // YAML allows a lone carriage return as a line break, and the parser does not.
+  return (await import('./skein-file.ts')).parseSkeinFile(text.replaceAll(/\r(?!\n)/g, '\n'));
 }
