@@ -13,8 +13,6 @@ import type {
   TaskPullRequest,
 } from '../../features/run/types.ts';
 import type { Resolver } from '../../features/run/delivery/resolve-conflicts.ts';
-import type { LandSite } from '../../features/run/delivery/land-run.ts';
-import type { Beginning } from '../../features/run/live.ts';
 import { type Site, storedRun } from './run-records.ts';
 
 // A host that is starting or closing owns the store, but does not listen.
@@ -22,7 +20,9 @@ const RECORD_TRIES = 150;
 const RECORD_RETRY_MS = 200;
 const ACTIONS_PER_MESSAGE = 100;
 
-type Entry = Extract<Beginning, { kind: 'delivery' | 'outward' }>;
+type Entry =
+  | { readonly kind: 'delivery'; readonly delivery: work.Delivery }
+  | { readonly kind: 'outward'; readonly outward: work.Outward };
 
 export async function land(
   site: Site,
@@ -115,7 +115,7 @@ export async function publishTasks(
 async function recording<T>(
   site: Site,
   run: string,
-  send: (site: LandSite) => Promise<Outcome<T>>,
+  send: (site: Site & { readonly onSent: (action: work.OutwardAction) => void }) => Promise<Outcome<T>>,
   annotate: (value: T, notes: readonly string[]) => T,
 ): Promise<Outcome<T>> {
   const actions: work.OutwardAction[] = [];
