@@ -20,6 +20,8 @@ const SLOW = [
   'test/features/shards/{halts,requests}.test.ts',
   'test/surfaces/cli/{home,mesh-module,soak,up}.test.ts',
   'test/manual/*.test.ts',
+  'test/features/llm/*.test.ts',
+  'test/{features/fleet,surfaces/cli}/project/*.test.ts',
   'examples/memory/main.test.ts',
   'src/features/run/goals/health/health.test.ts',
   'src/features/run/goals/lint/lint.test.ts',
