@@ -9,6 +9,16 @@ const RUNNING_FLEET: Flags = {
   ...HOME,
 };
 
+const ENV_FILE: Flags = {
+  'env-file': {
+    type: 'string',
+    multiple: true,
+    value: 'FILE',
+    help: 'Read environment variables from FILE. The real environment takes precedence, then the last file',
+    default: '.env, if there is one',
+  },
+};
+
 export const SERVICE: Flags = {
   listen: {
     type: 'string',
@@ -49,7 +59,8 @@ export const FLEET: Commands = {
         type: 'boolean',
         help: 'Do not run it: test the open messages against this code, and exit with 1 if one would fail',
       },
-      watch: { type: 'boolean', help: 'Reload when the file or one that it imports changes' },
+      watch: { type: 'boolean', help: 'Reload when the file, one that it imports or a linked package changes' },
+      ...ENV_FILE,
       ...SERVICE,
       ...HOME,
     },
@@ -175,6 +186,7 @@ export const FLEET: Commands = {
         default: '0',
       },
       keep: { type: 'boolean', help: 'Keep the state directory even if the run does not fail' },
+      ...ENV_FILE,
     },
     examples: [
       ['skein soak fleet.ts --minutes 1', 'Try a fleet on generated inputs'],
