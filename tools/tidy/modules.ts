@@ -9,6 +9,7 @@ const SERVICES = ['core/budget', 'core/governance', 'core/host'];
 const FEATURE_IMPORTS: Readonly<Record<string, readonly string[]>> = {
   fleet: ['flow', 'shards', 'memory', 'mesh'],
   run: ['memory', 'forges'],
+  llm: ['flow'],
 };
 const FEATURE_PARTS = ['contracts', 'core', 'io', 'goals', 'config', 'adapters', 'trust'];
 /** Parts that other features and the operations may import. They import no feature themselves. */

@@ -1,0 +1,137 @@
+/** Makes the settings of an AI SDK call durable: its models, its tools and their approvals. */
+import type { LanguageModel, ModelMessage, ToolApprovalStatus, ToolSet } from 'ai';
+import { checkArgument, is } from '../../../core/kernel/index.ts';
+import { DurableCalls, type DurableContext, type DurableOptions, type ToolCall } from '../durable-calls.ts';
+import { durableModel } from './model.ts';
+
+/** The settings of `generateText`, `streamText` or a `ToolLoopAgent`. */
+export interface ModelSettings {
+  /** The model, or its id for the AI SDK's default provider. */
+  readonly model: LanguageModel;
+  /** The tools, which may come from an MCP client. */
+  readonly tools?: ToolSet | undefined;
+}
+
+interface ApprovalQuery {
+  readonly toolCall: { toolCallId: string; toolName: string; input: unknown; providerExecuted?: boolean; dynamic?: boolean };
+  readonly tools: ToolSet | undefined;
+  readonly toolsContext: Readonly<Record<string, unknown>> | undefined;
+  readonly runtimeContext: unknown;
+  readonly messages: ModelMessage[];
+}
+
+type Ask<A extends unknown[], R> = (...args: A) => R | PromiseLike<R>;
+type ToolApproval =
+  | Ask<[ApprovalQuery], ToolApprovalStatus>
+  | Readonly<Record<string, ToolApprovalStatus | Ask<[unknown, object], ToolApprovalStatus>>>;
+
+interface Settings extends Partial<ModelSettings> {
+  readonly toolApproval?: ToolApproval;
+  readonly prepareStep?: Ask<[unknown], Settings | undefined>;
+  readonly prepareCall?: Ask<[unknown], Settings | undefined>;
+}
+
+export const someSettings: ReturnType<typeof is.rule> = is.rule(
+  'the settings of generateText or of a ToolLoopAgent, with a model',
+  (value) => {
+    const model = (value as Settings | null)?.model;
+    return typeof model === 'string' || typeof model?.doGenerate === 'function';
+  },
+);
+
+/**
+ * Returns the settings with each model call and each tool call as a step. Tokens go to the message's stream and usage to its budgets.
+ * A tool call passes the fleet's policy, and waits for Skein's approval if `needsApproval` or `toolApproval` asks for one.
+ *
+ * @throws InvalidOptionError if the settings have no model, or an option is unknown or invalid.
+ * @example
+ * const { text } = await new ToolLoopAgent(durable(ctx, { model, tools }, { price })).generate({ prompt });
+ */
+export function durable<S extends ModelSettings>(ctx: DurableContext, settings: S, options: DurableOptions = {}): S {
+  const calls = new DurableCalls('durable', ctx, options);
+  checkArgument('durable', 'settings', settings, someSettings);
+  const wrapped = new WeakSet<object>();
+  const authorized = new Set<string>();
+  const once = <T>(value: T, wrap: (value: T) => T): T => {
+    if (wrapped.has(value as object)) return value;
+    const result = wrap(value);
+    wrapped.add(result as object);
+    return result;
+  };
+
+  const wrapTool = (name: string, tool: ToolSet[string]): ToolSet[string] => {
+    const execute = tool.execute as Ask<[unknown, object], unknown> | undefined;
+    if (execute === undefined) return tool;
+    const run = async (input: unknown, how: { toolCallId: string; abortSignal?: AbortSignal }): Promise<unknown> => {
+      const call: ToolCall = { id: how.toolCallId, name, input, isDynamic: tool.type === 'dynamic' };
+      // The caller has replaced `toolApproval`, or another tool calls this one.
+      if (!authorized.delete(call.id + name)) {
+        const verdict = await calls.authorize(call, {});
+        if (!verdict.allowed) throw new Error(verdict.reason);
+      }
+      return await calls.tool(call, how.abortSignal, (abortSignal) => last(execute.call(tool, input, { ...how, abortSignal })));
+    };
+    return { ...tool, execute: run } as ToolSet[string];
+  };
+
+  const wrapApproval =
+    (own: ToolApproval): ToolApproval =>
+    async (query: ApprovalQuery): Promise<ToolApprovalStatus> => {
+      const { toolCallId: id, toolName: name, input, providerExecuted, dynamic } = query.toolCall;
+      const status = await askApplication(own, query);
+      if (providerExecuted === true || query.tools?.[name]?.execute === undefined) return status;
+      const { type, reason } = typeof status === 'object' ? status : { type: status, reason: undefined };
+      const verdict = await calls.authorize(
+        { id, name, input, isDynamic: dynamic === true },
+        type === 'denied'
+          ? { denial: reason ?? `The tool ${name} is not allowed` }
+          : { approval: type === 'user-approval' ? (reason ?? `The tool ${name} needs approval`) : undefined },
+      );
+      if (!verdict.allowed) return { type: 'denied', reason: verdict.reason };
+      authorized.add(id + name);
+      return 'not-applicable';
+    };
+
+  const wrapModel = (given: Settings | undefined): object | undefined => {
+    const own: unknown = given?.model;
+    return own === undefined ? given : { ...given, model: once(own, (model) => durableModel(calls, model as LanguageModel)) };
+  };
+
+  const wrap = (given: Settings): Settings => {
+    const { tools, toolApproval = {}, prepareStep, prepareCall } = given;
+    const entries = Object.entries(tools ?? {}).map(([name, tool]) => [name, once(tool, (one) => wrapTool(name, one))]);
+    const result: Record<string, unknown> = {
+      ...wrapModel(given),
+      toolApproval: once(toolApproval, wrapApproval),
+      maxRetries: 0,
+    };
+    if (tools) result.tools = Object.fromEntries(entries);
+    if (prepareStep) result.prepareStep = async (step: unknown) => wrapModel(await prepareStep(step));
+    if (prepareCall) result.prepareCall = async (call: Settings) => wrap((await prepareCall(call)) ?? call);
+    return result;
+  };
+  return wrap(settings) as S;
+}
+
+/** What the AI SDK would decide without Skein. */
+async function askApplication(own: ToolApproval, query: ApprovalQuery): Promise<ToolApprovalStatus> {
+  if (typeof own === 'function') return await own(query);
+  const { toolCall, tools, toolsContext, runtimeContext, messages } = query;
+  const { toolCallId, toolName, input } = toolCall;
+  const context = toolsContext?.[toolName];
+  const rule = Object.hasOwn(own, toolName) ? own[toolName] : undefined;
+  if (typeof rule === 'function') return await rule(input, { toolCallId, messages, toolContext: context, runtimeContext });
+  if (rule != null) return rule;
+  const needs = tools?.[toolName]?.needsApproval as boolean | Ask<[unknown, object], boolean> | undefined;
+  return (typeof needs === 'function' ? await needs(input, { toolCallId, messages, context }) : needs)
+    ? 'user-approval'
+    : undefined;
+}
+
+/** A tool may yield preliminary outputs before its last. */
+async function last(returned: unknown): Promise<unknown> {
+  if (typeof (returned as Partial<AsyncIterable<unknown>> | null)?.[Symbol.asyncIterator] !== 'function') return returned;
+  let output: unknown;
+  for await (output of returned as AsyncIterable<unknown>);
+  return output;
+}

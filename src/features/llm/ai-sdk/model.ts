@@ -1,0 +1,121 @@
+/** An AI SDK model whose calls are steps. A step streams from the provider, and stores the whole response without its request. */
+import { gateway, type LanguageModel, simulateStreamingMiddleware, wrapLanguageModel } from 'ai';
+import { messageOf } from '../../../core/kernel/index.ts';
+import type { DurableCalls, ModelAttempt } from '../durable-calls.ts';
+
+type Model = ReturnType<typeof wrapLanguageModel>;
+type Params = Parameters<Model['doGenerate']>[0];
+type Output = Awaited<ReturnType<Model['doGenerate']>>;
+type Content = Output['content'][number];
+type Block = Extract<Content, { type: 'text' | 'reasoning' }>;
+
+export function durableModel(calls: DurableCalls, given: LanguageModel): LanguageModel {
+  const wrapGenerate = ({ model, params }: { model: Model; params: Params }): Promise<Output> =>
+    calls.model({
+      model: model.modelId,
+      provider: model.provider,
+      prompt: [params.prompt, params.tools],
+      signal: params.abortSignal,
+      async run(attempt) {
+        // Only a whole response says which part of its text is the structured output.
+        const read = calls.streams && params.responseFormat?.type !== 'json' ? readStream : readWhole;
+        const { request: _, response = {}, ...output } = await read(model, { ...params, abortSignal: attempt.signal }, attempt);
+        const { body: _body, headers: _headers, ...metadata } = response;
+        const { inputTokens: input, outputTokens } = output.usage;
+        const inputTokenDetails = { cacheReadTokens: input.cacheRead, cacheWriteTokens: input.cacheWrite };
+        return {
+          output: { ...output, response: metadata },
+          usage: { inputTokens: input.total, outputTokens: outputTokens.total, inputTokenDetails },
+        };
+      },
+    });
+  const model = typeof given === 'string' ? (globalThis.AI_SDK_DEFAULT_PROVIDER ?? gateway).languageModel(given) : given;
+  return wrapLanguageModel({ model, middleware: [simulateStreamingMiddleware(), { wrapGenerate }] });
+}
+
+async function readWhole(model: Model, params: Params, attempt: ModelAttempt): Promise<Output> {
+  const output = await model.doGenerate(params);
+  await Promise.all(output.content.flatMap(chunksOf).map((chunk) => attempt.write(chunk)));
+  return output;
+}
+
+async function readStream(model: Model, params: Params, attempt: ModelAttempt): Promise<Output> {
+  const { stream } = await model.doStream(params);
+  const content: Content[] = [];
+  const blocks = new Map<string, Block>();
+  const blockOf = (type: Block['type'], id: string, providerMetadata: Block['providerMetadata'], isNew = false): Block => {
+    let block = isNew ? undefined : blocks.get(type + id);
+    if (block === undefined) {
+      block = { type, text: '' } as Block;
+      content.push(block);
+      blocks.set(type + id, block);
+    }
+    if (providerMetadata !== undefined) block.providerMetadata = providerMetadata;
+    return block;
+  };
+  let warnings: Output['warnings'] = [];
+  let response: Output['response'] = {};
+  let end: Pick<Output, 'finishReason' | 'usage' | 'providerMetadata'> | undefined;
+  for await (const part of stream) {
+    switch (part.type) {
+      case 'text-start':
+      case 'reasoning-start':
+        blockOf(part.type === 'text-start' ? 'text' : 'reasoning', part.id, part.providerMetadata, true);
+        break;
+      case 'text-delta':
+        blockOf('text', part.id, part.providerMetadata).text += part.delta;
+        await attempt.write(part.delta);
+        break;
+      case 'reasoning-delta':
+        blockOf('reasoning', part.id, part.providerMetadata).text += part.delta;
+        await attempt.write({ type: 'reasoning-delta', delta: part.delta });
+        break;
+      case 'text-end':
+        Object.assign(blockOf('text', part.id, part.providerMetadata), part.citations && { citations: part.citations });
+        break;
+      case 'reasoning-end':
+        blockOf('reasoning', part.id, part.providerMetadata);
+        break;
+      case 'stream-start':
+        ({ warnings } = part);
+        break;
+      case 'response-metadata':
+        response = { ...response, ...withoutType(part) };
+        break;
+      case 'finish':
+        end = withoutType(part);
+        break;
+      case 'error':
+        throw part.error instanceof Error ? part.error : new Error(describe(part.error), { cause: part.error });
+      case 'tool-input-start':
+      case 'tool-input-delta':
+      case 'tool-input-end':
+      case 'ping':
+      case 'raw':
+        break;
+      default:
+        content.push(part);
+        await Promise.all(chunksOf(part).map((chunk) => attempt.write(chunk)));
+    }
+  }
+  const isCutOff = end === undefined || end.finishReason.unified === 'error';
+  if (isCutOff) throw new Error(`the response of ${model.modelId} ended before it was complete`);
+  return { content, warnings, response, ...end! };
+}
+
+/** Tool calls are written when they are authorized, because only then has their input been validated. */
+function chunksOf(part: Content): (string | object)[] {
+  if (part.type === 'text') return [part.text];
+  if (part.type === 'reasoning') return [{ type: 'reasoning-delta', delta: part.text }];
+  if (part.type === 'source' && part.sourceType === 'url')
+    return [{ type: 'source-url', sourceId: part.id, url: part.url, title: part.title }];
+  return [];
+}
+
+function withoutType<T extends { type: string }>({ type: _, ...fields }: T): Omit<T, 'type'> {
+  return fields;
+}
+
+function describe(error: unknown): string {
+  return `the model reported an error: ${messageOf((error as { message?: unknown } | null)?.message ?? error)}`;
+}

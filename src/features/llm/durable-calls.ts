@@ -1,0 +1,228 @@
+/**
+ * Model and tool calls as steps, for any SDK. The message's stream gets the answer's text as strings, and everything else as chunks
+ * of the AI SDK's UI message protocol.
+ */
+import { AsyncLocalStorage } from 'node:async_hooks';
+import { checkArgument, checkOptions, is, type Json, messageOf, type OptionRule, SkeinError } from '../../core/kernel/index.ts';
+import type { AgentContext, Step, StepOptions } from '../flow/context.ts';
+import { aiUsage, type ModelUsage, type TokenPrice } from '../flow/usage.ts';
+import { encodeValue } from '../flow/values.ts';
+import { isModelRetryable, isToolRetryable, notRetried, STEP_DEFAULTS } from './retries.ts';
+
+const CHARS_PER_TOKEN = 4;
+const NAME_CHARS_MAX = 100; // twice this fits into a step's name
+
+/** How model and tool calls run. */
+export interface DurableOptions {
+  /** The model's prices, or a function that finds them by its id. A budget in dollars needs them. Default: only tokens are counted. */
+  readonly price?: TokenPrice | ((model: string) => TokenPrice | undefined);
+  /** Whether to stream from the model and write to the message's stream. Default: true. */
+  readonly stream?: boolean;
+  /** The options of each model call's step. Default: 8 attempts with pauses from 1 to 60 s, and a timeout of 10 minutes. */
+  readonly modelStep?: StepOptions;
+  /** The same for each tool, by its name. With `false` the tool is no step, and can use `ctx` to sleep, call or run another model. */
+  readonly toolSteps?: Readonly<Record<string, StepOptions | false>>;
+}
+
+export type Verdict = { readonly allowed: true } | { readonly allowed: false; readonly reason: string };
+
+/** The part of a handler's context that the adapters use. */
+export type DurableContext = Pick<AgentContext, 'step' | 'spend'> & {
+  readonly write?: (chunk: Json) => Promise<void>;
+  readonly authorize?: (tool: string, input: Json, options: { approval?: string }) => Promise<Verdict>;
+};
+
+/** One attempt at a model call. */
+export interface ModelAttempt {
+  readonly signal: AbortSignal;
+  /** Appends a piece of the answer's text, or a UI message chunk. */
+  write(chunk: string | object): Promise<void>;
+}
+
+export interface ModelCall<T> {
+  readonly model: string;
+  readonly provider?: string;
+  /** Only measured, and only if the provider reports no usage. */
+  readonly prompt: unknown;
+  readonly signal: AbortSignal | undefined;
+  run(attempt: ModelAttempt): Promise<{ readonly output: T; readonly usage: ModelUsage }>;
+}
+
+export interface ToolCall {
+  readonly id: string;
+  readonly name: string;
+  readonly input: unknown;
+  /** Its types are not known when the application is compiled, as with the tools of an MCP server. */
+  readonly isDynamic?: boolean;
+}
+
+const anObject = is.rule('an object', (value) => typeof value === 'object' && value !== null);
+const aContext = is.rule('the context of a handler', (ctx) => typeof (ctx as Partial<AgentContext> | null)?.step === 'function');
+const aPrice = is.shape<TokenPrice>({
+  inputPerMillion: is.required(is.number(0)),
+  outputPerMillion: is.required(is.number(0)),
+  cacheReadPerMillion: is.number(0),
+  cacheWritePerMillion: is.number(0),
+});
+
+export const DURABLE_RULES: Readonly<Record<keyof DurableOptions, OptionRule>> = {
+  price: (value, name) => (typeof value === 'function' ? null : aPrice(value, name)),
+  stream: is.boolean,
+  modelStep: anObject,
+  toolSteps: anObject,
+};
+
+const toolSteps = new AsyncLocalStorage<Step>();
+const warned = new Set<string>();
+
+/**
+ * The step of the tool that is running, with an idempotency key that is the same in every attempt at this call.
+ *
+ * @throws SkeinError with the code `not-in-step` outside a tool that an adapter runs.
+ * @example
+ * execute: ({ order }) => payments.refund(order, { idempotencyKey: currentStep().idempotencyKey })
+ */
+export function currentStep(): Step {
+  const step = toolSteps.getStore();
+  if (step !== undefined) return step;
+  throw new SkeinError('not-in-step', 'currentStep() works only in a tool that runs as a step of a durable agent');
+}
+
+export class DurableCalls {
+  readonly streams: boolean;
+  readonly #ctx: DurableContext;
+  readonly #options: DurableOptions;
+  #approvals = 0;
+
+  constructor(owner: string, ctx: DurableContext, options: DurableOptions) {
+    checkArgument(owner, 'ctx', ctx, aContext);
+    checkOptions<DurableOptions>(owner, options, DURABLE_RULES);
+    this.#ctx = ctx;
+    this.#options = options;
+    this.streams = options.stream !== false;
+  }
+
+  /** Resolves with the call's output, which is all that the step stores. */
+  async model<T>(call: ModelCall<T>): Promise<T> {
+    const price = this.#priceOf(call.model);
+    const attempt = async ({ signal }: Step): Promise<T> => {
+      let chars = 0;
+      const write = (chunk: string | object): Promise<void> => {
+        chars += typeof chunk === 'string' ? chunk.length : ((chunk as { delta?: string }).delta?.length ?? 0);
+        return this.#write(chunk);
+      };
+      const spend = (usage: ModelUsage): void =>
+        this.#ctx.spend({ ...aiUsage(usage, price), model: call.model, provider: call.provider });
+      try {
+        await write({ type: 'start-step' });
+        const { output, usage } = await call.run({ signal: either(signal, call.signal), write });
+        const isReported = (usage.inputTokens ?? 0) + (usage.outputTokens ?? 0) + (usage.totalTokens ?? 0) > 0;
+        if (!isReported)
+          warnOnce(`the model ${call.model} reports no usage, so budgets count an estimate; turn on its provider's includeUsage`);
+        spend(isReported ? usage : estimate(call.prompt, JSON.stringify(output).length));
+        return output;
+      } catch (error) {
+        // A provider bills an answer that was cut off, but reports usage only at its end.
+        if (chars > 0) spend(estimate(call.prompt, chars));
+        throw call.signal?.aborted !== true && isModelRetryable(error) ? error : notRetried(error);
+      }
+    };
+    return await this.#ctx.step('model', attempt, { ...STEP_DEFAULTS, ...this.#options.modelStep });
+  }
+
+  /** Puts a call to the policy, and to a person if the tool gives a reason for that. `denial`: the application has refused it. */
+  async authorize(call: ToolCall, { approval, denial }: { approval?: string | undefined; denial?: string }): Promise<Verdict> {
+    const { id: toolCallId, name } = call;
+    const input = toJson(call.input);
+    const approvalId = `${toolCallId}#${(this.#approvals += 1)}`;
+    const request = { type: 'tool-approval-request', approvalId, toolCallId };
+    void this.#write({ type: 'tool-input-available', toolCallId, toolName: name, input, dynamic: call.isDynamic });
+    if (approval !== undefined) void this.#write({ ...request, reason: approval });
+    const verdict: Verdict =
+      denial === undefined
+        ? ((await this.#ctx.authorize?.(name, input, approval === undefined ? {} : { approval })) ??
+          (approval === undefined ? { allowed: true } : { allowed: false, reason: 'nobody can approve it' }))
+        : { allowed: false, reason: denial };
+    if (verdict.allowed && approval === undefined) return verdict;
+    if (approval === undefined) void this.#write({ ...request, isAutomatic: true });
+    const reason = verdict.allowed ? undefined : verdict.reason;
+    void this.#write({ type: 'tool-approval-response', approvalId, approved: verdict.allowed, reason });
+    if (!verdict.allowed) void this.#write({ type: 'tool-output-denied', toolCallId });
+    return verdict;
+  }
+
+  /** Runs a call that is authorized. */
+  async tool(
+    call: ToolCall,
+    outer: AbortSignal | undefined,
+    run: (signal: AbortSignal | undefined) => unknown,
+  ): Promise<unknown> {
+    const { id: toolCallId, name } = call;
+    const { toolSteps: byName = {} } = this.#options;
+    const options = Object.hasOwn(byName, name) ? byName[name] : undefined;
+    const attempt = async (step: Step): Promise<unknown> => {
+      try {
+        return storable(await toolSteps.run(step, run, either(step.signal, outer)));
+      } catch (error) {
+        throw outer?.aborted !== true && isToolRetryable(error) ? error : notRetried(error);
+      }
+    };
+    const stepName = `${name.slice(0, NAME_CHARS_MAX)} ${toolCallId.slice(1 - NAME_CHARS_MAX)}`;
+    let output: unknown;
+    try {
+      output = await (options === false ? run(outer) : this.#ctx.step(stepName, attempt, { ...STEP_DEFAULTS, ...options }));
+    } catch (error) {
+      void this.#write({ type: 'tool-output-error', toolCallId, errorText: messageOf(error) });
+      throw error;
+    }
+    void this.#write({ type: 'tool-output-available', toolCallId, output: output ?? null });
+    return output;
+  }
+
+  async #write(chunk: string | object): Promise<void> {
+    if (this.streams && chunk !== '') await this.#ctx.write?.(typeof chunk === 'string' ? chunk : toJson(chunk));
+  }
+
+  #priceOf(model: string): TokenPrice | undefined {
+    const { price } = this.#options;
+    const found = typeof price === 'function' ? price(model) : price;
+    if (found === undefined)
+      warnOnce(`the model ${model} has no price, so no budget in dollars limits it; pass "price", with 0 for a free model`);
+    else checkArgument(`the model ${model}`, 'price', found, aPrice);
+    return found;
+  }
+}
+
+function toJson(value: unknown): Json {
+  return JSON.parse(JSON.stringify(value, (_, one: unknown) => (typeof one === 'bigint' ? String(one) : one)) ?? 'null') as Json;
+}
+
+/** An instance of a class is stored as the JSON that the model would get. */
+function storable(output: unknown): unknown {
+  try {
+    if (output !== undefined) encodeValue(output, 'the output');
+    return output;
+  } catch {
+    try {
+      return toJson(output);
+    } catch {
+      return output; // the step makes a dead letter of it, because the tool did run
+    }
+  }
+}
+
+function estimate(prompt: unknown, outputChars: number): ModelUsage {
+  const tokens = (chars: number): number => Math.ceil(chars / CHARS_PER_TOKEN);
+  const withoutFiles = (key: string, value: unknown): unknown => (key === 'data' || key === 'image' ? undefined : value);
+  return { inputTokens: tokens(JSON.stringify(prompt, withoutFiles).length), outputTokens: tokens(outputChars) };
+}
+
+function either(signal: AbortSignal, other: AbortSignal | undefined): AbortSignal {
+  return other === undefined ? signal : AbortSignal.any([signal, other]);
+}
+
+function warnOnce(message: string): void {
+  if (warned.has(message)) return;
+  warned.add(message);
+  process.emitWarning(message, 'SkeinWarning');
+}

@@ -1,0 +1,148 @@
+/**
+ * Runs an agent of the OpenAI Agents SDK durably. Every tool call interrupts the SDK's run, is authorized, and continues as approved or
+ * rejected. The application's agents are not changed: the run uses objects that inherit from them.
+ */
+import {
+  type Agent,
+  type AgentInputItem,
+  type FunctionTool,
+  type Model,
+  type RunConfig,
+  Runner,
+  type RunResult,
+  type RunToolApprovalItem,
+  type Tool,
+} from '@openai/agents';
+import { checkArgument, checkOptions, InvalidOptionError, is, type OptionRule } from '../../../core/kernel/index.ts';
+import { asFinal } from '../../flow/failures.ts';
+import { DURABLE_RULES, DurableCalls, type DurableContext, type DurableOptions } from '../durable-calls.ts';
+import { durableModel } from './model.ts';
+
+// oxlint-disable-next-line typescript/no-explicit-any -- the SDK's own bound for an agent with any context and output
+export type AnyAgent = Agent<any, any>;
+
+/** The options of `durableRun`. */
+export interface DurableRunOptions extends DurableOptions {
+  /** The SDK's context for tools, guardrails and instructions. */
+  readonly context?: unknown;
+  /** The most model calls in one run. Default: the SDK's. */
+  readonly maxTurns?: number;
+  /** The configuration of the SDK's `Runner`. Its tracing is off unless you turn it on, because a replay would export spans again. */
+  readonly runner?: Partial<RunConfig>;
+}
+
+export const RUN_RULES: Readonly<Record<keyof DurableRunOptions, OptionRule>> = {
+  ...DURABLE_RULES,
+  context: is.anything,
+  maxTurns: is.integer(1),
+  runner: is.rule('the configuration of a Runner', (value) => typeof value === 'object' && value !== null),
+};
+
+export const anSdkAgent: OptionRule = is.rule(
+  'an Agent of @openai/agents',
+  (value) => typeof (value as Partial<AnyAgent> | null)?.getAllTools === 'function',
+);
+
+/**
+ * Like the SDK's `run`, with each model call and each tool call as a step, also after a handoff. Tokens go to the message's stream and
+ * usage to its budgets. A tool call passes the fleet's policy, and waits for Skein's approval if `needsApproval` asks for one.
+ *
+ * @throws InvalidOptionError if an option is invalid, or a tool cannot be made durable: a computer, a shell, a patch editor or `asTool`.
+ * @example
+ * const { finalOutput } = await durableRun(ctx, assistant, question, { price });
+ */
+export async function durableRun<A extends AnyAgent>(
+  ctx: DurableContext,
+  agent: A,
+  input: string | AgentInputItem[],
+  options: DurableRunOptions = {},
+): Promise<RunResult<unknown, A>> {
+  checkArgument('durableRun', 'agent', agent, anSdkAgent);
+  checkOptions<DurableRunOptions>('durableRun', options, RUN_RULES);
+  const { context, maxTurns, runner: config = {}, ...others } = options;
+  const calls = new DurableCalls('durableRun', ctx, others);
+  const agents = new Map<AnyAgent, AnyAgent>();
+  /** By the id of the call: what the tool's own `needsApproval` has answered. */
+  const needsApproval = new Map<string, boolean>();
+
+  const wrapModel = (model: string | Model, name: string): string | Model =>
+    typeof model === 'string' ? model : durableModel(calls, model, name);
+
+  const wrapTool = (tool: Tool): Tool => {
+    if (tool.type === 'hosted_tool') return tool;
+    if (tool.type !== 'function' || 'on' in tool) throw asFinal(new InvalidOptionError(whyUnsupported(tool)));
+    const overrides: Pick<FunctionTool, 'needsApproval' | 'invoke'> = {
+      async needsApproval(run, args, id = '') {
+        needsApproval.set(id, await tool.needsApproval(run, args, id));
+        return true;
+      },
+      invoke: async (run, args, details) =>
+        await calls.tool({ id: details?.toolCall?.callId ?? '', name: tool.name, input: args }, details?.signal, (signal) =>
+          tool.invoke(run, args, Object.assign(Object.create(details ?? null) as object, signal && { signal })),
+        ),
+    };
+    return { ...tool, ...overrides };
+  };
+
+  const wrapAgent = (own: AnyAgent): AnyAgent => {
+    const known = agents.get(own);
+    if (known !== undefined) return known;
+    const wrapped = Object.create(own) as AnyAgent;
+    agents.set(own, wrapped);
+    wrapped.model = wrapModel(own.model, own.name);
+    wrapped.getAllTools = async (...args) => (await own.getAllTools(...args)).map(wrapTool);
+    wrapped.getEnabledHandoffs = async (run) =>
+      (await own.getEnabledHandoffs(run)).map((handoff) =>
+        handoff.clone({
+          agent: wrapAgent(handoff.agent),
+          agentName: handoff.agentName,
+          onInvokeHandoff: async (...args) => wrapAgent(await handoff.onInvokeHandoff(...args)),
+        }),
+      );
+    return wrapped;
+  };
+
+  const { modelProvider } = new Runner(config).config;
+  const runner = new Runner({
+    tracingDisabled: true,
+    ...config,
+    ...(config.model !== undefined && { model: wrapModel(config.model, agent.name) }),
+    modelProvider: { getModel: async (name) => durableModel(calls, await modelProvider.getModel(name), name || agent.name) },
+  });
+  const root = wrapAgent(agent) as A;
+  const limits = maxTurns === undefined ? {} : { maxTurns };
+  let result: RunResult<unknown, A> = await runner.run(root, input, { context, ...limits });
+  /* oxlint-disable no-await-in-loop -- one decision at a time, in the same order in every run of the handler */
+  while (result.interruptions.length > 0) {
+    for (const item of result.interruptions) {
+      const call = callOf(item);
+      // The SDK does not ask the tool about arguments that are no object, and a hosted tool interrupts only for approval.
+      const approval = needsApproval.get(call.id) === false ? undefined : `The tool ${call.name} needs approval`;
+      needsApproval.delete(call.id);
+      const verdict = call.input === INVALID ? INVALID_ARGUMENTS : await calls.authorize(call, { approval });
+      if (verdict.allowed) result.state.approve(item);
+      else result.state.reject(item, { message: verdict.reason });
+    }
+    result = await runner.run(root, result.state, limits);
+  }
+  /* oxlint-enable no-await-in-loop */
+  return result;
+}
+
+const INVALID = Symbol('invalid');
+const INVALID_ARGUMENTS = { allowed: false, reason: 'The arguments are not valid JSON. Call the tool again.' } as const;
+
+function callOf({ rawItem, name = '', arguments: text }: RunToolApprovalItem): { id: string; name: string; input: unknown } {
+  const id = 'callId' in rawItem ? rawItem.callId : (rawItem.id ?? '');
+  try {
+    return { id, name, input: JSON.parse(text ?? '{}') };
+  } catch {
+    return { id, name, input: INVALID };
+  }
+}
+
+function whyUnsupported({ type, name }: Tool): string {
+  return type === 'function'
+    ? `the tool ${name} comes from asTool(), so its model and tools would bypass budgets and policy; use a handoff, or call durableRun in a tool with toolSteps: { ${name}: false }`
+    : `the ${type} tool ${name} cannot run as a step, so a replay would repeat its actions; use a function tool`;
+}

@@ -1,0 +1,60 @@
+/** A model of the OpenAI Agents SDK whose calls are steps. A step streams from the provider, and stores the response's items. */
+import { type Model, type ModelRequest, type ModelResponse, Usage } from '@openai/agents';
+import type { DurableCalls, ModelAttempt } from '../durable-calls.ts';
+
+type Response = Pick<ModelResponse, 'output' | 'responseId'> & { readonly usage: object };
+
+/** The fields of a Chat Completions chunk and of a Responses event that are read here. */
+interface RawEvent {
+  readonly type?: string;
+  readonly delta?: string;
+  readonly choices?: readonly { readonly finish_reason?: string | null }[];
+}
+
+export function durableModel(calls: DurableCalls, model: Model, name: string): Model {
+  return {
+    supportsPromptModelSelection: model.supportsPromptModelSelection === true,
+    async getResponse(request) {
+      const stored = await calls.model<Response>({
+        model: name,
+        prompt: [request.systemInstructions, request.input, request.tools],
+        signal: request.signal,
+        async run(attempt) {
+          const own = { ...request, signal: attempt.signal };
+          const response: Response = await (calls.streams ? readStream(model, own, attempt, name) : model.getResponse(own));
+          const { inputTokens, outputTokens, totalTokens, inputTokensDetails, outputTokensDetails } = new Usage(response.usage);
+          const counts = { inputTokens, outputTokens, totalTokens };
+          const usage = { ...counts, inputTokensDetails, outputTokensDetails };
+          const output = JSON.parse(
+            JSON.stringify({ output: response.output, responseId: response.responseId, usage }),
+          ) as Response;
+          return { output, usage: { ...counts, cachedInputTokens: inputTokensDetails[0]?.cached_tokens } };
+        },
+      });
+      return { ...stored, usage: new Usage(stored.usage) };
+    },
+    getStreamedResponse() {
+      throw new Error("a durable run streams to its message's stream, not to its result");
+    },
+  };
+}
+
+async function readStream(model: Model, request: ModelRequest, attempt: ModelAttempt, name: string): Promise<Response> {
+  let response: Response | undefined;
+  // The SDK completes a Chat Completions response whose stream has ended early, without a finish reason.
+  let isFinished: boolean | undefined;
+  for await (const event of model.getStreamedResponse(request)) {
+    if (event.type === 'output_text_delta') await attempt.write(event.delta);
+    if (event.type === 'response_done') {
+      const { id, output, usage } = event.response;
+      response = { responseId: id, output, usage };
+    }
+    if (event.type !== 'model') continue;
+    const { type, delta, choices } = (event.event ?? {}) as RawEvent;
+    if (choices !== undefined) isFinished ||= choices.some((choice) => typeof choice.finish_reason === 'string');
+    if (type === 'response.reasoning_summary_text.delta') await attempt.write({ type: 'reasoning-delta', delta });
+  }
+  attempt.signal.throwIfAborted();
+  if (response === undefined || isFinished === false) throw new Error(`the response of ${name} ended before it was complete`);
+  return response;
+}
