@@ -1,135 +1,190 @@
-/** One attempt at a message in a worker process: turns the worker's lines into calls of the agent's context, and answers them. */
-import { describeValue, messageOf, NonDeterminismError, SkeinError } from '../../../core/kernel/index.ts';
+/** One attempt at a message in a worker process: takes the worker's lines in order, applies them, and sends the replies. */
+import { describeValue, NonDeterminismError } from '../../../core/kernel/index.ts';
 import type { Contract } from '../../../core/protocol/index.ts';
-import { type AgentContext, keepAwaited, NonRetryableError, type SpendReport } from '../../flow/index.ts';
-import { checkResult, contractAmong, emitFor, excerpt, finalIfInvalid, metadataOf, traceFor } from './answer.ts';
+import { type AgentContext, NonRetryableError } from '../../flow/index.ts';
+import { checkResult, emitFor, finalIfInvalid, metadataOf } from './answer.ts';
+import {
+  describeError,
+  type Line,
+  pickFields,
+  PROTOCOL_REVISION,
+  PROTOCOL_VERSION,
+  reportedError,
+  type Send,
+} from './worker-line.ts';
+import { type StartRequest, requestTable } from './worker-requests.ts';
+import { WorkerSteps } from './worker-steps.ts';
 
-export const PROTOCOL_VERSION = 1;
 const REQUESTS_MAX = 10_000; // unanswered, for one attempt
-
-/** A line of the protocol. Only `type` and `id` have been checked. */
-export type Line = Readonly<Record<string, unknown>> & { readonly type: string; readonly id: string };
-
-export type Send = (type: string, fields: object) => void;
+const TAKEN_AFTER_END: ReadonlySet<string> = new Set(['spend', 'step-done', 'step-error']);
 
 export class WorkerAttempt {
-  /** Settles with what the handler returns or throws. */
-  readonly outcome: PromiseWithResolvers<unknown> = Promise.withResolvers();
   readonly #who: string;
   readonly #ctx: AgentContext;
-  readonly #calls: readonly Contract[];
   readonly #send: Send;
+  readonly #steps: WorkerSteps;
+  readonly #requests: ReadonlyMap<string, StartRequest>;
+  readonly #inbox: Line[] = [];
+  /** The sequential requests of a concurrent worker, which start together at its next `flush`. */
+  readonly #unflushed: Line[] = [];
   readonly #unanswered = new Set<unknown>();
-  /** The steps that the worker is running, by request. */
-  readonly #steps = new Map<unknown, PromiseWithResolvers<unknown>>();
   /** The errors that requests were answered with. */
   readonly #errors = new Map<unknown, unknown>();
-  #hasFailed = false;
+  #end: { readonly result: unknown } | { readonly error: unknown } | null = null;
+  #wake: (() => void) | null = null;
+  /** The worker may go on while it has open requests, and says when it no longer can. */
+  #isConcurrent = false;
+  #replies = 0;
+  /** Lets the attempt be suspended again. */
+  #release: (() => void) | null = null;
 
   constructor(who: string, ctx: AgentContext, calls: readonly Contract[], send: Send) {
     this.#who = who;
     this.#ctx = ctx;
-    this.#calls = calls;
     this.#send = send;
+    this.#steps = new WorkerSteps(who, ctx, send);
+    this.#requests = requestTable(who, ctx, calls, this.#steps);
   }
 
-  begin(data: unknown): void {
+  /** A step that has timed out is still at work, and may yet report its cost. */
+  get hasAbortedSteps(): boolean {
+    return this.#steps.hasAborted;
+  }
+
+  /**
+   * Settles with what the worker's handler returns or throws.
+   *
+   * The engine matches an operation with its stored result by position if the handler visibly awaits the code that starts it, as it
+   * does this function, and otherwise by name. So sequential requests start here, and all others from a callback.
+   */
+  async run(data: unknown): Promise<unknown> {
     const { now, state } = this.#ctx;
-    this.#send('message', { protocol: PROTOCOL_VERSION, ...metadataOf(this.#ctx), now, state, data });
+    this.#send('message', {
+      protocol: PROTOCOL_VERSION,
+      revision: PROTOCOL_REVISION,
+      ...metadataOf(this.#ctx),
+      now,
+      state,
+      data,
+    });
+    while (this.#end === null) {
+      const line = this.#inbox.shift();
+      let pause: Promise<void> | undefined;
+      if (line === undefined) pause = new Promise((resolve) => (this.#wake = resolve));
+      else this.#guard(() => this.#apply(line) || (pause = this.#accept(line)));
+      // oxlint-disable-next-line no-await-in-loop -- lines take effect in order
+      if (pause !== undefined) await pause;
+    }
+    if ('error' in this.#end) throw this.#end.error;
+    return this.#end.result;
   }
 
-  /** Throws if the line is invalid, which fails the attempt. */
   take(line: Line): void {
-    if (this.#hasFailed && line.type !== 'spend') return;
-    const ctx = this.#ctx;
-    const { type, request } = line;
-    if (type === 'done') this.outcome.resolve(checkResult(this.#who, line['result'], ctx));
-    else if (type === 'error') this.outcome.reject(this.#errorOf(line));
-    else if (type === 'emit') emitFor(this.#who, line['contract'], line['data'], ctx);
-    else if (type === 'state') finalIfInvalid(() => ctx.setState(line['value'] ?? null));
-    else if (type === 'spend') finalIfInvalid(() => ctx.spend(spendIn(line)));
-    else if (type === 'learn') finalIfInvalid(() => ctx.learn(line['memory'] as string));
-    else if (type === 'step-done') this.#endStep(request).resolve(line['value'] ?? null);
-    else if (type === 'step-error') this.#endStep(request).reject(this.#errorOf({ ...line, request: undefined }));
-    else this.#answer(line);
+    if (this.#end === null) this.#inbox.push(line);
+    else if (TAKEN_AFTER_END.has(line.type)) this.#guard(() => this.#apply(line));
+    this.#wake?.();
   }
 
   /** Fails the attempt and the steps that the worker has not finished. */
   fail(error: unknown): void {
-    this.#hasFailed = true;
-    this.outcome.reject(error);
-    for (const step of this.#steps.values()) step.reject(error);
-    this.#steps.clear();
+    this.#finish({ error });
+    this.#steps.fail(error);
   }
 
-  #answer(line: Line): void {
+  #finish(end: { readonly result: unknown } | { readonly error: unknown }): void {
+    this.#end ??= end;
+    for (const line of this.#inbox.splice(0)) this.take(line);
+    this.#release?.();
+    this.#wake?.();
+  }
+
+  /** An invalid line fails the attempt. */
+  #guard(act: () => unknown): void {
+    try {
+      finalIfInvalid(act);
+    } catch (error) {
+      this.fail(error);
+    }
+  }
+
+  /** False if the line is a request. */
+  #apply(line: Line): boolean {
+    const ctx = this.#ctx;
+    const { type, request } = line;
+    if (type === 'done') this.#finish({ result: checkResult(this.#who, line['result'], ctx) });
+    // A worker that passes on the error of a request fails with that very error, as a function would.
+    else if (type === 'error') this.fail(this.#errors.has(request) ? this.#errors.get(request) : reportedError(this.#who, line));
+    else if (type === 'emit') emitFor(this.#who, line['contract'], line['data'], ctx);
+    else if (type === 'state') ctx.setState(line['value'] ?? null);
+    else if (type === 'spend') this.#spend(line);
+    else if (type === 'learn') ctx.learn(line['memory'] as string);
+    else if (type === 'step-done') this.#steps.end(line).outcome.resolve(line['value'] ?? null);
+    else if (type === 'step-error') this.#steps.end(line).outcome.reject(reportedError(this.#who, line));
+    else if (type === 'concurrent') this.#isConcurrent = true;
+    else if (type === 'flush') for (const one of this.#unflushed.splice(0)) this.#answer(one);
+    else if (type === 'idle') this.#noteIdle(line['replies']);
+    else return false;
+    return true;
+  }
+
+  #spend(line: Line): void {
+    const spend = (): void =>
+      this.#ctx.spend(pickFields(line, 'tokens', 'usd', 'inputTokens', 'outputTokens', 'model', 'provider'));
+    const run = this.#steps.find(line);
+    if (run == null) spend();
+    else run.within(spend);
+  }
+
+  /** Returns a promise if the request starts later. */
+  #accept(line: Line): Promise<void> | undefined {
     const { request } = line;
-    const operation = this.#operationOf(line);
+    if (!this.#requests.has(line.type))
+      throw new NonRetryableError(`${this.#who} sent a line of the unknown type ${describeValue(line.type)}`);
     if (!Number.isSafeInteger(request) || this.#unanswered.has(request))
       throw new NonRetryableError(`${this.#who} sent "${line.type}" without an unused integer in "request"`);
     if (this.#unanswered.add(request).size > REQUESTS_MAX)
       throw new NonRetryableError(`${this.#who} has more than ${REQUESTS_MAX} unanswered requests for one message`);
+    this.#hold();
+    if (line['sequential'] === true && this.#isConcurrent) this.#unflushed.push(line);
+    else if (line['sequential'] === true || line.type === 'write') this.#answer(line);
+    else
+      return new Promise((resolve) => {
+        // Only the first operation of a turn is matched by name, so each of a concurrent worker gets a turn of its own.
+        (this.#isConcurrent ? setImmediate : queueMicrotask)(() => {
+          if (this.#end === null) this.#guard(() => this.#answer(line));
+          resolve();
+        });
+      });
+    return undefined;
+  }
+
+  #answer(line: Line): void {
+    const { request } = line;
     const reply = (fields: object): void => {
       this.#unanswered.delete(request);
+      this.#replies += 1;
+      this.#hold();
       this.#send('reply', { request, ...fields });
     };
-    finalIfInvalid(operation).then(
+    this.#requests.get(line.type)!(line).then(
       (value) => reply({ value: value ?? null }),
       (error: unknown) => {
         if (error instanceof NonDeterminismError) return this.fail(error);
         this.#errors.set(request, error);
-        return reply({ error: { message: messageOf(error), code: error instanceof SkeinError ? error.code : 'error' } });
+        return reply({ error: describeError(error) });
       },
     );
   }
 
-  /** The context validates the arguments. */
-  #operationOf({ type, request, name, ms, timeoutMs, contract, data, query, key }: Line): () => Promise<unknown> {
-    const ctx = this.#ctx;
-    switch (type) {
-      case 'step':
-        return () => ctx.step(name as string, ({ idempotencyKey }) => this.#runStep(request, idempotencyKey));
-      case 'sleep':
-        return () => ctx.sleep(ms as number);
-      case 'signal':
-        return () => keepAwaited(ctx.waitForSignal(name as string, timeoutMs == null ? {} : { timeoutMs: timeoutMs as number }));
-      case 'call':
-        return () =>
-          ctx.call(contractAmong(this.#calls, contract, `${this.#who} called`, 'the option "calls" of worker()'), data);
-      case 'flag':
-        return () => ctx.flag(name as string, key == null ? {} : { key: key as string });
-      case 'recall':
-        return () => ctx.recall(query as string);
-      default:
-        throw new NonRetryableError(`${this.#who} sent a line of the unknown type ${describeValue(type)}`);
-    }
+  /** Otherwise one branch that waits would suspend the attempt while the next request of another is still on its way. */
+  #hold(): void {
+    if (this.#isConcurrent && this.#release === null && this.#end === null)
+      void this.#ctx.busy(new Promise<void>((resolve) => (this.#release = resolve)));
   }
 
-  #runStep(request: unknown, idempotencyKey: string): Promise<unknown> {
-    const step = Promise.withResolvers<unknown>();
-    this.#steps.set(request, step);
-    this.#send('run', { request, idempotencyKey, ...traceFor(this.#ctx.message) });
-    return step.promise;
+  #noteIdle(replies: unknown): void {
+    if (replies !== this.#replies) return;
+    this.#release?.();
+    this.#release = null;
   }
-
-  #endStep(request: unknown): PromiseWithResolvers<unknown> {
-    const step = this.#steps.get(request);
-    if (step === undefined)
-      throw new NonRetryableError(`${this.#who} ended request ${describeValue(request)}, which is no running step`);
-    this.#steps.delete(request);
-    return step;
-  }
-
-  /** A worker that passes on the error of a request fails with that very error, as a function would. */
-  #errorOf({ request, message, retryable }: Line): unknown {
-    if (this.#errors.has(request)) return this.#errors.get(request);
-    const text = typeof message === 'string' && message !== '' ? excerpt(message) : `${this.#who} reported an error`;
-    return retryable === false ? new NonRetryableError(text) : new Error(text);
-  }
-}
-
-/** The context validates the values. */
-function spendIn(line: Line): SpendReport {
-  const fields = ['tokens', 'usd', 'inputTokens', 'outputTokens', 'model', 'provider'];
-  return Object.fromEntries(fields.map((name) => [name, line[name] ?? undefined]));
 }

@@ -6,7 +6,8 @@ import { type AgentContext, NonRetryableError } from '../../flow/index.ts';
 import { excerpt } from './answer.ts';
 import type { Exit, Program, ProgramSpec } from '../io/index.ts';
 import { startProgram } from './programs.ts';
-import { type Line, WorkerAttempt } from './worker-attempt.ts';
+import { WorkerAttempt } from './worker-attempt.ts';
+import type { Line } from './worker-line.ts';
 
 const LINE_BYTES_MAX = 3 * PAYLOAD_BYTES_MAX; // many JSON encoders escape everything that is not ASCII
 
@@ -25,6 +26,8 @@ export class WorkerProcess {
   readonly #attempts = new Map<string, WorkerAttempt>();
   /** Attempts that were cancelled and that the worker has not ended yet. */
   readonly #cancelled = new Map<string, { readonly attempt: WorkerAttempt; readonly timer: NodeJS.Timeout }>();
+  /** Attempts that have ended, with a step that has timed out and is still at work. */
+  readonly #lingering = new Map<string, WorkerAttempt>();
   readonly #framer = new LineFramer(LINE_BYTES_MAX);
   #count = 0;
   /** Why it was killed. */
@@ -53,8 +56,7 @@ export class WorkerProcess {
     this.#program.setIdle(false);
     ctx.signal.addEventListener('abort', abort, { once: true });
     try {
-      attempt.begin(data);
-      return await attempt.outcome.promise;
+      return await attempt.run(data);
     } catch (error) {
       if (this.#attempts.has(id)) this.#cancel(id, attempt, error);
       attempt.fail(error);
@@ -62,6 +64,7 @@ export class WorkerProcess {
     } finally {
       ctx.signal.removeEventListener('abort', abort);
       this.#attempts.delete(id);
+      if (attempt.hasAbortedSteps) this.#lingering.set(id, attempt);
       this.#rest();
     }
   }
@@ -98,17 +101,14 @@ export class WorkerProcess {
         `its standard output must be JSON lines with a "type" and the "id" of a message, but it wrote: ${excerpt(text)}`,
       );
     const { type, id } = line;
-    const attempt = this.#attempts.get(id) ?? this.#cancelled.get(id)?.attempt;
+    const attempt = this.#attempts.get(id) ?? this.#cancelled.get(id)?.attempt ?? this.#lingering.get(id);
     if (type === 'done' || type === 'error') {
       this.#attempts.delete(id);
       clearTimeout(this.#cancelled.get(id)?.timer);
       if (this.#cancelled.delete(id)) this.#rest();
     }
-    try {
-      attempt?.take(line);
-    } catch (error) {
-      attempt?.fail(error);
-    }
+    attempt?.take(line);
+    if (attempt?.hasAbortedSteps !== true) this.#lingering.delete(id);
   }
 
   #kill(violation: string): void {

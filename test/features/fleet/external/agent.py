@@ -32,6 +32,10 @@ def handle(data, ctx):
         parts.append(str(ctx.wait_for_signal("never", 1)))
         parts.append(ctx.call("test.intent.ask.v1", {"text": "called"})["text"])
         text = " ".join(parts)
+    elif text == "twice":
+        ctx.step("log", logged)
+        ctx.sleep(50)
+        ctx.step("log", logged)
     elif text == "learn":
         ctx.learn("lamps break in transit")
     elif text == "recall":

@@ -9,6 +9,7 @@ import { fleet } from '../../../../src/features/fleet/index.ts';
 import { defineContract } from '../../../../src/core/protocol/index.ts';
 
 export const hasPython = spawnSync('python3', ['--version']).status === 0;
+export const PYTHON_PACKAGE = join(import.meta.dirname, '../../../../python');
 export const PYTHON_EXAMPLE = join(import.meta.dirname, '../../../../examples/python');
 
 export const Ask = defineContract('test.intent.ask.v1', z.object({ text: z.string() }), {

@@ -5,57 +5,77 @@ import { worker } from '../../../../src/features/fleet/external/index.ts';
 import { agent, defineFlag, NonRetryableError } from '../../../../src/features/flow/index.ts';
 import { Ask, eventually, hasPython, isRunning, Job, Note, open, outputsOf, PYTHON_EXAMPLE, scratch } from './fleets.ts';
 
+/** Holds skein.py as it was released, before the package. */
+const RELEASED = join(import.meta.dirname, 'released');
+
 describe.skipIf(!hasPython)('a Python worker (needs python3)', { timeout: 60_000 }, () => {
   function python(limits = {}, options = {}) {
     const directory = scratch();
     const log = join(directory, 'steps');
     const argv = ['python3', '-B', join(import.meta.dirname, 'agent.py'), log];
-    const handler = worker(argv, { env: { PYTHONPATH: PYTHON_EXAMPLE }, calls: [Ask], ...options });
+    const handler = (library) => worker(argv, { env: { PYTHONPATH: library }, calls: [Ask], ...options });
     const echo = agent('echo', { offers: [Ask] }, (data) => {
       if (data.text === 'fail') throw new NonRetryableError('no quote');
       return data;
     });
-    const agents = [agent('py', { inputs: [Job], outputs: [Note], maxAttempts: 2, ...limits }, handler), echo];
+    const py = (library) => agent('py', { inputs: [Job], outputs: [Note], maxAttempts: 2, ...limits }, handler(library));
     return {
-      start: () => open({ agents, flags: [defineFlag('mode', { default: 'safe' })] }, join(directory, '.skein')),
+      start: (library = PYTHON_EXAMPLE) =>
+        open({ agents: [py(library), echo], flags: [defineFlag('mode', { default: 'safe' })] }, join(directory, '.skein')),
       steps: () => readFileSync(log, 'utf8').trim().split('\n'),
     };
   }
   const textsOf = async (app) => (await outputsOf(app)).map(({ text }) => text);
 
-  it('keeps its step across a sleep, a restart, signals and a call, and spends once', async () => {
+  it.each([
+    ['the released skein.py', RELEASED],
+    ['an upgrade to the package', PYTHON_EXAMPLE],
+  ])('keeps its step across a sleep, a restart, signals and a call, and spends once, with %s', async (_, library) => {
     const { start, steps } = python();
-    const first = await start();
+    const first = await start(RELEASED);
     const { id } = await first.send(Job, { text: 'durable' });
     await eventually(async () =>
       expect((await first.status()).agents[0]).toMatchObject({ running: 0, budget: { total: { tokens: 7 } } }),
     );
     await first.close();
-    const second = await start();
+    const second = await start(library);
     await second.signal(id, 'go', 'signalled');
     expect(await textsOf(second)).toEqual(['stored signalled None called']);
     expect(steps()).toEqual(['durable']);
     expect((await second.status()).agents[0]).toMatchObject({ failed: 0, budget: { total: { tokens: 7, usd: 0.5 } } });
   });
 
-  it('keeps state, retries a failed step, catches a failed call, learns and recalls in one process', async () => {
-    const app = await python({ order: 'all', state: 0 }).start();
-    const large = 'é😀'.repeat(200_000);
-    for (const text of ['pid', 'count', 'count', 'flaky', 'caught', 'learn', large]) await app.send(Job, { text });
+  it('counts the cost of a step after a wait, also with the released skein.py', async () => {
+    const app = await python().start(RELEASED);
+    await app.send(Job, { text: 'twice' });
     await app.settled();
-    for (const text of ['recall', 'pid']) await app.send(Job, { text });
-    const [pid, ...rest] = (await textsOf(app)).map((text) => (text === large ? 'large' : text));
-    expect(rest).toEqual([
-      '0',
-      '1',
-      'recovered',
-      expect.stringContaining('no quote'),
-      'learn',
-      'large',
-      'lamps break in transit',
-      pid,
-    ]);
+    expect((await app.status()).agents[0]).toMatchObject({ failed: 0, budget: { total: { tokens: 14 } } });
   });
+
+  it.each([
+    ['the released skein.py', RELEASED],
+    ['the package', PYTHON_EXAMPLE],
+  ])(
+    'keeps state, retries a failed step, catches a failed call, learns and recalls in one process, with %s',
+    async (_, library) => {
+      const app = await python({ order: 'all', state: 0 }).start(library);
+      const large = 'é😀'.repeat(200_000);
+      for (const text of ['pid', 'count', 'count', 'flaky', 'caught', 'learn', large]) await app.send(Job, { text });
+      await app.settled();
+      for (const text of ['recall', 'pid']) await app.send(Job, { text });
+      const [pid, ...rest] = (await textsOf(app)).map((text) => (text === large ? 'large' : text));
+      expect(rest).toEqual([
+        '0',
+        '1',
+        'recovered',
+        expect.stringContaining('no quote'),
+        'learn',
+        'large',
+        'lamps break in transit',
+        pid,
+      ]);
+    },
+  );
 
   it('handles messages concurrently, and a message that crashes it does not take its neighbours along', async () => {
     const { start, steps } = python();

@@ -1,0 +1,81 @@
+/** The step functions that a worker is running for one attempt. Each try of a step is a run with a number of its own. */
+import { AsyncLocalStorage } from 'node:async_hooks';
+import { describeValue, messageOf } from '../../../core/kernel/index.ts';
+import { type AgentContext, NonRetryableError } from '../../flow/index.ts';
+import { traceFor } from './answer.ts';
+import { type Line, pickFields, type Send } from './worker-line.ts';
+
+export interface StepRun {
+  readonly request: unknown;
+  readonly outcome: PromiseWithResolvers<unknown>;
+  /** Calls a function in the step's async context, which is how the agent's context knows the step of a chunk or a cost. */
+  readonly within: <T>(act: () => T) => T;
+  /** It has timed out, and the fleet no longer waits for it. */
+  isAborted: boolean;
+}
+
+export class WorkerSteps {
+  readonly #who: string;
+  readonly #ctx: AgentContext;
+  readonly #send: Send;
+  /** The runs that the worker has not ended, by number. */
+  readonly #runs = new Map<unknown, StepRun>();
+  #count = 0;
+  #failure: { readonly error: unknown } | null = null;
+
+  constructor(who: string, ctx: AgentContext, send: Send) {
+    this.#who = who;
+    this.#ctx = ctx;
+    this.#send = send;
+  }
+
+  get hasAborted(): boolean {
+    return this.#runs.values().some(({ isAborted }) => isAborted);
+  }
+
+  start(line: Line): Promise<unknown> {
+    const options = pickFields(line, 'maxAttempts', 'backoff', 'timeoutMs', 'reserve', 'ledger');
+    const hasTimeout = 'timeoutMs' in options;
+    return this.#ctx.step(
+      line['name'] as string,
+      (step) => this.#run(line['request'], step.idempotencyKey, hasTimeout ? step.signal : null),
+      options,
+    );
+  }
+
+  /** The run that a `step-done` or `step-error` line ends. Without `run`, that is the oldest of its request. */
+  end({ request, run }: Line): StepRun {
+    const number = run ?? this.#runs.entries().find(([, one]) => one.request === request)?.[0];
+    const found = this.#runs.get(number);
+    if (found === undefined || found.request !== request)
+      throw new NonRetryableError(`${this.#who} ended request ${describeValue(request)}, which is no running step`);
+    this.#runs.delete(number);
+    return found;
+  }
+
+  /** The run that a line belongs to: `null` outside steps, and `undefined` if it has ended. Without `run`, the latest that is running. */
+  find({ run }: Line): StepRun | null | undefined {
+    if (run === undefined) return [...this.#runs.values()].at(-1) ?? null;
+    return run === null ? null : this.#runs.get(run);
+  }
+
+  fail(error: unknown): void {
+    this.#failure ??= { error };
+    for (const { outcome } of this.#runs.values()) outcome.reject(error);
+  }
+
+  #run(request: unknown, idempotencyKey: string, timeout: AbortSignal | null): Promise<unknown> {
+    if (this.#failure !== null) throw this.#failure.error;
+    const number = ++this.#count;
+    const run: StepRun = { request, outcome: Promise.withResolvers(), within: AsyncLocalStorage.snapshot(), isAborted: false };
+    const abort = (): void => {
+      if (this.#failure !== null) return;
+      run.isAborted = true;
+      this.#send('abort', { request, run: number, reason: messageOf(timeout!.reason) });
+    };
+    this.#runs.set(number, run);
+    this.#send('run', { request, run: number, idempotencyKey, ...traceFor(this.#ctx.message) });
+    timeout?.addEventListener('abort', abort, { once: true });
+    return run.outcome.promise.finally(() => timeout?.removeEventListener('abort', abort));
+  }
+}

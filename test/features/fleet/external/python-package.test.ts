@@ -1,0 +1,106 @@
+import { existsSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { describe, expect, it } from 'vitest';
+import { worker } from '../../../../src/features/fleet/external/index.ts';
+import { agent, NonRetryableError } from '../../../../src/features/flow/index.ts';
+import { Ask, eventually, hasPython, isRunning, Job, open, PYTHON_PACKAGE, scratch } from './fleets.ts';
+
+async function start(kind, limits = {}, options = {}) {
+  const log = join(scratch(), 'log');
+  const argv = ['python3', '-B', join(import.meta.dirname, `${kind}-agent.py`), log];
+  const handler = worker(argv, { env: { PYTHONPATH: PYTHON_PACKAGE }, calls: [Ask], ...options });
+  const echo = agent('echo', { offers: [Ask] }, (data) => {
+    if (data.text === 'fail') throw new NonRetryableError('no quote');
+    return data;
+  });
+  const app = await open({ agents: [agent('py', { inputs: [Job], maxAttempts: 2, ...limits }, handler), echo] });
+  const send = async (text) => (await app.send(Job, { text })).id;
+  return {
+    app,
+    send,
+    run: async (text) => app.result(await send(text)),
+    logged: () => (existsSync(log) ? readFileSync(log, 'utf8').trim().split('\n') : []),
+    status: async () => (await app.status()).agents.find(({ name }) => name === 'py'),
+  };
+}
+
+describe.skipIf(!hasPython)('a Python worker (needs python3)', { timeout: 60_000 }, () => {
+  describe.each(['sync', 'async'])('with %s handlers', (kind) => {
+    it('retries a step under one key, pays for each try, and catches the same error in a replay', async () => {
+      const { run, logged, status } = await start(kind);
+      expect(await run('retries')).toEqual(['third', 'KeyError', "KeyError: 'lamp'"]);
+      const [key] = logged();
+      expect(logged()).toEqual([key, key, key, 'broken', 'broken']);
+      expect(await status()).toMatchObject({ budget: { total: { tokens: 9 } } });
+    });
+
+    it('stops a step at its timeout, and counts what it spends afterwards', async () => {
+      const { run, status } = await start(kind);
+      expect(await run('timeouts')).toBe('step "slow" did not finish within 30 ms');
+      await eventually(async () => expect(await status()).toMatchObject({ budget: { total: { tokens: 10 } } }));
+    });
+
+    it('starts no step whose reserve exceeds the budget', async () => {
+      const { app, send, logged, status } = await start(kind, { budget: { tokens: 100 } });
+      await send('reserves');
+      await eventually(async () => expect([logged(), (await status()).running]).toEqual([['cheap'], 0]));
+      expect(await app.deadLetters()).toEqual([]);
+    });
+
+    it('cannot take a step whose result is not JSON for a failed one, or nest operations', async () => {
+      const { run, logged } = await start(kind);
+      await expect(run('unstorable')).rejects.toThrow('the result of step "pay" is not JSON: Object of type datetime');
+      expect(logged()).toEqual(['paid']);
+      await expect(run('nested')).rejects.toThrow('is used inside step "outer"');
+    });
+
+    it('reads a stored clock, calls in parallel, and filters its memory', async () => {
+      const { app, run, logged } = await start(kind);
+      expect(await run('clock')).toEqual([true, true]);
+      expect(new Set(logged()).size).toBe(1);
+      expect(await run('calls')).toEqual([['a', 'b', 'c'], 'message-failed']);
+      await run('learns');
+      await app.settled();
+      expect(await run('recalls')).toEqual(['lamps shine']);
+    });
+  });
+
+  it('is killed if a step in a thread of its own ignores a cancellation', async () => {
+    const { app, send, logged } = await start('sync', {}, { cancelGraceMs: 50 });
+    const id = await send('stubborn');
+    await eventually(() => expect(logged()[0]).toMatch(/\d/));
+    await app.cancel(id);
+    await eventually(() => expect(isRunning(Number(logged()[0]))).toBe(false));
+  });
+
+  describe('with parallel tasks', () => {
+    it('gives each its own results, even if a replay starts them in another order', async () => {
+      const { run } = await start('async');
+      expect(await run('branches')).toEqual(['a11', 'b11']);
+    });
+
+    it('is not suspended while one waits and another still has steps', async () => {
+      const { app, send, logged, status } = await start('async');
+      const id = await send('beside');
+      await eventually(async () => expect([logged().length, (await status()).running]).toEqual([3, 0]));
+      await app.signal(id, 'go', 'went');
+      expect(await app.result(id)).toBe('went');
+      expect(logged()).toEqual(['step 0', 'step 1', 'step 2']);
+    });
+
+    it('leaves a signal to the next wait after a lost race', async () => {
+      const { app, send, logged, status } = await start('async');
+      const id = await send('races');
+      await eventually(async () => expect([logged().length, (await status()).running]).toEqual([2, 0]));
+      await app.signal(id, 'paid', 'cash');
+      expect(await app.result(id)).toEqual([2, 'cash']);
+      expect(logged()).toEqual(['reminder 0', 'reminder 1']);
+    });
+
+    it('refuses steps that a replay could swap, and stores the neighbour of a failed step', async () => {
+      const { run } = await start('async');
+      await expect(run('namesakes')).rejects.toThrow('give each its own name');
+      expect(await run('neighbours')).toEqual([1, 'recovered']);
+    });
+  });
+});
