@@ -6,6 +6,7 @@ reply is left, the fleet is told that it may suspend the message.
 
 import asyncio
 import inspect
+import json
 from collections import defaultdict, deque
 from collections.abc import Awaitable, Callable, Coroutine
 from contextvars import Context, copy_context
@@ -20,7 +21,7 @@ _SETTLE_ITERATIONS = 32
 """asyncio cannot tell when tasks have nothing left to do. A result takes about two iterations for each nested task."""
 
 _NAME_FIELDS = {"step": "name", "signal": "name", "flag": "name", "call": "contract", "call-all": "contract", "start": "contract"}
-_NAMED_BY_KIND = frozenset({"time", "recall", "callback", "authorize"})
+_NAMED_BY_KIND = frozenset({"time", "recall", "callback"})
 
 
 @dataclass(eq=False)
@@ -30,14 +31,16 @@ class _Request:
     reply: "asyncio.Future[Line]"
     function: Callable[[str], Any] | None
     context: Context
-    is_in_step: bool
+    label: str | None
 
     @property
-    def label(self) -> str | None:
-        """What the fleet matches it by, if it is not sequential."""
-        if self.kind in _NAME_FIELDS:
-            return f'{self.kind} "{self.fields[_NAME_FIELDS[self.kind]]}"'
-        return self.kind if self.kind in _NAMED_BY_KIND else None
+    def is_in_step(self) -> bool:
+        return self.fields.get("run") is not None
+
+    @property
+    def is_operation(self) -> bool:
+        """Whether the fleet stores its result."""
+        return not (self.is_in_step or self.fields.get("alone"))
 
 
 class AsyncAttempt(Attempt):
@@ -48,11 +51,11 @@ class AsyncAttempt(Attempt):
         self._open: dict[int, _Request] = {}
         self._open_labels: dict[str, list[_Request]] = defaultdict(list)
         self._operations = 0
-        """The open requests other than writes."""
+        """The open requests whose results the fleet stores."""
         self._unflushed = 0
         """The operations that the handler's own task has started since it last yielded, with no others open."""
         self._writes = 0
-        """The open writes outside steps."""
+        """The other open requests outside steps."""
         self._awaited = 0
         self._replies: deque[Line] = deque()
         self._reply_count = 0
@@ -90,16 +93,25 @@ class AsyncAttempt(Attempt):
             raise asyncio.CancelledError()
 
     def _ask(self, kind: str, fields: Line, function: Callable[[str], Any] | None = None) -> Coroutine[Any, Any, Any]:
+        return self._value(kind, self._start(kind, fields, function))
+
+    def _publish(self, kind: str, value: Any) -> Coroutine[Any, Any, Any]:
+        is_alone = asyncio.current_task() is self._root and self._operations == 0
+        run = self._publishing_run()
+        return self._value(kind, self._start(kind, {"value": value, "run": run, "alone": is_alone}), is_in_step=run is not None)
+
+    def _start(self, kind: str, fields: Line, function: Callable[[str], Any] | None = None) -> "asyncio.Future[Line]":
         self._raise_if_cancelled()
         self._check(kind)
-        is_own_task = asyncio.current_task() is self._root
-        request = _Request(kind, fields, self._loop.create_future(), function, copy_context(), current_run.get(None) is not None)
-        if kind == "write":
+        request = _Request(kind, fields, self._loop.create_future(), function, copy_context(), _label(kind, fields))
+        if not request.is_operation:
             self._send_request(request, is_sequential=False)
             self._writes += not request.is_in_step
         elif kind != "signal" or not self._take_over_signal(request):
-            self._start_operation(request, is_sequential=is_own_task and self._operations == self._unflushed)
-        return self._value(kind, request.reply, request.is_in_step)
+            # The result of a callback can arrive before any later operation, which therefore must not be sequential.
+            is_own = asyncio.current_task() is self._root and kind != "callback-result"
+            self._start_operation(request, is_sequential=is_own and self._operations == self._unflushed)
+        return request.reply
 
     def _start_operation(self, request: _Request, *, is_sequential: bool) -> None:
         label = request.label
@@ -131,7 +143,7 @@ class AsyncAttempt(Attempt):
                 return True
         return False
 
-    async def _value(self, kind: str, reply: "asyncio.Future[Line]", is_in_step: bool) -> Any:
+    async def _value(self, kind: str, reply: "asyncio.Future[Line]", *, is_in_step: bool = False) -> Any:
         if is_in_step:
             return reply_value(kind, await reply)
         self._awaited += 1
@@ -161,7 +173,7 @@ class AsyncAttempt(Attempt):
             if (task := self._step_tasks.get((line["request"], line["run"]))) is not None:
                 task.cancel()
             self._settle()
-        elif kind == "reply" and self._open[line["request"]].kind == "write":
+        elif kind == "reply" and not self._open[line["request"]].is_operation:
             self._deliver(line)
         elif kind == "reply":
             self._replies.append(line)
@@ -196,7 +208,7 @@ class AsyncAttempt(Attempt):
     def _deliver(self, line: Line) -> None:
         request = self._open.pop(line["request"])
         self._reply_count += 1
-        if request.kind != "write":
+        if request.is_operation:
             self._operations -= 1
         elif not request.is_in_step:
             self._writes -= 1
@@ -243,6 +255,15 @@ class AsyncAttempt(Attempt):
                 task.cancel()
         for request in self._open.values():
             request.reply.cancel()
+
+
+def _label(kind: str, fields: Line) -> str | None:
+    """What the fleet matches an operation by, if it is not sequential."""
+    if kind == "authorize":
+        return f'authorize "{fields["tool"]}" with {json.dumps(fields["input"])}'
+    if kind in _NAME_FIELDS:
+        return f'{kind} "{fields[_NAME_FIELDS[kind]]}"'
+    return kind if kind in _NAMED_BY_KIND else None
 
 
 def _namesake_problem(kind: str, label: str) -> str:

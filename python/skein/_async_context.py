@@ -1,24 +1,27 @@
 """The context of an `async def` handler. All such handlers of a worker share one event loop."""
 
+import asyncio
 from collections.abc import Awaitable, Callable, Coroutine, Iterable
-from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Any, TypeVar, overload
 
 from ._async_attempt import AsyncAttempt
-from ._values import Attributes, Authorization, Backoff, Cost, Line, epoch_ms, send_options, step_options
+from ._values import Attributes, Authorization, Backoff, CallbackAddress, Cost, Line, epoch_ms, send_options, step_options
 
 T = TypeVar("T")
 Pending = Coroutine[Any, Any, T]
 
 
-@dataclass(frozen=True)
-class AsyncCallback:
-    """A single-use address for a webhook. `await result()` waits durably for the data that is posted to it."""
+class AsyncCallback(CallbackAddress):
+    """What `AsyncContext.callback` returns."""
 
-    url: str
-    token: str
-    result: Callable[[], Pending[Any]] = field(repr=False)
+    def __init__(self, made: Line, wait: Callable[[], Pending[Any]]) -> None:
+        super().__init__(made)
+        self._wait = wait
+
+    def result(self) -> Pending[Any]:
+        """Waits durably for the data that is posted. None at the deadline."""
+        return self._wait()
 
 
 class AsyncContext(AsyncAttempt):
@@ -109,7 +112,9 @@ class AsyncContext(AsyncAttempt):
         """Creates a single-use URL. Its `result()` is None if nothing was posted within `timeout_ms`."""
 
         def convert(made: Line) -> AsyncCallback:
-            return AsyncCallback(made["url"], made["token"], lambda: self._ask("callback-result", {"token": made["token"]}))
+            # It is requested at once, so that its reply keeps its place among the others.
+            reply = self._start("callback-result", {"token": made["token"]})
+            return AsyncCallback(made, lambda: self._value("callback-result", asyncio.shield(reply)))
 
         return _converted(self._ask("callback", {"timeoutMs": timeout_ms}), convert)
 
@@ -120,7 +125,15 @@ class AsyncContext(AsyncAttempt):
 
     def write(self, chunk: Any) -> Pending[None]:
         """Appends to the message's stream. A step that is repeated replaces its chunks. Waits while the buffer is full."""
-        return self._ask("write", {"chunk": chunk, "run": self._writing_run()})
+        return self._publish("write", chunk)
+
+    def set_status(self, status: Any) -> Pending[None]:
+        """Publishes a value that clients can read while the handler runs or waits."""
+        return self._publish("status", status)
+
+    def set_attributes(self, attributes: Attributes) -> Pending[None]:
+        """Sets searchable attributes of the message. None removes one."""
+        return self._publish("attributes", {**attributes})
 
     def recall(self, query: str, **filters: Any) -> Pending[list[Line]]:
         """Searches the fleet's memory. `filters` are those of a recall, such as `tags` and `limit`."""

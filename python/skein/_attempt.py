@@ -19,7 +19,10 @@ from ._errors import (
     StepTimeoutError,
     message_failed,
 )
-from ._values import Attributes, Line, present
+from ._values import Line, present
+
+PUBLISHING = frozenset({"write", "status", "attributes"})
+"""The requests that are allowed inside steps."""
 
 _STACK_CHARS_MAX = 4000
 _FIRST_REVISION = frozenset({"emit", "state", "learn", "step", "sleep", "signal", "call", "recall", "flag"})
@@ -89,16 +92,6 @@ class Attempt:
         """Adds to the fleet's memory when the handler returns. `fields` are those of a memory, such as `tags`."""
         self._notify("learn", memory={"text": text, **fields})
 
-    def set_status(self, status: Any) -> None:
-        """Publishes a value that clients can read while the handler runs or waits."""
-        self._require_revision("set_status")
-        self._send("status", value=status, run=self._run_number())
-
-    def set_attributes(self, attributes: Attributes) -> None:
-        """Sets searchable attributes of the message. None removes one."""
-        self._require_revision("set_attributes")
-        self._send("attributes", value={**attributes}, run=self._run_number())
-
     def spend(
         self,
         tokens: int | None = None,
@@ -124,9 +117,9 @@ class Attempt:
         run = self._current_run()
         return None if run is None else run.number
 
-    def _writing_run(self) -> int | None:
+    def _publishing_run(self) -> int | None:
         if len(self._runs) > 1 and current_run not in copy_context():
-            raise NonRetryableError("write cannot tell the step of this thread: start it with contextvars.copy_context().run")
+            raise NonRetryableError("the step of this thread is unknown: start the thread with contextvars.copy_context().run")
         return self._run_number()
 
     def _send(self, kind: str, **fields: Any) -> None:
@@ -145,7 +138,7 @@ class Attempt:
         if kind not in _FIRST_REVISION:
             self._require_revision(kind)
         run = current_run.get(None)
-        if run is None or kind == "write":
+        if run is None or kind in PUBLISHING:
             return
         problem = f'"{kind}" is used inside step "{run.name}", so a replay would skip it: move it after the step'
         if is_strict or kind not in _FIRST_REVISION:

@@ -27,11 +27,12 @@ class Description:
 
     id: str
     name: str | None
-    type: str
+    type: str | None
     state: Literal["delayed", "queued", "running", "waiting", "completed", "failed", "cancelled"]
     status: Any
     attributes: dict[str, str | int | float | bool]
-    waits_for: Any
+    waits_for: list[Line]
+    error: str | None
 
 
 @dataclass(frozen=True)
@@ -180,10 +181,7 @@ class Client:
 
     def describe(self, id: str) -> Description:
         """The state, status and attributes of a message. Raises `NotFoundError`."""
-        one = self._http.request("GET", self._message(id))
-        return Description(
-            one["id"], one.get("name"), one["type"], one["state"], one["status"], one["attributes"], one["waitsFor"]
-        )
+        return _description(self._http.request("GET", self._message(id)))
 
     def stream(self, id: str, *, after: str | None = None, agent: str | None = None) -> Stream:
         """What the message's handler writes, from the start or after a cursor. `agent` selects one of several handlers."""
@@ -235,6 +233,11 @@ class Client:
         except ApiError as error:
             error.key = key
             raise
+
+
+def _description(one: Line) -> Description:
+    fields = (one["type"], one["state"], one["status"], one["attributes"], one["waitsFor"])
+    return Description(one["id"], one.get("name"), *fields, one.get("error"))
 
 
 def _key_for(id: str | None, key: str | None) -> str | None:

@@ -5,24 +5,26 @@ import queue
 import threading
 from collections.abc import Callable, Iterable
 from contextvars import copy_context
-from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Any, TypeVar, cast
 
 from ._attempt import Attempt, StepRun, current_run, reply_value
 from ._errors import Cancelled, NonRetryableError
-from ._values import Attributes, Authorization, Backoff, Cost, Line, epoch_ms, send_options, step_options
+from ._values import Attributes, Authorization, Backoff, CallbackAddress, Cost, Line, epoch_ms, send_options, step_options
 
 T = TypeVar("T")
 
 
-@dataclass(frozen=True)
-class Callback:
-    """A single-use address for a webhook. `result()` waits durably for the data that is posted to it."""
+class Callback(CallbackAddress):
+    """What `Context.callback` returns."""
 
-    url: str
-    token: str
-    result: Callable[[], Any] = field(repr=False)
+    def __init__(self, made: Line, wait: Callable[[], Any]) -> None:
+        super().__init__(made)
+        self._wait = wait
+
+    def result(self) -> Any:
+        """Waits durably for the data that is posted. None at the deadline."""
+        return self._wait()
 
 
 class Context(Attempt):
@@ -31,6 +33,7 @@ class Context(Attempt):
     def __init__(self, line: Line, write: Callable[[Line], None]) -> None:
         super().__init__(line, write)
         self._inboxes: dict[int, queue.SimpleQueue[Line | None]] = {}
+        self._open_callbacks: set[str] = set()
         self._thread: threading.Thread | None = None
 
     def step(
@@ -112,7 +115,14 @@ class Context(Attempt):
     def callback(self, timeout_ms: float | None = None) -> Callback:
         """Creates a single-use URL. Its `result()` is None if nothing was posted within `timeout_ms`."""
         made = self._ask("callback", {"timeoutMs": timeout_ms})
-        return Callback(made["url"], made["token"], lambda: self._ask("callback-result", {"token": made["token"]}))
+        self._open_callbacks.add(made["token"])
+
+        def wait() -> Any:
+            data = self._ask("callback-result", {"token": made["token"]})
+            self._open_callbacks.discard(made["token"])
+            return data
+
+        return Callback(made, wait)
 
     def authorize(self, tool: str, input: Any, *, approval: str | None = None) -> Authorization:
         """Puts a tool call to the fleet's policy. With `approval`, the reason, it waits durably for a person."""
@@ -121,9 +131,15 @@ class Context(Attempt):
 
     def write(self, chunk: Any) -> None:
         """Appends to the message's stream. A step that is repeated replaces its chunks. Blocks while the buffer is full."""
-        if self.cancelled.is_set():
-            raise Cancelled()
-        self._ask("write", {"chunk": chunk, "run": self._writing_run()})
+        self._publish("write", chunk)
+
+    def set_status(self, status: Any) -> None:
+        """Publishes a value that clients can read while the handler runs or waits."""
+        self._publish("status", status)
+
+    def set_attributes(self, attributes: Attributes) -> None:
+        """Sets searchable attributes of the message. None removes one."""
+        self._publish("attributes", {**attributes})
 
     def recall(self, query: str, **filters: Any) -> list[Line]:
         """Searches the fleet's memory. `filters` are those of a recall, such as `tags` and `limit`."""
@@ -157,6 +173,12 @@ class Context(Attempt):
             self._end_run(run, value)
         finally:
             current_run.reset(previous)
+
+    def _publish(self, kind: str, value: Any) -> None:
+        if self.cancelled.is_set():
+            raise Cancelled()
+        is_alone = threading.current_thread() is self._thread and not self._open_callbacks
+        self._ask(kind, {"value": value, "run": self._publishing_run(), "alone": is_alone})
 
     def _ask(self, kind: str, fields: Line, start_run: Callable[[Line], None] | None = None) -> Any:
         self._check(kind)

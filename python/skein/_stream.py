@@ -70,9 +70,10 @@ class Stream:
         text = ""
         for event in self._follow(kept):
             if isinstance(event, Discard):
-                text = "".join(chunk.data for chunk in kept if isinstance(chunk.data, str))
-                yield text
-            elif isinstance(event.data, str):
+                before, text = text, "".join(chunk.data for chunk in kept if isinstance(chunk.data, str))
+                if text != before:
+                    yield text
+            elif isinstance(event.data, str) and event.data:
                 text += event.data
                 yield text
 

@@ -6,6 +6,8 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import Any
 
+from ._errors import NonRetryableError
+
 Line = dict[str, Any]
 Attributes = Mapping[str, str | int | float | bool | None]
 
@@ -35,6 +37,22 @@ class Authorization:
 
     def __bool__(self) -> bool:
         return self.allowed
+
+
+class CallbackAddress:
+    """A single-use address for a webhook."""
+
+    def __init__(self, made: Line) -> None:
+        self.token: str = made["token"]
+        """For `Client.callback`, if the application has a route of its own."""
+        self._made = made
+
+    @property
+    def url(self) -> str:
+        """Where a service posts. Raises `NonRetryableError` if the fleet has no address."""
+        if self._made["url"] is None:
+            raise NonRetryableError(self._made["urlProblem"])
+        return str(self._made["url"])
 
 
 def present(**fields: Any) -> Line:

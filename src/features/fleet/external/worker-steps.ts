@@ -30,7 +30,7 @@ export class WorkerSteps {
   }
 
   get hasAborted(): boolean {
-    return this.#runs.values().some(({ isAborted }) => isAborted);
+    return [...this.#runs.values()].some(({ isAborted }) => isAborted);
   }
 
   start(line: Line): Promise<unknown> {
@@ -45,7 +45,7 @@ export class WorkerSteps {
 
   /** The run that a `step-done` or `step-error` line ends. Without `run`, that is the oldest of its request. */
   end({ request, run }: Line): StepRun {
-    const number = run ?? this.#runs.entries().find(([, one]) => one.request === request)?.[0];
+    const number = run ?? [...this.#runs].find(([, one]) => one.request === request)?.[0];
     const found = this.#runs.get(number);
     if (found === undefined || found.request !== request)
       throw new NonRetryableError(`${this.#who} ended request ${describeValue(request)}, which is no running step`);

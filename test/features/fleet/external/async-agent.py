@@ -175,11 +175,30 @@ async def interleaves(ctx):
     await asyncio.gather(ctx.step("kept", kept), ctx.step("lost", lost), return_exceptions=True)
 
 
+async def narrates(ctx):
+    async def work(item, delay):
+        await ctx.step(item, lambda _key: asyncio.sleep(delay))
+        await ctx.write(item)
+
+    await asyncio.gather(work("a", 0), work("b", 0.3))
+    await ctx.write("!")
+    await ctx.sleep(20)
+
+
+async def hooked(ctx):
+    hook = await ctx.callback()
+    await ctx.write("asked ")
+    await ctx.set_status(hook.token)
+    await ctx.wait_for_signal("go")
+    await ctx.write(await hook.result())
+    await ctx.sleep(20)
+
+
 async def observed(ctx):
     child = await ctx.start(ASK, {"text": "child"}, attributes={"role": "child"})
     hook = await ctx.callback()
-    ctx.set_attributes({"customer": "acme"})
-    ctx.set_status({"token": hook.token, "child": child})
+    await ctx.set_attributes({"customer": "acme"})
+    await ctx.set_status({"token": hook.token, "child": child})
     posted = await hook.result()
     missed = await (await ctx.callback(timeout_ms=1)).result()
     decision = await ctx.authorize("refund", {"cents": 5}, approval="a refund")

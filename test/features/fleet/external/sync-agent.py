@@ -115,6 +115,19 @@ def streams(ctx):
     ctx.write(">")
 
 
+def hooked(ctx):
+    hook = ctx.callback()
+    ctx.write("asked ")
+    ctx.set_status(hook.token)
+    ctx.wait_for_signal("go")
+    ctx.write(hook.result())
+    ctx.sleep(20)
+
+
+def unaddressed(ctx):
+    return ctx.callback().url
+
+
 def observed(ctx):
     child = ctx.start(ASK, {"text": "child"}, attributes={"role": "child"})
     hook = ctx.callback()
