@@ -16,7 +16,7 @@ export class FileWatcher {
 
   /** With `neighbours`, any source file beside them counts too: a missing import may be about to be created. */
   follow(files: readonly string[], neighbours: boolean): void {
-    this.#matters = (path) => files.includes(path) || (neighbours && /\.(?:[cm]?[jt]s|json)$/.test(path));
+    this.#matters = (path) => files.includes(path) || (neighbours && /\.(?:[cm]?[jt]sx?|json)$/.test(path));
     for (const directory of new Set(files.map((file) => dirname(file)))) {
       if (this.#watchers.has(directory)) continue;
       try {

@@ -8,6 +8,7 @@ import { unwrap } from '../../../../platform/problem.ts';
 import { type Parsed, usage } from '../../../shared/flags.ts';
 import type { Reply, Surface } from '../../../shared/surface.ts';
 import { clean, plural } from '../../../shared/terminal.ts';
+import { applyEnvFiles } from '../env-file.ts';
 import { defaultFleetFile } from '../load.ts';
 import { OUTPUT_FILE } from '../soak/fleet-process.ts';
 import { MINIMUM, type Sample } from '../soak/growth.ts';
@@ -24,7 +25,10 @@ const PROGRESS_SECONDS = 10;
 
 export async function verb(flags: Parsed, surface: Surface): Promise<Reply> {
   const { minutes, rate, kills } = unwrap(readNumbers(flags));
-  const { cwd, env } = surface;
+  const { cwd } = surface;
+  // Read here and not by the fleet's process, from whose environment the address of the user's cluster is removed.
+  unwrap(applyEnvFiles(flags.all('env-file'), cwd));
+  const env = { ...surface.env, SKEIN_ENV_FILE: '' };
   const [file, input] = [flags.words[0] ?? defaultFleetFile(cwd), flags.text('input')];
   const home = mkdtempSync(join(tmpdir(), 'skein-soak-'));
   const stopping = new AbortController();

@@ -3,6 +3,7 @@ import type { Problem } from '../../../../platform/index.ts';
 import type { Parsed } from '../../../shared/flags.ts';
 import { homeOf } from '../../../shared/home.ts';
 import { type ExitCode, fail, type Surface, wantsJson } from '../../../shared/surface.ts';
+import { applyEnvFiles } from '../env-file.ts';
 import { eventLog } from '../event-log.ts';
 import { defaultFleetFile, loadFleet } from '../load.ts';
 import { runFleets, serviceSettings } from '../service.ts';
@@ -10,10 +11,14 @@ import { runFleets, serviceSettings } from '../service.ts';
 export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const json = wantsJson(surface, flags.on('json'));
   const refused = (problem: Problem): ExitCode => fail(surface, json, problem);
+  const envFiles = flags.all('env-file');
+  // Before the settings, which SKEIN_STORE and others may come from.
+  const applied = applyEnvFiles(envFiles, surface.cwd);
+  if (!applied.ok) return refused(applied.problem);
   const settings = serviceSettings('up', flags, surface);
   if (!settings.ok) return refused(settings.problem);
   const file = flags.words[0] ?? defaultFleetFile(surface.cwd);
-  const load = (): ReturnType<typeof loadFleet> => loadFleet(file, surface.cwd);
+  const load = (): ReturnType<typeof loadFleet> => loadFleet(file, surface.cwd, envFiles);
   const loaded = await load();
   if (!loaded.ok) return refused(loaded.problem);
   if (flags.on('check')) return (await import('./up-check.ts')).checkOpenMessages(loaded.value, flags, surface, json);

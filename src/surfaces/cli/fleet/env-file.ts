@@ -1,0 +1,69 @@
+/** Puts the variables of `.env` files into this process's environment, below those that it was started with. */
+import { statSync } from 'node:fs';
+import { resolve } from 'node:path';
+import { messageOf } from '../../../core/kernel/index.ts';
+import type { Outcome } from '../../../platform/index.ts';
+import { refuse } from '../../../platform/problem.ts';
+import { readText } from './text-file.ts';
+
+/** A quoted value may span lines. Node's `parseEnv` is not used: it joins a malformed line to the next name, which loses that variable. */
+const ASSIGNMENT =
+  /[^\S\n]*(?:export[^\S\n]+)?([\w.-]+)[^\S\n]*=[^\S\n]*(?:"((?:\\"|[^"])*)"|'([^']*)'|`([^`]*)`|([^#\n]*?))[^\S\n]*(?:#[^\n]*)?(?:\n|$)/y;
+const LINE = /[^\n]*\n?/y;
+
+/** What the last call has set, which the next one may change or remove. */
+const fromFiles = new Map<string, string>();
+const warned = new Set<string>();
+
+/**
+ * Reads the `named` files, else the one in `SKEIN_ENV_FILE`, else `.env` if there is one. A later file takes precedence. Returns the
+ * paths to watch.
+ */
+export function applyEnvFiles(named: readonly string[], cwd: string): Outcome<readonly string[]> {
+  const configured = fromFiles.has('SKEIN_ENV_FILE') ? undefined : process.env.SKEIN_ENV_FILE;
+  const isDefault = named.length === 0 && configured === undefined;
+  const names = named.length > 0 ? named : configured === '' ? [] : [configured ?? '.env'];
+  const paths = names.map((name) => resolve(cwd, name));
+  const variables = new Map<string, string>();
+  for (const path of paths)
+    try {
+      // Python's virtual environments are often called `.env`.
+      if (isDefault && (statSync(path, { throwIfNoEntry: false })?.isDirectory() ?? true)) continue;
+      for (const [name, value] of parse(readText(path), path)) variables.set(name, value);
+    } catch (error) {
+      const what = `the environment file ${path} cannot be read: ${messageOf(error)}`;
+      if (!isDefault) return refuse('missing', what, [], 'correct --env-file or SKEIN_ENV_FILE');
+      warnOnce(what);
+    }
+  for (const [name, value] of fromFiles) if (process.env[name] === value) delete process.env[name];
+  fromFiles.clear();
+  for (const [name, value] of variables) {
+    if (process.env[name] !== undefined) continue;
+    process.env[name] = value;
+    fromFiles.set(name, value);
+  }
+  return { ok: true, value: paths };
+}
+
+/** Warnings quote no value, because it may be a secret. */
+function parse(text: string, path: string): [string, string][] {
+  const entries: [string, string][] = [];
+  const warn = (at: number, what: string): void => warnOnce(`line ${text.slice(0, at).split('\n').length} of ${path} ${what}`);
+  for (let at = 0; at < text.length;) {
+    ASSIGNMENT.lastIndex = LINE.lastIndex = at;
+    const [matched, name, doubleQuoted, ...others] = ASSIGNMENT.exec(text) ?? LINE.exec(text)!;
+    if (name !== undefined) {
+      const value = doubleQuoted?.replaceAll('\\n', '\n') ?? others.find((one) => one !== undefined)!;
+      if (value.includes('\uFFFD')) warn(at, `is not UTF-8, so characters of ${name} are replaced`);
+      if (/^["'`“‘]/.test(others.at(-1) ?? '')) warn(at, `has no matching straight quotes, so the quote is part of ${name}`);
+      entries.push([name, value]);
+    } else if (!/^\s*(?:#|$)/.test(matched)) warn(at, 'is ignored: it is not NAME=VALUE');
+    at += matched.length;
+  }
+  return entries;
+}
+
+function warnOnce(message: string): void {
+  if (!warned.has(message)) process.emitWarning(message, 'SkeinWarning');
+  warned.add(message);
+}

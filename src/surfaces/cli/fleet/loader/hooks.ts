@@ -1,0 +1,158 @@
+/** The module hooks under which a fleet's files load. They track the user's files, so that a later load evaluates them again. */
+import { readFileSync } from 'node:fs';
+import { createRequire, type LoadHookSync, registerHooks, type ResolveFnOutput, type ResolveHookSync } from 'node:module';
+import { dirname } from 'node:path';
+import { pathToFileURL } from 'node:url';
+import { jsonModule, withNamedExports } from './inline-modules.ts';
+import { type NodeResolver, pathOf, resolveImport } from './resolve.ts';
+import { ESM_SYNTAX, isInstalled, SCRIPT, type Source, Sources, TYPESCRIPT } from './sources.ts';
+import { type TsConfig, TsConfigs } from './tsconfig.ts';
+import type { Inspect } from './type-imports.ts';
+
+const MANIFEST = new URL('../../../../../package.json', import.meta.url);
+const OWN_NAME = /^skein(?:\/|$)/;
+const REQUIRE_SELF = 'delete module.constructor._cache[__filename]; module.exports = module.require(__filename);';
+
+type Resolve = (specifier: string, importer: string) => ResolveFnOutput;
+
+export class ProjectLoader {
+  /** The fleet files, and what they have imported from the project and from linked packages. */
+  readonly localFiles = new Set<string>();
+  /** The code of the files that Node cannot load as they are, by path. */
+  readonly #changed = new Map<string, Source>();
+  #configs = new TsConfigs();
+  #sources = this.#newSources();
+  #cwd = '';
+  #loads = 0;
+  #hasLoadHook = false;
+
+  get configs(): TsConfigs {
+    return this.#configs;
+  }
+
+  /** `path` has no symbolic links. */
+  import(path: string, cwd: string): Promise<Readonly<Record<string, unknown>>> {
+    if (this.#loads === 0) registerHooks({ resolve: this.#resolve });
+    this.#loads += 1;
+    this.#cwd = cwd;
+    this.#configs = new TsConfigs();
+    this.#sources = this.#newSources();
+    const { cache } = createRequire(import.meta.url);
+    for (const local of this.localFiles) delete cache[local];
+    this.localFiles.add(path);
+    return import(pathToFileURL(path).href);
+  }
+
+  readonly #resolve: ResolveHookSync = (specifier, context, next) => {
+    if (OWN_NAME.test(specifier))
+      try {
+        return next(specifier, context);
+      } catch {
+        // The project has no copy of its own, as with a global install.
+        return { url: ownEntryPoint(specifier), shortCircuit: true };
+      }
+    const original = { ...context }; // `next` merges its argument into `context`
+    const importer = pathOf(context.parentURL);
+    const isImport = [...context.conditions].includes('import');
+    const isFromProject = this.localFiles.has(importer) || this.localFiles.has(pathOf(specifier)) || this.#changed.has(importer);
+    if (!isFromProject && !(isImport && isInstalled(importer))) return next(specifier, context);
+
+    const resolve: Resolve = (wanted, from) => {
+      const ask = (one: string): ResolveFnOutput =>
+        next(one, from === importer ? original : { ...original, parentURL: pathToFileURL(from).href });
+      const node: NodeResolver = { specifier: ask, file: (path) => ask(isImport ? pathToFileURL(path).href : path) };
+      return resolveImport(wanted, from, isFromProject ? this.#configOf(from) : null, node);
+    };
+    const resolved = resolve(specifier, importer);
+    const path = pathOf(resolved.url);
+    if (path === '' || !(isFromProject || TYPESCRIPT.test(path))) return resolved;
+    // The real path of a linked package is outside node_modules. A native addon can be loaded only once.
+    const isNeighbour = /^(?:\.|#|file:)/.test(specifier) && (importer === '' || this.localFiles.has(importer));
+    if ((isNeighbour || !isInstalled(path)) && isFromProject && !path.endsWith('.node')) this.localFiles.add(path);
+    const isLocal = this.localFiles.has(path);
+    const url = isImport && isLocal && this.#loads > 1 ? `${pathToFileURL(path).href}?load=${this.#loads}` : resolved.url;
+    if (isImport && path.endsWith('.json') && original.importAttributes?.type === undefined)
+      return { url: jsonModule(path, this.#loads) };
+
+    let { format } = resolved;
+    if (SCRIPT.test(path) && (isLocal || /\.(?:[cm]?ts|[jt]sx)$/.test(path))) {
+      const source = this.#prepare(path, isImport, resolve);
+      if (!source.isNative) format = source.format;
+      else if (source.format === 'module') format = TYPESCRIPT.test(path) ? 'module-typescript' : 'module';
+    }
+    const names = isImport && isFromProject ? this.#hiddenExports(specifier, importer, path, format) : [];
+    return names.length === 0 ? { ...resolved, format, url } : { url: withNamedExports(url, specifier, names) };
+  };
+
+  readonly #load: LoadHookSync = (url, context, next) => {
+    const source = this.#changed.get(pathOf(url));
+    const loaded = source === undefined ? next(url, context) : { format: source.format, source: source.code, shortCircuit: true };
+    if (loaded.format !== 'commonjs' || loaded.source == null || ![...context.conditions].includes('import')) return loaded;
+    // Under a load hook, Node 22 gives imported CommonJS a `require` without hooks or `cache`. So the real loader runs the file, and this
+    // copy is only scanned for the names that it exports.
+    const text = typeof loaded.source === 'string' ? loaded.source : new TextDecoder().decode(loaded.source);
+    const copy = text.replace(/^#!/, '//');
+    // Type stripping refuses a `return` at the top level, and the scan finds re-exports only there.
+    return { ...loaded, source: REQUIRE_SELF + (TYPESCRIPT.test(pathOf(url)) ? `(function () {${copy}\n});` : `return;${copy}`) };
+  };
+
+  #prepare(path: string, isImport: boolean, resolve: Resolve): Source {
+    const inspect: Inspect = (specifier, importer) => {
+      let target: string;
+      try {
+        target = OWN_NAME.test(specifier) ? '' : pathOf(resolve(specifier, importer).url);
+      } catch {
+        return { kind: 'missing' };
+      }
+      if (!TYPESCRIPT.test(target)) return { kind: 'other' };
+      if (!isInstalled(target)) this.localFiles.add(target); // a type may become a value
+      const { format, text } = this.#sources.plain(target);
+      return format === 'module' ? { kind: 'typescript', path: target, text } : { kind: 'other' };
+    };
+    let source = this.#sources.runnable(path, inspect);
+    // `require` ignores the query that makes a module new, and would return the old one.
+    const isStale = !isImport && this.#loads > 1 && source.format === 'module' && !source.text.has('import', '.', 'meta');
+    if (isStale) source = this.#sources.asCommonJs(path);
+    if (source.isNative) this.#changed.delete(path);
+    else this.#changed.set(path, source);
+    // Any load hook changes how Node loads CommonJS, so a project that needs none gets none.
+    if (!source.isNative && !this.#hasLoadHook) {
+      this.#hasLoadHook = true;
+      registerHooks({ load: this.#load });
+    }
+    return source;
+  }
+
+  /** The names that the importer takes from a CommonJS module, and that Node may not find in its text. */
+  #hiddenExports(specifier: string, importer: string, path: string, format: ResolveFnOutput['format']): string[] {
+    if (!SCRIPT.test(importer) || !this.localFiles.has(importer) || !SCRIPT.test(path) || format?.startsWith('module')) return [];
+    const { text } = this.#sources.plain(importer);
+    const names = text.declarations
+      .filter((declaration) => declaration.specifier === specifier)
+      .flatMap(({ kind, bindings }) => bindings.filter(({ alias }) => kind === 'export' || text.names.has(alias)))
+      .flatMap(({ name }) => (name === 'default' || name === '*' ? [] : [name]));
+    if (names.length === 0) return [];
+    const code = this.#changed.get(path)?.code ?? readFileSync(path, 'utf8');
+    if (format == null && ESM_SYNTAX.test(code)) return [];
+    return [...new Set(names)].filter((name) => !code.includes(`exports.${name} =`));
+  }
+
+  #configOf(path: string): TsConfig | null {
+    if (path === '' || (isInstalled(path) && !this.localFiles.has(path))) return null;
+    return this.#configs.nearest(dirname(path)) ?? this.#configs.nearest(this.#cwd);
+  }
+
+  #newSources(): Sources {
+    return new Sources(this.#configs, (path) => this.#configOf(path)?.options ?? {});
+  }
+}
+
+/** The URL of an entry point of the running copy of Skein. */
+function ownEntryPoint(specifier: string): string {
+  const { exports } = JSON.parse(readFileSync(MANIFEST, 'utf8')) as {
+    readonly exports: Readonly<Record<string, Readonly<Record<string, string>>>>;
+  };
+  const path = exports[specifier.replace('skein', '.')]?.[import.meta.url.endsWith('.ts') ? 'skein-source' : 'default'];
+  if (path === undefined) throw new Error(`Skein has no entry point '${specifier}': import from 'skein' instead`);
+  return new URL(path, MANIFEST).href;
+}

@@ -1,0 +1,116 @@
+/** What the tokens of a JavaScript module say about its imports and exports. Much cheaper than loading a parser. */
+import jsTokens from 'js-tokens';
+
+export interface Span {
+  readonly start: number;
+  readonly end: number;
+}
+
+/** One entry of a declaration, with the comma after it: `name as alias`. `name` is `default` or `*` for those imports. */
+export interface Binding extends Span {
+  readonly name: string;
+  readonly alias: string;
+}
+
+/** `import … from`, `export { … }`, `export { … } from` or `export * from`, whose alias is `*` too. */
+export interface Declaration extends Span {
+  readonly kind: 'import' | 'export';
+  readonly specifier: string | null;
+  readonly bindings: readonly Binding[];
+}
+
+interface Token extends Span {
+  readonly type: string;
+  readonly value: string;
+}
+
+const DECLARERS = new Set(['const', 'let', 'var', 'function', 'class']);
+
+export class ModuleText {
+  readonly declarations: Declaration[] = [];
+  /** The identifiers outside those declarations, without property names. */
+  readonly names = new Set<string>();
+  readonly #tokens: Token[] = [];
+
+  constructor(code: string) {
+    let start = 0;
+    for (const { type, value } of jsTokens(code)) {
+      if (!/Comment|WhiteSpace|LineTerminator/.test(type)) this.#tokens.push({ type, value, start, end: start + value.length });
+      start += value.length;
+    }
+    for (let i = 0; i < this.#tokens.length; i++) {
+      const [before, value, after] = [this.#at(i - 1), this.#at(i), this.#at(i + 1)];
+      const isProperty = before === '.' || before === '?.' || (after === ':' && (before === '{' || before === ','));
+      if (this.#tokens[i]!.type !== 'IdentifierName' || isProperty) continue;
+      const last = value === 'import' || value === 'export' ? this.#readDeclaration(i, value) : null;
+      if (last === null) this.names.add(value);
+      else i = last;
+    }
+  }
+
+  /** Whether these tokens follow each other somewhere. */
+  has(...values: readonly string[]): boolean {
+    return this.#tokens.some((_, i) => values.every((value, offset) => this.#at(i + offset) === value));
+  }
+
+  /** Whether the module uses the name, and neither declares it nor tests whether it exists. */
+  assumes(name: string): boolean {
+    return (
+      this.names.has(name) &&
+      ![...DECLARERS, 'typeof'].some((word) => this.has(word, name)) &&
+      !this.has(name, '=') &&
+      !this.has(name, '}', '=') &&
+      !this.has('{', name, ',') &&
+      !this.declarations.some(({ bindings }) => bindings.some(({ alias }) => alias === name))
+    );
+  }
+
+  /** Decorators, auto-accessors and `using` pass Node's type stripping, and V8 then refuses them. */
+  hasProposedSyntax(): boolean {
+    const words = 'DisposableStack' in globalThis ? ['accessor'] : ['accessor', 'using'];
+    return this.#tokens.some(
+      ({ value, end }, i) =>
+        value === '@' ||
+        (words.includes(value) &&
+          this.#at(i - 1) !== '.' &&
+          this.#tokens[i + 1]?.start === end + 1 &&
+          /^(?!(?:in|of|as|from|instanceof)$)[#\p{ID_Start}$_]/u.test(this.#at(i + 1))),
+    );
+  }
+
+  #at(index: number): string {
+    return this.#tokens[index]?.value ?? '';
+  }
+
+  /** Returns the index of its last token, or null if something else starts here. */
+  #readDeclaration(first: number, kind: Declaration['kind']): number | null {
+    const tokens = this.#tokens;
+    const bindings: Binding[] = [];
+    let i = first + 1;
+    const readBinding = (name: string): void => {
+      const { start } = tokens[i]!;
+      if (this.#at(i + 1) === 'as') i += 2;
+      const alias = unquoted(this.#at(i));
+      if (this.#at(i + 1) === ',') i += 1;
+      bindings.push({ name, alias, start, end: tokens[i]?.end ?? start });
+      i += 1;
+    };
+    if (kind === 'import' && tokens[i]?.type === 'IdentifierName') readBinding('default');
+    if (this.#at(i) === '*') readBinding('*');
+    else if (this.#at(i) === '{') {
+      for (i += 1; i < tokens.length && this.#at(i) !== '}';) readBinding(unquoted(this.#at(i)));
+      i += 1;
+    } else if (bindings.length === 0) return null;
+    const hasSource = this.#at(i) === 'from' && tokens[i + 1]?.type === 'StringLiteral';
+    if (i > tokens.length || (!hasSource && kind === 'import')) return null;
+    const specifier = hasSource ? unquoted(this.#at(i + 1)) : null;
+    let last = hasSource ? i + 1 : i - 1;
+    if (this.#at(last + 1) === 'with') while (last < tokens.length - 1 && this.#at(++last) !== '}');
+    this.declarations.push({ kind, specifier, bindings, start: tokens[first]!.start, end: tokens[last]!.end });
+    return last;
+  }
+}
+
+function unquoted(token: string): string {
+  return /^["']/.test(token) ? token.slice(1, -1) : token;
+}

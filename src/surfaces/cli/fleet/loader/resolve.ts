@@ -1,0 +1,69 @@
+/** Finds the file of an import as TypeScript projects spell it: by an alias, without an extension, by its directory, or as `.js` for `.ts`. */
+import { isBuiltin, type ResolveFnOutput } from 'node:module';
+import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { getField } from '../../../../core/kernel/index.ts';
+import { readText } from '../text-file.ts';
+import { isInstalled } from './sources.ts';
+import { isFile, mappedPaths, type TsConfig } from './tsconfig.ts';
+
+const EXTENSIONS = ['.ts', '.js', '.tsx', '.jsx', '.json'];
+
+/** Node's own resolution, for one importer. */
+export interface NodeResolver {
+  specifier(specifier: string): ResolveFnOutput;
+  file(path: string): ResolveFnOutput;
+}
+
+/** An import matches an alias, and no file of that alias exists. */
+export class AliasError extends Error {
+  readonly code = 'MODULE_NOT_FOUND'; // what code that guards a `require` tests for
+}
+
+export function resolveImport(specifier: string, importer: string, config: TsConfig | null, node: NodeResolver): ResolveFnOutput {
+  const isBare = !/^(?:\.\.?(?:\/|$)|\/|file:|data:)/.test(specifier) && !isBuiltin(specifier);
+  const { paths = [], isAlias = false } = isBare && config !== null ? mappedPaths(config, specifier) : {};
+  const mapped = paths.map(sourceFile).find((path) => path !== undefined);
+  // `"*": ["node_modules/*"]` must not bypass the `exports` of a package.
+  if (mapped !== undefined && !isInstalled(mapped)) return node.file(mapped);
+  let failure: unknown;
+  let wanted: string;
+  try {
+    const resolved = node.specifier(specifier);
+    // The command's own hook answers for `.mjs` files without looking.
+    wanted = pathOf(resolved.url);
+    if (!wanted.endsWith('.mjs') || isFile(wanted) || sourceFile(wanted) === undefined) return resolved;
+  } catch (error) {
+    failure = error;
+    wanted = isBare ? pathOf(getField(error, 'url')) : specifier.startsWith('.') ? join(importer, '..', specifier) : specifier;
+    if (/(?:^|\/)\.{0,2}$/.test(specifier)) wanted += '/';
+  }
+  const found = mapped ?? (wanted.startsWith('/') ? sourceFile(wanted) : undefined);
+  if (found !== undefined) return node.file(found);
+  if (!isAlias) throw failure;
+  throw new AliasError(
+    `${importer} imports '${specifier}', which ${config!.path} maps to ${paths.join(' or ')}: there is no such file`,
+  );
+}
+
+/** Empty for anything but a `file:` URL. */
+export function pathOf(url: unknown): string {
+  const text = url instanceof URL ? url.href : url;
+  return typeof text === 'string' && text.startsWith('file:') ? fileURLToPath(text) : '';
+}
+
+function sourceFile(path: string): string | undefined {
+  const spellings = (one: string): string[] => [
+    one,
+    one.replace(/\.([cm]?)js$/, '.$1ts'),
+    one.replace(/\.jsx?$/, '.tsx'),
+    ...EXTENSIONS.map((extension) => one + extension),
+  ];
+  const isSource = (one: string): boolean => !/\.d\.[cm]?ts$/.test(one) && isFile(one);
+  const inDirectory = (): string | undefined => {
+    const manifest = join(path, 'package.json');
+    const main = isFile(manifest) ? getField(JSON.parse(readText(manifest)), 'main') : undefined;
+    return [...(typeof main === 'string' ? [main] : []), 'index'].flatMap((name) => spellings(join(path, name))).find(isSource);
+  };
+  return spellings(path).find(isSource) ?? inDirectory();
+}

@@ -1,0 +1,115 @@
+/** Decides how each of the user's files is loaded. A file that Node can run is left to Node, and any other is changed as little as possible. */
+import { readFileSync } from 'node:fs';
+import { stripTypeScriptTypes } from 'node:module';
+import { dirname, extname, join } from 'node:path';
+import { getField } from '../../../../core/kernel/index.ts';
+import { readText } from '../text-file.ts';
+import { compile } from './compile.ts';
+import { commonJsGlobals } from './inline-modules.ts';
+import { ModuleText } from './module-text.ts';
+import { isFile, type TsConfigs } from './tsconfig.ts';
+import { type Inspect, withoutTypeImports } from './type-imports.ts';
+
+export const SCRIPT = /\.(?:[cm]?[jt]s|[jt]sx)$/;
+export const TYPESCRIPT = /\.(?:[cm]?ts|tsx)$/;
+export const ESM_SYNTAX = /^\s*(?:import\s*[\w{*'"]|export\s)/m;
+
+const COMMONJS_GLOBALS = ['require', '__dirname', '__filename'];
+
+export interface Source {
+  readonly format: 'module' | 'commonjs';
+  /** JavaScript. */
+  readonly code: string;
+  readonly text: ModuleText;
+  /** Node gets the same code from the file itself. */
+  readonly isNative: boolean;
+}
+
+/** The files of one load of a fleet. */
+export class Sources {
+  readonly #configs: TsConfigs;
+  readonly #optionsOf: (path: string) => Readonly<Record<string, unknown>>;
+  readonly #plain = new Map<string, Source>();
+  readonly #warned = new Set<string>();
+
+  constructor(configs: TsConfigs, optionsOf: (path: string) => Readonly<Record<string, unknown>>) {
+    this.#configs = configs;
+    this.#optionsOf = optionsOf;
+  }
+
+  /** The file without its types, and with its imports as written. */
+  plain(path: string): Source {
+    const source = this.#plain.get(path) ?? this.#read(path);
+    this.#plain.set(path, source);
+    return source;
+  }
+
+  /** The file as it runs. */
+  runnable(path: string, inspect: Inspect): Source {
+    const plain = this.plain(path);
+    if (plain.format === 'commonjs') return plain;
+    let { code } = plain;
+    if (TYPESCRIPT.test(path)) code = withoutTypeImports(code, plain.text, path, inspect);
+    const assumed = COMMONJS_GLOBALS.filter((name) => plain.text.assumes(name));
+    // Imports are hoisted, so one at the end moves no line.
+    if (assumed.length > 0) code += `\nimport { ${assumed.join(', ')} } from "${commonJsGlobals(path)}";`;
+    return { ...plain, code, isNative: plain.isNative && code === plain.code };
+  }
+
+  asCommonJs(path: string): Source {
+    return this.#compiled(path, readFileSync(path, 'utf8'), 'commonjs');
+  }
+
+  #read(path: string): Source {
+    const written = readFileSync(path, 'utf8');
+    const stripped = path.endsWith('x') ? null : TYPESCRIPT.test(path) ? withoutTypes(written) : written;
+    const text = new ModuleText(stripped ?? written);
+    const format = formatOf(path, written, text);
+    const hasImports = text.declarations.length > 0 || text.names.has('export') || /^\s*import\s*['"]/m.test(stripped ?? '');
+    if (stripped === null || text.hasProposedSyntax() || (format === 'commonjs' && hasImports))
+      return this.#compiled(path, written, format);
+    // Node strips no types below node_modules, and Node 22 resolves the `require` of a stripped file without hooks.
+    const needsHook = isInstalled(path) || (format === 'commonjs' && text.names.has('require'));
+    return { format, code: stripped, text, isNative: !(TYPESCRIPT.test(path) && needsHook) };
+  }
+
+  #compiled(path: string, written: string, format: Source['format']): Source {
+    const code = compile(written, path, format, this.#optionsOf(path));
+    for (const problem of this.#configs.problems) {
+      if (!this.#warned.has(problem)) process.emitWarning(`${problem}; its compiler options do not apply`, 'SkeinWarning');
+      this.#warned.add(problem);
+    }
+    return { format, code, text: new ModuleText(code), isNative: false };
+  }
+}
+
+export function isInstalled(path: string): boolean {
+  return path.includes('/node_modules/');
+}
+
+function withoutTypes(written: string): string | null {
+  try {
+    return stripTypeScriptTypes(written);
+  } catch {
+    return null; // the compiler translates it, or reports the syntax error
+  }
+}
+
+/** The syntax decides before `package.json`: `npm init` declares CommonJS, under which Node would refuse the file's imports. */
+function formatOf(path: string, written: string, text: ModuleText): Source['format'] {
+  const extension = extname(path);
+  if (/^\.[cm]/.test(extension)) return extension.startsWith('.m') ? 'module' : 'commonjs';
+  if (text.has('export', '=')) return 'commonjs';
+  if (declaresModules(dirname(path))) return 'module';
+  const hasExports = text.names.has('export') || text.declarations.some(({ kind }) => kind === 'export');
+  const assignsExports = text.has('module', '.', 'exports') ? text.assumes('module') : text.assumes('exports');
+  if (!hasExports && assignsExports) return 'commonjs';
+  const isModule = hasExports || text.declarations.length > 0 || text.has('import', '.', 'meta') || ESM_SYNTAX.test(written);
+  return isModule ? 'module' : 'commonjs';
+}
+
+function declaresModules(directory: string): boolean {
+  const manifest = join(directory, 'package.json');
+  if (isFile(manifest)) return getField(JSON.parse(readText(manifest)), 'type') === 'module';
+  return dirname(directory) !== directory && declaresModules(dirname(directory));
+}

@@ -1,0 +1,69 @@
+/**
+ * Removes the types that a module imports or exports without the `type` keyword. They are overwritten with spaces, so every function
+ * keeps its source text and its position.
+ */
+import type { Binding, ModuleText, Span } from './module-text.ts';
+
+/** What an import leads to. `typescript` has the file's code without types. */
+export type Target =
+  | { readonly kind: 'missing' | 'other' }
+  | { readonly kind: 'typescript'; readonly path: string; readonly text: ModuleText };
+
+export type Inspect = (specifier: string, importer: string) => Target;
+
+export function withoutTypeImports(code: string, text: ModuleText, path: string, inspect: Inspect): string {
+  const { declarations, names } = text;
+  const listed = declarations.flatMap(({ specifier, bindings }) => (specifier === null ? bindings : []));
+  const values = new Set(names);
+  const removed: Span[] = [];
+  for (const declaration of declarations) {
+    const { kind, specifier, bindings } = declaration;
+    if (specifier === null) continue;
+    let inspected: Target | undefined;
+    const target = (): Target => (inspected ??= inspect(specifier, path));
+    const isType = ({ name }: Binding): boolean => name !== '*' && !mayExport(target(), name, inspect, new Set());
+    const unneeded = bindings.filter((binding) => {
+      if (kind === 'import' && names.has(binding.alias)) return false;
+      const isExported = kind === 'export' || listed.some(({ name }) => name === binding.alias);
+      return !isExported || isType(binding);
+    });
+    if (kind === 'import') for (const binding of bindings) if (!unneeded.includes(binding)) values.add(binding.alias);
+    if (unneeded.length === 0) continue;
+    const isWhole = unneeded.length === bindings.length;
+    // A module of which only values are named is still evaluated, as Node does it.
+    if (isWhole && (target().kind === 'missing' || bindings.some(isType))) removed.push(declaration);
+    else if (!isWhole || target().kind === 'other')
+      removed.push(...unneeded.filter((one) => code.slice(declaration.start, one.start).includes('{') || isType(one)));
+  }
+  removed.push(...listed.filter(({ name }) => !values.has(name)));
+  return removed.reduce(blank, code);
+}
+
+/** False only if it is certain that the module has no such value. */
+function mayExport(target: Target, name: string, inspect: Inspect, seen: Set<string>): boolean {
+  if (target.kind !== 'typescript') return true;
+  const { path, text } = target;
+  if (seen.has(`${name} ${path}`)) return false;
+  seen.add(`${name} ${path}`);
+  if (name === 'default' ? text.has('export', 'default') : text.names.has(name)) return true;
+  const follow = (specifier: string, original: string): boolean =>
+    original === '*' || mayExport(inspect(specifier, path), original, inspect, seen);
+  const isValue = (local: string): boolean =>
+    text.names.has(local) ||
+    text.declarations.some(
+      ({ kind, specifier, bindings }) =>
+        kind === 'import' && bindings.some((one) => one.alias === local && follow(specifier!, one.name)),
+    );
+  return text.declarations.some(
+    ({ kind, specifier, bindings }) =>
+      kind === 'export' &&
+      bindings.some((one) => {
+        if (one.alias === '*') return follow(specifier!, name);
+        return one.alias === name && (specifier === null ? isValue(one.name) : follow(specifier, one.name));
+      }),
+  );
+}
+
+function blank(code: string, { start, end }: Span): string {
+  return code.slice(0, start) + code.slice(start, end).replaceAll(/[^\r\n]/g, ' ') + code.slice(end);
+}
