@@ -9,6 +9,7 @@ import { aTimeout } from '../flow/real-time.ts';
 import { CLUSTER_RULES } from './cluster/options.ts';
 import { embeddedBackend } from './embedded.ts';
 import { answerFlags, flagControl } from './flags/control.ts';
+import { type FleetInstance, openOrHandOver } from './handover.ts';
 import { MeshService } from './mesh/service.ts';
 import { stateDirectory } from './names.ts';
 import { subscribe } from './subscriptions.ts';
@@ -22,7 +23,14 @@ export async function startFleet(definition: FleetDefinition, how: OpenFleetOpti
     clock: is.function,
     ...CLUSTER_RULES,
   });
-  const home = stateDirectory(`fleet ${name}`, how.home);
+  return openOrHandOver(definition, { ...how, home: stateDirectory(`fleet ${name}`, how.home) }, startInstance);
+}
+
+async function startInstance(
+  definition: FleetDefinition,
+  how: OpenFleetOptions & { readonly home: string },
+): Promise<FleetInstance> {
+  const [{ name }, { home }] = [definition, how];
   const report = guarded(`onEvent of fleet ${name}`, how.onEvent);
   const stopping = new AbortController();
   setMaxListeners(0, stopping.signal);
@@ -32,23 +40,26 @@ export async function startFleet(definition: FleetDefinition, how: OpenFleetOpti
     else report({ kind: 'crashed', detail });
     close().catch(() => {}); // the failure is reported
   };
-  const context = { definition, how: { ...how, home }, report, telemetry, stopping, onFailed };
+  const context = { definition, how, report, telemetry, stopping, onFailed };
   const backend = await (how.store === undefined
     ? embeddedBackend(context)
     : (await import('./cluster/open.ts')).clusterBackend(context, how.store));
   const mesh = new MeshService({ ...backend.mesh, definition, home, telemetry, onEvent: report });
 
   let closing: Promise<void> | null = null;
+  let isEnding = false;
+  const closed = Promise.withResolvers<void>();
   const closeAll = async (): Promise<void> => {
+    isEnding = true;
     stopping.abort();
     await mesh.close().catch(() => {}); // the backend must close in any case
-    await backend.close();
+    await backend.close().finally(closed.resolve);
   };
   const close = (): Promise<void> => (closing ??= closeAll());
   try {
     const started = await backend.start(mesh);
     await mesh.open();
-    return {
+    const fleet: RunningFleet = {
       ...started.methods,
       ...flagControl((request) => answerFlags(definition.flags, started.flags, request)),
       name,
@@ -62,6 +73,7 @@ export async function startFleet(definition: FleetDefinition, how: OpenFleetOpti
         checkOptions<DrainOptions>('drain', options, { timeoutMs: aTimeout });
         const { timeoutMs = DRAIN_MS } = options;
         if (closing !== null) return closing.then(() => ({ unfinished: 0 }));
+        isEnding = true;
         const acted = mesh.drain(timeoutMs);
         try {
           return await started.drain(timeoutMs);
@@ -72,6 +84,7 @@ export async function startFleet(definition: FleetDefinition, how: OpenFleetOpti
       },
       close,
     };
+    return { fleet, ended: () => (isEnding ? closed.promise : null) };
   } catch (error) {
     await close();
     throw error;

@@ -1,0 +1,190 @@
+/**
+ * Hot reload. A framework that evaluates the user's module again opens a new definition of a fleet that this process still runs. The old
+ * instance is drained, the new one takes its place, and every handle continues with it.
+ */
+import { ClosedError, getField, messageOf, SkeinError } from '../../core/kernel/index.ts';
+import { StoreError } from '../../core/ports/store.ts';
+import type { FleetDefinition, OpenFleetOptions, RunningFleet } from './types.ts';
+
+/** One opening of a fleet. */
+export interface FleetInstance {
+  readonly fleet: RunningFleet;
+  /** Null until it starts to drain or close; then resolves when it has closed. */
+  ended(): Promise<unknown> | null;
+}
+
+type Options = OpenFleetOptions & { readonly home: string };
+type Start = (definition: FleetDefinition, how: Options) => Promise<FleetInstance>;
+type Method = (...args: unknown[]) => unknown;
+
+/** These change nothing, so one that a handover has cut short is called again. */
+const READS = new Set(['result', 'settled', 'status', 'outputs', 'approvals', 'deadLetters', 'describe', 'find', 'metrics']);
+
+/** These return no promise, so they cannot wait for a handover. */
+const SYNCHRONOUS = new Set(['gather']);
+
+/** By state directory and name. */
+const running = new Map<string, RunningSlot>();
+const opening = new Map<string, Promise<unknown>>();
+
+/** Opens of one fleet take turns. */
+export function openOrHandOver(definition: FleetDefinition, how: Options, start: Start): Promise<RunningFleet> {
+  const key = `${how.home}\0${definition.name}`;
+  const open = async (): Promise<RunningFleet> => {
+    const slot = running.get(key);
+    if (slot?.isSameNode(how) === true) {
+      if (slot.ended() === null) return slot.handOver(definition, how);
+      await slot.ended();
+    }
+    const opened: RunningSlot = new RunningSlot(await start(definition, how), definition, how, start, () => {
+      if (running.get(key) === opened) running.delete(key);
+    });
+    running.set(key, opened);
+    return opened.handle;
+  };
+  const turn = opening.get(key)?.then(open) ?? open();
+  const done: Promise<unknown> = turn.catch(() => {}).then(() => opening.get(key) === done && opening.delete(key));
+  opening.set(key, done);
+  return turn;
+}
+
+/** The instances of one fleet, one after the other, behind one handle. */
+class RunningSlot {
+  readonly handle: RunningFleet;
+  readonly #start: Start;
+  readonly #onClosed: () => void;
+  #instance: FleetInstance;
+  #opened: readonly [FleetDefinition, Options];
+  /** Never rejects. */
+  #handover: Promise<unknown> | null = null;
+
+  constructor(instance: FleetInstance, definition: FleetDefinition, how: Options, start: Start, onClosed: () => void) {
+    this.#instance = instance;
+    this.#opened = [definition, how];
+    this.#start = start;
+    this.#onClosed = onClosed;
+    this.handle = this.#newHandle();
+  }
+
+  ended(): Promise<unknown> | null {
+    return this.#instance.ended();
+  }
+
+  isSameNode({ store, node }: Options): boolean {
+    return store === this.#opened[1].store && node === this.#opened[1].node;
+  }
+
+  async handOver(definition: FleetDefinition, how: Options): Promise<RunningFleet> {
+    if (definition === this.#opened[0])
+      throw new StoreError(
+        'busy',
+        `the fleet ${definition.name} is running in process ${process.pid}, which is this one: call open() once, and keep its result`,
+      );
+    const { promise, resolve } = Promise.withResolvers<void>();
+    this.#handover = promise;
+    try {
+      await this.#replace(definition, how);
+      return this.handle;
+    } finally {
+      this.#handover = null;
+      resolve();
+    }
+  }
+
+  /** If the new definition does not open, the old one runs again. */
+  async #replace(definition: FleetDefinition, how: Options): Promise<void> {
+    await this.#instance.fleet.drain();
+    try {
+      this.#instance = await this.#start(definition, how);
+      this.#opened = [definition, how];
+    } catch (error) {
+      this.#instance = await this.#start(...this.#opened).catch((cause: unknown) => {
+        const what = `the fleet ${definition.name} has stopped: its new code did not open (${messageOf(error)}), nor did the old`;
+        throw new SkeinError('host-failed', `${what} (${messageOf(cause)})`, { cause });
+      });
+      throw error;
+    }
+  }
+
+  #newHandle(): RunningFleet {
+    const { fleet } = this.#instance;
+    const end = async <T>(how: (one: RunningFleet) => Promise<T>): Promise<T> => {
+      try {
+        return await this.#use(how);
+      } finally {
+        if (this.ended() !== null) this.#onClosed();
+      }
+    };
+    const handle = {
+      ...this.#forwarding((one) => one),
+      mesh: this.#forwarding((one) => one.mesh),
+      send: (...args: unknown[]) => this.#use((one) => invoke(one, 'send', args), isRefusal),
+      call: (...args: unknown[]) => this.#call(args),
+      subscribe: (...args: Parameters<RunningFleet['subscribe']>) => this.#subscribe(...args),
+      drain: (...args: Parameters<RunningFleet['drain']>) => end((one) => one.drain(...args)),
+      close: () => end((one) => one.close()),
+      host: fleet.host,
+    };
+    return Object.defineProperty(handle, 'host', { get: () => this.#instance.fleet.host }) as RunningFleet;
+  }
+
+  /** A copy of a part of the fleet, whose methods go to the instance that runs when they are called. */
+  #forwarding<T extends object>(part: (fleet: RunningFleet) => T): T {
+    const entries = Object.entries(part(this.#instance.fleet)).map(([name, value]: [string, unknown]) => {
+      const mayRepeat = READS.has(name) ? always : undefined;
+      const forward: Method = SYNCHRONOUS.has(name)
+        ? (...args) => invoke(part(this.#instance.fleet), name, args)
+        : (...args) => this.#use((one) => invoke(part(one), name, args), mayRepeat);
+      return [name, typeof value === 'function' ? forward : value];
+    });
+    return Object.fromEntries(entries) as T;
+  }
+
+  /** Waits for a handover that is under way. `mayRepeat`: whether a use that a later one has cut short is made again. */
+  #use<T>(use: (fleet: RunningFleet) => Promise<T>, mayRepeat?: (error: ClosedError) => boolean): Promise<T> {
+    if (this.#handover !== null) return this.#handover.then(() => this.#use(use, mayRepeat));
+    const instance = this.#instance;
+    const outcome = use(instance.fleet);
+    if (mayRepeat === undefined) return outcome;
+    return outcome.catch((error: unknown) => {
+      if (error instanceof ClosedError && this.#hasReplaced(instance) && mayRepeat(error)) return this.#use(use, mayRepeat);
+      throw error;
+    });
+  }
+
+  #hasReplaced(instance: FleetInstance): boolean {
+    return this.#handover !== null || this.#instance !== instance;
+  }
+
+  async #call(args: readonly unknown[]): Promise<unknown> {
+    // An instance's own `call` is quicker than these two steps, but does not tell the id with which to continue.
+    if (process.env.NODE_ENV !== 'development' && process.env.NEXT_RUNTIME === undefined) {
+      const how = args[2];
+      const hasKey = typeof how === 'string' || (getField(how, 'key') ?? getField(how, 'id')) !== undefined;
+      return this.#use((one) => invoke(one, 'call', args), hasKey ? always : isRefusal);
+    }
+    const { id } = await this.#use((one) => invoke<{ readonly id: string }>(one, 'send', args), isRefusal);
+    return this.handle.result(id);
+  }
+
+  async #subscribe(...[options, subscriber]: Parameters<RunningFleet['subscribe']>): Promise<void> {
+    let instance = this.#instance;
+    await this.#use((one) => ((instance = this.#instance), one.subscribe(options, subscriber)));
+    if (!this.#hasReplaced(instance) || options.signal?.aborted === true) return;
+    const { from: _from, ...fromCursor } = options;
+    return this.#subscribe(fromCursor, subscriber);
+  }
+}
+
+function invoke<T = unknown>(target: object, name: string, args: readonly unknown[]): Promise<T> {
+  return (target as Record<string, Method>)[name]!(...args) as Promise<T>;
+}
+
+function always(): boolean {
+  return true;
+}
+
+/** The input was certainly not stored. */
+function isRefusal(error: ClosedError): boolean {
+  return error.message.endsWith('accepts no more inputs');
+}

@@ -1,0 +1,76 @@
+import { expect, onTestFinished, test, vi } from 'vitest';
+import { agent, defineContract, fleet, Type } from '../../../../src/fleet.ts';
+import { newHome, opened } from '../running-fleets.ts';
+
+const Ask = defineContract('ask', Type.Object({ wait: Type.Optional(Type.Boolean()) }), { result: Type.Integer() });
+const Told = defineContract('told', Type.Integer());
+
+/** What evaluating the user's module once gives. */
+function version(number: number, { name = 'worker', work = (_id): unknown => null } = {}) {
+  const worker = agent(name, { offers: [Ask], outputs: [Told] }, async ({ wait }, ctx) => {
+    await ctx.step('work', () => work(ctx.message.id));
+    if (wait === true) await ctx.waitForSignal('go');
+    ctx.emit(Told, number);
+    return number;
+  });
+  return fleet({ name: 'app', agents: [worker] });
+}
+
+test('a new definition takes over: running steps finish once, and old handles, waits and subscriptions continue', async () => {
+  vi.stubEnv('NODE_ENV', 'development');
+  onTestFinished(() => void vi.unstubAllEnvs());
+  const [home, release, ids, told] = [newHome(), Promise.withResolvers(), [], []];
+  const work = (id) => (ids.push(id) === 2 ? release.promise : null);
+  const old = await opened(version(1, { work }), { home });
+  const subscribed = old.subscribe({ name: 'log', from: 'earliest' }, (data) => told.push(data));
+  const waiting = old.call(Ask, { wait: true });
+  await expect.poll(() => ids.length).toBe(1);
+  const running = old.call(Ask, {});
+  await expect.poll(() => ids.length).toBe(2);
+
+  const { host } = old;
+  const opening = version(2, { work }).open({ home });
+  release.resolve(null);
+  const current = await opening;
+  expect(old.host).not.toBe(host);
+  await old.signal(ids[0], 'go');
+  expect([await running, await waiting, await old.call(Ask, {}), await current.call(Ask, {})]).toEqual([1, 2, 2, 2]);
+  expect(new Set(ids).size).toBe(ids.length);
+  await expect.poll(() => told.slice(-3)).toEqual([2, 2, 2]);
+  expect(told[0]).toBe(1);
+  await old.close();
+  await subscribed;
+  await expect(current.call(Ask, {})).rejects.toMatchObject({ code: 'closed' });
+});
+
+test('no input is lost or doubled while definitions replace each other', async () => {
+  const [home, ids] = [newHome(), []];
+  const work = (id) => ids.push(id);
+  const app = await opened(version(0, { work }), { home });
+  const done = new AbortController();
+  const reloads = Promise.all([1, 2, 3].map((number) => version(number, { work }).open({ home }))).finally(() => done.abort());
+  const counts = await Promise.all(
+    [0, 1, 2, 3].map(async () => {
+      let count = 0;
+      for (; !done.signal.aborted; count++) await app.result((await app.send(Ask, {})).id);
+      return count;
+    }),
+  );
+  await reloads;
+  expect(ids.length).toBe(counts.reduce((a, b) => a + b));
+  expect(await app.call(Ask, {})).toBe(3);
+});
+
+test('the old code runs on if the new code does not open, and one definition cannot be opened twice', async () => {
+  const [home, first] = [newHome(), version(1)];
+  const app = await opened(first, { home });
+  const { id } = await app.send(Ask, { wait: true });
+  const result = app.result(id);
+  await expect(version(2, { name: 'renamed' }).open({ home })).rejects.toThrow(/agent worker/);
+  await expect(first.open({ home })).rejects.toMatchObject({ code: 'busy', message: expect.stringContaining('open() once') });
+  await app.signal(id, 'go');
+  expect(await result).toBe(1);
+
+  void app.close(); // as a framework's dispose hook does
+  expect(await (await opened(version(3), { home })).call(Ask, {})).toBe(3);
+});
