@@ -6,13 +6,14 @@ import { execFileSync } from 'node:child_process';
 import { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import ts from 'typescript-classic';
-import { writeBridges, writeDistManifest } from './dist-manifest.ts';
+import { writeDistManifest } from './dist-manifest.ts';
+import { writeBridges } from './pack/bridges.ts';
 
 rmSync('dist', { recursive: true, force: true });
 const projects = ['src/surfaces/cli', 'src', 'src/features/run/goals', 'src/features/decide/core'];
 execFileSync('node_modules/.bin/tsc', ['-b', ...projects], { stdio: 'inherit' });
 writeDistManifest();
-writeBridges();
+await writeBridges();
 
 const { exports } = JSON.parse(readFileSync('package.json', 'utf8')) as {
   readonly exports: Readonly<Record<string, string | { readonly types?: string }>>;

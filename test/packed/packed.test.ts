@@ -5,6 +5,7 @@ import { delimiter, dirname, join } from 'node:path';
 import type { Readable } from 'node:stream';
 import { setTimeout as after } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
+import { buildSync } from 'esbuild';
 import type { TSchema } from 'typebox';
 import { Check } from 'typebox/value';
 import { beforeAll, describe, expect, it, type TestContext } from 'vitest';
@@ -12,6 +13,7 @@ import type { RunSummary } from '../../src/surfaces/shared/index.ts';
 import { hasNats, NatsServer } from '../runtime/nats/server.ts';
 import { CALCULATOR, git, repository, temporary } from '../features/run/repositories.ts';
 import { fromNpm, type Installed, installPacked, npm, packagesBelow } from './package.ts';
+import { FRAMEWORK_FILES } from './frameworks.ts';
 import { belongings, call, type Said, tool } from './skein.ts';
 import { SOAK } from '../seeds.ts';
 
@@ -19,10 +21,12 @@ const SCHEMAS = readdirSync(new URL('../../schema/', import.meta.url)).toSorted(
 const SCHEMA = JSON.parse(readFileSync(new URL('../../schema/run-summary.v1.json', import.meta.url), 'utf8')) as TSchema;
 const TSC = fileURLToPath(new URL('../../node_modules/.bin/tsc', import.meta.url));
 const TYPES = fileURLToPath(new URL('../../node_modules/@types', import.meta.url));
+const MODULES = fileURLToPath(new URL('../../node_modules', import.meta.url));
 const PNPM = '10.18.0';
 const YARN = '1.22.22';
 const BUN = '1.3.0';
 const BUN_PACKAGE = `@oven/bun-${process.platform}-${process.arch === 'arm64' ? 'aarch64' : process.arch}`;
+const JEST = '30.5.2';
 const OLDEST = '22.18.0';
 const NODE_PACKAGE = `node-${process.platform}-${process.arch}`;
 
@@ -31,9 +35,10 @@ let pnpm: string | null;
 let yarn: string | null;
 let bun: string | null;
 let oldest: string | null;
+let jest: string | null;
 beforeAll(async () => {
-  const tools = [`pnpm@${PNPM}`, `yarn@${YARN}`, `${BUN_PACKAGE}@${BUN}`, `${NODE_PACKAGE}@${OLDEST}`] as const;
-  [skein, [pnpm, yarn, bun, oldest]] = await Promise.all([installPacked(), fromNpm(tools)]);
+  const tools = [`pnpm@${PNPM}`, `yarn@${YARN}`, `${BUN_PACKAGE}@${BUN}`, `${NODE_PACKAGE}@${OLDEST}`, `jest@${JEST}`] as const;
+  [skein, [pnpm, yarn, bun, oldest, jest]] = await Promise.all([installPacked(), fromNpm(tools)]);
 }, 1_080_000);
 
 describe('what is published', () => {
@@ -141,6 +146,51 @@ it('lets a program define rooms and messages of its own, with their types, as th
   execFileSync(TSC, ['--ignoreConfig', ...terms, 'tally.mts'], { cwd: skein.app, encoding: 'utf8' });
   const said = (): string => execFileSync(process.execPath, ['tally.mjs'], { cwd: skein.app, encoding: 'utf8' });
   expect([said(), said()]).toEqual(['2\n', '2\n']);
+});
+
+describe('in the project of an application', () => {
+  const project = (name: string): string => {
+    const cwd = join(skein.app, name);
+    mkdirSync(join(cwd, 'node_modules'), { recursive: true });
+    for (const [file, text] of Object.entries(FRAMEWORK_FILES)) writeFileSync(join(cwd, file), text);
+    symlinkSync(join(MODULES, 'express'), join(cwd, 'node_modules/express'));
+    return cwd;
+  };
+  const node = (cwd: string, ...args: string[]): string =>
+    execFileSync(process.execPath, args, { cwd, encoding: 'utf8', stdio: 'pipe', env: { PATH: process.env['PATH'] } });
+
+  it('a fleet answers inside Hono and Express, also when esbuild has bundled them', async ({ annotate }) => {
+    await annotate('bundles a server twice and runs it three times');
+    const cwd = project('servers');
+    const bundle = { entryPoints: [join(cwd, 'server.mjs')], bundle: true, minify: true, platform: 'node' as const };
+    buildSync({ ...bundle, format: 'cjs', outfile: join(cwd, 'out/server.cjs') });
+    // Express requires Node's modules in a way that no ESM bundle supports.
+    buildSync({ ...bundle, format: 'esm', outfile: join(cwd, 'out/server.mjs'), external: ['express'] });
+    for (const file of ['server.mjs', 'out/server.cjs', 'out/server.mjs'])
+      expect(node(temporary('elsewhere'), join(cwd, file)), file).toBe('hono: hello, express: hello\n');
+  });
+
+  it("a bundled agent uses the application's copy of the OpenAI Agents SDK", async ({ annotate }) => {
+    await annotate('bundles the SDK');
+    const cwd = project('agents');
+    const [entry, outfile] = [join(cwd, 'agents.mjs'), join(cwd, 'out.cjs')];
+    buildSync({ entryPoints: [entry], bundle: true, platform: 'node', nodePaths: [MODULES], outfile });
+    expect(node(cwd, 'out.cjs')).toBe('from the default provider\n');
+  });
+
+  it(`a fleet runs under jest without configuration (tool: jest ${JEST} from npm)`, async ({ annotate, skip }) => {
+    if (jest === null) skip('npm could not bring it');
+    await annotate('runs jest');
+    const report = node(project('jest'), join(jest!, 'jest/bin/jest.js'), '--json', '--runInBand', '--no-cache');
+    expect(JSON.parse(report)).toMatchObject({ numPassedTests: 2, numFailedTests: 0 });
+  });
+
+  it(`skein up loads JSX, enums and CommonJS on Node ${OLDEST} (tool: that Node from npm)`, async ({ skip }) => {
+    if (oldest === null) skip('npm could not bring it');
+    const how = { cwd: project('oldest'), node: join(oldest!, NODE_PACKAGE, 'bin', 'node') };
+    const { stdout } = await call(skein.bin, ['contracts', 'asyncapi', 'fleet.tsx'], how);
+    expect(JSON.parse(stdout)).toMatchObject({ info: { title: 'b-green-object' } });
+  });
 });
 
 describe.skipIf(!hasNats)('hosts of two directories, as two machines (needs nats-server)', () => {

@@ -114,6 +114,11 @@ export const SECTIONS: readonly Section[] = [
         'the nearest `.skein`',
       ],
       [
+        'SKEIN_ENV_FILE',
+        'The [environment file](../guides/fleets.md#environment-files) of the commands that load a fleet file; `--env-file` takes precedence. Empty: none',
+        '`.env`',
+      ],
+      [
         'SKEIN_CACHE',
         'Directory for clones and cached check results. If it is unset and the cache is below a hidden directory, clones go to `/var/tmp/skein-UID`',
         '`$XDG_CACHE_HOME/skein`, else `~/.cache/skein` (macOS: `~/Library/Caches/skein`)',

@@ -6,7 +6,7 @@ import type { Outcome } from '../../../platform/index.ts';
 import { refuse } from '../../../platform/problem.ts';
 import { readText } from './text-file.ts';
 
-/** A quoted value may span lines. Node's `parseEnv` is not used: it joins a malformed line to the next name, which loses that variable. */
+/** A quoted value may span lines. Node's `parseEnv` is not used: it skips a malformed line without a warning. */
 const ASSIGNMENT =
   /[^\S\n]*(?:export[^\S\n]+)?([\w.-]+)[^\S\n]*=[^\S\n]*(?:"((?:\\"|[^"])*)"|'([^']*)'|`([^`]*)`|([^#\n]*?))[^\S\n]*(?:#[^\n]*)?(?:\n|$)/y;
 const LINE = /[^\n]*\n?/y;
