@@ -49,6 +49,13 @@ export {
   type AgentContext,
   type Step,
   type StepOptions,
+  type DeliveryOptions,
+  type Callback,
+  type Authorization,
+  type AuthorizeOptions,
+  type AttributeChanges,
+  type KeyLimit,
+  type Debounce,
   type SignalOptions,
   type CallAllOptions,
   type Handler,
@@ -75,6 +82,9 @@ export type { TraceContext } from './core/ports/index.ts';
 export { aiUsage, type TokenPrice } from './features/flow/usage.ts';
 export type { ApprovalRequest } from './features/flow/approval-store.ts';
 export type { ModelUsage } from './features/flow/usage.ts';
+
+// # Messages and streams
+export type * from './message-types.ts';
 
 // # Coding agents
 export { type CodingAgent, codingAgent } from './operations/coding/agent.ts';

@@ -11,9 +11,11 @@ import {
 } from '../../core/kernel/index.ts';
 import { aContract, type Contract, isContract } from '../../core/protocol/index.ts';
 import type { FlowStatus } from '../flow/core/index.ts';
+import type { ApprovalRequest } from '../flow/approval-store.ts';
 import type { Receipt } from '../flow/flow.ts';
 import { warnOfConflict } from '../flow/key-conflict.ts';
-import { acceptSendOptions, type SendOptions } from '../flow/send-options.ts';
+import { type MessageMethods, messageMethods } from '../flow/message-methods.ts';
+import { acceptSendOptions, aMessageId, type SendOptions, toSendOptions } from '../flow/send-options.ts';
 import { encodeValue } from '../flow/values.ts';
 import { CLUSTER_RULES, type ClusterOptions } from './cluster/options.ts';
 import { connectInHome, type FleetConnection } from './connection.ts';
@@ -22,10 +24,10 @@ import { type MeshClient, meshOver } from './mesh/api.ts';
 import { gatherThrough } from './mesh/gather-client.ts';
 import type { FleetMesh } from './mesh/types.ts';
 import { aFleetName, stateDirectory } from './names.ts';
+import { remoteAccess } from './remote-access.ts';
 import { subscribe, type SubscribeOptions, type Subscriber } from './subscriptions.ts';
 
 const RECONNECT_MS = 30_000;
-const anId = is.matching(/^[0-9a-f]{32}$/, 'a message id from send(): 32 hexadecimal digits');
 
 /** The options of `connectFleet`. `store` and `nats` reach a cluster from a machine that is no node. */
 export interface ConnectOptions extends Pick<ClusterOptions, 'store' | 'nats' | 'security'> {
@@ -38,7 +40,7 @@ export interface ConnectOptions extends Pick<ClusterOptions, 'store' | 'nats' | 
 }
 
 /** Talks to a running fleet. It holds no connection while it is idle, so it needs no closing and outlives a restart of the fleet. */
-export interface FleetClient extends FlagControl {
+export interface FleetClient extends FlagControl, MessageMethods {
   /** The fleet's name. */
   readonly name: string;
   /** The fleet's members: coordinated actions and scatter-gather. */
@@ -57,6 +59,8 @@ export interface FleetClient extends FlagControl {
   signal<T>(id: string, signal: Contract<T> | string, data?: NoInfer<T>): Promise<boolean>;
   /** Cancels a message. False if it has ended or is unknown. */
   cancel(id: string): Promise<boolean>;
+  /** The messages that wait for approval. */
+  approvals(): Promise<readonly ApprovalRequest[]>;
   /** Queue lengths, counts and latencies for each agent. */
   status(): Promise<FlowStatus>;
   /**
@@ -81,29 +85,34 @@ export async function connectFleet(options: ConnectOptions = {}): Promise<FleetC
   if (store === undefined && nats !== undefined) throw new InvalidOptionError('connectFleet: nats requires store');
   if (store === undefined && security !== undefined) throw new InvalidOptionError('connectFleet: security requires store');
   const home = stateDirectory('connectFleet', options.home);
-  if (store === undefined) return clientOf(await connectInHome(home, name, timeoutMs, timeoutMs));
+  if (store === undefined) return clientOf(await connectInHome(home, name, timeoutMs, timeoutMs), home);
   const { connectToNodes } = await import('./cluster/fleet-connection.ts');
-  return clientOf((await connectToNodes({ store, nats, security, fleet: name, home }, timeoutMs, timeoutMs)).connection);
+  return clientOf((await connectToNodes({ store, nats, security, fleet: name, home }, timeoutMs, timeoutMs)).connection, home);
 }
 
 export function meshOf(connection: FleetConnection): MeshClient {
   return meshOver((request, signal) => connection.request(request, signal), gatherThrough(connection));
 }
 
-export function clientOf(connection: FleetConnection): FleetClient {
+/** The key of the state directory `home` signs approvals. */
+export function clientOf(connection: FleetConnection, home: string | null = null): FleetClient {
+  const access = remoteAccess((request) => connection.request(request));
   const client: FleetClient = {
     name: connection.fleet.name,
     mesh: meshOf(connection),
     ...flagControl((request) => connection.request(request)),
+    ...messageMethods(access, async (file) => (await import('../flow/signer.ts')).openSigner(file, home)),
+    approvals: () => access.approvals(null),
     async send(contract, data, how) {
       checkArgument('send', 'contract', contract, aContract);
-      const { key, trace } = acceptSendOptions(how);
+      const { key, trace, options } = acceptSendOptions(how);
       const request = {
         op: 'send',
         type: contract.type,
         data: copyJson(data, contract.type),
         token: randomUUID(),
         ...trace,
+        ...toSendOptions(options),
       } as const;
       const receipt = await connection.request<Receipt>(key === undefined ? request : { ...request, key });
       if (receipt.conflict === true) warnOfConflict(contract.type, receipt.id);
@@ -111,7 +120,7 @@ export function clientOf(connection: FleetConnection): FleetClient {
     },
     call: async (contract, data, key) => (await client.result((await client.send(contract, data, key)).id)) as never,
     async result(id, how = {}) {
-      checkArgument('result', 'id', id, anId);
+      checkArgument('result', 'id', id, aMessageId);
       const aSignal = is.rule('an AbortSignal', (value) => value instanceof AbortSignal);
       checkOptions('result', how, { timeoutMs: is.integer(0, TIMER_MS_MAX), signal: aSignal });
       const deadline = how.timeoutMs === undefined ? undefined : AbortSignal.timeout(how.timeoutMs);
@@ -121,7 +130,7 @@ export function clientOf(connection: FleetConnection): FleetClient {
       });
     },
     async signal(id, signal, data) {
-      checkArgument('signal', 'id', id, anId);
+      checkArgument('signal', 'id', id, aMessageId);
       checkArgument(
         'signal',
         'signal',
@@ -135,7 +144,7 @@ export function clientOf(connection: FleetConnection): FleetClient {
       return connection.request({ op: 'signal', id, ...sent, token: randomUUID() });
     },
     async cancel(id) {
-      checkArgument('cancel', 'id', id, anId);
+      checkArgument('cancel', 'id', id, aMessageId);
       return connection.request({ op: 'cancel', id });
     },
     status: () => connection.request({ op: 'status' }),

@@ -3,13 +3,15 @@ import { InvalidOptionError, type Json, SkeinError } from '../../core/kernel/ind
 import type { ControlAnswer, ControlRequest } from '../../runtime/embedded/index.ts';
 import { FLOW_ROOM } from '../flow/core/index.ts';
 import type { Flow, FlowOutput, OnBehalf } from '../flow/index.ts';
+import type { MessageAccess } from '../flow/message-access.ts';
 import { decodeValue } from '../flow/values.ts';
 import { listContracts } from './contract-list.ts';
 import { REQUEST_ENDED } from './abort.ts';
 import { answerFlags } from './flags/control.ts';
 import type { FlagStore } from './flags/store.ts';
 import type { MeshService } from './mesh/service.ts';
-import { endedResults } from './results.ts';
+import { AccessServer } from './remote-access.ts';
+import { endedResults, ownId } from './results.ts';
 import { socketRequest } from './socket-request.ts';
 import type { OutputLog } from './subscriptions.ts';
 import type { FleetDefinition } from './types.ts';
@@ -21,12 +23,14 @@ const PAGE_CHARS = 1_000_000; // of outputs in one answer, beyond the first
 interface ServedFlow extends Pick<Flow, 'host' | 'status' | 'approvals' | 'send' | 'result'> {
   signal(id: string, name: string, data: unknown, key: string, by: OnBehalf): Promise<boolean>;
   cancel(id: string, by: OnBehalf): Promise<boolean>;
+  readonly access: MessageAccess;
 }
 
 export class CommandServer {
   readonly #definition: FleetDefinition;
   readonly #directory: string;
   readonly #flow: Promise<ServedFlow>;
+  readonly #messages: Promise<AccessServer>;
   readonly #log: OutputLog;
   readonly #mesh: MeshService;
   readonly #flags: FlagStore;
@@ -49,6 +53,7 @@ export class CommandServer {
     this.#definition = definition;
     this.#directory = directory;
     this.#flow = flow;
+    this.#messages = flow.then(({ access }) => new AccessServer(access));
     this.#log = log;
   }
 
@@ -71,6 +76,8 @@ export class CommandServer {
     switch (request.op) {
       case 'describe':
         return this.#summary();
+      case 'message':
+        return (await this.#messages).answer(request);
       case 'contracts':
         return listContracts(this.#definition);
       case 'results':
@@ -92,7 +99,7 @@ export class CommandServer {
           request,
         );
       case 'signals':
-        return flow.host.ask(FLOW_ROOM, { ask: 'signals', id: request.id });
+        return flow.host.ask(FLOW_ROOM, { ask: 'signals', id: await ownId(flow.access, request.id) });
       case 'cancel':
         return flow.cancel(request.id, request);
       case 'start':
@@ -120,7 +127,7 @@ export class CommandServer {
   }
 
   #send(flow: ServedFlow, request: Extract<FleetRequest, { op: 'send' }>): Promise<unknown> {
-    const { type, data, key, token, person, traceparent = '', tracestate } = request; // the active span here is not the client's
+    const { type, data, key, token, id, attributes, delayMs, at, priority, person, traceparent = '', tracestate } = request; // the active span here is not the client's
     const { name, inputs, offers } = this.#definition;
     const contract = [...inputs, ...offers].find((one) => one.type === type);
     if (contract === undefined)
@@ -128,7 +135,8 @@ export class CommandServer {
         `${type} is not an input of the fleet ${name}, which accepts ${this.#summary().accepts.join(', ')}`,
       );
     const hasOwnKey = contract.idempotency !== 'id' && Object.hasOwn(Object(data) as object, contract.idempotency);
-    const how = { key: key ?? (hasOwnKey ? undefined : token), traceparent, tracestate, person };
+    const options = { id, attributes, delayMs, at, priority, traceparent, tracestate, person };
+    const how = { ...options, key: key ?? (hasOwnKey || id !== undefined ? undefined : token) };
     const sending = this.#sending.get(token) ?? flow.send(contract, data, how).finally(() => this.#sending.delete(token));
     this.#sending.set(token, sending);
     return sending;

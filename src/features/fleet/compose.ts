@@ -1,9 +1,11 @@
 /** Expresses a fleet as a flow: the user's agents, the system agents, and the additions to their context. Does no I/O. */
+import { callbackMethod } from './callback-url.ts';
 import { flagMethod } from './flags/read.ts';
 import { agentAddress, partitionHost } from './names.ts';
 import { fleetMemories, Learn, memoryAgent, memoryMethods } from './recall.ts';
 import { callAgent, callMethods } from './remote-calls.ts';
 import { ClockReport, scheduleAgent } from './schedules.ts';
+import { toolAgent } from './tool-calls.ts';
 import type { ComposedFleet, FleetDefinition, FleetServices, SharedFlowOptions } from './types.ts';
 
 interface FleetParts extends Omit<FleetDefinition, 'compose' | 'open' | 'replay' | 'embeddings'> {
@@ -14,7 +16,12 @@ export function composeFleet(parts: FleetParts, { memory, remote, flags, cluster
   const { name, agents, inputs, outputs, timetables, policy, shared } = parts;
   const offered = new Set(parts.offers.map(({ type }) => type));
   // The memory's agent starts first, so that a message that becomes ready in the same commit recalls what was just learned.
-  const system = [memoryAgent(memory), callAgent(remote), ...(timetables.length > 0 ? [scheduleAgent(timetables)] : [])];
+  const system = [
+    memoryAgent(memory),
+    callAgent(remote),
+    toolAgent(),
+    ...(timetables.length > 0 ? [scheduleAgent(timetables)] : []),
+  ];
   const accepted = timetables.length > 0 ? [...inputs, ClockReport] : inputs;
   return {
     options: { ...shared, name: partitionHost(name, 0), agents: [...system, ...agents], inputs: accepted, outputs },
@@ -28,6 +35,7 @@ export function composeFleet(parts: FleetParts, { memory, remote, flags, cluster
         return {
           ...memoryMethods(memory, ctx, address, beforeCommit),
           ...callMethods(offered, ctx, address),
+          callback: callbackMethod(name, ctx),
           ...flagMethod(parts.flags, flags, ctx, agent),
         };
       },

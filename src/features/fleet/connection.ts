@@ -57,7 +57,7 @@ export class FleetConnection {
   readonly #exchange: Exchange;
   readonly #reconnectMs: number;
   /** Apart, so that requests that wait never hold up the others. */
-  readonly #slots = { quick: new Slots(), waiting: new Slots() };
+  readonly #slots = { quick: new Slots(), waiting: new Slots(), streams: new Slots() };
 
   constructor(fleet: FleetSummary, send: Exchange, reconnectMs: number) {
     this.fleet = fleet;
@@ -69,7 +69,7 @@ export class FleetConnection {
   async request<T>(request: FleetRequest, signal?: AbortSignal): Promise<T> {
     const waits =
       'wait' in request ? request.wait : ['result', 'read', 'act'].includes('do' in request ? request.do : request.op);
-    const slots = waits ? this.#slots.waiting : this.#slots.quick;
+    const slots = 'poll' in request ? this.#slots.streams : waits ? this.#slots.waiting : this.#slots.quick;
     for (let lastSeen = Date.now(); ;) {
       signal?.throwIfAborted();
       const answer = await unlessAborted(

@@ -4,6 +4,7 @@ import { dirname } from 'node:path';
 import { InvalidOptionError } from '../../core/kernel/index.ts';
 import { StoreError } from '../../core/ports/store.ts';
 import type { Flow } from '../flow/index.ts';
+import { accessOf } from '../flow/open.ts';
 import type { BackendContext, FleetBackend } from './backend.ts';
 import { recordPath } from './cluster/home.ts';
 import { CLUSTER_RULES } from './cluster/options.ts';
@@ -38,7 +39,8 @@ export async function embeddedBackend(context: BackendContext): Promise<FleetBac
     mesh: { calls: host.client, clock: how.clock },
     async start(mesh) {
       const flags = hostFlags(host.flow);
-      const server = new CommandServer(definition, partitionDirectory(home, name, 0), host.flow, host.log, mesh, flags);
+      const served = host.flow.then(async (flow) => ({ ...flow, access: accessOf(await host.client, () => flow.approvals()) }));
+      const server = new CommandServer(definition, partitionDirectory(home, name, 0), served, host.log, mesh, flags);
       const { options, internals } = definition.compose({ memory, remote: shard, flags });
       await memory.openIfStored();
       const flow = await host.open(

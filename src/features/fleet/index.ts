@@ -26,7 +26,6 @@ export { ClusterHaltLog } from './cluster/control/halt-log.ts';
 export { migrateControl } from './cluster/control/tables.ts';
 export { readPartitions, readStoredDecisions, storedBlobs, unreadRegions } from './cluster/control/stored.ts';
 export { HaltMirror, isLocalScope, localHalts } from './cluster/control/halt-mirror.ts';
-export { openSigner, type Operator } from './cluster/control/signer.ts';
 export { awaitAnswers, type NodeAnswer, nodesToAsk } from './cluster/control/acknowledgements.ts';
 export { importFleet, undoImport } from './cluster/import.ts';
 export { pullPolicy, pushPolicy, activePolicy } from './cluster/control/policy-mirror.ts';

@@ -1,8 +1,10 @@
 /** Awaits the results of many messages over a few exchanges with a fleet, so that slow messages do not hold up the others. */
 import { setMaxListeners } from 'node:events';
 import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
+import { isId } from '../../core/kernel/index.ts';
 import { FLOW_ROOM } from '../flow/core/index.ts';
 import type { Flow } from '../flow/index.ts';
+import type { MessageAccess } from '../flow/message-access.ts';
 import { REQUEST_ENDED } from './abort.ts';
 import type { FleetConnection } from './connection.ts';
 import { fitting, isPassing, type Outcome } from './partition/requests.ts';
@@ -14,14 +16,25 @@ const IDS_MAX = 1_000;
 
 type Ended = (readonly [id: string, outcome: Outcome])[];
 
+/** The own id of the message with this id or chosen id, or the argument if there is none. */
+export async function ownId(access: MessageAccess, id: string): Promise<string> {
+  return (await access.parts(id))[0]?.id ?? id;
+}
+
 /** The fleet's side. With `wait`, answers as soon as one message has ended, or after a moment. */
-export async function endedResults(flow: Pick<Flow, 'host' | 'result'>, ids: readonly string[], wait: boolean): Promise<Ended> {
+export async function endedResults(
+  flow: Pick<Flow, 'host' | 'result'> & { readonly access: MessageAccess },
+  ids: readonly string[],
+  wait: boolean,
+): Promise<Ended> {
   const stop = new AbortController();
   const { signal } = stop;
   setMaxListeners(0, signal);
   const ended: Ended = [];
+  const ask = async (id: string): Promise<boolean> => (await flow.host.ask(FLOW_ROOM, { ask: 'pending', id })) === true;
+  const isPending = async (id: string): Promise<boolean> => (isId(id) && (await ask(id))) || ask(await ownId(flow.access, id));
   const watches = ids.map(async (id) => {
-    if (!wait && (await flow.host.ask(FLOW_ROOM, { ask: 'pending', id })) === true) return;
+    if (!wait && (await isPending(id))) return;
     const outcome = await flow.result(id, { signal }).then(
       (value) => ({ value: value ?? null }),
       (error: unknown) => ({ error: encodeError(error) }),

@@ -25,12 +25,14 @@ import {
   statePrefix,
   STEP_TABLE,
   type StepEntry,
+  TOOL_TYPE,
 } from './core/index.ts';
 import { findAmbiguity, isSystemAgent, offerersOf } from './core/plan.ts';
 import type { StepLink } from './execution.ts';
 import { type FlowPort, readAll } from './port.ts';
 import { runtimeOf } from './run-handler.ts';
 import type { FlowServices, RunIo, SuspendedRun } from './run-services.ts';
+import { StreamWriters } from './stream-writer.ts';
 import { RunTrace } from './tracing.ts';
 
 const BATCH_REQUESTS_MAX = 256;
@@ -64,7 +66,7 @@ interface Hooks extends Pick<FlowServices, 'holds' | 'extendContext'> {
 
 type SharedServices = Omit<
   FlowServices,
-  'plan' | 'link' | 'runtime' | 'isCancelled' | 'trace' | 'unstored' | 'suspended' | 'keep'
+  'plan' | 'link' | 'writers' | 'runtime' | 'isCancelled' | 'trace' | 'unstored' | 'suspended' | 'keep'
 >;
 
 type Listener = (index: number, entry: StepEntry) => void;
@@ -90,6 +92,7 @@ export class FlowActivities {
   readonly #unstored = new PassingMap<string, Map<string, string | null>>();
   /** By item: the errors of the commits that the store has refused. */
   readonly #refusals = new Map<string, string[]>();
+  readonly #writers: StreamWriters;
   #isolatesUntil = 0;
   #batch: Batch | null = null;
 
@@ -105,6 +108,7 @@ export class FlowActivities {
       reservationOf: (id) =>
         port.ask(FLOW_ROOM, { ask: 'reservation', key: `${plan.name}/${id}` }) as Promise<Reservation | null>,
       isSimulated: port.traceSource === undefined,
+      isFleet: offered.has(TOOL_TYPE),
       holds: hooks.holds,
       extendContext: hooks.extendContext,
       blobs: port.blobs,
@@ -114,6 +118,7 @@ export class FlowActivities {
       onSignalContract: (contract) => void this.signalContracts.set(contract.type, contract),
     });
     this.#port = port;
+    this.#writers = new StreamWriters(port, (key, write, chars) => this.#send({ key, run: 0, ...write }, chars));
     this.#isolate = hooks.isolate;
     this.#isHeld = hooks.isHeld;
     this.table = Object.fromEntries(
@@ -130,7 +135,9 @@ export class FlowActivities {
     for (const { room, table, key, value } of writes) {
       if (room !== FLOW_ROOM) continue;
       if (value === null) {
-        if (table === ITEM_TABLE) for (const map of [this.#kept, this.#unstored, this.#refusals]) map.delete(key);
+        if (table !== ITEM_TABLE) continue;
+        for (const map of [this.#kept, this.#unstored, this.#refusals]) map.delete(key);
+        this.#writers.close(key);
       } else if (table === STEP_TABLE) {
         const [item, index] = parseStepKey(key);
         (this.#kept.get(item)?.listener ?? this.#listeners.get(item))?.(index, JSON.parse(value) as StepEntry);
@@ -149,6 +156,11 @@ export class FlowActivities {
     this.#isolatesUntil = this.#port.now() + ISOLATING_MS;
     const key = input !== null && 'key' in input && input.room === FLOW_ROOM ? input.key : undefined;
     if (key !== undefined) this.#refusals.set(key, [...(this.#refusals.get(key) ?? []), error.message]);
+  }
+
+  /** The flow has ended, so nothing more can be written. */
+  end(): void {
+    this.#writers.close();
   }
 
   async release(): Promise<void> {
@@ -191,6 +203,7 @@ export class FlowActivities {
       const flow: FlowServices = {
         plan,
         link,
+        writers: { find: () => this.#writers.find(key), open: () => this.#writers.open(key) },
         runtime,
         trace,
         isCancelled: () => this.#cancelled.has(key) && payload.compensating === undefined,

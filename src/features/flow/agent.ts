@@ -17,8 +17,10 @@ import {
   type AgentPayload,
   type BreakerOptions,
   type Budget,
+  type Debounce,
   findInvalidBudget,
   type FlowAgent,
+  type KeyLimit,
   type NextEdition,
   type RateLimit,
   type RunOutcome,
@@ -41,6 +43,7 @@ const TIMEOUT_MS = 30_000;
 const RETRY = { baseMs: 100, capMs: 10_000, triesMax: 5 } as const;
 const CANARY_SHARE_PERCENT = 5;
 const MAX_FAILURE_PERCENT = 1;
+const PERIOD_MS_MAX = 400 * 86_400_000;
 const INSTANCES_MAX = 100_000;
 export const SCOPES_MAX = 15; // an activity has 16, of which one names its agent
 
@@ -89,6 +92,10 @@ export interface AgentOptions<I extends Contracts, M, O extends Contracts = Cont
   readonly breaker?: BreakerOptions | false;
   /** Limits how often an attempt starts, in a cluster on all nodes together. Default: no limit. */
   readonly rateLimit?: RateLimit;
+  /** Limits the handlers for each value of a field, such as `{ key: 'customer', concurrency: 2 }`, in a cluster on all nodes together. */
+  readonly perKey?: KeyLimit;
+  /** Handles only the last of a burst of messages with one ordering key. Calls are not debounced. Default: off. */
+  readonly debounce?: Debounce;
   /** Pauses the agent once its handlers have reported this much with `spend`. Default: no limit. */
   readonly budget?: Budget;
   /** The p95 latency target in milliseconds, from a message's arrival in the queue to its completion. */
@@ -187,6 +194,12 @@ export const someLabels: OptionRule = is.rule(
   },
 );
 
+const aRateLimit = is.shape<RateLimit>({
+  max: is.required(is.integer(1, 1_000_000)),
+  perMs: is.required(is.integer(1, PERIOD_MS_MAX)),
+  burst: is.integer(1, 100_000),
+});
+
 const RULES = {
   inputs: contracts,
   offers: contracts,
@@ -202,11 +215,9 @@ const RULES = {
   maxAttempts: aLimit,
   backoff: somePauses,
   breaker: (value: unknown, name: string): string | null => (value === false ? null : someBreakerOptions(value, name)),
-  rateLimit: is.shape<RateLimit>({
-    max: is.required(is.integer(1, 1_000_000)),
-    perMs: is.required(is.integer(1, 400 * 86_400_000)),
-    burst: is.integer(1, 100_000),
-  }),
+  rateLimit: aRateLimit,
+  perKey: is.shape<KeyLimit>({ key: is.required(is.text), concurrency: is.integer(1), rateLimit: aRateLimit }),
+  debounce: is.shape<Debounce>({ ms: is.required(is.integer(1, PERIOD_MS_MAX)), maxWaitMs: is.integer(1, PERIOD_MS_MAX) }),
   budget: aBudget,
   slo: is.shape({ p95: is.required(is.number(0)) }),
   scopes: is.listOf(is.text, 0, SCOPES_MAX),
@@ -330,6 +341,8 @@ function handlingAgent(name: string, options: AnyOptions, handler: AnyHandler, r
   const next = canary === undefined ? {} : { next: canaryPlanOf(name, canary) };
   const compensates = [handler, canary?.handler].some((one) => String(one).includes('onAbort'));
   const plan: FlowAgent = { ...planOf(name, inputs ?? [], options, isAsync), ...next, ...(compensates ? { compensates } : {}) };
+  const problem = findMisfitKey(plan);
+  if (problem !== null) throw new InvalidOptionError(`${owner}: ${problem}`);
   const initialState = encodeValue(eitherName(owner, options, 'state', 'memory') ?? null, `the initial state of ${owner}`);
   const run = (payload: AgentPayload, io: RunIo, flow?: FlowServices): Promise<RunOutcome> => {
     const chosen = canary !== undefined && payload.edition === plan.next?.edition ? canary.handler : handler;
@@ -337,6 +350,20 @@ function handlingAgent(name: string, options: AnyOptions, handler: AnyHandler, r
   };
   const lists = { inputs: [...(inputs ?? [])], outputs: plan.says, offers: plan.offers ?? [] };
   return { ...lists, isIdempotent: options.idempotent === true, plan, run: run as Agent['run'] };
+}
+
+/** Why the agent's `perKey` or `debounce` does not fit its contracts, or null. */
+function findMisfitKey({ takes, order, perKey, debounce }: FlowAgent): string | null {
+  const unordered = debounce === undefined || order === 'all' ? undefined : takes.find(({ orderingKey }) => orderingKey === null);
+  if (unordered !== undefined) return `"debounce" needs a key: give ${unordered.type} an orderingKey, or the agent order: 'all'`;
+  if (perKey === undefined) return null;
+  if (perKey.concurrency === undefined && perKey.rateLimit === undefined)
+    return '"perKey" needs "concurrency", "rateLimit" or both';
+  const keyless = takes.find(({ schema }) => {
+    const { properties } = schema as { readonly properties?: object };
+    return properties !== undefined && !Object.hasOwn(properties, perKey.key);
+  });
+  return keyless === undefined ? null : `"perKey.key" is ${JSON.stringify(perKey.key)}, but ${keyless.type} has no such field`;
 }
 
 /** The rule for an option that is an agent. */
@@ -353,6 +380,8 @@ function planOf(name: string, inputs: Contracts, options: AnyOptions, isAsync: b
     timeoutMs = TIMEOUT_MS,
     offers = [],
     rateLimit,
+    perKey,
+    debounce,
     budget,
     slo,
     breaker,
@@ -371,6 +400,8 @@ function planOf(name: string, inputs: Contracts, options: AnyOptions, isAsync: b
     ...(breaker === undefined ? {} : { breaker: breaker && (acceptPayload(breaker, 'the breaker') as BreakerOptions) }),
     scopes: [...(options.scopes ?? [])],
     ...(rateLimit === undefined ? {} : { rateLimit: { ...rateLimit } }),
+    ...(perKey === undefined ? {} : { perKey: acceptPayload(perKey, 'perKey') as unknown as KeyLimit }),
+    ...(debounce === undefined ? {} : { debounce: acceptPayload(debounce, 'debounce') as unknown as Debounce }),
     ...(budget === undefined ? {} : { budget: acceptPayload(budget, 'the budget') as Budget }),
     ...(options.placement === undefined ? {} : { placement: { ...options.placement } }),
     ...(slo === undefined ? {} : { slo: slo.p95 }),

@@ -6,7 +6,15 @@ import type { PolicyAction, PolicyGate, SelectiveGate } from '../../core/governa
 import type { Json } from '../../core/kernel/index.ts';
 import type { Action, Decision, Gate } from '../../core/ports/index.ts';
 import { blobOf } from '../../core/protocol/stored-payload.ts';
-import { type ApprovalDecision, type ApprovalState, HELD_SUFFIX, isHeld, messageHash, OUTPUT_AGENT } from './core/approvals.ts';
+import {
+  type ApprovalDecision,
+  type ApprovalState,
+  HELD_SUFFIX,
+  isHeld,
+  messageHash,
+  OUTPUT_AGENT,
+  TOOL_AGENT,
+} from './core/approvals.ts';
 import { FLOW_ROOM } from './core/plan.ts';
 import type { FlowMessage } from './core/speech.ts';
 
@@ -88,7 +96,7 @@ export class FlowGate implements Gate {
     return this.#suffix === '' ? decision : { ...decision, policy: decision.policy + this.#suffix };
   }
 
-  /** Whether a policy objects to this output. If so it has to pass `OUTPUT_AGENT`, where the verdict takes effect. */
+  /** Whether a policy objects to this output or tool call. If so it has to pass its system agent, where the verdict takes effect. */
   objectsTo(agent: string, type: string, data: Json): boolean {
     const { names } = this.#options;
     const request = { id: `${agent}/output`, approvals: [], at: Date.now(), retried: false };
@@ -105,7 +113,7 @@ export class FlowGate implements Gate {
     const { active, restriction, names, load } = this.#options;
     const agent = action.name.slice(ACTIVITY_PREFIX.length);
     const isSystem = agent.startsWith(SYSTEM_PREFIX);
-    if (isSystem && agent !== OUTPUT_AGENT) return active.decide(action);
+    if (isSystem && agent !== OUTPUT_AGENT && agent !== TOOL_AGENT) return active.decide(action);
     const { message, approval } = action.input as Start;
     let loaded: Json | undefined;
     const data = (): Json => (loaded ??= blobOf(message.data) === null ? message.data : load(message.data));
@@ -120,12 +128,14 @@ export class FlowGate implements Gate {
     const first = active.decide(start);
     const others = this.#delivery(action, message.type, names.sender(message.source), receiver, data);
     if (isRestricted) others.push(restrict(restriction, start));
+    const why = agent === TOOL_AGENT ? (data() as { readonly approval?: string }).approval : undefined;
+    if (why !== undefined) others.push({ verdict: 'ask', id: first.id, policy: first.policy, reason: 'needs-approval', why });
     const decision = strictest(first, others);
     if (decision.verdict === 'deny' || (approval === undefined && !isHeld(message))) return decision;
     const { id, policy } = first;
     if (approval?.decision?.decision !== 'approve') {
-      const why = decision.verdict === 'ask' ? decision.why : `a policy requires approval for ${message.type}`;
-      return { verdict: 'ask', id, policy, reason: 'needs-approval', why };
+      const reason = decision.verdict === 'ask' ? decision.why : `a policy requires approval for ${message.type}`;
+      return { verdict: 'ask', id, policy, reason: 'needs-approval', why: reason };
     }
     const isOther = approval.decision.hash !== messageHash(names.address, message);
     const problem = isOther ? 'it was signed for another message' : this.#options.findForgery(approval.decision);

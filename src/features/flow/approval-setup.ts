@@ -12,7 +12,7 @@ import { type Blobs, HaltRecordError } from '../../runtime/embedded/index.ts';
 import { FlowGate, PolicyNames } from './approval-gate.ts';
 import { type Approvers, findForgery, readApprovers } from './approval-signature.ts';
 import { type ApprovalRequest, readFlowApprovals, requestOf, waitingIn } from './approval-store.ts';
-import { APPROVAL_TABLE, type ApprovalDecision, type ApprovalRecord } from './core/approvals.ts';
+import { APPROVAL_TABLE, type ApprovalDecision, type ApprovalRecord, TOOL_TYPE } from './core/approvals.ts';
 import { BUDGET_TABLE, type BudgetStatus, budgetStatus } from './core/budgets.ts';
 import { FLOW_ROOM } from './core/plan.ts';
 import { loadPayload, readPayloadSync } from './payloads.ts';
@@ -53,7 +53,7 @@ export interface ApprovalSetup {
   readonly commands: (say: OpenHost['say']) => HostCommands;
   readonly onCommitted: (writes: readonly RecordWrite[], loaded: boolean) => void;
   readonly gauges: () => Iterable<readonly [name: string, value: number]>;
-  /** Whether a message that the agent emitted is an output that a policy objects to. */
+  /** Whether a message that the agent emitted is an output or a tool call that a policy objects to. */
   readonly holds: (agent: string, type: string, data: Json) => boolean;
   readonly pending: () => Promise<readonly ApprovalRequest[]>;
 }
@@ -159,7 +159,7 @@ export function setUpApprovals(options: ApprovalOptions): ApprovalSetup {
         yield [`skein_flow_spent_usd{class="${who}"}`, total.usd];
       }
     },
-    holds: (agent, type, data) => outputTypes.has(type) && gate?.objectsTo(agent, type, data) === true,
+    holds: (agent, type, data) => (outputTypes.has(type) || type === TOOL_TYPE) && gate?.objectsTo(agent, type, data) === true,
     pending: async () =>
       clusterBlobs === undefined
         ? waitingIn([readFlowApprovals(store())])
@@ -190,11 +190,12 @@ function vocabularyOf({ agents: all, inputs, outputs }: ApprovalOptions, names: 
       offers,
     }));
   const offered = agents.flatMap(({ offers }) => offers);
+  const tools = all.flatMap(({ takes }) => takes.filter(({ type }) => type === TOOL_TYPE));
   // Any agent, and the program itself, can call a contract that is offered.
-  const sides = [...agents, { who: names.outside, takes: outputs, says: inputs }].map(({ who, takes, says }) => ({
+  const sides = [...agents, { who: names.outside, takes: [...outputs, ...tools], says: inputs }].map(({ who, takes, says }) => ({
     who,
     takes,
-    says: [...says, ...offered],
+    says: [...says, ...offered, ...tools],
   }));
   const contracts = new Map(sides.flatMap(({ takes, says }) => [...takes, ...says]).map((one) => [one.type, one]));
   const having = (side: 'takes' | 'says', type: string): string[] =>

@@ -22,6 +22,7 @@ import {
   findUndecidable,
   messageHash,
   OUTPUT_AGENT,
+  TOOL_AGENT,
 } from './core/approvals.ts';
 import { FLOW_ROOM } from './core/plan.ts';
 import { FLOW_REALM } from './inspect.ts';
@@ -38,7 +39,7 @@ export interface ApprovalRequest {
   readonly id: string;
   /** The name of the fleet or flow. */
   readonly fleet: string;
-  /** The agents that will handle the message once it is approved. Empty if it only waits to become an output. */
+  /** The agents that will handle the message once it is approved. Empty for a tool call, and if it only waits to become an output. */
   readonly agents: readonly string[];
   /** The text of the policy's `@approval` annotation. */
   readonly reason: string;
@@ -77,7 +78,7 @@ export function requestOf(name: string, { id, hash, message, agents, reason, at 
   return {
     id,
     fleet: name,
-    agents: agents.filter((agent) => agent !== OUTPUT_AGENT),
+    agents: agents.filter((agent) => agent !== OUTPUT_AGENT && agent !== TOOL_AGENT),
     reason,
     type: message.type,
     data,

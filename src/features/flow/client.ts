@@ -24,9 +24,11 @@ import { aContract, blobOf, type Contract, isContract } from '../../core/protoco
 import { Admission } from './admission.ts';
 import {
   FLOW_ROOM,
+  type ApprovalDecision,
   type FlowPlan,
   type FlowQuestion,
   type FlowStatus,
+  type InputOptions,
   OUTPUT_TABLE,
   outputKey,
   RESULT_TABLE,
@@ -34,6 +36,7 @@ import {
   type SaidOutside,
   sessionOf,
   type StreamTotals,
+  subjectWith,
 } from './core/index.ts';
 import { ADDRESSED_PREFIX } from './core/plan.ts';
 import { answerIn, isReceiptForOther } from './core/receipt.ts';
@@ -41,12 +44,16 @@ import { namesSignal } from './core/waits.ts';
 import { errorFrom } from './failures.ts';
 import type { Receipt, RetryOptions } from './flow.ts';
 import { warnOfConflict } from './key-conflict.ts';
+import type { MessageAccess, MessagePart } from './message-access.ts';
+import { withMessageId } from './message-methods.ts';
+import { readParts, searchAttribute } from './message-parts.ts';
 import { aName } from './operations.ts';
 import { acceptPayload, loadPayload, staysInline, storePayload } from './payloads.ts';
 import { type FlowPort, readAll } from './port.ts';
-import { acceptSendOptions, type SendOptions } from './send-options.ts';
+import { acceptSendOptions, aMessageId, idOfName, type SendOptions } from './send-options.ts';
+import { StreamTails } from './stream-tails.ts';
 import { traceSend } from './tracing.ts';
-import { encodeValue } from './values.ts';
+import { decodeValue, encodeValue } from './values.ts';
 
 const OUTPUTS_LIMIT = 100;
 const OUTPUT_NUMBER_MAX = 999_999_999_999;
@@ -68,6 +75,7 @@ export interface Input extends TraceContext {
   /** The only agent that gets it. It has to offer the contract. */
   readonly to?: string;
   readonly person?: string;
+  readonly options?: InputOptions;
 }
 
 /** The contracts that may be sent to a flow, by type. */
@@ -85,15 +93,22 @@ export function acceptInput(
   isTraced = true,
 ): [Contract, Input] {
   checkArgument('send', 'contract', given, aContract);
-  const { key, trace } = acceptSendOptions(how, isTraced);
+  const { key, trace, options } = acceptSendOptions(how, isTraced);
   const { type } = given;
   // The host refuses a gated contract with the reason of its gate.
   const contract = given.risk === 'gated' ? given : inputFor(inputs, type);
   const value = acceptPayload(data, type, contract);
   const field = contract.idempotency === 'id' ? undefined : (value as Readonly<Record<string, Json>>)[contract.idempotency];
-  const idempotencyKey = boundedKey(key ?? (field === undefined ? id : `${type}/${JSON.stringify(field)}`));
-  const input = { type, value, id, idempotencyKey, ...trace };
+  const name = options?.name;
+  const idempotencyKey = boundedKey(key ?? (field === undefined ? (keyOfName(name) ?? id) : `${type}/${JSON.stringify(field)}`));
+  const plain = { type, value, id, idempotencyKey, ...trace };
+  const input = options === undefined ? plain : { ...plain, options, id: name === undefined ? id : idOfName(name) };
   return [contract, typeof how === 'object' && how.person !== undefined ? { ...input, person: how.person } : input];
+}
+
+/** The idempotency key of a message with a chosen id, unless its contract names a field for that. */
+export function keyOfName(name: string | undefined): string | undefined {
+  return name === undefined ? undefined : `id/${name}`;
 }
 
 /** The step to start from, empty for the start, or undefined to continue. A number is the index from `keys.map(flow.retry)`. */
@@ -106,6 +121,19 @@ export function acceptRetryOptions(options: RetryOptions | undefined): string | 
 }
 
 export class FlowClient {
+  /** Only the host knows which requests are waiting. */
+  readonly access: Omit<MessageAccess, 'approvals'> = {
+    parts: (id) =>
+      this.guard(async () => {
+        const parts = isId(id) ? await readParts(this.#port, id) : [];
+        return parts.length > 0 ? parts : readParts(this.#port, idOfName(id));
+      }),
+    search: (query) => this.guard(() => searchAttribute(this.#port, query)),
+    read: (cursor, stop) => this.guard(() => this.#tails.read(cursor, stop)),
+    deliver: ({ id }, name, data, key) => this.signal(id, name, decodeValue(data), key),
+    decide: (decision, correlation) => this.guard(() => this.#decide(decision, correlation as Id)),
+  };
+  readonly #tails: StreamTails;
   readonly #port: FlowPort;
   /** By type: what may be sent. */
   readonly #inputs: ReadonlyMap<string, Contract>;
@@ -130,6 +158,7 @@ export class FlowClient {
     onOutput: ((output: SaidOutside) => void) | undefined,
   ) {
     this.#port = port;
+    this.#tails = new StreamTails(port);
     this.#inputs = inputsOf(plan);
     this.#signalContracts = signalContracts;
     this.#onOutput = onOutput;
@@ -164,9 +193,8 @@ export class FlowClient {
   }
 
   /** `sent`: the input is still being sent. Watching from the start saves reading the result from the store. */
-  result(id: string, signal?: AbortSignal, sent?: Promise<unknown>): Promise<unknown> {
-    return this.guard(async () => {
-      checkArgument('result', 'id', id, anId);
+  result(given: string, signal?: AbortSignal, sent?: Promise<unknown>): Promise<unknown> {
+    return this.#addressing('result', given, async (id) => {
       const { last, stop } = this.#watch(id);
       signal?.addEventListener('abort', stop);
       try {
@@ -183,14 +211,13 @@ export class FlowClient {
     });
   }
 
-  isPending(id: string): Promise<boolean> {
-    return this.guard(() => this.#ask({ ask: 'pending', id }) as Promise<boolean>);
+  isPending(given: string): Promise<boolean> {
+    return this.#addressing('isPending', given, (id) => this.#ask({ ask: 'pending', id }) as Promise<boolean>);
   }
 
-  signal(id: string, signal: Contract | string, data: unknown = true, key?: string, person?: string): Promise<boolean> {
-    return this.guard(async () => {
+  signal(given: string, signal: Contract | string, data: unknown = true, key?: string, person?: string): Promise<boolean> {
+    return this.#addressing('signal', given, async (id) => {
       const name = isContract(signal) ? signal.type : signal;
-      checkArgument('signal', 'id', id, anId);
       checkArgument('signal', 'signal', name, aName);
       checkArgument('signal', 'key', key, is.optional(is.string));
       const spoken = { ...controlOnce(key === undefined ? key : boundedKey(`${id}/${key}`)), session: sessionOf(person) };
@@ -213,10 +240,10 @@ export class FlowClient {
   }
 
   /** A repeated `key` gets the answer of the first request. */
-  cancel(id: string, key?: string, person?: string): Promise<boolean> {
-    return this.guard(async () => {
-      checkArgument('cancel', 'id', id, anId);
-      return (await this.#port.say(contracts.CancelIntent, { id }, { ...controlOnce(key), session: sessionOf(person) })) !== 0;
+  cancel(given: string, key?: string, person?: string): Promise<boolean> {
+    return this.#addressing('cancel', given, async (id) => {
+      const spoken = { ...controlOnce(key === undefined ? key : `${id}/${key}`), session: sessionOf(person) };
+      return (await this.#port.say(contracts.CancelIntent, { id }, spoken)) !== 0;
     });
   }
 
@@ -318,6 +345,7 @@ export class FlowClient {
   onCommitted(writes: readonly RecordWrite[], loaded: boolean): void {
     this.#nextCommit?.resolve();
     this.#nextCommit = null;
+    this.#tails.onCommitted(writes, loaded);
     // A commit that was reported as failed may be durable after all.
     if (loaded)
       for (const id of this.#waiters.keys()) this.isPending(id).then((isPending) => isPending || this.#notify(id, null), noop);
@@ -334,6 +362,27 @@ export class FlowClient {
         if (record?.isLast === true) this.#notify(id, record);
       }
     }
+  }
+
+  /** Calls `use` with the own id of the message that the caller has named. */
+  #addressing<T>(owner: string, given: string, use: (id: string) => Promise<T>): Promise<T> {
+    return this.guard(async () => {
+      checkArgument(owner, 'id', given, aMessageId);
+      if (!isId(given)) return use(idOfName(given));
+      const resolve = async (name: string): Promise<string | null> =>
+        (await readParts(this.#port, idOfName(name)))[0]?.id ?? null;
+      return withMessageId(given, resolve, use);
+    });
+  }
+
+  async #decide(decision: ApprovalDecision, correlation: Id): Promise<void> {
+    const spoken = { ...controlOnce(decision.signature), correlation, causation: correlation };
+    const answer = await this.#port.say(contracts.ApproveIntent, decision, spoken).catch((error: unknown) => {
+      const { reason, code } = error as { readonly reason?: string; readonly code?: string };
+      throw (reason ?? code) === 'bad-signature' ? new SkeinError('denied', messageOf(error), { cause: error }) : error;
+    });
+    const { refused } = answer as { readonly refused?: string };
+    if (refused !== undefined) throw new SkeinError('not-found', refused);
   }
 
   async #send(
@@ -355,11 +404,18 @@ export class FlowClient {
   }
 
   async #commit(contract: Contract, input: Input, causation: Id | null, traceparent: string): Promise<Receipt> {
-    const { type, value, id, idempotencyKey, to } = input;
-    const subject = to === undefined ? '' : ADDRESSED_PREFIX + to;
+    const { type, value, id, idempotencyKey, to, options } = input;
+    const subject = to === undefined ? (options === undefined ? '' : subjectWith(options)) : ADDRESSED_PREFIX + to;
+    // The host forgets a key after a day, but a chosen id is taken for as long as its message is known.
+    const known = options?.name === undefined ? null : readParts(this.#port, id);
+    known?.catch(noop);
     const spoken = { id, idempotencyKey, causation, traceparent, subject, session: sessionOf(input.person) };
-    const isPlain = staysInline(value, contract) && this.#sends.isIdle;
-    const stored = isPlain ? value : await this.#sends.add(() => storePayload(this.#port.blobs, value, type, contract));
+    const isPlain = staysInline(value, contract) && this.#sends.isIdle && known === null;
+    const prepare = (): Promise<[Json, MessagePart[] | null]> =>
+      Promise.all([storePayload(this.#port.blobs, value, type, contract), known]);
+    const [stored, parts] = isPlain ? [value, null] : await this.#sends.add(prepare);
+    const checksum = parts?.find((part) => part.checksum !== undefined)?.checksum;
+    if (checksum !== undefined) return isReceiptForOther(`${id} ${checksum}`, type, stored) ? { id, conflict: true } : { id };
     if (this.#isStopping) throw closing();
     const answer = await this.#admission.pass(() =>
       contract.durability === 'durable'
@@ -370,7 +426,7 @@ export class FlowClient {
     if (refused !== undefined) throw new InvalidDataError(refused);
     if (typeof answer !== 'string') return { id };
     const first = answerIn(answer) as Id;
-    if (first === id || !isReceiptForOther(answer, type, stored)) return { id: first };
+    if ((first === id && known === null) || !isReceiptForOther(answer, type, stored)) return { id: first };
     return { id: first, conflict: true };
   }
 

@@ -2,8 +2,11 @@
 import type { memory } from '../../core/contracts/index.ts';
 import type { Contract } from '../../core/protocol/index.ts';
 import type { FlowMessage, Spend } from './core/index.ts';
+import type { AttributeChanges } from './attributes.ts';
 import type { Backoff } from './retry-options.ts';
 import type { FeatureFlag, FlagValue, ReadFlagOptions } from './flag.ts';
+import type { MessageId } from './message-id.ts';
+import type { DeliveryOptions } from './send-options.ts';
 
 /** What may be passed for a contract: its data, in which fields with a default may be missing. */
 export type Sendable<C> = C extends Contract<infer T, unknown, infer I> ? T | I : never;
@@ -56,6 +59,25 @@ export interface CallAllOptions {
   /** The maximum number of these calls that are queued or running. Default: 256. */
   readonly concurrency?: number;
 }
+
+/** What `callback` resolves with. Whoever has its URL or token can complete it, once. */
+export interface Callback {
+  /** The address to which a service posts. It starts with `SKEIN_PUBLIC_URL`, or the address of `skein up --listen`. Needs one of them. */
+  readonly url: string;
+  /** For `app.callback`, if the application has its own route. */
+  readonly token: string;
+  /** Waits durably for the data, or resolves with null once `timeoutMs` has passed. */
+  readonly result: Promise<unknown>;
+}
+
+/** The options of `authorize`. */
+export interface AuthorizeOptions {
+  /** Asks a person even if no policy does, with this reason of at most 500 characters. */
+  readonly approval?: string | undefined;
+}
+
+/** What `authorize` resolves with. `reason` names the rule, or the person and their comment. */
+export type Authorization = { readonly allowed: true } | { readonly allowed: false; readonly reason: string };
 
 /** The agent within one opened flow, for handlers that keep a process or a connection. */
 export interface AgentRuntime {
@@ -134,6 +156,42 @@ export interface AgentContext<M = unknown, O extends Contract = Contract> {
     list: readonly NoInfer<T | I>[],
     options?: CallAllOptions,
   ) => Promise<R[]>;
+  /**
+   * Sends a request that does not depend on this message, exactly once and at once. It goes on if this message ends or is cancelled.
+   *
+   * @example
+   * const { id } = await ctx.start(Remind, { order }, { delayMs: 86_400_000 });
+   */
+  readonly start: <T, R, I = never>(
+    contract: Contract<T, R, I>,
+    data: NoInfer<T | I>,
+    options?: DeliveryOptions,
+  ) => Promise<{ readonly id: MessageId<R> }>;
+  /**
+   * Makes a single-use URL for a webhook, and begins to wait for it.
+   *
+   * @example
+   * const { url, result } = await ctx.callback({ timeoutMs: 3_600_000 });
+   * await ctx.step('submit', () => submitJob({ notify: url }));
+   * const outcome = await result;
+   */
+  readonly callback: (options?: SignalOptions) => Promise<Callback>;
+  /** Puts a tool call to the fleet's policy, and waits durably if it needs a person's approval. Needs `fleet()`. */
+  readonly authorize: (tool: string, input: unknown, options?: AuthorizeOptions) => Promise<Authorization>;
+  /**
+   * Appends JSON to the message's stream, which `app.stream` reads live. If a step fails or is repeated, its chunks are discarded.
+   * The promise is pending only while the buffer is full.
+   *
+   * @example
+   * await ctx.step('answer', async () => {
+   *   for await (const token of askModel(question)) await ctx.write(token);
+   * });
+   */
+  readonly write: (chunk: unknown) => Promise<void>;
+  /** Publishes up to 64 KiB of JSON, which `app.describe` returns while the handler runs or waits. */
+  readonly setStatus: (status: unknown) => void;
+  /** Adds or changes attributes for `app.find`; null removes one. */
+  readonly setAttributes: (attributes: AttributeChanges) => void;
   /** Counts tokens and cost against the budgets, even if the attempt then fails. Call it in the step that incurs them. */
   readonly spend: (spend: SpendReport) => void;
   /** Searches the fleet's memory. Needs `fleet()`. */

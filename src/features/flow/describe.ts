@@ -175,7 +175,10 @@ export function describeFlow(options: FlowDefinition & FlowInternals, address: s
             if (actor === FLOW_ROOM && table === EVENT_TABLE) report(JSON.parse(value!));
         },
         onRefused: (error, input) => activities.onRefused(error, input),
-        end: (error) => client.end(error),
+        end(error) {
+          activities.end();
+          client.end(error);
+        },
         release: () => activities.release(),
       };
     },

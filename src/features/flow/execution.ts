@@ -66,6 +66,8 @@ export class Execution {
   isSpoiled = false;
   /** The number of results that the handler has received. */
   deliveries = 0;
+  /** The position of the last of them, or -1. */
+  lastEnded = -1;
   readonly #options: ExecutionOptions;
   #link: StepLink;
   #signal: AbortSignal;
@@ -554,6 +556,7 @@ export class Execution {
       this.#scheduleTick();
       if (started.kind === 'signal' && !this.#signals.accept(started, how === started.resolve ? entry : null)) return;
       started.state = 'ended';
+      this.lastEnded = started.at;
       this.#open -= 1;
       this.#unlabelled.delete(started);
       this.#order.beginTurn();

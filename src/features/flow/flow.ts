@@ -1,12 +1,15 @@
 /** The options and the handle of a flow. */
 import type { host as own } from '../../core/contracts/index.ts';
-import type { Id } from '../../core/kernel/index.ts';
 import type { HostOptions, OpenHost } from '../../platform/open-host.ts';
 import type { Contract, DataOf } from '../../core/protocol/index.ts';
 import type { Agent } from './agent.ts';
 import type { ApprovalRequest } from './approval-setup.ts';
 import type { Budget, FlowMessage, FlowStatus, SaidOutside } from './core/index.ts';
+import type { MessageId } from './message-id.ts';
+import type { MessageMethods } from './message-methods.ts';
 import type { SendOptions } from './send-options.ts';
+
+export type { MessageId };
 
 /** An output of a flow, with the data of one of the contracts `O`. */
 export interface FlowOutput<O extends Contract = Contract> {
@@ -15,9 +18,6 @@ export interface FlowOutput<O extends Contract = Contract> {
   /** The message that an agent emitted. */
   readonly message: FlowMessage & { readonly data: DataOf<O> };
 }
-
-/** The id of an input, as 32 hexadecimal digits. Its type carries that of the input's result. */
-export type MessageId<R = unknown> = Id & { readonly '~result'?: R };
 
 /** What `send` resolves with. */
 export interface Receipt<R = unknown> {
@@ -101,13 +101,13 @@ export interface FlowOptions<O extends readonly Contract[] = readonly Contract[]
 }
 
 /** A running flow with the outputs `O`. Once it is closed, pending and later calls reject with a `ClosedError`. */
-export interface Flow<O extends Contract = Contract> {
+export interface Flow<O extends Contract = Contract> extends MessageMethods {
   /** The host that the flow runs on. */
   readonly host: OpenHost;
   /**
    * Sends a copy of the data and resolves once it is durable. Waits while a queue is three quarters full. A repeated idempotency
    * `key` is ignored, with a process warning and `conflict` if the data differs. The default key is the contract's `idempotency` field,
-   * or a random one. `SendOptions` in place of the key can also name the trace to continue.
+   * or a random one. `SendOptions` in place of the key can also choose its id, attributes, delay and priority.
    *
    * @throws InvalidDataError if the data violates the contract, or the contract is neither an input nor offered.
    */

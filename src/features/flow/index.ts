@@ -17,7 +17,18 @@ export {
   type HostInternals,
 } from './open.ts';
 export { type Handler, anAction, anAgent, someLabels } from './agent.ts';
-export type { AgentContext, AgentRuntime, CallAllOptions, SignalOptions, SpendReport, Step, StepOptions } from './context.ts';
+export type {
+  AgentContext,
+  AgentRuntime,
+  Authorization,
+  AuthorizeOptions,
+  Callback,
+  CallAllOptions,
+  SignalOptions,
+  SpendReport,
+  Step,
+  StepOptions,
+} from './context.ts';
 export type { Backoff } from './retry-options.ts';
 export { decodeValue, encodeValue, readableValue } from './values.ts';
 export type {
@@ -26,6 +37,10 @@ export type {
   BreakerStatus,
   Budget,
   BudgetStatus,
+  Attributes,
+  Debounce,
+  KeyLimit,
+  MessageWait,
   FlowEvent,
   RateLimit,
   Spend,
@@ -51,7 +66,7 @@ export {
 } from './flag.ts';
 export { asFinal, asStorageFailure, DeadlockError } from './failures.ts';
 export type { Drained, DrainOptions, FlowDefinition, MessageId, Receipt, ResultOptions, RetryOptions } from './flow.ts';
-export { DRAIN_MS, openFlowWith } from './open.ts';
+export { accessOf, DRAIN_MS, openFlowWith } from './open.ts';
 export type { FlowPort } from './port.ts';
 export { fuzzAgent, type Fuzzed, type FuzzFinding } from './fuzz.ts';
 export { agentsIn, type FlowDifference, type FlowReplayed, replayFlow, replayWith, type ReplayFlowOptions } from './replay.ts';
@@ -80,14 +95,52 @@ export {
   type Signers,
   signersOf,
 } from './approval-store.ts';
-export { type FlowClient, inputsOf, type Input, acceptInput, acceptRetryOptions, anId, inputFor } from './client.ts';
+export { type FlowClient, inputsOf, type Input, acceptInput, acceptRetryOptions, anId, inputFor, keyOfName } from './client.ts';
 export { warnOfConflict } from './key-conflict.ts';
 export { type FlowHalt, haltOf } from './halt-state.ts';
 export { keepAwaited } from './promise-graph.ts';
 export { aName } from './operations.ts';
 export { aTimeout, newId, resultWithin } from './real-time.ts';
 export type { Acting, ActingOptions, ActionContext, ActionHandlers } from './actions.ts';
-export { acceptSendOptions, type OnBehalf, type SendOptions } from './send-options.ts';
+export {
+  acceptSendOptions,
+  aMessageId,
+  idOfName,
+  type OnBehalf,
+  type SendOptions,
+  type DeliveryOptions,
+  toSendOptions,
+} from './send-options.ts';
 export { type Meter, metered, meters, type NodeUpkeep } from './meter.ts';
 export { PARTS_MAX, readState } from './state-text.ts';
 export type { Reservation } from './core/index.ts';
+export { CALLBACK_STEP } from './callbacks.ts';
+export type { AttributeChanges } from './attributes.ts';
+export {
+  type MessageAccess,
+  type MessagePart,
+  type MessagePhase,
+  type PartAddress,
+  Stop,
+  type StreamCursor,
+  type StreamPage,
+} from './message-access.ts';
+export {
+  type DecideOptions,
+  type FindOptions,
+  type FoundMessages,
+  type MessageInfo,
+  type MessageMethods,
+  messageMethods,
+  withMessageId,
+} from './message-methods.ts';
+export {
+  type ChunkEvent,
+  type DiscardEvent,
+  type EndEvent,
+  type MessageStream,
+  messageStream,
+  type StreamEvent,
+  type StreamOptions,
+} from './stream-events.ts';
+export { openSigner, type Operator } from './signer.ts';

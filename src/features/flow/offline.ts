@@ -15,6 +15,8 @@ export function offlineLink(entries: readonly StepEntry[]): StepLink {
     },
     request(request) {
       if (request.do === 'store' || request.do === 'wait') receive({ ...request, is: 'ended' });
+      else if (request.do === 'start')
+        receive({ ...request, is: 'ended', value: JSON.stringify(sha256Hex(String(request.at)).slice(0, 32)) });
       else if (request.do === 'return') receive({ is: 'returned', at: request.at });
       else if (request.do === 'pause') {
         receive({ ...request, is: 'paused' });

@@ -16,8 +16,11 @@ import { FLOW_ROOM, WHOLE } from './core/index.ts';
 import { DEFINITION_RULES, describeFlow, type FlowEngine, type FlowInternals, guarded } from './describe.ts';
 import type { Drained, DrainOptions, Flow, FlowDefinition, FlowOptions, ResultOptions, RetryOptions } from './flow.ts';
 import { FLOW_REALM } from './inspect.ts';
+import type { MessageAccess } from './message-access.ts';
+import { messageMethods } from './message-methods.ts';
 import { aTimeout, newId, resultWithin } from './real-time.ts';
 import type { OnBehalf, SendOptions } from './send-options.ts';
+import { openSigner } from './signer.ts';
 
 export {
   type Agent,
@@ -112,6 +115,7 @@ export async function openFlowWith<O extends readonly Contract[]>(
   const opening = Promise.withResolvers<OpenHost>();
   let host: OpenHost | null = null;
   let blobs: Blobs | null = null;
+  let stateDirectory = '';
   const onHost = <T>(use: (open: OpenHost) => Promise<T>): Promise<T> => (host === null ? opening.promise.then(use) : use(host));
   const engine = description.connect(
     {
@@ -151,6 +155,7 @@ export async function openFlowWith<O extends readonly Contract[]>(
       wrapGate(gate, home) {
         // The first call that knows the state directory, which is a temporary one without `home`.
         blobs = backend?.blobs ?? fileBlobs(join(directory ?? join(home, 'hosts', basename(address)), 'blobs'));
+        stateDirectory = home;
         return approvals.wrapGate(gate, home);
       },
       screen: approvals.screen,
@@ -173,7 +178,7 @@ export async function openFlowWith<O extends readonly Contract[]>(
   }
   opening.resolve(host);
   internals.onOpened?.(engine.client);
-  return handleOf(name, host, engine, approvals.pending);
+  return handleOf(name, host, engine, approvals.pending, stateDirectory);
 }
 
 const UNDECLARED: OptionRules = Object.fromEntries(
@@ -182,7 +187,7 @@ const UNDECLARED: OptionRules = Object.fromEntries(
   ),
 );
 
-function handleOf(name: string, host: OpenHost, engine: FlowEngine, approvals: Flow['approvals']): Flow {
+function handleOf(name: string, host: OpenHost, engine: FlowEngine, approvals: Flow['approvals'], home: string): Flow {
   const { client } = engine;
   let closed: Promise<void> | null = null;
   const close = (): Promise<void> =>
@@ -197,6 +202,7 @@ function handleOf(name: string, host: OpenHost, engine: FlowEngine, approvals: F
     })());
   const flow: Record<keyof Flow, unknown> = {
     host,
+    ...messageMethods(accessOf(client, approvals), (file) => openSigner(file, home)),
     send: (contract: Contract, data: unknown, how?: string | SendOptions) => client.send(contract, data, how),
     tell: async (contract: Contract, data: unknown, key?: string) => void (await client.send(contract, data, key)),
     result: (id: string, options?: ResultOptions) => resultWithin(client, id, options),
@@ -232,6 +238,14 @@ function handleOf(name: string, host: OpenHost, engine: FlowEngine, approvals: F
     close,
   };
   return flow as Flow;
+}
+
+/** The messages of a flow in this process. */
+export function accessOf(client: FlowClient, approvals: Flow['approvals']): MessageAccess {
+  return {
+    ...client.access,
+    approvals: async (id) => (await client.guard(approvals)).filter((one) => (id ?? one.id) === one.id),
+  };
 }
 
 /** Whether the work finished in time. */

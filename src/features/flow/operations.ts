@@ -1,5 +1,6 @@
 /** The durable operations of a handler's context: steps, sleeps, signals and calls. They check and copy what the handler passes. */
 import {
+  canonicalJson,
   checkArgument,
   checkOptions,
   InvalidOptionError,
@@ -10,18 +11,20 @@ import {
   sha256Hex,
 } from '../../core/kernel/index.ts';
 import { aContract, blobOf, type Contract, isContract } from '../../core/protocol/index.ts';
-import type { CallAllOptions, SignalOptions, StepOptions } from './context.ts';
-import { COMPENSATIONS, type Ending, findInvalidReserve, type RepeatedCall, type StepRequest } from './core/index.ts';
+import type { Authorization, AuthorizeOptions, CallAllOptions, SignalOptions, StepOptions } from './context.ts';
+import { COMPENSATIONS, type Ending, findInvalidReserve, type RepeatedCall, type StepRequest, TOOL_TYPE } from './core/index.ts';
 import type { Begin, Decode, Started } from './execution-types.ts';
 import { InvalidSignal } from './execution.ts';
 import { asFinal, errorFrom } from './failures.ts';
 import { acceptPayload, loadPayload, staysInline, storePayload } from './payloads.ts';
 import { somePauses, aLimit, aTimeLimit, timeLimit } from './retry-options.ts';
+import { acceptDeliveryOptions, type DeliveryOptions } from './send-options.ts';
 import { type StepFunction, StepRunner, type StepRunnerOptions } from './step-runner.ts';
 import { decodeValue } from './values.ts';
 
 const NAME_CHARS_MAX = 200;
 const DETAIL_CHARS_MAX = 1_000;
+const REASON_CHARS_MAX = 500;
 const WAIT_MS_MAX = 1e13; // three centuries
 const CALL_CONCURRENCY = 256;
 const STAGED_ITEMS_MAX = 256;
@@ -33,6 +36,11 @@ export const aName: OptionRule = is.rule(
   (value) => typeof value === 'string' && value !== '' && value.length <= NAME_CHARS_MAX,
 );
 const aDuration = is.rule('a number of milliseconds', (value) => typeof value === 'number' && !Number.isNaN(value));
+
+const aReason = is.rule(
+  `a text of 1 to ${REASON_CHARS_MAX} characters`,
+  (value) => typeof value === 'string' && value !== '' && value.length <= REASON_CHARS_MAX && value.isWellFormed(),
+);
 
 const STEP_RULES = {
   maxAttempts: aLimit,
@@ -157,6 +165,48 @@ export class Operations {
         results.push(await loadPayload(this.#options.environment().blobs, part, `a result of ${contract.type}`));
       return results;
     });
+  }
+
+  /** It is stored like a step whose result is the id. */
+  start(contract: Contract, data: unknown, given: DeliveryOptions | undefined): Promise<unknown> {
+    const { execution, environment } = this.#options;
+    this.#checkCall('start', contract);
+    const { type } = contract;
+    const what = `the ${type} of a start`;
+    const [copy, options] = [acceptPayload(data, what, contract), acceptDeliveryOptions(given)];
+    const begin: Begin = async (operation) => {
+      const { flow, blobs } = environment();
+      if (flow?.hasBudget === true && !(await this.steps.admit(operation))) return;
+      const stored = staysInline(copy, contract) ? copy : await storePayload(blobs, copy, what, contract);
+      void execution.send({ do: 'start', ...operation, type, data: stored, options }, JSON.stringify(stored).length);
+    };
+    return execution.start('step', `start ${type}`, begin, ({ value }) => ({ id: JSON.parse(value as string) as string }), copy);
+  }
+
+  /** It is a call of the system agent for tools, which is made only if a policy or the caller wants it held or denied. */
+  authorize(agent: string, tool: string, input: unknown, options: AuthorizeOptions = {}): Promise<unknown> {
+    const { execution, environment } = this.#options;
+    this.steps.refuseInStep('authorize');
+    checkArgument('authorize', 'tool', tool, aName);
+    checkOptions<AuthorizeOptions>('authorize', options, { approval: aReason });
+    const what = `the input of the tool ${tool}`;
+    const data = acceptPayload({ tool, input: input ?? null, approval: options.approval }, what);
+    const needsApproval = options.approval !== undefined;
+    const begin: Begin = async (operation) => {
+      const { flow, blobs } = environment();
+      if (flow === undefined || !(needsApproval || flow.holds?.(agent, TOOL_TYPE, data) === true))
+        return void execution.send({ do: 'store', ...operation });
+      const stored = await storePayload(blobs, data, what);
+      void execution.send({ do: 'stage', at: operation.at, list: [stored] }, JSON.stringify(stored).length);
+      void execution.send({ do: 'call', ...operation, type: TOOL_TYPE, concurrency: 1 });
+    };
+    const decode = ({ error }: Ending): Authorization => {
+      if (error === undefined) return { allowed: true };
+      if (error.reason !== 'denied') throw errorFrom(error);
+      return { allowed: false, reason: error.message.slice(error.message.indexOf(': ') + 2) };
+    };
+    // The hash tells parallel calls of one tool apart.
+    return execution.start('call', `authorize ${tool} ${sha256Hex(canonicalJson(data)).slice(0, 8)}`, begin, decode, data);
   }
 
   #acceptStep(owner: string, name: string, run: StepFunction, options: StepOptions | undefined): StepOptions {

@@ -1,4 +1,5 @@
 /** Runs a handler once: loads its input and state, builds its context, and turns what it did into the activity's outcome. */
+import { randomBytes } from 'node:crypto';
 import {
   canonicalJson,
   checkArgument,
@@ -13,7 +14,8 @@ import {
 } from '../../core/kernel/index.ts';
 import { aContract, blobOf, type Contract } from '../../core/protocol/index.ts';
 import { ActivityError, InterruptedError } from '../../runtime/embedded/activity.ts';
-import type { AgentContext, AgentRuntime, SpendReport } from './context.ts';
+import { CALLBACK_STEP, parseCallbackToken } from './callbacks.ts';
+import type { AgentContext, AgentRuntime, Callback, SignalOptions, SpendReport } from './context.ts';
 import {
   type AgentPayload,
   type Emitted,
@@ -33,6 +35,7 @@ import { type Meter, meters } from './meter.ts';
 import { offlineLink } from './offline.ts';
 import { draw, Operations, partsOf } from './operations.ts';
 import { acceptPayload, loadPayload, staysInline, storePayload } from './payloads.ts';
+import { Publisher } from './publisher.ts';
 import { RunEnvironment } from './run-environment.ts';
 import type { FlowServices, RunIo, SuspendedRun } from './run-services.ts';
 import { withSignal } from './run-signal.ts';
@@ -94,6 +97,7 @@ class HandlerRun implements SuspendedRun {
   readonly #idempotencyKey: string;
   readonly #execution: Execution;
   readonly #operations: Operations;
+  readonly #publisher: Publisher;
   readonly #emitted: { readonly contract: Contract; readonly data: Json }[] = [];
   readonly #beforeCommit: (() => Promise<void>)[] = [];
   #payload: AgentPayload;
@@ -136,14 +140,18 @@ class HandlerRun implements SuspendedRun {
     });
     this.#execution = execution;
     const environment = (): RunEnvironment => this.#environment;
-    this.#operations = new Operations({ execution, environment, payload, idempotencyKey, retry: agent.plan.retry });
+    const publisher = (this.#publisher = new Publisher(execution, flow?.writers, payload.attributes));
+    this.#operations = new Operations({ execution, publisher, environment, payload, idempotencyKey, retry: agent.plan.retry });
   }
 
   async run(runtime: AgentRuntime): Promise<RunOutcome> {
     const { message, compensating } = this.#payload;
     const { blobs, io } = this.#environment;
+    const writing = this.#publisher.takeOver();
+    if (writing !== null) await writing;
     const following = this.#link.follow(this.#execution.receive);
     if (following !== null) await following.catch(interrupted);
+    if (compensating !== true) this.#publisher.discardUnfinished();
     const { unknownStep } = this.#execution.log;
     if (unknownStep !== null)
       throw asFinal(
@@ -181,6 +189,8 @@ class HandlerRun implements SuspendedRun {
     const environment = this.#environment;
     const { flow, io, signal } = environment;
     if (!this.#execution.hasSettled || this.#operations.steps.running > 0) signal.abandon();
+    const writing = io.signal.aborted ? null : this.#publisher.flush();
+    if (writing !== null) await writing;
     if (end.is === 'threw') throw failureOf(end);
     if (end.is === 'lost') interrupted(end.error);
     if (end.is === 'suspended') {
@@ -274,6 +284,13 @@ class HandlerRun implements SuspendedRun {
       waitForSignal: (name: Contract | string, options?: object) => operations.waitForSignal(name, options),
       call: (contract, value) => operations.call(contract, value),
       callAll: (contract, list, options) => operations.callAll(contract, list, options),
+      start: (contract, value, options) => operations.start(contract, value, options),
+      callback: (options) => this.#callback(step, options),
+      authorize: (tool, input, options) =>
+        flow?.isFleet === false ? needsFleet('authorize', 'policy') : operations.authorize(this.#plan.name, tool, input, options),
+      write: (chunk) => this.#publisher.write(operations.steps.scope?.output, chunk),
+      setStatus: (status) => this.#publisher.setStatus(operations.steps.scope?.output, status),
+      setAttributes: (changes) => this.#publisher.setAttributes(operations.steps.scope?.output, changes),
       spend: (spend) => this.#spend(spend),
       recall: () => needsFleet('recall'),
       learn: () => needsFleet('learn'),
@@ -296,6 +313,20 @@ class HandlerRun implements SuspendedRun {
           ctx,
           extend(ctx, this.#plan, (task) => void this.#beforeCommit.push(task)),
         );
+  }
+
+  async #callback(step: AgentContext['step'], options: SignalOptions | undefined): Promise<Callback> {
+    const token = this.#payload.message.id + (await step(CALLBACK_STEP, this.#newSecret.bind(this)));
+    const result = this.#operations.waitForSignal(parseCallbackToken(token)!.signal, options);
+    return Object.defineProperty({ token, result } as Callback, 'url', {
+      configurable: true,
+      get: () => needsFleet('callback().url', 'HTTP API'),
+    });
+  }
+
+  /** A simulation has to repeat itself. */
+  #newSecret(): string {
+    return this.#environment.flow?.isSimulated === false ? randomBytes(32).toString('hex') : this.#draw();
   }
 
   #now(): number {

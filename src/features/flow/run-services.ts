@@ -5,6 +5,7 @@ import type { Blobs } from '../../runtime/embedded/index.ts';
 import type { AgentContext, AgentRuntime } from './context.ts';
 import type { AgentPayload, FlowAgent, Reservation, RunOutcome, StatePart } from './core/index.ts';
 import type { StepLink } from './execution.ts';
+import type { WriterSource } from './publisher.ts';
 import type { RunTrace } from './tracing.ts';
 
 export interface RunIo {
@@ -29,6 +30,7 @@ export interface FlowServices {
   readonly plan: FlowAgent;
   readonly runtime: AgentRuntime;
   readonly link: StepLink;
+  readonly writers: WriterSource;
   readonly trace: RunTrace | null;
   readonly isCancelled: () => boolean;
   readonly blobs: Blobs;
@@ -37,6 +39,8 @@ export interface FlowServices {
   readonly after: (ms: number, callback: () => void) => () => void;
   readonly onStorageFailure: (error: Error) => void;
   readonly isSimulated: boolean;
+  /** Whether it has the system agent for tool calls. */
+  readonly isFleet: boolean;
   /** Whether a budget covers the agent. */
   readonly hasBudget: boolean;
   /** What a step of this message has reserved. */
@@ -51,7 +55,7 @@ export interface FlowServices {
   readonly readState: (owner: string) => Promise<readonly StatePart[]>;
   readonly findUncallable: (contract: Contract) => string | null;
   readonly onSignalContract: (contract: Contract) => void;
-  /** Whether an emitted output of the flow needs approval. */
+  /** Whether a policy objects to an emitted output of the flow, or to a tool call. */
   readonly holds: ((agent: string, type: string, data: Json) => boolean) | undefined;
   /** Tasks given to `beforeCommit` run after the handler has returned, and its completion waits for them. A replay skips them. */
   readonly extendContext:

@@ -1,10 +1,42 @@
-/** The third argument of `send` and `call`. */
-import { checkArgument, checkOptions, is } from '../../core/kernel/index.ts';
+/** The third argument of `send` and `call`, and the ids that callers choose. */
+import {
+  checkArgument,
+  checkOptions,
+  type Id,
+  InvalidOptionError,
+  is,
+  type OptionRule,
+  sha256Hex,
+} from '../../core/kernel/index.ts';
 import { activeTrace } from '../../platform/tracing/spans.ts';
 import { NO_TRACE, parseTrace, type TraceContext } from '../../core/ports/trace-context.ts';
+import { NAME_UNITS_MAX } from '../../core/protocol/limits.ts';
+import { type AttributeChanges, changeAttributes, someAttributes } from './attributes.ts';
+import { type InputOptions, subjectWith } from './core/input-options.ts';
+
+const ID_CHARS_MAX = 200;
+const PRIORITY_MAX = 1_000_000;
+const DELAY_MS_MAX = 1e13; // three centuries
+
+/** When and how urgently a message is handled, and what it can be found by. */
+export interface DeliveryOptions {
+  /** Values for `find`, such as `{ customer: 'acme' }`. With the id, they have at most about 950 characters as JSON. Default: none. */
+  readonly attributes?: AttributeChanges | undefined;
+  /** The message joins its queue after this many milliseconds, and holds no ordering key until then. Default: 0. */
+  readonly delayMs?: number | undefined;
+  /** In place of `delayMs`: a date, or milliseconds since the epoch. */
+  readonly at?: Date | number | undefined;
+  /** An integer. Queued messages with a higher one start first, within the order of each key. Its calls and emits inherit it. Default: 0. */
+  readonly priority?: number | undefined;
+}
 
 /** The options of `send` and `call`. A string in their place is the `key`. */
-export interface SendOptions {
+export interface SendOptions extends DeliveryOptions {
+  /**
+   * An id of your choice, such as `order-17`, for `signal`, `result`, `cancel`, `describe` and `stream`. It is also an idempotency
+   * key: a second message with this id is ignored while the first is open, for a day, and for as long as its result is kept.
+   */
+  readonly id?: string | undefined;
   /** The idempotency key. */
   readonly key?: string | undefined;
   /** The W3C `traceparent` to continue. An invalid one starts a new trace. Default: the active OpenTelemetry span, if any. */
@@ -20,16 +52,78 @@ export interface OnBehalf {
   readonly person?: string | undefined;
 }
 
-const RULES = { key: is.string, traceparent: is.string, tracestate: is.string, person: is.string };
+/** The rule for the id of a message: its own, or the one that its sender chose. */
+export const aMessageId: OptionRule = is.rule(
+  `the id of a message: a string of 1 to ${ID_CHARS_MAX} characters`,
+  (value) => typeof value === 'string' && value !== '' && value.length <= ID_CHARS_MAX && value.isWellFormed(),
+);
+
+const START_RULES = {
+  attributes: someAttributes,
+  delayMs: is.number(0, DELAY_MS_MAX),
+  at: is.rule('a valid Date, or milliseconds since the epoch', (value) => {
+    const ms = value instanceof Date ? value.getTime() : value;
+    return typeof ms === 'number' && Math.abs(ms) <= DELAY_MS_MAX;
+  }),
+  priority: is.integer(-PRIORITY_MAX, PRIORITY_MAX),
+};
+const RULES = {
+  ...START_RULES,
+  id: aMessageId,
+  key: is.string,
+  traceparent: is.string,
+  tracestate: is.string,
+  person: is.string,
+};
+
+export interface AcceptedSendOptions {
+  readonly key: string | undefined;
+  readonly trace: TraceContext;
+  /** Undefined if none is set. */
+  readonly options: InputOptions | undefined;
+}
 
 /** Validates the argument. `isTraced`: whether the active span counts, which it must not in a simulation. */
-export function acceptSendOptions(
-  given: string | SendOptions | undefined,
-  isTraced = true,
-): { readonly key: string | undefined; readonly trace: TraceContext } {
+export function acceptSendOptions(given: string | SendOptions | undefined, isTraced = true): AcceptedSendOptions {
   const isObject = typeof given === 'object' && given !== null;
   if (isObject) checkOptions<SendOptions>('send', given, RULES);
   else checkArgument('send', 'key', given, is.optional(is.string));
-  const { key, traceparent, tracestate }: SendOptions = isObject ? given : { key: given };
-  return { key, trace: traceparent !== undefined ? parseTrace(traceparent, tracestate) : isTraced ? activeTrace() : NO_TRACE };
+  const { id, key, traceparent, tracestate }: SendOptions = isObject ? given : { key: given };
+  if (id !== undefined && key !== undefined)
+    throw new InvalidOptionError('send: pass either "id" or "key": an id is an idempotency key too');
+  const trace = traceparent !== undefined ? parseTrace(traceparent, tracestate) : isTraced ? activeTrace() : NO_TRACE;
+  return { key, trace, options: isObject ? inputOptions('send', given) : undefined };
+}
+
+export function acceptDeliveryOptions(given: DeliveryOptions = {}): InputOptions {
+  checkOptions<DeliveryOptions>('start', given, START_RULES);
+  return inputOptions('start', given) ?? {};
+}
+
+/** Accepted options as the argument of another `send`. It is JSON. */
+export function toSendOptions({ name, ...others }: InputOptions = {}): SendOptions {
+  return name === undefined ? others : { ...others, id: name };
+}
+
+/** The id of the message with a chosen id. Like that of any input in a cluster, it ends with the partition that keeps its result. */
+export function idOfName(name: string, partition = 0): Id {
+  return (sha256Hex(`message ${name}`).slice(0, 30) + partition.toString(16).padStart(2, '0')) as Id;
+}
+
+function inputOptions(owner: string, { id, attributes, delayMs, at, priority }: SendOptions): InputOptions | undefined {
+  if (delayMs !== undefined && at !== undefined) throw new InvalidOptionError(`${owner}: pass either "delayMs" or "at"`);
+  const fields = Object.entries({
+    name: id,
+    attributes: attributes && changeAttributes(owner, {}, attributes),
+    delayMs: delayMs && Math.ceil(delayMs),
+    at: at === undefined ? at : Math.ceil(Number(at)),
+    priority: priority === 0 ? undefined : priority,
+  }).filter(([, value]) => value !== undefined);
+  if (fields.length === 0) return undefined;
+  const options: InputOptions = Object.fromEntries(fields);
+  const { length } = subjectWith(options);
+  if (length <= NAME_UNITS_MAX) return options;
+  throw new InvalidOptionError(
+    `${owner}: the options have ${length} characters as JSON, and the limit is ${NAME_UNITS_MAX}: let the handler set some attributes with ctx.setAttributes()`,
+  );
 }

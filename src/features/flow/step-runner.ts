@@ -10,6 +10,7 @@ import type { Begin } from './execution-types.ts';
 import type { Execution } from './execution.ts';
 import { asFinal, errorFrom, isFinal, isStorageFailure, storedError } from './failures.ts';
 import { loadPayload, staysInline, storePayload } from './payloads.ts';
+import type { Publisher, StepOutput } from './publisher.ts';
 import { retryPolicy } from './retry-options.ts';
 import type { RunEnvironment } from './run-environment.ts';
 import { withSignal } from './run-signal.ts';
@@ -26,12 +27,14 @@ export interface StepScope {
   readonly runner: StepRunner;
   readonly name: string;
   readonly step: Step;
+  readonly output: StepOutput;
   /** The numbers that it has drawn. */
   draws: number;
 }
 
 export interface StepRunnerOptions {
   readonly execution: Execution;
+  readonly publisher: Publisher;
   readonly environment: () => RunEnvironment;
   readonly payload: Pick<AgentPayload, 'named' | 'repeat'>;
   /** That of the message. */
@@ -148,7 +151,7 @@ export class StepRunner {
   }
 
   async #attempt(plan: StepPlan, operation: Operation, logged: Logged | undefined): Promise<void> {
-    const { execution } = this.#options;
+    const { execution, publisher } = this.#options;
     const environment = this.#options.environment();
     const { flow } = environment;
     const { idempotencyKey, retry } = plan;
@@ -158,10 +161,15 @@ export class StepRunner {
       if (this.barrier !== null) await this.barrier;
       if (flow?.hasBudget === true ? !(await this.admit(operation, plan.reserve)) : execution.isOver) return;
       let value: unknown;
+      const output: StepOutput = { at: operation.at, isOpen: true, hasWritten: false };
       this.running += 1;
       try {
-        value = await this.#call(plan, environment);
+        value = await this.#call(plan, environment, output);
       } catch (thrown) {
+        // What a cancelled step has written stays, as the part of an answer does that a user has stopped.
+        if (environment.io.signal.aborted) output.isOpen = false;
+        else publisher.endStep(output, false);
+        if (output.hasWritten && !execution.isOver) await publisher.flush();
         if (execution.isOver) return;
         const error = storedError(thrown);
         const failures = logged?.failures ?? 0;
@@ -181,16 +189,20 @@ export class StepRunner {
       } catch (error) {
         return execution.fail(error, operation); // the step has succeeded, so the handler must not take it for failed
       }
+      if (!publisher.endStep(output, true)) return;
       flow?.unstored.set(idempotencyKey, result);
+      if (output.hasWritten) await publisher.flush();
     }
     const stored = result === null || staysInline(result) ? result : await storePayload(environment.blobs, result, what);
     const request = { do: 'store', ...operation, ...(stored === null ? {} : { value: stored }) } as const;
-    void execution
-      .send(request, stored === result ? (result?.length ?? 0) : 0)
-      .then((isDurable) => isDurable && flow?.unstored.delete(idempotencyKey));
+    void execution.send(request, stored === result ? (result?.length ?? 0) : 0).then((isDurable) => {
+      if (!isDurable) return;
+      flow?.unstored.delete(idempotencyKey);
+      publisher.stored(operation.at);
+    });
   }
 
-  #call({ name, run, idempotencyKey, timeoutMs }: StepPlan, environment: RunEnvironment): unknown {
+  #call({ name, run, idempotencyKey, timeoutMs }: StepPlan, environment: RunEnvironment, output: StepOutput): unknown {
     const timeout = timeoutMs === undefined ? null : new AbortController();
     let signal: AbortSignal | undefined;
     const step: Step = withSignal({ idempotencyKey }, () => {
@@ -198,7 +210,7 @@ export class StepRunner {
       return (signal ??= timeout === null ? own : AbortSignal.any([own, timeout.signal]));
     });
     const trace = environment.flow?.trace ?? null;
-    const scoped = (): unknown => scopes.run({ runner: this, name, step, draws: 0 }, run, step);
+    const scoped = (): unknown => scopes.run({ runner: this, name, step, output, draws: 0 }, run, step);
     const call = (): Promise<unknown> =>
       environment.despiteStorage(() => (trace === null ? scoped() : trace.step(name, scoped)), isStorageFailure);
     if (timeout === null) return call();

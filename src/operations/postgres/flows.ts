@@ -1,7 +1,7 @@
 /** The partitions of a clustered fleet as one flow: its state, logs, messages, approvals and dead letters. */
 import { DEAD_TABLE, type DeadLetter, HOST_ROOM } from '../../core/contracts/host.ts';
 import { readClusterApprovals, tellPartition } from '../../features/fleet/cluster/control/approvals.ts';
-import { openSigner } from '../../features/fleet/cluster/control/signer.ts';
+import { openSigner } from '../../features/flow/signer.ts';
 import { readClusterStatus, readOutlines } from '../../features/fleet/cluster/control/status.ts';
 import { readPartitions, readStoredDecisions, storedBlobs, unreadRegions } from '../../features/fleet/cluster/control/stored.ts';
 import type { ClusterClient } from '../../features/fleet/index.ts';

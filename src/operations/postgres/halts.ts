@@ -4,7 +4,7 @@ import { SkeinError } from '../../core/kernel/index.ts';
 import { ANY_KEY, haltId } from '../../core/protocol/halt-order.ts';
 import { awaitAnswers, type NodeAnswer, nodesToAsk } from '../../features/fleet/cluster/control/acknowledgements.ts';
 import { HaltMirror, localHalts } from '../../features/fleet/cluster/control/halt-mirror.ts';
-import { openSigner, type Operator } from '../../features/fleet/cluster/control/signer.ts';
+import { openSigner, type Operator } from '../../features/flow/signer.ts';
 import { isHomeBusy } from '../../platform/halt/halts.ts';
 import { changeOperators, onBehalfOf, operatorsOf, resumeHalt, rowOf } from '../../platform/halt/orders.ts';
 import type { HaltAnswer, HaltRequest, ResumeReport } from '../../platform/index.ts';

@@ -51,10 +51,10 @@ export async function clusterBackend(context: BackendContext, store: string): Pr
       const connect = (fleet: string): Promise<ClusterLink> => connectCluster({ store, nats, security, fleet });
       const services = { memory, onEvent: how.onEvent, telemetry, stopping: stopping.signal, budgets: control.budgets, connect };
       const partitions = plug(await startPartitions(node, definition, { ...services, ofFirst: MESH_LEDGER }));
-      const { hosts, flow, local, log, flags } = partitions;
+      const { hosts, flow, local, log, flags, access } = partitions;
       calls.resolve(partitions.calls);
       const directory = dirname(recordPath(home, name));
-      const server = new CommandServer(definition, directory, Promise.resolve(flow), log, mesh, flags, node.name);
+      const server = new CommandServer(definition, directory, Promise.resolve({ ...flow, access }), log, mesh, flags, node.name);
       plug({ close: node.serve({ fleet: (request) => server.answer(request) }) });
       await node.hold(hosts.map(control.govern).map(regions.place));
       plug(startUpkeep(node, definition.agents, partitions, stopping.signal));

@@ -2,6 +2,7 @@
 import { basename } from 'node:path';
 import type { ErrorInfo, Json } from '../../../core/kernel/index.ts';
 import type { Outcome } from '../../../core/ports/index.ts';
+import { CALLBACK_STEP } from '../../flow/callbacks.ts';
 import { errorInfo, type Failure, type RunOutcome } from '../../flow/core/index.ts';
 import { type EntryFact, type Facts, type MessageFact, nameOf, type Place, type StepFact } from './facts.ts';
 import type { StoredValue } from './values.ts';
@@ -135,7 +136,11 @@ export class Timeline {
     event.status = error !== undefined ? 'failed' : kind === 'signal' && value === undefined ? 'timed-out' : 'completed';
     event.detail = error?.message ?? '';
     if (error?.kind === 'step') event.error = errorInfo(error);
-    event.value = value === undefined ? null : { stored: value, blobs: partition.blobs, isText: kind === 'step' };
+    // Whoever has the secret of a callback can complete it, which a viewer must not.
+    event.value =
+      value === undefined || step.name === CALLBACK_STEP
+        ? null
+        : { stored: value, blobs: partition.blobs, isText: kind === 'step' };
   }
 
   #addDecision(fact: EntryFact): void {

@@ -7,6 +7,7 @@ import type { Envelope } from '../../../core/protocol/index.ts';
 import { decodeLedgerHeader } from '../../../core/protocol/ledger.ts';
 import { fromHistory } from '../../../runtime/embedded/store/history.ts';
 import { writesOf } from '../../../runtime/embedded/store/history-mentions.ts';
+import { keyOfName } from '../../flow/client.ts';
 import * as flow from '../../flow/core/index.ts';
 import type { FleetSource, PartitionReader } from './source.ts';
 
@@ -64,7 +65,7 @@ export class Facts {
     this.#partitions = partitions;
   }
 
-  /** `subject` is a message id, a correlation id or an idempotency key. */
+  /** `subject` is a message id, a chosen id, a correlation id or an idempotency key. */
   async follow(subject: string, agents: readonly string[]): Promise<void> {
     await this.#findCorrelations(subject, agents);
     const take = (partition: PartitionReader, page: MentionsPage): void => this.#add(partition, page);
@@ -89,7 +90,10 @@ export class Facts {
         if (kind === 'activity.intent' && causation != null) this.correlations.add(causation);
       }
     });
-    if (!isId(subject)) return;
+    if (!isId(subject))
+      return this.correlations.size === 0 && !subject.startsWith('id/')
+        ? this.#findCorrelations(keyOfName(subject)!, agents)
+        : undefined;
     // A message that is still queued is in no ledger.
     const query = { room: flow.FLOW_ROOM, table: flow.ITEM_TABLE, keys: agents.map((agent) => `${agent}/${subject}`) };
     for (const { value } of (await Promise.all(this.#partitions.map((partition) => partition.records(query)))).flat())

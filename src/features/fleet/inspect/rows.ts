@@ -1,7 +1,7 @@
 /** One message at one agent, from its item while it is unfinished and from the ledger afterwards. Pure. */
 import type { Json } from '../../../core/kernel/index.ts';
 import type { RecordedDecision } from '../../../platform/host-decisions.ts';
-import { type FlowMessage, isSystemAgent, type ItemRecord, OUTPUT_AGENT } from '../../flow/core/index.ts';
+import { type FlowMessage, isSystemAgent, type ItemRecord, OUTPUT_AGENT, TOOL_AGENT } from '../../flow/core/index.ts';
 
 /** In the order in which they decide the state of an input. */
 export const OPEN_STATES = ['approval', 'running', 'waiting', 'queued'] as const;
@@ -23,9 +23,12 @@ export interface MessageRow {
 /** Null for an item that only stands in for one in another partition. */
 export function rowOfItem(key: string, value: Json): MessageRow | null {
   // Record version 1 kept the message in the item.
-  const { agent, type, message, at, wait, running, remote, tries } = value as unknown as ItemRecord & { message?: FlowMessage };
+  const { agent, type, message, at, wait, running, remote, tries, delayed } = value as unknown as ItemRecord & {
+    message?: FlowMessage;
+  };
   if (remote !== undefined) return null;
-  const state = wait === 'approval' ? wait : wait === 'suspended' ? 'waiting' : running ? 'running' : 'queued';
+  const state =
+    wait === 'approval' ? wait : wait === 'suspended' || delayed !== undefined ? 'waiting' : running ? 'running' : 'queued';
   return { id: key.slice(-32), agent, type: message?.type ?? type, state, at, error: tries.at(-1)?.detail ?? null };
 }
 
@@ -38,5 +41,10 @@ export function rowOfDecision({ at, body }: RecordedDecision): MessageRow | null
 
 /** The work of Skein's own agents is listed only if it needs a person. */
 export function isListed({ agent, state }: MessageRow): boolean {
-  return agent === null || !isSystemAgent(agent) || state === 'failed' || (agent === OUTPUT_AGENT && state === 'approval');
+  return (
+    agent === null ||
+    !isSystemAgent(agent) ||
+    state === 'failed' ||
+    ((agent === OUTPUT_AGENT || agent === TOOL_AGENT) && state === 'approval')
+  );
 }

@@ -1,6 +1,6 @@
 /**
  * Shares each agent's concurrency among the partitions that one node holds, and starts attempts at the rate that the cluster grants.
- * Partitions that were refused take turns: one at a time is woken, and takes all that is free.
+ * Partitions that were refused take turns, by the priority of their next message: one at a time is woken, and takes all that is free.
  */
 import type { FlowAgent, RateLimit, SharedLimits } from '../../flow/core/index.ts';
 
@@ -21,6 +21,8 @@ interface Share {
   running: number;
   /** When its last turn began. */
   turnAt: number;
+  /** Of the message that it last asked for. */
+  priority: number;
   /** What it has been refused since it last settled. */
   refused: 'slot' | 'slot-and-rate' | null;
 }
@@ -38,11 +40,12 @@ export class NodeLimits {
     const shares = new Map<string, Share>();
     let hasLeft = false;
     const shareOf = ({ name }: FlowAgent): Share =>
-      shares.get(name) ?? shares.set(name, { wake, running: 0, turnAt: -Infinity, refused: null }).get(name)!;
+      shares.get(name) ?? shares.set(name, { wake, running: 0, turnAt: -Infinity, priority: 0, refused: null }).get(name)!;
     const limitsOf = (agent: FlowAgent): AgentLimits =>
       this.#agents.get(agent.name) ?? this.#agents.set(agent.name, new AgentLimits(agent, this.#takeRate)).get(agent.name)!;
     return {
-      take: (agent, running, isResumed, now) => !hasLeft && limitsOf(agent).take(shareOf(agent), running, isResumed, now),
+      take: (agent, running, isResumed, now, priority) =>
+        !hasLeft && limitsOf(agent).take(Object.assign(shareOf(agent), { priority }), running, isResumed, now),
       settle: (agent, running) => void (hasLeft || limitsOf(agent).settle(shareOf(agent), running)),
       leave: () => {
         hasLeft = true;
@@ -72,7 +75,9 @@ class AgentLimits {
     const isReusing = running < share.running && !needsRate && now - share.turnAt < SLICE_MS;
     this.#count(share, running);
     const isAvailable = this.#running < this.#agent.atOnce && (!needsRate || this.#granted > 0);
-    if (!isAvailable || !(isReusing || (this.#turn ?? this.#next() ?? share) === share)) {
+    const next = this.#next();
+    const rank = next === undefined ? 0 : share.priority - next.priority;
+    if (!isAvailable || rank < 0 || !(rank > 0 || isReusing || (this.#turn ?? next ?? share) === share)) {
       share.refused = needsRate ? 'slot-and-rate' : 'slot';
       return false;
     }
@@ -105,10 +110,12 @@ class AgentLimits {
     });
   }
 
-  /** The first waiting partition that a free slot would help. */
+  /** Of the waiting partitions that a free slot would help, the first with the highest priority. */
   #next(): Share | undefined {
-    for (const [share, needsRate] of this.#waiting) if (!needsRate || this.#granted > 0) return share;
-    return undefined;
+    let next: Share | undefined;
+    for (const [share, needsRate] of this.#waiting)
+      if ((!needsRate || this.#granted > 0) && share.priority > (next?.priority ?? -Infinity)) next = share;
+    return next;
   }
 
   #count(share: Share, running: number): void {

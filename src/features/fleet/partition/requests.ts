@@ -4,6 +4,7 @@ import type { Input } from '../../flow/client.ts';
 import type { TransferBatch } from '../../flow/core/index.ts';
 import type { OnBehalf, RetryOptions } from '../../flow/index.ts';
 import type { FlagChange } from '../core/index.ts';
+import type { AccessRequest } from '../remote-access.ts';
 import type { WireError } from '../wire.ts';
 
 /** Of the variable part of a request or an answer. One value that is larger goes alone. */
@@ -15,6 +16,7 @@ export interface SentInput extends Input {
 }
 
 export type PartitionRequest =
+  | AccessRequest
   /** `via`: the partitions to which some of the inputs go on. The answer waits until they have them. */
   | { readonly op: 'send'; readonly inputs: readonly SentInput[]; readonly via: readonly number[] }
   /** Answers with those that have ended: as soon as one has, or after a moment. */

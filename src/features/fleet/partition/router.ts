@@ -1,7 +1,15 @@
 /** Presents the partitions of a fleet as one flow, wherever they are open. */
 import { randomUUID } from 'node:crypto';
 import type { host as own } from '../../../core/contracts/index.ts';
-import { canonicalJson, checkArgument, ClosedError, is, type Json, MessageFailedError } from '../../../core/kernel/index.ts';
+import {
+  canonicalJson,
+  checkArgument,
+  ClosedError,
+  is,
+  isId,
+  type Json,
+  MessageFailedError,
+} from '../../../core/kernel/index.ts';
 import { type Contract, isContract } from '../../../core/protocol/index.ts';
 import type { ApprovalRequest } from '../../flow/approval-store.ts';
 import { acceptInput, acceptRetryOptions, anId, type FlowClient, inputFor, inputsOf } from '../../flow/client.ts';
@@ -17,12 +25,17 @@ import {
 } from '../../flow/core/index.ts';
 import type { Flow, FlowOutput, OnBehalf, Receipt, ResultOptions, RetryOptions, SendOptions } from '../../flow/index.ts';
 import { warnOfConflict } from '../../flow/key-conflict.ts';
+import type { MessageAccess } from '../../flow/message-access.ts';
+import { messageMethods, withMessageId } from '../../flow/message-methods.ts';
 import { aName } from '../../flow/operations.ts';
 import { acceptPayload } from '../../flow/payloads.ts';
 import { newId, resultWithin } from '../../flow/real-time.ts';
+import { aMessageId, idOfName } from '../../flow/send-options.ts';
+import { openSigner } from '../../flow/signer.ts';
 import { encodeValue } from '../../flow/values.ts';
 import { unlessAborted } from '../abort.ts';
 import type { OutputLog } from '../subscriptions.ts';
+import { clusterAccess } from './access.ts';
 import type { PartitionLink } from './link.ts';
 import type { PartitionRequest } from './requests.ts';
 import { ResultPoller } from './result-poller.ts';
@@ -39,6 +52,8 @@ export interface RouterOptions {
   readonly layout: Layout;
   readonly plan: FlowPlan;
   readonly claim: ClaimKeys;
+  /** The state directory whose key signs approvals. */
+  readonly home?: string;
   /** Once it is aborted, no more inputs are accepted. */
   readonly stopping: AbortSignal;
 }
@@ -46,6 +61,7 @@ export interface RouterOptions {
 export class FleetRouter {
   readonly methods: RoutedMethods;
   readonly log: OutputLog;
+  readonly access: MessageAccess;
   /** For inputs that are validated already. */
   readonly calls: Pick<FlowClient, 'submit' | 'result' | 'cancel'> = {
     submit: (input) => this.#sender.send(inputFor(this.#inputs, input.type), { ...input, isCall: true }),
@@ -61,7 +77,8 @@ export class FleetRouter {
   /** By message: the last signal that is under way, so that the next does not overtake it. */
   readonly #signals = new Map<string, Promise<boolean>>();
 
-  constructor({ link, layout, plan, claim, stopping }: RouterOptions) {
+  constructor({ link, layout, plan, claim, stopping, home }: RouterOptions) {
+    this.access = clusterAccess(link, layout);
     this.#link = link;
     this.#stopping = stopping;
     this.#inputs = inputsOf(plan);
@@ -69,14 +86,19 @@ export class FleetRouter {
     this.#layout = layout;
     this.log = this.#outputLog(plan.says.map(({ type }) => type));
     const methods: Record<keyof RoutedMethods, unknown> = {
+      ...messageMethods(this.access, (file) => openSigner(file, home ?? null)),
       send: (contract: Contract, data: unknown, how?: string | SendOptions) => this.#send(contract, data, how, false),
       call: async (contract: Contract, data: unknown, how?: string | SendOptions) =>
         this.#result((await this.#send(contract, data, how, true)).id),
       result: (id: string, options?: ResultOptions) =>
-        resultWithin({ result: (one, signal) => this.#result(one, signal) }, id, options),
+        resultWithin(
+          { result: (given, signal) => this.#addressing('result', given, (one) => this.#result(one, signal)) },
+          id,
+          options,
+        ),
       signal: (id: string, signal: Contract | string, data?: unknown, key?: string, by?: OnBehalf) =>
         this.#signal(id, signal, data, key, by?.person),
-      cancel: (id: string, by?: OnBehalf) => this.#cancel(id, by?.person),
+      cancel: (id: string, by?: OnBehalf) => this.#addressing('cancel', id, (one) => this.#cancel(one, by?.person)),
       settled: () => this.#settled(),
       status: async () => mergeStatus(await this.#askAll<FlowStatus>({ op: 'status' })),
       outputs: (after?: number, limit?: number) => this.#outputs(after, limit),
@@ -108,8 +130,17 @@ export class FleetRouter {
     return receipt;
   }
 
+  /** Calls `use` with the own id of the message that the caller has named. */
+  async #addressing<T>(owner: string, given: string, use: (id: string) => Promise<T>): Promise<T> {
+    checkArgument(owner, 'id', given, aMessageId);
+    const resolve = async (name: string): Promise<string | null> => {
+      const [part] = await this.access.parts(name);
+      return part === undefined || part.id === name ? null : part.id;
+    };
+    return isId(given) ? withMessageId(given, resolve, use) : use((await resolve(given)) ?? idOfName(given));
+  }
+
   async #result(id: string, signal?: AbortSignal): Promise<unknown> {
-    checkArgument('result', 'id', id, anId);
     const poll = (partition: number): Promise<unknown> =>
       (this.#pollers[partition] ??= new ResultPoller(this.#link, partition)).result(id, signal);
     const home = await this.#homeOf(id);
@@ -126,12 +157,13 @@ export class FleetRouter {
     person?: string,
   ): Promise<boolean> {
     const name = isContract(signal) ? signal.type : signal;
-    checkArgument('signal', 'id', id, anId);
+    checkArgument('signal', 'id', id, aMessageId);
     checkArgument('signal', 'signal', name, aName);
     checkArgument('signal', 'key', key, is.string);
     const what = `the signal ${name}`;
     const value = encodeValue(isContract(signal) ? acceptPayload(data, what, signal) : data, what);
-    const send = (): Promise<boolean> => this.#whereOpen(id, { op: 'signal', id, name, data: value, key, person });
+    const send = (): Promise<boolean> =>
+      this.#addressing('signal', id, (own) => this.#whereOpen(own, { op: 'signal', id: own, name, data: value, key, person }));
     const sent = this.#signals.get(id)?.then(send, send) ?? send();
     this.#signals.set(id, sent);
     try {
@@ -142,7 +174,6 @@ export class FleetRouter {
   }
 
   async #cancel(id: string, person?: string): Promise<boolean> {
-    checkArgument('cancel', 'id', id, anId);
     return this.#whereOpen(id, { op: 'cancel', id, key: randomUUID(), person });
   }
 

@@ -2,10 +2,11 @@
  * Takes inputs to their partitions, in the order in which they were sent. Each partition has one batch in flight, which is repeated
  * until it is acknowledged; the ids and keys in it make a repeat harmless.
  */
-import type { Id } from '../../../core/kernel/index.ts';
+import { boundedKey, type Id } from '../../../core/kernel/index.ts';
 import type { Contract } from '../../../core/protocol/index.ts';
 import { type FlowAgent, type Layout, orderingKeyOf, ownerOf, spread } from '../../flow/core/index.ts';
 import type { Receipt } from '../../flow/index.ts';
+import { keyOfName } from '../../flow/client.ts';
 import { decodeError } from '../wire.ts';
 import type { PartitionLink } from './link.ts';
 import { fitting, type Outcome, type SentInput } from './requests.ts';
@@ -63,15 +64,21 @@ export class Sender {
     const layout = this.#layout;
     const receivers = this.#receivers.get(input.type)!.filter(({ name }) => name === (input.to ?? name));
     const key = orderingKeyOf(contract, input.value);
+    // A chosen id must be found without its message, so it decides where the message enters, and that partition recognises it again.
+    const name =
+      input.options?.name === undefined || input.idempotencyKey !== boundedKey(keyOfName(input.options.name)!)
+        ? undefined
+        : input.options.name;
+    const owner = name === undefined ? ownerOf(layout, receivers[0]!, key) : undefined;
     const send: Send = {
       ...Promise.withResolvers<Receipt>(),
       input,
-      partition: ownerOf(layout, receivers[0]!, key) ?? spread(layout, receivers[0]!, input.idempotencyKey),
+      partition: owner ?? spread(layout, receivers[0]!, name ?? input.idempotencyKey),
       chars: JSON.stringify(input).length,
-      needsClaim: layout.count > 1 && contract.orderingKey !== null && input.idempotencyKey !== input.id,
+      needsClaim: name === undefined && layout.count > 1 && contract.orderingKey !== null && input.idempotencyKey !== input.id,
       lanes: receivers.flatMap((agent) => {
-        const owner = ownerOf(layout, agent, key);
-        return owner === undefined ? [] : [[agent.order === 'all' ? agent.name : `${agent.name}/${key}`, owner] as const];
+        const keeper = ownerOf(layout, agent, key);
+        return keeper === undefined ? [] : [[agent.order === 'all' ? agent.name : `${agent.name}/${key}`, keeper] as const];
       }),
       queued: null,
     };

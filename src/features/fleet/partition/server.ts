@@ -16,7 +16,9 @@ import {
 import type { Flow, Receipt } from '../../flow/index.ts';
 import { PARTS_MAX, readState } from '../../flow/state-text.ts';
 import { decodeValue } from '../../flow/values.ts';
+import { accessOf } from '../../flow/open.ts';
 import { hostFlags } from '../flags/store.ts';
+import { AccessServer } from '../remote-access.ts';
 import type { OutputLog } from '../subscriptions.ts';
 import { decodeError, encodeError } from '../wire.ts';
 import { receiveBlob } from './blob-transfer.ts';
@@ -37,12 +39,14 @@ export interface ServedPartition {
 export class PartitionServer {
   readonly #served: ServedPartition;
   readonly #results: ResultWatch;
+  readonly #messages: AccessServer;
   /** By token. A repeat joins the request that is still running. */
   readonly #running = new Map<unknown, Promise<PartitionAnswer>>();
 
   constructor(served: ServedPartition) {
     this.#served = served;
     this.#results = new ResultWatch(served.client);
+    this.#messages = new AccessServer(accessOf(served.client, () => served.flow.approvals()));
   }
 
   async answer({ token, request }: ControlRequest): Promise<ControlAnswer> {
@@ -82,6 +86,8 @@ export class PartitionServer {
     switch (request.op) {
       case 'send':
         return this.#send(request);
+      case 'message':
+        return this.#messages.answer(request);
       case 'results':
         return this.#results.collect(request.ids);
       case 'transfer': {

@@ -53,6 +53,7 @@ export interface Partitions {
   /** All partitions as one flow. */
   readonly flow: RoutedMethods & Pick<Flow, 'host'>;
   readonly calls: FleetRouter['calls'];
+  readonly access: FleetRouter['access'];
   readonly readState: FleetRouter['readState'];
   /** Only the partitions that this node holds. */
   readonly local: Pick<Flow, 'host' | 'status'>;
@@ -93,6 +94,7 @@ export async function startPartitions(
     layout,
     plan: planOf(compose(stopping)),
     claim: (claims) => tables.claim(claims),
+    home: node.home,
     stopping,
   });
   const takeRate = (agent: string, limit: RateLimit): Promise<number> =>
@@ -160,6 +162,7 @@ export async function startPartitions(
     })),
     flow: { ...router.methods, host },
     calls: router.calls,
+    access: router.access,
     readState: (agent, key) => router.readState(agent, key),
     local: { host, status },
     log: router.log,

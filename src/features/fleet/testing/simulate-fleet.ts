@@ -2,7 +2,14 @@
 import { checkArgument, checkOptions, is, messageOf, SkeinError } from '../../../core/kernel/index.ts';
 import type { Contract } from '../../../core/protocol/index.ts';
 import { aValueOf } from '../../flow/flag.ts';
-import { acceptSendOptions, type RetryOptions, type SendOptions } from '../../flow/index.ts';
+import {
+  acceptSendOptions,
+  type MessageAccess,
+  messageMethods,
+  type RetryOptions,
+  type SendOptions,
+  toSendOptions,
+} from '../../flow/index.ts';
 import { isFleet } from '../brand.ts';
 import type { FleetDefinition } from '../types.ts';
 import type { SimulatedProcess } from './process.ts';
@@ -77,10 +84,26 @@ function handleOf(world: World): SimulatedFleet {
   const newKey = (): string => `simulated/${(keys += 1)}`;
   /** A repeated call needs a key. A contract with an idempotency field has its own. */
   const keyFor = (contract: Contract, how: string | SendOptions | undefined): SendOptions => {
-    const { key, trace } = acceptSendOptions(how, false);
-    return { key: key ?? (contract?.idempotency === 'id' ? newKey() : undefined), ...trace };
+    const { key, trace, options } = acceptSendOptions(how, false);
+    const needsKey = contract?.idempotency === 'id' && options?.name === undefined;
+    return { key: key ?? (needsKey ? newKey() : undefined), ...trace, ...toSendOptions(options) };
+  };
+  const unused = (): never => {
+    throw new SkeinError('unsupported', 'a simulation signs its own approvals');
+  };
+  const access: MessageAccess = {
+    parts: (id) => ask('describe', (client) => client.access.parts(id)),
+    search: (query) => ask('find', (client) => client.access.search(query)),
+    read: (cursor, stop) => ask('stream', (client) => client.access.read(cursor, stop)),
+    deliver(to, name, data) {
+      const key = newKey();
+      return deliver('callback', (client) => client.access.deliver(to, name, data, key));
+    },
+    approvals: unused,
+    decide: unused,
   };
   const handle: Record<keyof SimulatedFleet, unknown> = {
+    ...messageMethods(access, unused),
     get now(): number {
       return world.now;
     },

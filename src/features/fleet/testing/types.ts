@@ -43,7 +43,21 @@ export interface SimulatedRun<T = unknown> {
   readonly elapsedMs: number;
 }
 
-type Shared = 'send' | 'call' | 'signal' | 'cancel' | 'settled' | 'status' | 'outputs' | 'approvals' | 'deadLetters' | 'retry';
+type Shared =
+  | 'send'
+  | 'call'
+  | 'signal'
+  | 'cancel'
+  | 'settled'
+  | 'status'
+  | 'outputs'
+  | 'approvals'
+  | 'deadLetters'
+  | 'retry'
+  | 'describe'
+  | 'find'
+  | 'stream'
+  | 'callback';
 
 /**
  * A fleet in virtual time, with the methods of a running fleet. Time passes only while you await one of them. A call that is cut off

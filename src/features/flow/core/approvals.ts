@@ -15,6 +15,10 @@ export const APPROVAL_TABLE = 'approval';
 /** The system agent that holds an output of the flow while it waits for approval. */
 export const OUTPUT_AGENT = 'skein-output';
 
+/** The system agent that a fleet calls with `TOOL_TYPE` to put a tool call to its policy. It does nothing itself. */
+export const TOOL_AGENT = 'skein-tool';
+export const TOOL_TYPE = 'skein.intent.tool.v1';
+
 /** Ends the id of a gate decision that let a gated message into its flow, where it then waits for approval. */
 export const HELD_SUFFIX = '/held';
 

@@ -1,12 +1,13 @@
-/** What a flow keeps of finished work, as cold records: the numbered output log, and the results of inputs. Both expire. */
+/** What a flow keeps of finished work, as cold records: the numbered output log, the results of inputs, and views. All expire. */
 import type { Id, Json, Millis } from '../../../core/kernel/index.ts';
 import type { ColdEffects, StoredRecord } from '../../../core/ports/index.ts';
 import type { FlowMessage } from './speech.ts';
 import type { Ending } from './steps.ts';
+import { deleteView, type ExpiredView, type View } from './views.ts';
 
 export const OUTPUT_TABLE = 'output';
 export const RESULT_TABLE = 'result';
-/** The keys of `RESULT_TABLE` in the order of their age. */
+/** The keys of `RESULT_TABLE`, and each `ExpiredView`, in the order of their age. */
 export const RESULT_AGE_TABLE = 'result-age';
 /** One record: the `OutputRange`. */
 export const RANGE_TABLE = 'output-range';
@@ -17,6 +18,7 @@ export const KEEP_OUTPUTS = 100_000;
 export const KEEP_RESULTS_MS: number = 24 * 60 * 60 * 1000; // as long as an idempotency key
 
 const DELETES_MAX = 500; // in one input
+const BATCH_DELETES_MAX = 2_000; // of streams, in one input
 const SWEEP_EVERY_MS = 60_000;
 const NUMBER_DIGITS = 12;
 const TIME_DIGITS = 15;
@@ -90,6 +92,14 @@ export class Archive {
     if (!this.#isSweeping) this.#sweepAfter(now, now, out);
   }
 
+  /** The item will not continue, so its view is deleted when a result from now would be. */
+  expireView(item: string, view: View | undefined, now: Millis, out: ColdEffects): void {
+    if (view === undefined) return;
+    const { time, attributes = {}, batches = 0 } = view;
+    out.put(RESULT_AGE_TABLE, `${String(now).padStart(TIME_DIGITS, '0')}view/${item}`, { item, time, attributes, batches });
+    if (!this.#isSweeping) this.#sweepAfter(now, now, out);
+  }
+
   /** The timer `EXPIRY` has fired. The actor also sets it when it loads, because the limits may have been lowered. */
   sweep(now: Millis, out: ColdEffects): void {
     const { first, last } = this.#range;
@@ -103,11 +113,14 @@ export class Archive {
   /** The answer to the read `EXPIRY`. */
   swept(records: readonly StoredRecord[], now: Millis, out: ColdEffects): void {
     this.#isSweeping = records.length > 0;
-    for (const { key } of records) {
+    let room = BATCH_DELETES_MAX;
+    for (const { key, value } of records) {
       const at = Number(key.slice(0, TIME_DIGITS));
       if (at + this.#keepResultsMs > now) return this.#sweepAfter(at, now, out);
-      out.put(RESULT_AGE_TABLE, key, null);
-      out.put(RESULT_TABLE, key.slice(TIME_DIGITS), null);
+      const view = value === true ? null : (value as unknown as ExpiredView);
+      if (view === null) out.put(RESULT_TABLE, key.slice(TIME_DIGITS), null);
+      out.put(RESULT_AGE_TABLE, key, (view && deleteView(view, room, out)) as Json);
+      if ((room -= view?.batches ?? 0) <= 0) break;
     }
     if (this.#isSweeping) out.read(EXPIRY, { table: RESULT_AGE_TABLE, prefix: '', limit: DELETES_MAX });
   }

@@ -39,6 +39,8 @@ export class Arrivals {
     switch (transfer.is) {
       case 'message':
         return this.#take(from, transfer, context, out);
+      case 'permit':
+        return work.keyLimits.receive(transfer, from, context.now, out);
       case 'output':
         return work.archive.publish(messageFrom(transfer.message), out);
       case 'ended': {
@@ -78,7 +80,7 @@ export class Arrivals {
   #take(from: number, transfer: MessageTransfer, context: Context, out: ColdEffects): void {
     const work = this.#work;
     const { spans } = this.#partition;
-    const { agent, root, isAwaited, owner, callers, followed } = transfer;
+    const { agent, root, isAwaited, owner, callers, followed, options } = transfer;
     const message = this.#partition.unpack(transfer.message);
     const { correlation } = message;
     spans.received(correlation, from, root, out);
@@ -94,7 +96,7 @@ export class Arrivals {
       work.recovery.retained.put(key, null, out);
       return this.#partition.streams.send(from, { is: 'ended', key, ending }, out);
     }
-    const item = work.items.get(key) ?? work.enqueueNew(agent, message, context.now, out);
+    const item = work.items.get(key) ?? work.accept(agent, message, options, owner === undefined, context, out);
     item.record.callers = callers;
     if (owner !== undefined) item.record.owner = owner;
     if (isAwaited === true) item.record.origin = from;

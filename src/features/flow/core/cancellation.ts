@@ -107,7 +107,7 @@ export class Cancellation {
       const { compensating: _, ...progress } = progressOf(record);
       recovery.retain(item, { progress }, out);
     } else if (isOwned && outcome?.value !== undefined) recovery.retain(item, { ending: outcome }, out);
-    work.remove(item, keepsLog, out);
+    work.remove(item, keepsLog, context.now, out);
     work.passOn(item, cancelled(item), context, out);
   }
 

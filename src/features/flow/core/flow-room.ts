@@ -26,7 +26,10 @@ import type { Release } from './canary.ts';
 import { COMPENSATING_TABLE } from './cancellation.ts';
 import { RELEASE_TABLE } from './editions.ts';
 import { EVENT_TABLE } from './events.ts';
+import { optionsIn } from './input-options.ts';
 import { type Item, ITEM_TABLE, messageFrom, PAYLOAD_TABLE } from './items.ts';
+import { KEY_RATE_TABLE, KEY_TIMER, PERMIT_TABLE } from './key-limits.ts';
+import { type OpenPart, openParts } from './open-parts.ts';
 import { ADDRESSED_PREFIX, findAmbiguity, FLOW_ROOM, misfits } from './plan.ts';
 import { Rate, RATE_TABLE } from './rate.ts';
 import { receiptOf } from './receipt.ts';
@@ -38,13 +41,25 @@ import { STATE_TABLE, STATEFUL_TABLE } from './state.ts';
 import { type FlowStatus, type Outline, outlineOf, placesLeft, statusOf } from './status.ts';
 import { type Report, type SignalState, STEP_TABLE } from './steps.ts';
 import { OUTBOUND_TABLE, STREAM_TABLE, type StreamTotals, type Transfer, type TransferBatch } from './streams.ts';
-import { SIGNAL_TABLE, WAIT_TABLE } from './waits.ts';
+import { ATTRIBUTE_TABLE, CHUNK_TABLE, VIEW_TABLE } from './views.ts';
+import { CALLBACK_PREFIX, SIGNAL_TABLE, WAIT_TABLE } from './waits.ts';
 import { type FlowRoomOptions, Workload } from './workload.ts';
 
 /** Has a record from `StopIntent` until the next load. */
 const STOPPED_TABLE = 'stopped';
 
-const COLD_TABLES = [PAYLOAD_TABLE, STEP_TABLE, STATE_TABLE, OUTPUT_TABLE, RESULT_TABLE, RESULT_AGE_TABLE, EVENT_TABLE];
+const COLD_TABLES = [
+  PAYLOAD_TABLE,
+  STEP_TABLE,
+  STATE_TABLE,
+  OUTPUT_TABLE,
+  RESULT_TABLE,
+  RESULT_AGE_TABLE,
+  EVENT_TABLE,
+  VIEW_TABLE,
+  CHUNK_TABLE,
+  ATTRIBUTE_TABLE,
+];
 /** Only the flow's own process may send these. */
 const COMMANDS: readonly Contract[] = [
   flow.ReportIntent,
@@ -65,7 +80,7 @@ export type FlowQuestion =
   /** Whether the result of this input is still to come. */
   | { readonly ask: 'pending'; readonly id: string }
   | { readonly ask: 'reservation'; readonly key: string }
-  | { readonly ask: 'signals' | 'takes-signal'; readonly id: string }
+  | { readonly ask: 'signals' | 'takes-signal' | 'parts'; readonly id: string }
   /** Of a partition: the next transfers to another one. */
   | { readonly ask: 'transfers'; readonly to: number; readonly after: number }
   | { readonly ask: 'streams' | 'congested' };
@@ -76,6 +91,7 @@ type FlowAnswer =
   | TransferBatch
   | StreamTotals
   | Reservation
+  | readonly OpenPart[]
   | readonly string[]
   | number
   | boolean
@@ -125,6 +141,7 @@ export class FlowRoom implements ColdRoom<FlowQuestion, FlowAnswer> {
       else if (table === RETAINED_TABLE) work.recovery.retained.load(key, value);
       else if (table === COMPENSATING_TABLE) work.cancellation.load(key);
       else if (table === BREAKER_TABLE) out.put(table, key, null);
+      else if (table === PERMIT_TABLE || table === KEY_RATE_TABLE) work.keyLimits.load(table, key, value, now, out);
       else if (table === STOPPED_TABLE) wasClosed = true;
       else if (table === OUTBOUND_TABLE || table === STREAM_TABLE) this.#loadStream(table, key, value);
       else if (table === SPAN_TABLE) work.partition!.spans.loadSpan(key, value, now, out);
@@ -153,10 +170,10 @@ export class FlowRoom implements ColdRoom<FlowQuestion, FlowAnswer> {
     else if (input.kind === 'local') for (const report of input.requests) this.#runs.report(report as Report, context, out);
     else if (input.kind === 'activity') this.#runs.ended(input.key, input.outcome, context, out);
     else if (input.kind === 'records') this.#read(input, context, out);
-    else this.#fire(input.key, context.now, out);
-    this.#work.recovery.flush(out);
+    else this.#fire(input.key, context, out);
+    this.#work.recovery.flush(context.now, out);
     this.#runs.startAll(context, out);
-    this.#work.recovery.flush(out);
+    this.#work.recovery.flush(context.now, out);
     this.#work.items.flush(out);
     this.#flushPartition(context.now, out);
   }
@@ -177,6 +194,8 @@ export class FlowRoom implements ColdRoom<FlowQuestion, FlowAnswer> {
         return [...items.causedBy(question.id)].some(({ record }) => record.resultId === question.id);
       case 'signals':
         return this.#work.waits.describe(question.id);
+      case 'parts':
+        return openParts(this.#work, question.id);
       case 'takes-signal':
         return partition?.spans.isBranch(question.id) !== true && this.#work.waits.isOpen(question.id);
       case 'transfers':
@@ -218,11 +237,14 @@ export class FlowRoom implements ColdRoom<FlowQuestion, FlowAnswer> {
     for (const { agent, running } of lines.values()) this.#options.partition!.limits.settle(agent, running, now);
   }
 
-  #fire(timer: string, now: Millis, out: ColdEffects): void {
+  #fire(timer: string, context: Context, out: ColdEffects): void {
     const work = this.#work;
+    const { now } = context;
+    if (timer.startsWith(KEY_TIMER)) return work.keyLimits.grant(timer.slice(KEY_TIMER.length), now, out);
     if (timer === EXPIRY) return work.archive.sweep(now, out);
     if (timer.startsWith(SPAN_TIMER)) return work.partition!.spans.fire(timer);
     const retried = work.items.get(timer);
+    if (retried?.record.delayed !== undefined) return work.delays.fire(retried, context, out);
     if (retried !== undefined) return work.requeue(retried);
     this.#runs.budgets.fire(timer);
     const woken = work.waits.fire(timer, now, out);
@@ -265,7 +287,7 @@ export class FlowRoom implements ColdRoom<FlowQuestion, FlowAnswer> {
       for (const report of (data as { readonly requests: readonly Report[] }).requests) this.#runs.report(report, context, out);
     } else if (type === flow.SignalIntent.type) {
       const { id, name, data: value } = data as flow.Signal;
-      const outcome = work.partition?.spans.isBranch(id) === true ? 'not-open' : work.waits.signal(id, name, value as Json, out);
+      const outcome = this.#signal(id, name, value as Json, out);
       if (outcome === 'taken')
         out.audit({ kind: 'decision', body: { message: id, signal: name, ...(by === undefined ? {} : { by }) } });
       out.answer(envelope.idempotencyKey === envelope.id ? outcome : receiptOf(outcome, name, value as Json));
@@ -281,6 +303,12 @@ export class FlowRoom implements ColdRoom<FlowQuestion, FlowAnswer> {
       this.#runs.isStopped = true;
       if (this.#runs.count > 0) out.put(STOPPED_TABLE, FLOW_ROOM, true);
     } else this.#runs.editions.decide(data as flow.Decide, context.now, out);
+  }
+
+  #signal(id: string, name: string, data: Json, out: ColdEffects): 'taken' | 'not-open' | 'full' {
+    const { waits, partition } = this.#work;
+    if (name.startsWith(CALLBACK_PREFIX)) return waits.deliver(id, name, data, out) ? 'taken' : 'not-open';
+    return partition?.spans.isBranch(id) === true ? 'not-open' : waits.signal(id, name, data, out);
   }
 
   #approve(decision: ApprovalDecision, context: Context, out: ColdEffects): void {
@@ -317,6 +345,9 @@ export class FlowRoom implements ColdRoom<FlowQuestion, FlowAnswer> {
     const first = digest === null ? undefined : work.items.withInputKey(digest);
     // The host has forgotten the key, but its message is still open.
     if (first !== undefined) return out.answer(`${first.id} ${first.record.inputKey!.split(' ')[1]}`);
+    const options = envelope.source === address ? optionsIn(subject) : undefined;
+    // The name belongs to a message of another contract, so no checksum can match.
+    if (options?.name !== undefined && work.items.ofMessage(id).length > 0) return out.answer(`${id} -`);
     if (!isOwn) work.follow(correlation, context.now);
     const person = personOf(envelope, address);
     if (person !== undefined) out.audit({ kind: 'decision', body: { message: id, sent_by: person } });
@@ -329,7 +360,7 @@ export class FlowRoom implements ColdRoom<FlowQuestion, FlowAnswer> {
       const receipt = digest === null ? id : receiptOf(id, type, data as Json);
       if (!isOwn) out.answer(receipt); // a duplicate gets the same answer, and so the id of the first
       const inputKey = digest === null ? undefined : `${digest} ${receipt.split(' ')[1]}`;
-      return work.route(message, { from, only: to, resultId: isOwn ? undefined : id, inputKey }, context, out);
+      return work.route(message, { from, only: to, resultId: isOwn ? undefined : id, inputKey, options }, context, out);
     }
     if (work.lines.has(only))
       return work.recovery.retry(only, message, resultIdOf(envelope), host.retriedFrom(envelope), context, out);

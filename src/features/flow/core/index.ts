@@ -1,6 +1,8 @@
 /** The actor `flow`: agents that exchange messages under contracts, each message handled once. */
 export {
   OUTPUT_AGENT,
+  TOOL_AGENT,
+  TOOL_TYPE,
   APPROVAL_TABLE,
   type ApprovalDecision,
   type ApprovalRecord,
@@ -39,6 +41,8 @@ export { ITEM_TABLE, type ItemRecord, messageFrom, PAYLOAD_TABLE } from './items
 export {
   FLOW_ROOM,
   type BreakerOptions,
+  type Debounce,
+  type KeyLimit,
   type FlowAgent,
   type FlowPlan,
   isSystemAgent,
@@ -82,9 +86,24 @@ export {
   type StepEntry,
   type StepRequest,
   type StoredError,
+  type StreamWrite,
 } from './steps.ts';
 export { type FlowRoomOptions } from './workload.ts';
-export { namesSignal } from './waits.ts';
-export { answerIn, isReceiptForOther } from './receipt.ts';
+export { CALLBACK_PREFIX, namesSignal } from './waits.ts';
+export { answerIn, isReceiptForOther, receiptOf } from './receipt.ts';
 export type { SignalState } from './steps.ts';
 export { sessionOf } from './person.ts';
+export { type Attributes, type InputOptions, subjectWith } from './input-options.ts';
+export type { MessageWait, OpenPart } from './open-parts.ts';
+export {
+  ATTRIBUTE_TABLE,
+  attributePrefix,
+  ATTRIBUTES_MAX,
+  CHUNK_TABLE,
+  chunkKey,
+  type EndedView,
+  parseChunkKey,
+  STATUS_SUFFIX,
+  type StreamEntry,
+  VIEW_TABLE,
+} from './views.ts';

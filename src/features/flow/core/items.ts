@@ -8,6 +8,7 @@ import { blobOf, type Contract, type Refusal } from '../../../core/protocol/inde
 import { orderingKeyOf } from './layout.ts';
 import type { FlowMessage } from './speech.ts';
 import { type Failure, STEP_TABLE, type StepEntry, stepKey } from './steps.ts';
+import type { View } from './views.ts';
 
 export const ITEM_TABLE = 'item';
 export const PAYLOAD_TABLE = 'payload';
@@ -21,6 +22,8 @@ export interface Caller {
   readonly at: number;
   /** For a `callAll`: the position of this call in it. */
   readonly index?: number;
+  /** The name of the operation, if that is not the called contract. */
+  readonly name?: string;
 }
 
 /** Crashes of the process during an item's runs, since it last stored a step. */
@@ -109,6 +112,13 @@ export class ItemRecord {
   declare awaitsCallees?: true | undefined;
   /** Suspended, and an operation waits for room in a budget. */
   declare overBudget?: true | undefined;
+  declare view?: View | undefined;
+  declare priority?: number | undefined;
+  /** It is in no queue before `from`. `date`: that time on the wall clock. `since`: it is debounced, in a burst that began then. */
+  declare delayed?: { readonly date?: number; readonly since?: Millis } | undefined;
+  /** The hash of its key under its agent's `perKey` limits. */
+  declare limitKey?: string | undefined;
+  declare permit?: 'asked' | 'granted' | undefined;
 }
 
 export class Item {
@@ -220,6 +230,12 @@ export class Items {
     this.#attach(item, message, contract, out);
     this.#index(item);
     return item;
+  }
+
+  /** A delayed item takes its place behind those that have arrived meanwhile. */
+  arriveAgain(item: Item, now: Millis): void {
+    Object.assign(item.record, { order: (this.#order += 1), at: now, from: 0 });
+    this.save(item);
   }
 
   /** Call after changing its record. */

@@ -3,7 +3,9 @@ import type { Id, Millis } from '../../../core/kernel/index.ts';
 import type { ColdEffects, Context, Effects } from '../../../core/ports/index.ts';
 import type { Contract } from '../../../core/protocol/index.ts';
 import type { Approvals } from './approvals.ts';
+import type { Archive } from './archive.ts';
 import type { EventDetails, FlowEvent } from './events.ts';
+import type { InputOptions } from './input-options.ts';
 import type { Item, Items } from './items.ts';
 import type { Line } from './line.ts';
 import type { Partition } from './partition.ts';
@@ -24,6 +26,7 @@ export interface Route {
   readonly inputKey?: string | undefined;
   /** If it is an output of the flow, it needs approval. */
   readonly isHeld?: boolean;
+  readonly options?: InputOptions | undefined;
 }
 
 export interface Lifecycle {
@@ -32,6 +35,7 @@ export interface Lifecycle {
   readonly items: Items;
   readonly waits: Waits;
   readonly approvals: Approvals;
+  readonly archive: Archive;
   readonly counters: Counters;
   readonly partition: Partition | undefined;
   readonly cancellation: { disown(owner: string): void; resume(item: Item): void };
@@ -42,14 +46,15 @@ export interface Lifecycle {
   };
   readonly onWithdrawn: (item: Item, out: Effects) => void;
   route(message: FlowMessage, route: Route, context: Context, out: ColdEffects): void;
-  enqueueNew(agent: string, message: FlowMessage, now: Millis, out: Effects): Item;
+  enqueueNew(agent: string, message: FlowMessage, now: Millis, out: Effects, priority?: number): Item;
   requeue(item: Item): void;
   withdraw(item: Item, now: Millis, out: Effects): void;
   wake(item: Item): void;
   readMessage(item: Item, out: ColdEffects): void;
   leaveCalls(caller: Item, at: number | undefined, out: Effects): Item[];
   dropOperations(item: Item, context: Context, out: ColdEffects): void;
-  remove(item: Item, isRetained: boolean, out: ColdEffects): void;
+  remove(item: Item, isRetained: boolean, now: Millis, out: ColdEffects): void;
+  finish(item: Item, ending: Ending, context: Context, out: ColdEffects): void;
   passOn(item: Item, ending: Ending, context: Context, out: ColdEffects): void;
   event(item: Item, kind: FlowEvent['kind'], details: EventDetails, out: Effects): void;
   sourceOf(agent: string): string;

@@ -17,8 +17,8 @@ export type Ended = 'worked' | 'failed' | 'unclear' | 'halted';
  * decides only when a handler starts. After a refusal its owner sends the actor a message once it is worth asking again.
  */
 export interface SharedLimits {
-  /** Takes a slot for one more handler, and a unit of the rate unless the attempt `isResumed`. */
-  take(agent: FlowAgent, running: number, isResumed: boolean, now: number): boolean;
+  /** Takes a slot for one more handler, and a unit of the rate unless the attempt `isResumed`. Higher priorities get slots first. */
+  take(agent: FlowAgent, running: number, isResumed: boolean, now: number, priority: number): boolean;
   /** The actor has started all that it can for now. */
   settle(agent: FlowAgent, running: number, now: number): void;
 }
@@ -29,11 +29,13 @@ export class Line {
   rate: Rate | null = null;
   /** Keys of items, by ordering key: the first of each may start. */
   readonly #lanes = new PassingMap<string, string[]>();
-  readonly #ready = new KeyQueue();
+  /** By the key of the item; only those that are not 0. */
+  readonly #priorities = new Map<string, number>();
+  readonly #ready = new KeyQueue(this.#priorities);
   /** Attempts that continue after a wait. They go first, and the rate limit has counted them already. */
-  readonly #resumed = new KeyQueue();
+  readonly #resumed = new KeyQueue(this.#priorities);
   /** Cancelled items that run their compensations. They go before all others. */
-  readonly #cleanups = new KeyQueue();
+  readonly #cleanups = new KeyQueue(this.#priorities);
   /** The failed attempts of those in `#ready` that have any. */
   readonly #failures = new Map<string, number>();
   readonly #shared: SharedLimits | undefined;
@@ -83,8 +85,9 @@ export class Line {
   }
 
   /** running: an earlier process started it, and its outcome will come. resting: it waits for `again`, `resume` or `admit`. */
-  add(key: string, lane: string, state: 'waiting' | 'running' | 'resting', now: number): void {
+  add(key: string, lane: string, state: 'waiting' | 'running' | 'resting', now: number, priority = 0): void {
     this.size += 1;
+    if (priority !== 0) this.#priorities.set(key, priority);
     const before = this.#lanes.get(lane);
     if (before === undefined) this.#lanes.set(lane, [key]);
     else before.push(key);
@@ -92,15 +95,23 @@ export class Line {
     if (state === 'running') this.#permits.set(key, this.breaker.admit(true, now) ?? NO_PERMIT);
   }
 
-  /** The item that starts now, or null. `isHeldBack`: only compensations may start. */
-  begin(now: number, isHeldBack: boolean): string | null {
+  /** An item that is in no lane yet. */
+  countDelayed(by: 1 | -1): void {
+    this.size += by;
+    this.suspended += by;
+  }
+
+  /** The item that starts now, or null. `isHeldBack`: only compensations may start. An item that `hasPermit` refuses is withdrawn. */
+  begin(now: number, isHeldBack: boolean, hasPermit?: (key: string) => boolean): string | null {
+    if (hasPermit !== undefined && !isHeldBack && this.#cleanups.size === 0) this.#withdrawLimited(now, hasPermit);
     const continuing = this.#cleanups.size > 0 || isHeldBack ? this.#cleanups : this.#resumed;
     if (continuing.size > 0) return this.admit(continuing.first, now, true) ? continuing.shift() : null;
     if (isHeldBack || this.#ready.size === 0 || !this.#hasSlot(now, false)) return null;
     const hasUntried = this.#ready.size > this.#failures.size;
     const permit = this.breaker.admit(hasUntried, now);
-    if (permit === null || !this.#takeLimits(permit, now, false)) return null;
-    const key = this.breaker.isOpen ? this.#chooseProbe(hasUntried) : this.#ready.first;
+    if (permit === null) return null;
+    const key = this.#nextReady();
+    if (!this.#takeLimits(key, permit, now, false)) return null;
     this.#ready.delete(key);
     this.#failures.delete(key);
     this.#permits.set(key, permit);
@@ -111,7 +122,7 @@ export class Line {
   admit(key: string, now: number, isResumed: boolean): boolean {
     if (!this.#hasSlot(now, isResumed)) return false;
     const permit = this.breaker.isOpen ? NO_PERMIT : this.breaker.admit(true, now)!;
-    if (!this.#takeLimits(permit, now, isResumed)) return false;
+    if (!this.#takeLimits(key, permit, now, isResumed)) return false;
     this.#permits.set(key, permit);
     return true;
   }
@@ -154,14 +165,28 @@ export class Line {
     this.#cleanups.delete(key);
   }
 
+  #withdrawLimited(now: number, hasPermit: (key: string) => boolean): void {
+    for (let checked = ''; (this.#resumed.size > 0 || this.#ready.size > 0) && this.#hasSlot(now, this.#resumed.size > 0);) {
+      // Asking can let another item go first, which has its permit.
+      const key = this.#resumed.size > 0 ? this.#resumed.first : this.#nextReady();
+      if (key === checked) return;
+      if (hasPermit(key)) checked = key;
+      else this.withdraw(key);
+    }
+  }
+
+  #nextReady(): string {
+    return this.breaker.isOpen ? this.#chooseProbe(this.#ready.size > this.#failures.size) : this.#ready.first;
+  }
+
   #hasSlot(now: number, isResumed: boolean): boolean {
     if (this.running >= (this.#haltedMs > 0 ? 1 : this.agent.atOnce) || this.restsUntil(now) > 0) return false;
     return isResumed || now >= this.#limitedUntil;
   }
 
   /** Gives the permit back if a limit refuses. */
-  #takeLimits(permit: number, now: number, isResumed: boolean): boolean {
-    const isShared = this.#shared?.take(this.agent, this.running, isResumed, now) !== false;
+  #takeLimits(key: string, permit: number, now: number, isResumed: boolean): boolean {
+    const isShared = this.#shared?.take(this.agent, this.running, isResumed, now, this.#priorities.get(key) ?? 0) !== false;
     const waitMs = !isShared || isResumed ? 0 : (this.rate?.take(now) ?? 0);
     if (waitMs > 0) this.#limitedUntil = now + waitMs;
     if (isShared && waitMs === 0) return true;
@@ -180,6 +205,7 @@ export class Line {
   /** The item is finished: the next one with its ordering key may start. */
   remove(lane: string, key?: string): void {
     this.size -= 1;
+    if (key !== undefined) this.#priorities.delete(key);
     const keys = this.#lanes.get(lane)!;
     if (key !== undefined && key !== keys[0]) return void keys.splice(keys.indexOf(key), 1);
     keys.shift();
@@ -188,10 +214,15 @@ export class Line {
   }
 }
 
-/** First in, first out, in constant time at any length. */
+/** The highest priority first, and within one first in, first out. Without priorities it takes constant time at any length. */
 class KeyQueue {
+  readonly #priorities: ReadonlyMap<string, number>;
   #keys: string[] = [];
   #head = 0;
+
+  constructor(priorities: ReadonlyMap<string, number>) {
+    this.#priorities = priorities;
+  }
 
   get size(): number {
     return this.#keys.length - this.#head;
@@ -202,7 +233,15 @@ class KeyQueue {
   }
 
   push(key: string): void {
-    this.#keys.push(key);
+    const priorities = this.#priorities;
+    if (priorities.size === 0) return void this.#keys.push(key);
+    let [low, high] = [this.#head, this.#keys.length];
+    while (low < high) {
+      const middle = (low + high) >>> 1;
+      if ((priorities.get(this.#keys[middle]!) ?? 0) >= (priorities.get(key) ?? 0)) low = middle + 1;
+      else high = middle;
+    }
+    this.#keys.splice(low, 0, key);
   }
 
   findLast(matches: (key: string) => boolean): string {

@@ -47,7 +47,7 @@ export class Partition {
   forward(
     to: number,
     message: FlowMessage,
-    about: Pick<MessageTransfer, 'agent' | 'isAwaited' | 'owner' | 'callers' | 'followed'>,
+    about: Pick<MessageTransfer, 'agent' | 'isAwaited' | 'owner' | 'callers' | 'followed' | 'options'>,
     out: Effects,
   ): void {
     const { type, correlation, source } = message;

@@ -17,6 +17,8 @@ export interface FlowAgent {
   /** The contracts of an acting agent, which receives no messages. */
   readonly actions?: readonly Contract[];
   readonly rateLimit?: RateLimit;
+  readonly perKey?: KeyLimit;
+  readonly debounce?: Debounce;
   readonly budget?: Budget;
   /** Only its steps that reserve wait for a budget, and they take what is left if that is less. */
   readonly isMetered?: true;
@@ -42,6 +44,24 @@ export interface FlowAgent {
   readonly slo?: number;
   /** The edition after the one that works now, on its way to take over. */
   readonly next?: NextEdition;
+}
+
+/** Limits that apply to each value of one field of the messages, such as a customer. */
+export interface KeyLimit<K extends string = string> {
+  /** The field. Messages that lack it share one key. */
+  readonly key: K;
+  /** The maximum number of running handlers for one key. Suspended ones do not count. Default: no limit. */
+  readonly concurrency?: number;
+  /** How often an attempt starts for one key. Default: no limit. */
+  readonly rateLimit?: RateLimit;
+}
+
+/** Handles only the last of a burst of messages with one ordering key, and cancels the others. */
+export interface Debounce {
+  /** The pause that ends a burst, in milliseconds. */
+  readonly ms: number;
+  /** How long after the start of a burst its last message is handled in any case, in milliseconds. Default: no limit. */
+  readonly maxWaitMs?: number;
 }
 
 /** When the circuit breaker of an agent opens, and how long it then holds back the messages that have failed. */

@@ -2,11 +2,13 @@
 import type { Id, Json, Millis } from '../../../core/kernel/index.ts';
 import { type ColdEffects, type Context, type Diagnosis, packTrace, sampledIds } from '../../../core/ports/index.ts';
 import { makeEnvelope, type Refusal } from '../../../core/protocol/index.ts';
+import { TOOL_AGENT } from './approvals.ts';
 import { deleteLog, type Item } from './items.ts';
 import type { Lifecycle } from './lifecycle.ts';
 import { messageIdIn, progressOf, type Retained, RetainedItems } from './retained.ts';
 import type { FlowMessage } from './speech.ts';
 import type { Ending, StoredError } from './steps.ts';
+import { discardStream } from './views.ts';
 
 export class Recovery {
   readonly retained: RetainedItems = new RetainedItems();
@@ -22,6 +24,7 @@ export class Recovery {
   giveUp(item: Item, refusal: Refusal, context: Context, out: ColdEffects): void {
     const work = this.#work;
     const { record, message } = item;
+    if (record.agent === TOOL_AGENT && refusal.reason === 'denied' && this.decline(item, refusal, context, out)) return;
     if (message === null) {
       record.refusal = refusal;
       work.items.save(item);
@@ -34,8 +37,20 @@ export class Recovery {
     work.onWithdrawn(item, out);
     const about = { letter, message: { causation: message.causation }, ...(isMismatch === true ? { isMismatch } : {}) };
     this.retain(item, { ...about, progress: progressOf(record) }, out);
-    work.remove(item, true, out);
+    work.remove(item, true, context.now, out);
     work.passOn(item, { error: failureOf(record.agent, record.type, refusal) }, context, out);
+  }
+
+  /**
+   * Ends a call that was not allowed to start, without a dead letter: its caller decides what that means, and becomes one itself if it
+   * does not catch the error. False for any other item.
+   */
+  decline(item: Item, refusal: Refusal, context: Context, out: ColdEffects): boolean {
+    const { agent, type, caller, origin, owner, log } = item.record;
+    if (log !== undefined || (caller === undefined && (origin === undefined || owner === undefined))) return false;
+    this.#work.event(item, 'cancelled', { detail: refusal.detail }, out);
+    this.#work.finish(item, { error: failureOf(agent, type, refusal) }, context, out);
+    return true;
   }
 
   /** The dead letter is for this agent alone: others may have finished the same message long ago. Returns its id. */
@@ -79,8 +94,8 @@ export class Recovery {
     const key = this.retained.keyOfLetter(message.id);
     // Its steps were not kept, so it starts again as a new message.
     if (key === undefined) return work.route(message, { only: agent, resultId }, context, out);
-    const { letter: _, progress: __, message: original, isMismatch, ...rest } = this.retained.get(key)!;
-    const item = work.enqueueNew(agent, { ...message, ...original, id: messageIdIn(key) }, context.now, out);
+    const { letter: _, progress, message: original, isMismatch, ...rest } = this.retained.get(key)!;
+    const item = work.enqueueNew(agent, { ...message, ...original, id: messageIdIn(key) }, context.now, out, progress?.priority);
     item.record.resultId = resultId;
     this.#continue(item, from, message.id, out);
     if (isMismatch === true && from === undefined && item.record.compensating === undefined)
@@ -102,6 +117,7 @@ export class Recovery {
   restart(item: Item, salt: string, out: ColdEffects): void {
     this.release(item);
     this.#work.items.clearLog(item, out);
+    discardStream(item, out);
     Object.assign(item.record, { restart: salt, named: true, spends: undefined, restartsOnMismatch: undefined });
   }
 
@@ -121,28 +137,29 @@ export class Recovery {
     const key = this.retained.keyOfLetter(letter);
     if (key === undefined) return;
     const { letter: _, ...rest } = this.retained.get(key)!;
-    if (rest.owner === undefined) this.#discard(key, out);
+    if (rest.owner === undefined) this.#discard(key, now, out);
     else this.retained.put(key, rest, out);
     for (const id of [messageIdIn(key), rest.correlation]) this.#work.waits.expire(id, now, out);
   }
 
   /** Call after each input, when the callees of the released callers have been cancelled. */
-  flush(out: ColdEffects): void {
+  flush(now: Millis, out: ColdEffects): void {
     if (this.#released.length === 0) return;
     for (const [owner, partitions] of this.#released) {
       this.#work.cancellation.disown(owner);
       for (const to of partitions) this.#work.partition!.streams.send(to, { is: 'release-callees', owner }, out);
       for (const key of this.retained.ownedBy(owner)) {
         const { owner: _, ...rest } = this.retained.get(key)!;
-        if (rest.letter === undefined) this.#discard(key, out);
+        if (rest.letter === undefined) this.#discard(key, now, out);
         else this.retained.put(key, rest, out);
       }
     }
     this.#released.length = 0;
   }
 
-  #discard(key: string, out: ColdEffects): void {
-    const { log, leftIn } = this.retained.get(key)!.progress ?? {};
+  #discard(key: string, now: Millis, out: ColdEffects): void {
+    const { log, leftIn, view } = this.retained.get(key)!.progress ?? {};
+    this.#work.archive.expireView(key, view, now, out);
     deleteLog(key, log, out);
     if (leftIn !== undefined) this.releaseOwner(key, leftIn);
     this.retained.put(key, null, out);
@@ -152,6 +169,7 @@ export class Recovery {
     const { items, cancellation } = this.#work;
     const { record } = item;
     Object.assign(record, this.retained.get(item.key)!.progress);
+    if (record.view !== undefined) record.view = { ...record.view };
     items.setInputKey(item, record.inputKey);
     record.awaitsCallees = true;
     const step = record.compensating === true ? undefined : from;

@@ -11,7 +11,20 @@ import type { Ending } from './steps.ts';
 /** Its keys are those of the items. */
 export const RETAINED_TABLE = 'retained';
 
-const PROGRESS = ['log', 'now', 'run', 'edition', 'named', 'restart', 'repeat', 'leftIn', 'inputKey', 'compensating'] as const;
+const PROGRESS = [
+  'log',
+  'now',
+  'run',
+  'edition',
+  'named',
+  'restart',
+  'repeat',
+  'leftIn',
+  'inputKey',
+  'compensating',
+  'view',
+  'priority',
+] as const;
 
 export interface Retained {
   readonly correlation: Id;

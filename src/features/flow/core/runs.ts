@@ -23,7 +23,8 @@ import { type AgentPayload, type Emitted, findUndeclared, type RunOutcome, type 
 import { stateOwner, States } from './state.ts';
 import { EMITTED, errorInfo, type Failure, operationOf, type Report } from './steps.ts';
 import { countCrash, needsIsolation } from './suspects.ts';
-import type { Workload } from './workload.ts';
+import { applyWrite, discardStream } from './views.ts';
+import { inheritedBy, type Workload } from './workload.ts';
 
 /** What speaks against whoever was called; a halt or a policy does not. */
 const FAULTS: ReadonlySet<string> = new Set(['unavailable', 'timed-out', 'invalid']);
@@ -84,13 +85,14 @@ export class Runs {
   startAll(context: Context, out: ColdEffects): void {
     if (this.isStopped) return;
     const { now } = context;
-    const { lines, items } = this.#work;
+    const { lines, items, keyLimits } = this.#work;
     this.#admitWaiting(now, out);
     const isIsolating = this.#startSuspect(context, out);
     for (const line of lines.values()) {
       const isPaused = this.budgets.isPaused(line.agent.name, now, out);
+      const hasPermit = line.agent.perKey && ((key: string): boolean => keyLimits.acquire(items.get(key)!, now, out));
       if (!isIsolating)
-        for (let key; (key = line.begin(now, isPaused || this.#isHeldBack(line))) !== null;)
+        for (let key; (key = line.begin(now, isPaused || this.#isHeldBack(line), hasPermit)) !== null;)
           this.start(items.get(key)!, context, out);
       if (!line.breaker.isOpen && this.breakers.delete(line.agent.name)) out.put(BREAKER_TABLE, line.agent.name, null);
       const wakesAt = line.wakesAt(now);
@@ -107,6 +109,7 @@ export class Runs {
     const line = work.lineOf(item);
     if (record.awaitsCallees === true && work.cancellation.hasStoppingCallees(item)) {
       line.end(item.key, 'unclear', now);
+      work.keyLimits.release(item, now, out);
       return work.suspend(item, 'suspended');
     }
     if (message === null) return work.readMessage(item, out);
@@ -119,6 +122,7 @@ export class Runs {
       if (edition === undefined && this.editions.hasCanary(name)) this.#startOver(item, context, out);
     }
     if (line.rate !== null) out.put(RATE_TABLE, name, line.rate.record(now));
+    work.keyLimits.started(item, now, out);
     if (record.log === undefined) record.now = now - work.waits.clockOffset;
     if (record.run === undefined && item.failures === 0) record.named = true;
     record.edition = edition;
@@ -143,6 +147,7 @@ export class Runs {
     if (record.restart !== undefined) payload.restart = record.restart;
     if (record.repeat !== undefined) payload.repeat = record.repeat;
     if (record.compensating === true) payload.compensating = true;
+    if (record.view?.attributes !== undefined) payload.attributes = record.view.attributes;
     if (record.spends !== undefined) payload.spends = record.spends;
     if (record.resultId !== undefined || record.caller !== undefined || record.origin !== undefined) payload.hasResult = true;
     if (work.partition !== undefined && needsIsolation(item)) payload.isSuspect = true;
@@ -175,6 +180,7 @@ export class Runs {
     }
     if (report.do === 'discard') return work.recovery.discardLetter(report.letter, now, out);
     if (item === undefined) return;
+    if (report.do === 'write') return applyWrite(item, report, work.items, out);
     if (report.do === 'compensates') return work.cancellation.noteCompensation(item.record.agent, out);
     if (!item.record.running || item.record.run !== report.run || this.#inherited.has(item)) return;
     // A step that succeeds after the cancellation may need its compensation.
@@ -220,6 +226,9 @@ export class Runs {
       case 'call':
         if (work.lineOf(item).agent.kind === 'once') this.#blocking.add(item);
         return work.call(item, report, context, out);
+      case 'start':
+        this.budgets.release(item.key, report.at, out);
+        return work.startDetached(item, report, context, out);
       case 'stage': {
         const list = (item.staged ??= new Map<number, Json[]>()).get(report.at) ?? [];
         list.push(...report.list);
@@ -242,6 +251,8 @@ export class Runs {
     const [wasOpen, attempt] = [breaker.isOpen, item.failures + 1];
     this.budgets.release(key, undefined, out);
     this.#ended(item, outcome, context, out);
+    // A suspect starts again outside its queue, so it keeps its permit.
+    if (item.record.crashes === undefined) work.keyLimits.release(item, context.now, out);
     if (breaker.isOpen === wasOpen) return;
     if (wasOpen) return work.event(item, 'breaker-closed', { attempt }, out);
     const error = ('detail' in outcome ? outcome.detail : 'it emitted an invalid message').slice(0, BREAKER_ERROR_CHARS_MAX);
@@ -404,6 +415,7 @@ export class Runs {
     this.#work.dropOperations(item, context, out);
     this.#work.recovery.release(item);
     this.#work.items.clearLog(item, out);
+    discardStream(item, out);
     item.record.spends = undefined;
   }
 
@@ -493,7 +505,7 @@ export class Runs {
           approvals: [],
           ...trace,
         };
-        work.route(message, { from: agent, isHeld: held === true }, context, out);
+        work.route(message, { from: agent, isHeld: held === true, options: inheritedBy(item) }, context, out);
       }
       const input = type === until?.type ? work.followed.get(correlation) : undefined;
       if (input !== undefined) this.#measure(WHOLE, now - input.at, out);

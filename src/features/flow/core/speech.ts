@@ -2,6 +2,7 @@
 import type { Id, Json, Millis } from '../../../core/kernel/index.ts';
 import type { TraceContext } from '../../../core/ports/index.ts';
 import type { ApprovalState } from './approval-decision.ts';
+import type { Attributes } from './input-options.ts';
 import type { FlowAgent } from './plan.ts';
 import type { StateChange, StatePart } from './state.ts';
 import type { Operation, StepEntry } from './steps.ts';
@@ -45,6 +46,7 @@ export interface AgentPayload {
   readonly restart?: string;
   readonly repeat?: string;
   readonly compensating?: true;
+  readonly attributes?: Attributes;
   /** The number of `spend` calls outside steps that earlier runs of this attempt have reported. */
   readonly spends?: number;
   /** The handler's return value is kept. */

@@ -32,7 +32,7 @@ export interface AgentStatus extends Counts {
   /** Messages in its queue. */
   readonly waiting: number;
   readonly running: number;
-  /** Handlers that wait for a timer, a signal, a call or a budget. */
+  /** Handlers that wait for a timer, a signal, a call or a budget, and messages that are delayed or wait for a limit of their key. */
   readonly suspended: number;
   /** Those of them that wait for room in a budget. Absent if there are none. */
   readonly awaitingBudget?: number;
@@ -169,12 +169,13 @@ export function readStatus(records: Iterable<StoredRecord>): { readonly name: st
   const requests: ApprovalRecord[] = [];
   let outline: Outline | null = null;
   let outputs = NO_OUTPUTS;
-  const add = ({ agent, running, wait, overBudget }: ItemRecord): void => {
+  const add = ({ agent, running, wait, overBudget, delayed, permit }: ItemRecord): void => {
     const sum = queues.get(agent) ?? EMPTY;
     queues.set(agent, {
       size: sum.size + 1,
       running: sum.running + Number(running),
-      suspended: sum.suspended + Number(wait === 'suspended' || wait === 'approval'),
+      suspended:
+        sum.suspended + Number(wait === 'suspended' || wait === 'approval' || delayed !== undefined || permit === 'asked'),
       overBudget: sum.overBudget + Number(overBudget === true),
     });
   };

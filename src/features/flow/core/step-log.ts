@@ -4,6 +4,8 @@ import { COMPENSATIONS, isNumbered, type Operation, type OperationKind, type Ste
 
 export type Ended = Extract<StepEntry, { is: 'ended' }>;
 
+type Applied = Exclude<StepEntry, { is: 'wrote' }>;
+
 export interface Logged {
   readonly at: number;
   readonly kind: OperationKind;
@@ -30,6 +32,8 @@ export class StepLog {
   /** The endings that the handler has not received, by position and in log order. */
   readonly undelivered: Map<number, Ended> = new Map();
   readonly patches: Set<string> = new Set();
+  /** By part of the stream: the number of the handler's own writes. A rewind leaves them to be discarded. */
+  readonly written: Map<number, number> = new Map();
   /** The number of entries. */
   length = 0;
   /** One more than the highest position of the handler's own operations. */
@@ -39,11 +43,13 @@ export class StepLog {
   /** The step that a retry was to start from, if the log does not have it. */
   unknownStep: string | null = null;
   /** Only a rewind needs them, and none follows once a handler runs. */
-  #entries: StepEntry[] | null = [];
+  #entries: Applied[] | null = [];
   #blamed: readonly number[] = [];
 
   add(entry: StepEntry): void {
     this.length += 1;
+    if (entry.is === 'wrote')
+      return void (entry.count === null ? this.written.delete(entry.at) : this.written.set(entry.at, entry.count));
     if (entry.is === 'resumed') this.unknownStep = entry.from === undefined || this.#rewind(entry.from) ? null : entry.from;
     this.#entries?.push(entry);
     this.#apply(entry);
@@ -74,7 +80,7 @@ export class StepLog {
     return true;
   }
 
-  #apply(entry: StepEntry): void {
+  #apply(entry: Applied): void {
     if (entry.is === 'patched') return void this.patches.add(entry.name);
     if (entry.is === 'blamed') return void (this.#blamed = entry.positions);
     if (entry.is === 'resumed') return this.#resume();

@@ -4,6 +4,7 @@
  */
 import type { ErrorInfo, Id, Json, Millis } from '../../../core/kernel/index.ts';
 import type { Spend } from './budgets.ts';
+import type { Attributes, InputOptions } from './input-options.ts';
 import type { StateChange } from './state.ts';
 
 export type OperationKind = 'step' | 'sleep' | 'signal' | 'call' | 'callAll';
@@ -75,6 +76,11 @@ export type StepEntry =
   | { readonly is: 'blamed'; readonly positions: readonly number[] }
   /** A dead letter was retried: what had not ended, or was blamed, starts again. `from` also discards that step and all later entries. */
   | { readonly is: 'resumed'; readonly from?: string }
+  /**
+   * The stream has a part `at`: what that step wrote, and the handler after that operation had ended. `count` is the number of the
+   * handler's own writes, or null once the part is discarded.
+   */
+  | { readonly is: 'wrote'; readonly at: number; readonly count: number | null }
   /** The marker of `ctx.patched`. */
   | { readonly is: 'patched'; readonly name: string };
 
@@ -85,7 +91,22 @@ export interface RepeatedCall {
   readonly id?: Id;
 }
 
+/** What a handler has published since its last write. It counts even if the run is over. */
+export interface StreamWrite {
+  readonly do: 'write';
+  /** The same when the write is repeated. */
+  readonly token: string;
+  readonly batch?: Json;
+  readonly status?: string;
+  readonly attributes?: Attributes;
+  /** The `wrote` entries to append. */
+  readonly parts: readonly (readonly [at: number, count: number | null])[];
+}
+
 export type StepRequest =
+  | StreamWrite
+  /** Sends an input that does not depend on the handler's message. The operation ends with its id. */
+  | (Operation & { readonly do: 'start'; readonly type: string; readonly data: Json; readonly options: InputOptions })
   | (Operation & Ending & { readonly do: 'store' })
   /** Either for `ms`, or `until` an earlier deadline or a `date`. A signal goes to the wait with the highest `rank`. */
   | (Operation & {
@@ -95,8 +116,8 @@ export type StepRequest =
       readonly date?: number;
       readonly rank?: number;
     })
-  /** The arguments were staged before, as `RepeatedCall`s if it `isRepeated`. */
-  | (Operation & { readonly do: 'call'; readonly concurrency: number; readonly isRepeated?: true })
+  /** The arguments were staged before, as `RepeatedCall`s if it `isRepeated`. `type` is the contract, if that is not the name. */
+  | (Operation & { readonly do: 'call'; readonly concurrency: number; readonly isRepeated?: true; readonly type?: string })
   /** Asks for room in the budgets. The operation is paused if there is none. */
   | (Operation & { readonly do: 'admit'; readonly reserve?: Spend })
   | (Operation & { readonly do: 'pause'; readonly ms: number; readonly error?: StoredError; readonly attempt?: number })

@@ -4,6 +4,7 @@
  */
 import type { Id, Json, Millis } from '../../../core/kernel/index.ts';
 import type { Effects } from '../../../core/ports/index.ts';
+import type { InputOptions } from './input-options.ts';
 import type { Ending } from './steps.ts';
 
 /** `<destination>/<number>` */
@@ -35,10 +36,19 @@ export interface MessageTransfer {
   readonly owner?: string;
   readonly callers?: readonly string[];
   readonly followed?: Readonly<Followed>;
+  readonly options?: InputOptions;
 }
+
+/** See `key-limits.ts`. */
+export type PermitTransfer = { readonly is: 'permit'; readonly item: string; readonly group: string } & (
+  | { readonly do: 'ask'; readonly priority: number; readonly needsRate: boolean }
+  | { readonly do: 'grant' }
+  | { readonly do: 'start' | 'release' }
+);
 
 export type Transfer =
   | MessageTransfer
+  | PermitTransfer
   | { readonly is: 'output'; readonly message: Json }
   | { readonly is: 'ended'; readonly key: string; readonly ending: Ending }
   | { readonly is: 'cancel-item'; readonly key: string }

@@ -3,10 +3,14 @@ import { type Id, type Json, type Millis, PassingMap } from '../../../core/kerne
 import type { Effects } from '../../../core/ports/index.ts';
 import type { Spend } from './budgets.ts';
 import type { Item, Items } from './items.ts';
+import type { MessageWait } from './open-parts.ts';
 import { type Operation, operationOf, type SignalState, type StepEntry, type StepRequest, type StoredError } from './steps.ts';
 
 export const WAIT_TABLE = 'wait';
 export const SIGNAL_TABLE = 'signal';
+
+/** Starts the name of a signal that only reaches a wait which has begun, and is never kept. */
+export const CALLBACK_PREFIX = 'skein.callback.';
 
 const WAIT_TIMER = '#wait ';
 const SIGNAL_TIMER = '#signal ';
@@ -208,6 +212,14 @@ export class Waits {
       kept: [...new Set(this.#early.get(id)?.map(({ name }) => name))],
       awaited: [...new Set([...names, ...(this.#remote?.awaited(id) ?? [])])],
     };
+  }
+
+  of({ key }: Item): MessageWait[] {
+    return (this.#waits.get(key) ?? []).map((wait) => ({
+      kind: wait.isPause === true ? (isForBudget(wait) ? 'budget' : 'retry') : wait.kind === 'sleep' ? 'sleep' : 'signal',
+      name: wait.name,
+      until: wait.until === null || wait.isDate === true ? wait.until : wait.until - this.clockOffset,
+    }));
   }
 
   /** Handles a timer if it is one of these. Returns the item whose sleep or deadline has ended. */

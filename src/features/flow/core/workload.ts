@@ -6,7 +6,7 @@
  *               ▲ └─▶ suspended (sleep, signal, call or approval): keeps its ordering key, holds no slot
  *               └───────┘
  */
-import { assert, type Id, type Json, type Millis, PassingMap } from '../../../core/kernel/index.ts';
+import { assert, type Id, type Json, type Millis, PassingMap, sha256Hex } from '../../../core/kernel/index.ts';
 import type { ColdEffects, Context, Effects } from '../../../core/ports/index.ts';
 import { carryingBlobs, type Contract, type Refusal } from '../../../core/protocol/index.ts';
 import { Approvals, type Held, isHeld, OUTPUT_AGENT } from './approvals.ts';
@@ -14,8 +14,11 @@ import { Archive } from './archive.ts';
 import type { Budget } from './budgets.ts';
 import { Calls, laneName } from './calls.ts';
 import { Cancellation } from './cancellation.ts';
+import { Delays } from './delays.ts';
 import { EVENT_TABLE, type EventDetails, eventKey, type FlowEvent } from './events.ts';
+import type { InputOptions } from './input-options.ts';
 import { type Item, Items, PAYLOAD_TABLE } from './items.ts';
+import { KeyLimits, limitKeyOf } from './key-limits.ts';
 import { destinationOf, orderingKeyOf } from './layout.ts';
 import type { Lifecycle, Route } from './lifecycle.ts';
 import { Line } from './line.ts';
@@ -24,13 +27,23 @@ import { consumersOf, FLOW_ROOM, type FlowPlan, offerersOf } from './plan.ts';
 import { failureOf, Recovery } from './recovery.ts';
 import type { FlowMessage } from './speech.ts';
 import { Counters } from './status.ts';
-import { type Ending, type Operation, operationOf, type RepeatedCall, type StepEntry, type StoredError } from './steps.ts';
+import {
+  type Ending,
+  type Operation,
+  operationOf,
+  type RepeatedCall,
+  type StepEntry,
+  type StepRequest,
+  type StoredError,
+} from './steps.ts';
 import type { Followed } from './streams.ts';
 import { Suspects } from './suspects.ts';
+import { setAttributes, storeEndedView } from './views.ts';
 import { Waits } from './waits.ts';
 
 const LOOPED_MAX = 10_000; // messages that one input sends around a cycle of agents without a timer in between
 const FOLLOWED_MAX = 4_096; // inputs for which that is counted
+const NO_OPTIONS: InputOptions = {};
 
 export interface FlowRoomOptions extends FlowPlan {
   /** The flow's name. Default: its address. */
@@ -69,6 +82,8 @@ export class Workload implements Lifecycle {
   readonly suspects: Suspects = new Suspects();
   readonly recovery: Recovery = new Recovery(this);
   readonly cancellation: Cancellation = new Cancellation(this);
+  readonly delays: Delays = new Delays(this);
+  readonly keyLimits: KeyLimits = new KeyLimits(this);
   readonly counters: Counters = new Counters();
   readonly partition: Partition | undefined;
   /** Recent inputs. */
@@ -113,6 +128,10 @@ export class Workload implements Lifecycle {
     return this.lineOf(item).agent.order === 'all' ? 'all' : (item.record.orderingKey ?? item.id);
   }
 
+  offers(agent: string, type: string): boolean {
+    return this.offerers.get(type)?.includes(agent) === true;
+  }
+
   /** The agents whose queues are full. */
   get congested(): string[] {
     return [...this.lines].flatMap(([name, { isCongested }]) => (isCongested ? [name] : []));
@@ -137,12 +156,14 @@ export class Workload implements Lifecycle {
       if (record.caller !== undefined) this.calls.add(item);
       if (record.cancelled === true) this.cancellation.resume(item);
       if (record.unsent === true) this.readMessage(item, out);
+      if (record.delayed !== undefined) this.delays.restore(item, out);
       if (!isQueued(item)) continue;
       const [line, lane] = [this.lineOf(item), this.laneOf(item)];
       const isFirst = line.first(lane) === undefined;
-      line.add(key, lane, record.running ? 'running' : 'resting', now);
+      line.add(key, lane, record.running ? 'running' : 'resting', now, record.priority);
       if (record.running) continue;
-      if (record.refusal !== undefined) this.readMessage(item, out);
+      if (record.permit === 'asked') line.suspended += 1;
+      else if (record.refusal !== undefined) this.readMessage(item, out);
       else if (!isFirst) record.wait = undefined; // the agent's `order` has changed: it runs again in its turn
       else if (record.wait === 'suspended' || (record.wait === 'approval' && this.approvals.isWaiting(record.agent, item.id))) {
         line.suspended += 1;
@@ -167,24 +188,69 @@ export class Workload implements Lifecycle {
 
   /** Gives a message to each agent that receives it, and publishes it if it is an output of the flow. */
   route(message: FlowMessage, route: Route, context: Context, out: ColdEffects): void {
-    const { from, only, resultId, inputKey } = route;
+    const { from, only, resultId, inputKey, options } = route;
     for (const agent of only === undefined ? (this.#takers.get(message.type) ?? []) : [only]) {
       if (this.items.get(`${agent}/${message.id}`) !== undefined) continue; // an ephemeral message that arrived twice
       const isCyclic = from !== undefined && this.consumers.get(from)?.cyclic.has(agent) === true;
       const refusal = isCyclic ? this.#countLoop(message.correlation, message.type, agent, context.now) : null;
       if (refusal !== null) this.recovery.bury(agent, message, refusal, null, context, out);
-      else if (only !== undefined || !this.#forward(agent, message, resultId, context.now, out))
-        this.enqueueNew(agent, message, context.now, out).record.resultId = resultId;
+      else if (only !== undefined || !this.#forward(agent, message, route, context.now, out))
+        this.accept(agent, message, options, only === undefined, context, out).record.resultId = resultId;
       const item = inputKey === undefined ? undefined : this.items.get(`${agent}/${message.id}`);
-      if (item !== undefined) this.items.setInputKey(item, inputKey);
+      if (item === undefined) continue;
+      this.items.setInputKey(item, inputKey);
+      if (options?.name === undefined) continue;
+      item.record.view = { time: message.time, ...item.record.view, name: options.name, checksum: inputKey!.split(' ')[1]! };
     }
     if (only !== undefined || !this.options.says.some(({ type }) => type === message.type)) return;
     if (route.isHeld === true || isHeld(message)) this.enqueueNew(OUTPUT_AGENT, message, context.now, out);
     else this.publish(message, out);
   }
 
-  enqueueNew(agent: string, message: FlowMessage, now: Millis, out: Effects): Item {
-    return this.#enqueue(this.#add(agent, message, now, out), now);
+  /** Adds an item that this partition handles. `mayWait` is false for a call and a retry, which are neither delayed nor debounced. */
+  accept(
+    agent: string,
+    message: FlowMessage,
+    options: InputOptions | undefined,
+    mayWait: boolean,
+    context: Context,
+    out: ColdEffects,
+  ): Item {
+    const item = this.#add(agent, message, context.now, out);
+    const { name, attributes, priority } = options ?? NO_OPTIONS;
+    if (priority !== undefined) item.record.priority = priority;
+    if (name !== undefined || attributes !== undefined) item.record.view = { time: message.time, ...(name && { name }) };
+    if (attributes !== undefined) setAttributes(item, attributes, out);
+    // A name can be used again once its message has expired, and the steps of the two must not share idempotency keys.
+    if (name !== undefined) item.record.restart = sha256Hex(context.nextId()).slice(0, 12);
+    if (mayWait) this.delays.admit(item, options ?? NO_OPTIONS, context, out);
+    else this.enqueue(item, context.now);
+    return item;
+  }
+
+  enqueueNew(agent: string, message: FlowMessage, now: Millis, out: Effects, priority?: number): Item {
+    const item = this.#add(agent, message, now, out);
+    if (priority !== undefined) item.record.priority = priority;
+    return this.enqueue(item, now);
+  }
+
+  enqueue(item: Item, now: Millis): Item {
+    this.lineOf(item).add(item.key, this.laneOf(item), 'waiting', now, item.record.priority);
+    return item;
+  }
+
+  /** Sends an input for a handler. Like that of any input in a cluster, its id ends with the partition that keeps its result. */
+  startDetached(parent: Item, request: Extract<StepRequest, { do: 'start' }>, context: Context, out: ColdEffects): void {
+    const { now } = context;
+    const { type, data, options } = request;
+    const { agent } = parent.record;
+    const hex = (number: number, digits: number): string => number.toString(16).padStart(digits, '0');
+    const id = (hex(now, 12) + sha256Hex(context.nextId()).slice(0, 18) + hex(this.partition?.number ?? 0, 2)) as Id;
+    const about = { source: this.sourceOf(agent), time: now, correlation: id, causation: parent.id, approvals: [] };
+    this.follow(id, now);
+    out.audit({ kind: 'decision', body: { agent, message: parent.id, started: id, type } });
+    this.endOperation(parent, request, { value: JSON.stringify(id) }, out);
+    this.route({ id, type, data, ...about, ...parent.trace }, { resultId: id, options }, context, out);
   }
 
   publish(message: FlowMessage, out: ColdEffects): void {
@@ -210,6 +276,7 @@ export class Workload implements Lifecycle {
     if (isQueued(item) && record.wait !== 'suspended') line.withdraw(key);
     if (record.from > now || item.failures > 0) out.timer(key, null);
     this.suspects.remove(item);
+    this.keyLimits.release(item, now, out);
     this.#unsuspend(item);
     this.onWithdrawn(item, out);
   }
@@ -222,7 +289,7 @@ export class Workload implements Lifecycle {
   // ---- other partitions ---------------------------------------------------------------------------------------------
 
   /** Sends the message of a stand-in to its partition. If the message is not in memory, this is called again once it is. */
-  delegate(standIn: Item, out: ColdEffects): void {
+  delegate(standIn: Item, out: ColdEffects, options: InputOptions | undefined = inheritedBy(standIn)): void {
     const { record, message } = standIn;
     record.unsent = message === null ? true : undefined;
     this.items.save(standIn);
@@ -230,22 +297,29 @@ export class Workload implements Lifecycle {
     const caller = this.items.get(record.caller?.key ?? '');
     const callers =
       caller === undefined ? {} : { owner: caller.key, callers: this.calls.chainOf(caller, (one) => this.laneOf(one)) };
-    const about = { agent: record.agent, isAwaited: true, ...callers, ...this.#followedOf(message) } as const;
+    const about = {
+      agent: record.agent,
+      isAwaited: true,
+      ...callers,
+      ...this.#followedOf(message),
+      ...(options && { options }),
+    } as const;
     this.partition!.forward(record.remote!, message, about, out);
     standIn.message = null;
   }
 
   /** False if the agent handles the message in this partition. */
-  #forward(agent: string, message: FlowMessage, resultId: Id | undefined, now: Millis, out: ColdEffects): boolean {
+  #forward(agent: string, message: FlowMessage, { resultId, options }: Route, now: Millis, out: ColdEffects): boolean {
     if (this.partition === undefined) return false;
     const to = this.#elsewhere(agent, orderingKeyOf(this.contracts.get(message.type)!, message.data), message.id);
     if (to === undefined) return false;
-    if (resultId === undefined) this.partition.forward(to, message, { agent, ...this.#followedOf(message) }, out);
+    if (resultId === undefined)
+      this.partition.forward(to, message, { agent, ...this.#followedOf(message), ...(options && { options }) }, out);
     else {
       const standIn = this.#add(agent, message, now, out);
       standIn.record.resultId = resultId;
       standIn.record.remote = to;
-      this.delegate(standIn, out);
+      this.delegate(standIn, out, options);
     }
     return true;
   }
@@ -296,13 +370,13 @@ export class Workload implements Lifecycle {
       this.suspend(item, 'approval');
       this.event(item, 'paused', { detail: 'it waits for approval' }, out);
     } else if (held === 'start') this.requeue(item);
-    else this.recovery.giveUp(item, held, context, out);
+    else if (!this.recovery.decline(item, held, context, out)) this.recovery.giveUp(item, held, context, out);
   }
 
   /** Starts a `call` or `callAll` with the arguments that the caller has staged. */
-  call(caller: Item, request: Operation & { concurrency: number; isRepeated?: true }, context: Context, out: ColdEffects): void {
+  call(caller: Item, request: Extract<StepRequest, { do: 'call' }>, context: Context, out: ColdEffects): void {
     const { now } = context;
-    const { at, kind, name: type, concurrency } = request;
+    const { at, kind, name, type = name, concurrency } = request;
     const operation = operationOf(request);
     const { correlation } = caller.record;
     const agent = this.offerers.get(type)![0]!;
@@ -319,7 +393,9 @@ export class Workload implements Lifecycle {
       // A callee is open if its own dead letter was retried first.
       const open = id === undefined ? undefined : this.items.get(`${agent}/${id}`);
       const callee = open ?? this.#add(agent, { id: id ?? context.nextId(), type, data, ...about }, now, out);
-      callee.record.caller = kind === 'call' ? { key: caller.key, at } : { key: caller.key, at, index };
+      callee.record.caller =
+        kind === 'call' ? { key: caller.key, at, ...(name !== type && { name }) } : { key: caller.key, at, index };
+      if (open === undefined && caller.record.priority !== undefined) callee.record.priority = caller.record.priority;
       if (open === undefined) callee.record.deferred = true;
       else this.recovery.adopt(open, context, out);
       if (open === undefined && place >= concurrency) callee.message = null;
@@ -360,7 +436,7 @@ export class Workload implements Lifecycle {
     if (ending !== undefined) {
       record.deferred = true; // it is in no queue
       this.finish(callee, ending, context, out);
-    } else if (record.remote === undefined) this.items.save(this.#enqueue(callee, context.now));
+    } else if (record.remote === undefined) this.items.save(this.enqueue(callee, context.now));
     else this.delegate(callee, out);
     return true;
   }
@@ -383,9 +459,9 @@ export class Workload implements Lifecycle {
   }
 
   #answerCaller(callee: Item, ending: Ending, context: Context, out: ColdEffects): void {
-    const { key, at, index } = callee.record.caller!;
+    const { key, at, index, name = callee.record.type } = callee.record.caller!;
     const caller = this.items.get(key)!;
-    const operation: Operation = { at, kind: index === undefined ? 'call' : 'callAll', name: callee.record.type };
+    const operation: Operation = { at, kind: index === undefined ? 'call' : 'callAll', name };
     const { open } = this.calls.get(key, at)!;
     open.delete(callee);
     if (ending.error !== undefined) this.#leave(caller, callee, out);
@@ -422,7 +498,7 @@ export class Workload implements Lifecycle {
   finish(item: Item, ending: Ending, context: Context, out: ColdEffects): void {
     this.dropOperations(item, context, out);
     this.recovery.finished(item, ending, out);
-    this.remove(item, false, out);
+    this.remove(item, false, context.now, out);
     this.passOn(item, ending, context, out);
   }
 
@@ -432,9 +508,12 @@ export class Workload implements Lifecycle {
   }
 
   /** `isRetained`: it may continue later, so its step log and its claim to its callees stay. */
-  remove(item: Item, isRetained: boolean, out: ColdEffects): void {
+  remove(item: Item, isRetained: boolean, now: Millis, out: ColdEffects): void {
     this.#unsuspend(item);
+    this.keyLimits.release(item, now, out);
     if (isQueued(item)) this.lineOf(item).remove(this.laneOf(item), item.key);
+    if (item.record.delayed !== undefined) this.delays.release(item);
+    if (!isRetained) this.archive.expireView(item.key, item.record.view, now, out);
     this.partition?.spans.touch(item.record.correlation);
     if (!isRetained) this.recovery.release(item);
     this.items.remove(item, isRetained, out);
@@ -456,6 +535,7 @@ export class Workload implements Lifecycle {
   passOn(item: Item, ending: Ending, context: Context, out: ColdEffects): void {
     const { record } = item;
     const { resultId, agent, type } = record;
+    if (record.view !== undefined) storeEndedView(item, ending, this.offers(agent, type), out);
     if (record.caller !== undefined) this.#answerCaller(item, ending, context, out);
     if (record.origin !== undefined) this.partition!.streams.send(record.origin, { is: 'ended', key: item.key, ending }, out);
     record.origin = undefined;
@@ -464,16 +544,14 @@ export class Workload implements Lifecycle {
     const takers = this.#takers.get(type) ?? [];
     const isOnly = takers.length === 1;
     const isLast = isOnly || takers.every((one) => this.items.get(`${one}/${item.id}`)?.record.resultId === undefined);
-    const isOffered = this.offerers.get(type)?.includes(agent) === true;
+    const isOffered = this.offers(agent, type);
     this.archive.putResult(resultId, agent, { ...ending, isOffered, isLast, isOnly }, context.now, out);
   }
 
   #add(agent: string, message: FlowMessage, now: Millis, out: Effects): Item {
-    return this.items.add(agent, message, this.contracts.get(message.type)!, now, out);
-  }
-
-  #enqueue(item: Item, now: Millis): Item {
-    this.lineOf(item).add(item.key, this.laneOf(item), 'waiting', now);
+    const item = this.items.add(agent, message, this.contracts.get(message.type)!, now, out);
+    const { perKey } = this.lineOf(item).agent;
+    if (perKey !== undefined) item.record.limitKey = limitKeyOf(perKey, message.data);
     return item;
   }
 
@@ -498,5 +576,10 @@ export class Workload implements Lifecycle {
 
 /** Whether the item is in its agent's line. */
 function isQueued({ record }: Item): boolean {
-  return record.deferred === undefined && record.remote === undefined;
+  return record.deferred === undefined && record.remote === undefined && record.delayed === undefined;
+}
+
+/** The options of what an item emits and calls. */
+export function inheritedBy({ record: { priority } }: Item): InputOptions | undefined {
+  return priority === undefined ? undefined : { priority };
 }

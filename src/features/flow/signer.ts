@@ -1,8 +1,8 @@
-/** The key with which a command signs for a cluster. Until operators are named, any key will do. */
+/** The key with which a caller signs a decision or a halt. Until a cluster's operators are named, any key will do there. */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
-import { SkeinError } from '../../../../core/kernel/index.ts';
-import { openOperator, type Operator, temporaryOperator } from '../../../../runtime/embedded/halt/operator.ts';
+import { SkeinError } from '../../core/kernel/index.ts';
+import { openOperator, type Operator, temporaryOperator } from '../../runtime/embedded/halt/operator.ts';
 
 export type { Operator };
 

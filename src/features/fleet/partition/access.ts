@@ -1,0 +1,67 @@
+/** Finds a message among the partitions of a fleet, and reaches its stream, its waits and its approval there. */
+import { isId, SkeinError } from '../../../core/kernel/index.ts';
+import { approvalId, type Layout, spread } from '../../flow/core/index.ts';
+import type { MessageAccess, MessagePart } from '../../flow/message-access.ts';
+import { idOfName } from '../../flow/send-options.ts';
+import { remoteAccess } from '../remote-access.ts';
+import type { PartitionLink } from './link.ts';
+import { partitionOfInput } from './sender.ts';
+
+export function clusterAccess(link: PartitionLink, layout: Layout): MessageAccess {
+  const opened: MessageAccess[] = [];
+  // A reader waits out a takeover, however long it takes.
+  const at = (partition: number): MessageAccess =>
+    (opened[partition] ??= remoteAccess((request) =>
+      request.method === 'read' ? link.insist(partition, request) : link.request(partition, request),
+    ));
+  const partsAt = async (partition: number, id: string): Promise<MessagePart[]> =>
+    // A partition also looks an id up as a chosen one, which only the router can place.
+    (await at(partition).parts(id)).flatMap((part) =>
+      part.id === id ? [{ ...part, partition: part.partition ?? partition }] : [],
+    );
+
+  /** `home` has a part for each agent of an input, and knows where the open ones are. It is asked first, because it hears of an end last. */
+  const gather = async (id: string, home: number, own: readonly MessagePart[]): Promise<MessagePart[]> => {
+    const unknown = own.filter(({ isComplete }) => !isComplete);
+    const isLocated = own.length > 0 && unknown.every(({ partition }) => partition !== home);
+    const others = isLocated ? new Set(unknown.map(({ partition }) => partition!)) : link.all.filter((one) => one !== home);
+    const parts = new Map(own.map((part) => [part.agent, part]));
+    for (const part of (await Promise.all([...others].map((one) => partsAt(one, id)))).flat())
+      if (part.isComplete || !parts.has(part.agent)) parts.set(part.agent, part);
+    return [...parts.values()];
+  };
+  const byId = async (id: string): Promise<MessagePart[]> => {
+    const home = link.all.includes(partitionOfInput(id)) ? partitionOfInput(id) : 0;
+    return gather(id, home, await partsAt(home, id));
+  };
+  /** It is in the partition that its name hashes to, unless the contract has an idempotency field, which then decides. */
+  const byName = async (name: string): Promise<MessagePart[]> => {
+    const likely = new Set(['', ...layout.placed.keys()].map((agent) => spread(layout, { name: agent, order: 'key' }, name)));
+    for (const homes of [[...likely], link.all.filter((one) => !likely.has(one))]) {
+      const found = await Promise.all(homes.map((home) => partsAt(home, idOfName(name, home))));
+      const index = found.findIndex((parts) => parts.length > 0);
+      if (index >= 0) return gather(found[index]![0]!.id, homes[index]!, found[index]!);
+    }
+    return [];
+  };
+  const askAll = async <T>(ask: (access: MessageAccess) => Promise<readonly T[]>): Promise<T[]> =>
+    (await Promise.all(link.all.map((one) => ask(at(one))))).flat();
+
+  return {
+    async parts(id) {
+      const parts = isId(id) ? await byId(id) : [];
+      return parts.length > 0 ? parts : byName(id);
+    },
+    search: async (query) => (await askAll((one) => one.search(query))).toSorted().slice(0, query.limit),
+    read: (cursor, stop) => at(cursor.partition!).read(cursor, stop),
+    deliver: (to, name, data, key) => at(to.partition!).deliver(to, name, data, key),
+    approvals: (id) => askAll((one) => one.approvals(id)),
+    async decide(decision, correlation) {
+      const requests = await Promise.all(link.all.map((one) => at(one).approvals(approvalId(decision.hash))));
+      const partition = requests.findIndex((found) => found.length > 0);
+      if (partition < 0)
+        throw new SkeinError('not-found', 'the request is not waiting: it was already decided, or its message was cancelled');
+      return at(partition).decide(decision, correlation);
+    },
+  };
+}

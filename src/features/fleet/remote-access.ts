@@ -1,0 +1,137 @@
+/**
+ * A `MessageAccess` in another process, over any way to make a request: the command socket of a fleet, or the link to a partition.
+ * The reads of all streams share a few long polls.
+ */
+import { randomUUID } from 'node:crypto';
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import { SkeinError } from '../../core/kernel/index.ts';
+import { type MessageAccess, Stop, type StreamCursor, type StreamPage } from '../flow/message-access.ts';
+import { fitting, isPassing, type Outcome } from './partition/requests.ts';
+import { decodeError, encodeError } from './wire.ts';
+
+const POLL_MS = 1_000;
+const POLLS_MAX = 3;
+
+type Simple = Exclude<keyof MessageAccess, 'read'>;
+
+/** `replaces`: a poll that ends at once, because this one has taken over its cursors. */
+export type AccessRequest = { readonly op: 'message' } & (
+  | { readonly method: Simple; readonly args: readonly unknown[] }
+  | {
+      readonly method: 'read';
+      readonly poll: string;
+      readonly cursors: readonly StreamCursor[];
+      readonly replaces?: string | undefined;
+    }
+);
+
+/** By the position of the cursor. */
+type Pages = (readonly [index: number, page: Outcome<StreamPage>])[];
+
+type Request = <T>(request: AccessRequest) => Promise<T>;
+
+const SIMPLE: readonly Simple[] = ['parts', 'search', 'deliver', 'approvals', 'decide'];
+
+export function remoteAccess(request: Request): MessageAccess {
+  const polls = new StreamPolls(request);
+  const simple = SIMPLE.map((method) => [method, (...args: unknown[]) => request({ op: 'message', method, args })]);
+  return { ...(Object.fromEntries(simple) as Pick<MessageAccess, Simple>), read: (cursor, stop) => polls.read(cursor, stop) };
+}
+
+/** Answers the requests of `remoteAccess`. */
+export class AccessServer {
+  readonly #access: MessageAccess;
+  readonly #polls = new Map<string, () => void>();
+
+  constructor(access: MessageAccess) {
+    this.#access = access;
+  }
+
+  async answer(request: AccessRequest): Promise<unknown> {
+    if (request.method === 'read') return this.#read(request);
+    if (!SIMPLE.includes(request.method))
+      throw new SkeinError('unsupported', 'the fleet runs a version of Skein that does not support this request');
+    return (this.#access[request.method] as (...args: readonly unknown[]) => unknown)(...request.args);
+  }
+
+  /** Answers as soon as one stream has something, or after a moment. */
+  async #read({ poll, cursors, replaces = '' }: Extract<AccessRequest, { method: 'read' }>): Promise<Pages> {
+    const { promise, resolve } = Promise.withResolvers<void>();
+    const [stop, timer] = [new Stop(), setTimeout(resolve, POLL_MS)];
+    const pages: Pages = [];
+    this.#polls.get(replaces)?.();
+    this.#polls.set(poll, resolve);
+    for (const [index, cursor] of cursors.entries())
+      void this.#access
+        .read(cursor, stop)
+        .then(
+          (value) => value === null || pages.push([index, { value }]),
+          (error: unknown) => pages.push([index, { error: encodeError(error) }]),
+        )
+        .then(() => resolve());
+    await promise;
+    await nextTurn(); // for the other streams of the same commit
+    stop.stop();
+    clearTimeout(timer);
+    this.#polls.delete(poll);
+    for (const [, page] of pages) if ('error' in page && isPassing(page.error)) throw decodeError(page.error);
+    return fitting(pages);
+  }
+}
+
+interface Read {
+  readonly cursor: StreamCursor;
+  readonly stop: Stop;
+  readonly waiters: Set<() => void>;
+  outcome: Outcome<StreamPage> | { readonly thrown: unknown } | null;
+}
+
+class StreamPolls {
+  readonly #request: Request;
+  /** By poll: the reads that it is responsible for. */
+  readonly #polls = new Map<string, readonly Read[]>();
+  #unasked: Read[] = [];
+
+  constructor(request: Request) {
+    this.#request = request;
+  }
+
+  async read(cursor: StreamCursor, stop: Stop): Promise<StreamPage | null> {
+    const read: Read = { cursor, stop, waiters: new Set(), outcome: null };
+    this.#ask(read);
+    await stop.wait(read.waiters);
+    const { outcome } = read;
+    if (outcome === null || 'value' in outcome) return outcome?.value ?? null;
+    throw 'thrown' in outcome ? outcome.thrown : decodeError(outcome.error);
+  }
+
+  #ask(read: Read): void {
+    if (this.#unasked.push(read) === 1) setImmediate(() => void this.#poll());
+  }
+
+  /** If all polls are waiting, the new one replaces the smallest, so that quiet streams never hold up a lively one. */
+  async #poll(): Promise<void> {
+    const isOpen = ({ outcome, stop }: Read): boolean => outcome === null && !stop.isStopped;
+    const unasked = this.#unasked.filter(isOpen);
+    this.#unasked = [];
+    if (unasked.length === 0) return;
+    const [replaces, taken = []] =
+      this.#polls.size < POLLS_MAX ? [] : [...this.#polls].reduce((a, b) => (b[1].length < a[1].length ? b : a));
+    const [poll, reads] = [randomUUID(), [...taken.filter(isOpen), ...unasked]];
+    const settle = (read: Read, outcome: Read['outcome']): void => {
+      read.outcome ??= outcome;
+      for (const wake of read.waiters) wake();
+    };
+    this.#polls.delete(replaces ?? '');
+    this.#polls.set(poll, reads);
+    try {
+      const cursors = reads.map(({ cursor }) => cursor);
+      for (const [index, page] of await this.#request<Pages>({ op: 'message', method: 'read', poll, cursors, replaces }))
+        settle(reads[index]!, page);
+    } catch (thrown) {
+      for (const read of this.#polls.get(poll) ?? []) settle(read, { thrown });
+    }
+    for (const read of this.#polls.get(poll) ?? []) if (isOpen(read)) this.#ask(read);
+    this.#polls.delete(poll);
+  }
+}

@@ -1,0 +1,75 @@
+/** Messages that join their agent's queue later: those that were sent with a delay, and those of an agent that debounces. */
+import type { Millis } from '../../../core/kernel/index.ts';
+import type { ColdEffects, Context, Effects } from '../../../core/ports/index.ts';
+import type { InputOptions } from './input-options.ts';
+import type { Item } from './items.ts';
+import type { Workload } from './workload.ts';
+
+export class Delays {
+  readonly #work: Workload;
+  /** By agent and lane: the newest message, which waits for a pause. */
+  readonly #debounced = new Map<string, Item>();
+
+  constructor(work: Workload) {
+    this.#work = work;
+  }
+
+  /** Queues a new item, now or later. It holds no ordering key until then. */
+  admit(item: Item, { delayMs = 0, at }: InputOptions, context: Context, out: ColdEffects): void {
+    const until = at === undefined ? context.now + delayMs : at + this.#work.waits.clockOffset;
+    if (until <= context.now) return this.#debounce(item, context, out);
+    item.record.delayed = at === undefined ? {} : { date: at };
+    this.#hold(item, until, out);
+  }
+
+  restore(item: Item, out: Effects): void {
+    this.#hold(item, item.record.from, out);
+  }
+
+  /** The timer of a delayed item has fired. */
+  fire(item: Item, context: Context, out: ColdEffects): void {
+    const { date, since } = item.record.delayed!;
+    // The wall clock may have been set back meanwhile.
+    const until = date === undefined ? 0 : date + this.#work.waits.clockOffset;
+    if (until > context.now) return out.timer(item.key, (item.record.from = until));
+    this.release(item);
+    this.#work.items.arriveAgain(item, context.now);
+    if (since === undefined) this.#debounce(item, context, out);
+    else this.#work.enqueue(item, context.now);
+  }
+
+  /** The item is due or removed. */
+  release(item: Item): void {
+    if (item.record.delayed!.since !== undefined && this.#debounced.get(this.#laneOf(item)) === item)
+      this.#debounced.delete(this.#laneOf(item));
+    item.record.delayed = undefined;
+    this.#work.lineOf(item).countDelayed(-1);
+  }
+
+  #debounce(item: Item, context: Context, out: ColdEffects): void {
+    const work = this.#work;
+    const { now } = context;
+    const { debounce } = work.lineOf(item).agent;
+    if (debounce === undefined) return void work.enqueue(item, now);
+    const earlier = this.#debounced.get(this.#laneOf(item));
+    const since = earlier?.record.delayed!.since ?? now;
+    if (earlier !== undefined) {
+      out.audit({ kind: 'decision', body: { message: earlier.id, cancelled: 1, by: `debounce, for message ${item.id}` } });
+      work.cancellation.cancel([earlier], context, out);
+    }
+    item.record.delayed = { since };
+    this.#hold(item, Math.max(now, Math.min(now + debounce.ms, since + (debounce.maxWaitMs ?? Infinity))), out);
+  }
+
+  #hold(item: Item, until: Millis, out: Effects): void {
+    item.record.from = until;
+    item.message = null;
+    if (item.record.delayed!.since !== undefined) this.#debounced.set(this.#laneOf(item), item);
+    this.#work.lineOf(item).countDelayed(1);
+    out.timer(item.key, until);
+  }
+
+  #laneOf(item: Item): string {
+    return `${item.record.agent}/${this.#work.laneOf(item)}`;
+  }
+}

@@ -1,0 +1,205 @@
+/**
+ * The concurrency and rate limits for each key of an agent. A key belongs to one partition, which grants a permit for each run. An
+ * item in another partition asks with a transfer, so the limits are exact in a cluster and need no rerouting of messages.
+ */
+import { canonicalJson, getField, type Json, type Millis, sha256Hex } from '../../../core/kernel/index.ts';
+import type { Effects } from '../../../core/ports/index.ts';
+import type { Item } from './items.ts';
+import { spread } from './layout.ts';
+import type { KeyLimit } from './plan.ts';
+import { burstOf } from './rate.ts';
+import type { PermitTransfer } from './streams.ts';
+import type { Workload } from './workload.ts';
+
+/** By the key of the item. */
+export const PERMIT_TABLE = 'permit';
+/** By group: the theoretical arrival time of the generic cell rate algorithm, while that is in the future. */
+export const KEY_RATE_TABLE = 'key-rate';
+export const KEY_TIMER = '#key ';
+
+interface Permit {
+  readonly item: string;
+  /** `<agent>/<hash of the key>` */
+  readonly group: string;
+  /** The partition of the item, if that is another one. */
+  readonly from?: number;
+  readonly priority: number;
+  readonly order: number;
+  /** It starts an attempt, which counts against the rate limit once it has started. */
+  needsRate: boolean;
+  isGranted: boolean;
+}
+
+interface Group {
+  /** In the order in which they are granted. */
+  readonly waiting: Permit[];
+  granted: number;
+  /** Granted permits that have not used their unit of the rate yet. */
+  unstarted: number;
+  arrivalAt: Millis;
+}
+
+/** Messages without the field share one key. */
+export function limitKeyOf({ key }: KeyLimit, data: Json): string {
+  return sha256Hex(canonicalJson(getField(data, key) ?? null)).slice(0, 24);
+}
+
+export class KeyLimits {
+  readonly #work: Workload;
+  readonly #permits = new Map<string, Permit>();
+  readonly #groups = new Map<string, Group>();
+  #order = 0;
+  /** The item that `acquire` is asking for, which is still in its queue. */
+  #asking: Item | null = null;
+
+  constructor(work: Workload) {
+    this.#work = work;
+  }
+
+  load(table: string, key: string, value: Json, now: Millis, out: Effects): void {
+    const permit = table === PERMIT_TABLE ? { ...(value as unknown as Permit) } : null;
+    if (permit === null) this.#groupOf(key).arrivalAt = value as number;
+    else this.#add(permit);
+    out.timer(KEY_TIMER + (permit?.group ?? key), now); // the limits may have changed
+  }
+
+  /** Whether the item may start. If not, it leaves its queue until its permit is granted, and does not hold up other keys. */
+  acquire(item: Item, now: Millis, out: Effects): boolean {
+    const { record } = item;
+    if (record.limitKey === undefined || record.permit === 'granted') return true;
+    record.permit = 'asked';
+    this.#work.items.save(item);
+    this.#work.lineOf(item).suspended += 1;
+    this.#asking = item;
+    this.#tell(item, { do: 'ask', priority: record.priority ?? 0, needsRate: record.wait !== 'resumed' }, now, out);
+    this.#asking = null;
+    if (record.permit === 'asked') item.message = null;
+    return record.permit !== 'asked';
+  }
+
+  started(item: Item, now: Millis, out: Effects): void {
+    if (item.record.permit === 'granted' && item.record.wait !== 'resumed') this.#tell(item, { do: 'start' }, now, out);
+  }
+
+  /** Returns the item's permit, or withdraws its request. */
+  release(item: Item, now: Millis, out: Effects): void {
+    const { record } = item;
+    if (record.permit === undefined) return;
+    if (record.permit === 'asked') this.#work.lineOf(item).suspended -= 1;
+    record.permit = undefined;
+    this.#work.items.save(item);
+    this.#tell(item, { do: 'release' }, now, out);
+  }
+
+  /** `from`: the partition that has sent it, or undefined for this one. */
+  receive(transfer: PermitTransfer, from: number | undefined, now: Millis, out: Effects): void {
+    const { item, group } = transfer;
+    if (transfer.do === 'grant') return this.#granted(item);
+    const permit = this.#permits.get(item);
+    if (transfer.do === 'ask') {
+      const { priority, needsRate } = transfer;
+      const place = from === undefined ? {} : { from };
+      this.#save(this.#add({ item, group, ...place, priority, order: this.#order + 1, needsRate, isGranted: false }), out);
+    } else if (permit === undefined) return;
+    else if (transfer.do === 'release') this.#remove(permit, out);
+    else if (permit.isGranted && permit.needsRate) this.#useRate(permit, now, out);
+    this.grant(group, now, out);
+  }
+
+  /** Grants what the group's limits allow now. */
+  grant(name: string, now: Millis, out: Effects): void {
+    const group = this.#groupOf(name);
+    const { concurrency = Infinity, rateLimit } = this.#limitOf(name) ?? {};
+    let wakesAt = group.arrivalAt;
+    while (group.granted < concurrency && group.waiting.length > 0) {
+      const permit = group.waiting[0]!;
+      if (permit.needsRate && rateLimit !== undefined) {
+        // Permits that have not started count in full, or they would all start together when the agent has room again.
+        const spare = burstOf(rateLimit) - 1 - group.unstarted;
+        const from = group.arrivalAt - (spare * rateLimit.perMs) / rateLimit.max;
+        if (spare >= 0) wakesAt = from > now ? from : wakesAt;
+        if (spare < 0 || from > now) break;
+      }
+      group.waiting.shift();
+      permit.isGranted = true;
+      this.#count(permit, 1);
+      this.#save(permit, out);
+      if (permit.from === undefined) this.#granted(permit.item);
+      else this.#work.partition!.streams.send(permit.from, { is: 'permit', do: 'grant', item: permit.item, group: name }, out);
+    }
+    if (wakesAt > now) return out.timer(KEY_TIMER + name, Math.ceil(wakesAt));
+    if (group.granted + group.waiting.length > 0) return;
+    if (group.arrivalAt > 0) out.put(KEY_RATE_TABLE, name, null);
+    this.#groups.delete(name);
+  }
+
+  #tell(item: Item, request: Pick<PermitTransfer, 'do'> & Record<string, Json>, now: Millis, out: Effects): void {
+    const { partition } = this.#work;
+    const { agent, limitKey } = item.record;
+    const transfer = { is: 'permit', item: item.key, group: `${agent}/${limitKey}`, ...request } as PermitTransfer;
+    const to = partition === undefined ? undefined : spread(partition.layout, this.#work.lineOf(item).agent, limitKey!);
+    if (to === partition?.number) this.receive(transfer, undefined, now, out);
+    else partition!.streams.send(to!, transfer, out);
+  }
+
+  #granted(key: string): void {
+    const item = this.#work.items.get(key);
+    if (item?.record.permit !== 'asked') return; // cancelled meanwhile, and its release is on its way
+    item.record.permit = 'granted';
+    this.#work.items.save(item);
+    this.#work.lineOf(item).suspended -= 1;
+    if (item !== this.#asking) this.#work.requeue(item);
+  }
+
+  #useRate(permit: Permit, now: Millis, out: Effects): void {
+    const group = this.#groupOf(permit.group);
+    const { rateLimit } = this.#limitOf(permit.group) ?? {};
+    group.unstarted -= 1;
+    permit.needsRate = false;
+    this.#save(permit, out);
+    if (rateLimit === undefined) return;
+    group.arrivalAt = Math.max(group.arrivalAt, now) + rateLimit.perMs / rateLimit.max;
+    out.put(KEY_RATE_TABLE, permit.group, group.arrivalAt);
+  }
+
+  #add(permit: Permit): Permit {
+    const { waiting } = this.#groupOf(permit.group);
+    this.#permits.set(permit.item, permit);
+    this.#order = Math.max(this.#order, permit.order);
+    if (permit.isGranted) this.#count(permit, 1);
+    else waiting.splice(waiting.findLastIndex((one) => isBefore(one, permit)) + 1, 0, permit);
+    return permit;
+  }
+
+  #remove(permit: Permit, out: Effects): void {
+    const { waiting } = this.#groupOf(permit.group);
+    if (permit.isGranted) this.#count(permit, -1);
+    else waiting.splice(waiting.indexOf(permit), 1);
+    this.#permits.delete(permit.item);
+    out.put(PERMIT_TABLE, permit.item, null);
+  }
+
+  #count(permit: Permit, by: number): void {
+    const group = this.#groupOf(permit.group);
+    group.granted += by;
+    if (permit.needsRate) group.unstarted += by;
+  }
+
+  #save(permit: Permit, out: Effects): void {
+    out.put(PERMIT_TABLE, permit.item, { ...permit });
+  }
+
+  #groupOf(name: string): Group {
+    if (!this.#groups.has(name)) this.#groups.set(name, { waiting: [], granted: 0, unstarted: 0, arrivalAt: 0 });
+    return this.#groups.get(name)!;
+  }
+
+  #limitOf(group: string): KeyLimit | undefined {
+    return this.#work.lines.get(group.slice(0, group.indexOf('/')))?.agent.perKey;
+  }
+}
+
+/** An attempt that continues after a wait goes first, because the rate limit does not hold it back. */
+function isBefore(a: Permit, b: Permit): boolean {
+  return (Number(a.needsRate) - Number(b.needsRate) || b.priority - a.priority || a.order - b.order) < 0;
+}

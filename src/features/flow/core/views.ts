@@ -1,0 +1,129 @@
+/**
+ * What callers can see of a message while it runs: its chosen id, attributes, status and stream. They are cold records, which
+ * outlive the item for as long as a result does. An item that has none of them costs nothing.
+ */
+import { canonicalJson, type Json, type Millis, sha256Hex } from '../../../core/kernel/index.ts';
+import type { Effects } from '../../../core/ports/index.ts';
+import type { Attributes } from './input-options.ts';
+import type { Item, Items } from './items.ts';
+import type { Ending, StreamWrite } from './steps.ts';
+
+/** `<id>/<agent>`: an `EndedView`. `<id>/<agent>/status`: the status as JSON text. */
+export const VIEW_TABLE = 'view';
+/** `<item key>/<number>`: one batch of a stream, as the stored payload of JSON text. */
+export const CHUNK_TABLE = 'chunk';
+/** `<hash of name and value>/<age>/<id>/<agent>`, so that the newest message comes first. */
+export const ATTRIBUTE_TABLE = 'attribute';
+
+export const STATUS_SUFFIX = '/status';
+export const ATTRIBUTES_MAX = 64;
+
+const TIME_MAX = 2 ** 48;
+const NUMBER_DIGITS = 10;
+
+/** An entry of a batch: a chunk of a part, or the instruction to discard the earlier chunks of one part or of all. */
+export type StreamEntry = readonly [part: number, chunk: Json] | readonly [part: number | null];
+
+export interface View {
+  /** When the message was sent. */
+  readonly time: Millis;
+  name?: string;
+  /** That of the receipt, by which a repeated name with other data is recognised. */
+  checksum?: string;
+  attributes?: Attributes;
+  /** The number of batches in its stream. */
+  batches?: number;
+  /** The last write that was applied. */
+  written?: string;
+}
+
+export interface EndedView extends View {
+  readonly type: string;
+  readonly isOffered: boolean;
+  /** The partition that handled the message, if that is another one. */
+  readonly remote?: number;
+  readonly error?: Ending['error'];
+}
+
+/** Of a message whose view has expired: what is left to delete. */
+export interface ExpiredView extends Pick<View, 'time' | 'attributes' | 'batches'> {
+  readonly item: string;
+}
+
+export function chunkKey(itemKey: string, number: number): string {
+  return `${itemKey}/${String(number).padStart(NUMBER_DIGITS, '0')}`;
+}
+
+export function parseChunkKey(key: string): readonly [itemKey: string, number: number] {
+  return [key.slice(0, -NUMBER_DIGITS - 1), Number(key.slice(-NUMBER_DIGITS))];
+}
+
+export function attributePrefix(name: string, value: Attributes[string]): string {
+  return `${sha256Hex(canonicalJson([name, value])).slice(0, 24)}/`;
+}
+
+/** Applies a handler's write, unless it is the repetition of one whose commit was reported as failed. */
+export function applyWrite(item: Item, write: StreamWrite, items: Items, out: Effects): void {
+  const { record } = item;
+  const view = (record.view ??= { time: item.message?.time ?? record.at });
+  if (view.written === write.token) return;
+  view.written = write.token;
+  items.save(item);
+  if (write.batch !== undefined) appendBatch(item, write.batch, out);
+  if (write.status !== undefined) out.put(VIEW_TABLE, viewKey(item.key) + STATUS_SUFFIX, write.status);
+  if (write.attributes !== undefined) setAttributes(item, write.attributes, out);
+  for (const [at, count] of write.parts) {
+    // A write is no progress, or a handler that writes and then kills the process would never be given up.
+    const { crashes, log = 0 } = record;
+    if (crashes?.log === log) record.crashes = { ...crashes, log: log + 1 };
+    items.append(item, { is: 'wrote', at, count }, out);
+  }
+}
+
+/** Replaces the attributes of an item that has a view. */
+export function setAttributes({ key, record }: Item, attributes: Attributes, out: Effects): void {
+  const view = record.view!;
+  const [before, after] = [indexKeys(key, view), indexKeys(key, { ...view, attributes })];
+  for (const one of before) if (!after.includes(one)) out.put(ATTRIBUTE_TABLE, one, null);
+  for (const one of after) if (!before.includes(one)) out.put(ATTRIBUTE_TABLE, one, true);
+  view.attributes = attributes;
+}
+
+/** The handler starts again without its step log, so it will write everything again. */
+export function discardStream(item: Item, out: Effects): void {
+  if (item.record.view?.batches !== undefined) appendBatch(item, JSON.stringify([[null]] satisfies StreamEntry[]), out);
+}
+
+export function storeEndedView({ key, record }: Item, { error }: Ending, isOffered: boolean, out: Effects): void {
+  const { view, type, remote } = record;
+  if (view === undefined) return;
+  const ended: EndedView = { ...view, type, isOffered, ...(remote === undefined ? {} : { remote }), ...(error && { error }) };
+  out.put(VIEW_TABLE, viewKey(key), ended as unknown as Json);
+}
+
+/** Deletes a view and up to `limit` batches of its stream. Returns what is left, or null. */
+export function deleteView(expired: ExpiredView, limit: number, out: Effects): ExpiredView | null {
+  const { item, time, batches = 0 } = expired;
+  out.put(VIEW_TABLE, viewKey(item), null);
+  out.put(VIEW_TABLE, viewKey(item) + STATUS_SUFFIX, null);
+  for (const key of indexKeys(item, expired)) out.put(ATTRIBUTE_TABLE, key, null);
+  const left = Math.max(0, batches - limit);
+  for (let number = batches; number > left; number--) out.put(CHUNK_TABLE, chunkKey(item, number), null);
+  return left === 0 ? null : { item, time, batches: left };
+}
+
+function appendBatch({ key, record }: Item, batch: Json, out: Effects): void {
+  const view = record.view!;
+  view.batches = (view.batches ?? 0) + 1;
+  out.put(CHUNK_TABLE, chunkKey(key, view.batches), batch);
+}
+
+function viewKey(itemKey: string): string {
+  const [agent, id] = itemKey.split('/');
+  return `${id}/${agent}`;
+}
+
+function indexKeys(itemKey: string, { time, attributes = {} }: Pick<View, 'time' | 'attributes'>): string[] {
+  const place = `${(TIME_MAX - time).toString(16).padStart(13, '0')}/${viewKey(itemKey)}`;
+  return Object.entries(attributes).map(([name, value]) => attributePrefix(name, value) + place);
+}

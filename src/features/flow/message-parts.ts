@@ -1,0 +1,52 @@
+/** Reads what one flow knows of a message, open or finished, and searches its attributes. */
+import type { Json } from '../../core/kernel/index.ts';
+import {
+  ATTRIBUTE_TABLE,
+  attributePrefix,
+  type EndedView,
+  FLOW_ROOM,
+  type OpenPart,
+  RESULT_TABLE,
+  type ResultRecord,
+  STATUS_SUFFIX,
+  VIEW_TABLE,
+} from './core/index.ts';
+import type { AttributeQuery, MessagePart } from './message-access.ts';
+import { type FlowPort, readAll } from './port.ts';
+
+/** The open items are asked for first, so that one which ends meanwhile is found among the records. */
+export async function readParts(port: FlowPort, id: string): Promise<MessagePart[]> {
+  const open = (await port.ask(FLOW_ROOM, { ask: 'parts', id })) as readonly OpenPart[];
+  const byAgent = async (table: string): Promise<Map<string, Json>> =>
+    new Map((await readAll(port, table, `${id}/`)).map(({ key, value }) => [key.slice(id.length + 1), value]));
+  const [views, results] = await Promise.all([byAgent(VIEW_TABLE), byAgent(RESULT_TABLE)]);
+  const parts = new Map<string, MessagePart>();
+  const add = (agent: string, fields: Omit<MessagePart, 'id' | 'agent'>, view: Partial<EndedView> = {}): void => {
+    const { name, checksum, attributes, batches } = view;
+    const status = views.get(agent + STATUS_SUFFIX) as string | undefined;
+    const shown = { name, checksum, attributes: { ...attributes }, batches, status: JSON.parse(status ?? 'null') as Json };
+    parts.set(agent, { id, agent, ...fields, ...shown });
+  };
+  const ended = ({ error, isOffered }: ResultRecord | EndedView): Omit<MessagePart, 'id' | 'agent' | 'type' | 'isComplete'> => ({
+    state: error === undefined ? 'completed' : error.kind === 'cancelled' ? 'cancelled' : 'failed',
+    isOffered,
+    waitsFor: [],
+    error,
+  });
+  for (const [agent, result] of results)
+    add(agent, { ...ended(result as unknown as ResultRecord), type: null, isComplete: false });
+  for (const [agent, value] of views) {
+    const view = value as unknown as EndedView;
+    if (!agent.includes('/'))
+      add(agent, { ...ended(view), type: view.type, isComplete: view.remote === undefined, partition: view.remote }, view);
+  }
+  for (const { agent, view, remote, ...fields } of open)
+    add(agent, { ...fields, isComplete: remote === undefined, partition: remote }, view);
+  return [...parts.values()];
+}
+
+export async function searchAttribute(port: FlowPort, { name, value, after, limit }: AttributeQuery): Promise<string[]> {
+  const prefix = attributePrefix(name, value);
+  const records = await port.read(FLOW_ROOM, { table: ATTRIBUTE_TABLE, prefix, after: prefix + after, limit });
+  return records.map(({ key }) => key.slice(prefix.length));
+}

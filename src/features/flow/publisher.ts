@@ -1,0 +1,142 @@
+/**
+ * `ctx.write`, `setStatus` and `setAttributes` for one run of a handler. Everything belongs to a part, which is the position of an
+ * operation: the step that is running, or else the operation that ended last. A part stands or falls with the result of its operation,
+ * and the step log has the number of the handler's own writes in each, so that a replay skips them.
+ */
+import { InvalidOptionError, PayloadTooLargeError } from '../../core/kernel/index.ts';
+import { type AttributeChanges, changeAttributes } from './attributes.ts';
+import type { Attributes } from './core/index.ts';
+import type { Execution } from './execution.ts';
+import { asFinal } from './failures.ts';
+import { acceptPayload } from './payloads.ts';
+import type { Published, StreamWriter } from './stream-writer.ts';
+
+const STATUS_CHARS_MAX = 64 * 1024;
+const CHUNK_CHARS_MAX = 4 * 1024 * 1024;
+const DONE: Promise<void> = Promise.resolve();
+
+/** One attempt of a step. */
+export interface StepOutput {
+  readonly at: number;
+  /** False once its function has ended or timed out. */
+  isOpen: boolean;
+  hasWritten: boolean;
+}
+
+export interface WriterSource {
+  find(): StreamWriter | undefined;
+  open(): StreamWriter;
+}
+
+export class Publisher {
+  readonly #execution: Execution;
+  /** Undefined without a host, where nothing is stored. */
+  readonly #source: WriterSource | undefined;
+  #attributes: Attributes;
+  #writer: StreamWriter | undefined;
+  /** The part of the handler's last own write, and the number of those in it. */
+  #part = -1;
+  #count = 0;
+
+  constructor(execution: Execution, source: WriterSource | undefined, attributes: Attributes = {}) {
+    this.#execution = execution;
+    this.#source = source;
+    this.#attributes = attributes;
+  }
+
+  /** Takes the message's writer from an earlier run. The step log is complete once the result has resolved. */
+  takeOver(): Promise<void> | null {
+    this.#writer = this.#source?.find();
+    if (this.#writer !== undefined) this.#writer.owner = this;
+    return this.flush();
+  }
+
+  /** Discards the parts whose operations will run again, or no longer exist. */
+  discardUnfinished(): void {
+    const { written, operations } = this.#execution.log;
+    for (const at of written.keys())
+      if (at >= 0 && operations.get(at)?.state !== 'ended' && this.#writer?.unstored.has(at) !== true) this.#discard(at);
+  }
+
+  write(step: StepOutput | undefined, chunk: unknown): Promise<void> {
+    const text = textOf(chunk, 'a chunk', CHUNK_CHARS_MAX);
+    return this.#publish(step, (part) => ({ entry: `[${part},${text}]` }));
+  }
+
+  setStatus(step: StepOutput | undefined, value: unknown): void {
+    const status = textOf(value, 'the status', STATUS_CHARS_MAX);
+    void this.#publish(step, () => ({ status }));
+  }
+
+  setAttributes(step: StepOutput | undefined, changes: AttributeChanges): void {
+    let attributes: Attributes;
+    try {
+      attributes = changeAttributes('setAttributes', this.#attributes, changes);
+    } catch (error) {
+      throw error instanceof InvalidOptionError ? asFinal(error) : error;
+    }
+    void this.#publish(step, () => ({ attributes: (this.#attributes = attributes) }));
+  }
+
+  /**
+   * The function of a step has ended. False if a later run has discarded its chunks, so that its result must not be used. Call `flush`
+   * before its result or its failure is stored.
+   */
+  endStep(step: StepOutput, hasSucceeded: boolean): boolean {
+    step.isOpen = false;
+    if (!step.hasWritten || this.#writer === undefined) return true;
+    if (this.#writer.owner !== this) return false;
+    if (hasSucceeded) this.#writer.unstored.add(step.at);
+    else this.#discard(step.at);
+    return true;
+  }
+
+  /** The result of a step is durable. */
+  stored(at: number): void {
+    this.#writer?.unstored.delete(at);
+  }
+
+  /** Resolves when everything is durable. Null if it is already. */
+  flush(): Promise<void> | null {
+    return this.#writer?.flush() ?? null;
+  }
+
+  #publish(step: StepOutput | undefined, make: (part: number) => Published): Promise<void> {
+    const execution = this.#execution;
+    if (step !== undefined) {
+      if (!step.isOpen) return DONE;
+      const part = step.hasWritten ? undefined : ([step.at, 0] as const);
+      step.hasWritten = true;
+      return this.#add({ ...make(step.at), part });
+    }
+    if (execution.isOver) {
+      execution.isSpoiled = true;
+      return DONE;
+    }
+    if (this.#part !== execution.lastEnded) [this.#part, this.#count] = [execution.lastEnded, 0];
+    if ((this.#count += 1) <= (execution.log.written.get(this.#part) ?? 0)) return DONE;
+    const room = this.#add({ ...make(this.#part), part: [this.#part, this.#count] });
+    return room === DONE ? room : execution.hold(room);
+  }
+
+  #discard(at: number): void {
+    this.#execution.log.written.delete(at);
+    void this.#add({ entry: `[${at}]`, part: [at, null] });
+  }
+
+  #add(published: Published): Promise<void> {
+    const writer = (this.#writer ??= this.#source?.open());
+    if (writer === undefined || (writer.owner ??= this) !== this) return DONE;
+    return writer.add(published) ?? DONE;
+  }
+}
+
+function textOf(value: unknown, what: string, charsMax: number): string {
+  try {
+    const text = JSON.stringify(acceptPayload(value, what));
+    if (text.length > charsMax) throw new PayloadTooLargeError(what, charsMax);
+    return text;
+  } catch (error) {
+    throw asFinal(error as Error);
+  }
+}

@@ -1,0 +1,92 @@
+/** The events of a message's stream, and how a reader turns them into its chunks and its text. It uses no API of Node. */
+
+/** A chunk that the handler has written. */
+export interface ChunkEvent<T = unknown> {
+  /** Tells it from the other events. */
+  readonly type: 'chunk';
+  /** Pass it as `after` to continue behind this event. */
+  readonly cursor: string;
+  /** The step that wrote it, or after which the handler did. */
+  readonly part: number;
+  /** The value that was written. */
+  readonly data: T;
+}
+
+/** A step has failed or is repeated, so its earlier chunks no longer count. */
+export interface DiscardEvent {
+  /** Tells it from the other events. */
+  readonly type: 'discard';
+  /** Pass it as `after` to continue behind this event. */
+  readonly cursor: string;
+  /** The `part` of the chunks to drop; null for all chunks. */
+  readonly part: number | null;
+}
+
+/** The last event. The stream of a failed message continues if its dead letter is retried. */
+export interface EndEvent {
+  /** Tells it from the other events. */
+  readonly type: 'end';
+  /** How the message ended. */
+  readonly state: 'completed' | 'failed' | 'cancelled';
+  /** Why it did not complete. */
+  readonly error?: string;
+}
+
+/** What the reader of a stream with chunks of the type `T` receives. */
+export type StreamEvent<T = unknown> = ChunkEvent<T> | DiscardEvent | EndEvent;
+
+/** The options of `stream`. */
+export interface StreamOptions {
+  /** The `cursor` of the last event that the reader has. Default: it reads from the start. */
+  readonly after?: string | undefined;
+  /** The agent whose stream to read, if several receive the message. Default: the one that offers its contract, or the only one. */
+  readonly agent?: string | undefined;
+  /** Ends the reading with the signal's reason. The message continues. */
+  readonly signal?: AbortSignal | undefined;
+}
+
+/** The stream of a message. Each iteration and each method reads it anew, and only as fast as its caller. */
+export interface MessageStream<T = unknown> extends AsyncIterable<StreamEvent<T>> {
+  /** Waits for the end, and returns the chunks that were not discarded. Rejects like `result` if the message did not complete. */
+  chunks(): Promise<T[]>;
+  /** Like `chunks`, and joins those that are strings. */
+  text(): Promise<string>;
+  /** Yields the whole text so far whenever it changes. It becomes shorter when chunks are discarded. Ends like `text`. */
+  texts(): AsyncIterable<string>;
+}
+
+/** `failure` makes the error for a message that did not complete. */
+export function messageStream<T>(
+  events: () => AsyncIterable<StreamEvent<T>>,
+  failure: (end: EndEvent) => Error,
+): MessageStream<T> {
+  const textOf = ({ data }: ChunkEvent<T>): string => (typeof data === 'string' ? data : '');
+  /** Yields the chunks that count after each event, and the one that it has added. */
+  async function* follow(): AsyncGenerator<readonly [kept: readonly ChunkEvent<T>[], added?: ChunkEvent<T>]> {
+    let kept: ChunkEvent<T>[] = [];
+    for await (const event of events()) {
+      if (event.type === 'end' && event.state !== 'completed') throw failure(event);
+      if (event.type === 'discard') yield [(kept = kept.filter(({ part }) => event.part !== null && part !== event.part))];
+      if (event.type !== 'chunk') continue;
+      kept.push(event);
+      yield [kept, event];
+    }
+  }
+  const final = async (): Promise<readonly ChunkEvent<T>[]> => {
+    let last: readonly ChunkEvent<T>[] = [];
+    for await (const [kept] of follow()) last = kept;
+    return last;
+  };
+  return {
+    [Symbol.asyncIterator]: () => events()[Symbol.asyncIterator](),
+    chunks: async () => (await final()).map(({ data }) => data),
+    text: async () => (await final()).map(textOf).join(''),
+    async *texts() {
+      let text = '';
+      for await (const [kept, added] of follow()) {
+        const next = added === undefined ? kept.map(textOf).join('') : text + textOf(added);
+        if (next.length !== text.length) yield (text = next);
+      }
+    },
+  };
+}

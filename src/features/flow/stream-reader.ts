@@ -1,0 +1,100 @@
+/** Reads the stream of a message page by page, wherever it is. */
+import { setTimeout as sleep } from 'node:timers/promises';
+import {
+  CancelledError,
+  checkArgument,
+  checkOptions,
+  InvalidOptionError,
+  is,
+  MessageFailedError,
+  SkeinError,
+} from '../../core/kernel/index.ts';
+import type { StreamEntry } from './core/index.ts';
+import { type MessageAccess, type MessagePart, Stop } from './message-access.ts';
+import { aMessageId } from './send-options.ts';
+import { type EndEvent, messageStream, type MessageStream, type StreamEvent, type StreamOptions } from './stream-events.ts';
+
+const TRANSFER_MS = 20;
+
+const RULES = {
+  after: is.matching(/^[1-9]\d{0,9}\.\d{1,9}$/, 'the cursor of an event of this stream'),
+  agent: is.text,
+  signal: is.rule('an AbortSignal', (value) => value instanceof AbortSignal),
+};
+
+export function openStream<T>(access: MessageAccess, id: string, options: StreamOptions = {}): MessageStream<T> {
+  checkArgument('stream', 'id', id, aMessageId);
+  checkOptions<StreamOptions>('stream', options, RULES);
+  const copy = { ...options };
+  const failure = ({ state, error = '' }: EndEvent): Error =>
+    new (state === 'cancelled' ? CancelledError : MessageFailedError)(error);
+  return messageStream(() => eventsOf(access, id, copy) as AsyncIterable<StreamEvent<T>>, failure);
+}
+
+export function unknownMessage(id: string): SkeinError {
+  return new SkeinError(
+    'not-found',
+    `there is no message ${JSON.stringify(id)}: it was never sent, or has expired (keepResultsMs)`,
+  );
+}
+
+/** A cursor is the number of a batch and the position in it. */
+async function* eventsOf(
+  access: MessageAccess,
+  id: string,
+  { after, agent, signal }: StreamOptions,
+): AsyncGenerator<StreamEvent> {
+  const [first = 1, seen = -1] = after?.split('.').map(Number) ?? [];
+  const stop = new Stop();
+  signal?.throwIfAborted();
+  signal?.addEventListener('abort', stop.stop);
+  try {
+    let part = choosePart(id, await access.parts(id), agent);
+    if (after !== undefined && part.isComplete && first > (part.batches ?? 0))
+      throw new InvalidOptionError(`stream: "after" is ${after}, which is not a cursor of the stream of ${JSON.stringify(id)}`);
+    // `checked`: the last batch when the message was looked up because nothing followed.
+    for (let [last, checked] = [first - 1, -1]; ;) {
+      // oxlint-disable-next-line no-await-in-loop -- page by page
+      const page = await access.read({ id: part.id, agent: part.agent, partition: part.partition, after: last }, stop);
+      for (const text of page ?? []) {
+        last += 1;
+        for (const [index, entry] of (JSON.parse(text) as StreamEntry[]).entries()) {
+          signal?.throwIfAborted();
+          if (last > first || index > seen) yield eventOf(entry, `${last}.${index}`);
+        }
+      }
+      signal?.throwIfAborted();
+      if (page!.length > 0) continue;
+      const hadEnded = endOf(part) !== null && checked === last;
+      // oxlint-disable-next-line no-await-in-loop -- once, unless the message is on its way between partitions
+      part = choosePart(id, await access.parts(part.id), part.agent);
+      const end = endOf(part);
+      if (end !== null && (part.batches ?? 0) <= last) return yield end;
+      if (end !== null && hadEnded) throw unknownMessage(id);
+      // oxlint-disable-next-line no-await-in-loop -- as above
+      if (checked === last && !part.isComplete) await sleep(TRANSFER_MS);
+      checked = last;
+    }
+  } finally {
+    signal?.removeEventListener('abort', stop.stop);
+  }
+}
+
+function choosePart(id: string, parts: readonly MessagePart[], agent: string | undefined): MessagePart {
+  if (parts.length === 0) throw unknownMessage(id);
+  const part = parts.find((one) => (agent === undefined ? one.isOffered || parts.length === 1 : one.agent === agent));
+  if (part !== undefined) return part;
+  const names = parts.map((one) => one.agent).join(', ');
+  throw new InvalidOptionError(`stream: the message ${JSON.stringify(id)} goes to ${names}: pass one of them as "agent"`);
+}
+
+function eventOf(entry: StreamEntry, cursor: string): StreamEvent {
+  return entry.length === 2
+    ? { type: 'chunk', cursor, part: entry[0], data: entry[1] }
+    : { type: 'discard', cursor, part: entry[0] };
+}
+
+function endOf({ state, error }: MessagePart): EndEvent | null {
+  if (state !== 'completed' && state !== 'failed' && state !== 'cancelled') return null;
+  return { type: 'end', state, ...(error && { error: error.message }) };
+}

@@ -1,0 +1,128 @@
+/** Reads the streams of one flow. Those that have readers are followed through the commits, so that a live reader costs no query. */
+import type { Json } from '../../core/kernel/index.ts';
+import type { RecordWrite } from '../../core/ports/index.ts';
+import { CHUNK_TABLE, chunkKey, FLOW_ROOM, ITEM_TABLE, type OpenPart, parseChunkKey } from './core/index.ts';
+import type { Stop, StreamCursor, StreamPage } from './message-access.ts';
+import { loadPayload } from './payloads.ts';
+import type { FlowPort } from './port.ts';
+
+const RECENT_BATCHES_MAX = 16;
+const RECENT_CHARS_MAX = 64 * 1024;
+const PAGE_BATCHES_MAX = 64;
+const PAGE_CHARS_MAX = 256 * 1024; // beyond the first batch
+const UNUSED_MS = 10_000;
+
+interface Tail {
+  /** Resolves when `last` and `isOpen` are known. */
+  ready: Promise<void> | null;
+  /** The number of the newest batch. */
+  last: number;
+  isOpen: boolean;
+  /** The newest records, as the store has them. */
+  readonly recent: string[];
+  chars: number;
+  readonly waiters: Set<() => void>;
+  usedAt: number;
+}
+
+export class StreamTails {
+  readonly #port: FlowPort;
+  /** By item. */
+  readonly #tails = new Map<string, Tail>();
+  #sweptAt = 0;
+
+  constructor(port: FlowPort) {
+    this.#port = port;
+  }
+
+  /** Waits until there is a batch after the cursor, or the item has ended. Null if it was stopped first. */
+  async read({ id, agent, after }: StreamCursor, stop: Stop): Promise<StreamPage | null> {
+    const key = `${agent}/${id}`;
+    while (!stop.isStopped) {
+      const tail = this.#tails.get(key) ?? this.#follow(key, id, agent);
+      tail.usedAt = this.#port.now();
+      // oxlint-disable-next-line no-await-in-loop -- once for each tail
+      if (tail.ready !== null) await tail.ready;
+      const behind = tail.last - after;
+      if (behind > 0 && behind <= tail.recent.length)
+        return this.#page(tail.recent.slice(-behind).map((text) => JSON.parse(text) as Json));
+      if (behind > 0 || !tail.isOpen) return this.#readStored(key, after);
+      // oxlint-disable-next-line no-await-in-loop -- until something is written
+      await stop.wait(tail.waiters);
+    }
+    return null;
+  }
+
+  onCommitted(writes: readonly RecordWrite[], loaded: boolean): void {
+    if (this.#tails.size === 0) return;
+    if (loaded) for (const key of this.#tails.keys()) this.#drop(key);
+    for (const { room, table, key, value } of writes) {
+      if (room !== FLOW_ROOM) continue;
+      if (table === CHUNK_TABLE && value !== null) this.#append(...parseChunkKey(key), value);
+      else if (table === ITEM_TABLE && value === null) this.#drop(key);
+    }
+    const now = this.#port.now();
+    if (Math.abs(now - this.#sweptAt) < UNUSED_MS) return;
+    this.#sweptAt = now;
+    for (const [key, { waiters, usedAt }] of this.#tails) if (waiters.size === 0 && now - usedAt > UNUSED_MS) this.#drop(key);
+  }
+
+  /** It takes commits from the start, so that none is missed while the actor is asked. */
+  #follow(key: string, id: string, agent: string): Tail {
+    const tail: Tail = { ready: null, last: 0, isOpen: true, recent: [], chars: 0, waiters: new Set(), usedAt: 0 };
+    const drop = (): void => void (this.#tails.get(key) === tail && this.#drop(key));
+    const load = async (): Promise<void> => {
+      const parts = (await this.#port.ask(FLOW_ROOM, { ask: 'parts', id })) as readonly OpenPart[];
+      const part = parts.find((one) => one.agent === agent && one.remote === undefined);
+      if (part === undefined) drop();
+      else if ((part.view?.batches ?? 0) > tail.last) this.#skipTo(tail, part.view!.batches!);
+      tail.ready = null;
+    };
+    this.#tails.set(key, tail);
+    tail.ready = load();
+    tail.ready.catch(drop);
+    return tail;
+  }
+
+  #append(key: string, number: number, record: string): void {
+    const tail = this.#tails.get(key);
+    if (tail === undefined || number <= tail.last) return;
+    if (number > tail.last + 1) this.#skipTo(tail, number - 1);
+    tail.last = number;
+    tail.recent.push(record);
+    tail.chars += record.length;
+    while (tail.recent.length > RECENT_BATCHES_MAX || tail.chars > RECENT_CHARS_MAX) tail.chars -= tail.recent.shift()!.length;
+    for (const wake of tail.waiters) wake();
+  }
+
+  #skipTo(tail: Tail, last: number): void {
+    [tail.last, tail.recent.length, tail.chars] = [last, 0, 0];
+  }
+
+  /** Its readers continue from the store. */
+  #drop(key: string): void {
+    const tail = this.#tails.get(key);
+    if (tail === undefined) return;
+    this.#tails.delete(key);
+    tail.isOpen = false;
+    for (const wake of tail.waiters) wake();
+  }
+
+  async #readStored(key: string, after: number): Promise<StreamPage> {
+    const query = { table: CHUNK_TABLE, prefix: `${key}/`, after: chunkKey(key, after), limit: PAGE_BATCHES_MAX };
+    const records = await this.#port.read(FLOW_ROOM, query);
+    return this.#page(records.map(({ value }) => value));
+  }
+
+  async #page(records: readonly Json[]): Promise<StreamPage> {
+    const batches: string[] = [];
+    let chars = 0;
+    for (const record of records) {
+      // oxlint-disable-next-line no-await-in-loop -- one large buffer at a time
+      const text = typeof record === 'string' ? record : ((await loadPayload(this.#port.blobs, record, 'a chunk')) as string);
+      if ((chars += text.length) > PAGE_CHARS_MAX && batches.length > 0) break;
+      batches.push(text);
+    }
+    return batches;
+  }
+}

@@ -1,0 +1,179 @@
+/**
+ * Takes what the handler of one message publishes to the actor: in order, in batches, and exactly once. It outlives a run, and repeats
+ * a write whose commit has failed, so that a finished step need not run again for its chunks.
+ */
+import { backoffMs } from '../../core/structures/retry.ts';
+import type { Attributes, StreamWrite } from './core/index.ts';
+import { staysInline, storePayload } from './payloads.ts';
+import type { FlowPort } from './port.ts';
+import { unrecorded } from './promise-graph.ts';
+
+const BUFFER_CHARS_MAX = 256 * 1024; // above this, `write` makes its caller wait
+const BATCH_CHARS_MAX = 60_000; // one larger chunk goes alone, as a blob
+/** The first batches go at once. After them a pause lets one record hold several tokens. */
+const EAGER_BATCHES = 4;
+const PAUSE_MS = 40;
+/** With many streams the pause grows, so that together they write at most this often. */
+const BATCHES_PER_SECOND_MAX = 2_500;
+const [RETRY_MS, RETRY_MS_MAX] = [50, 2_000];
+
+/** One thing that a handler has published. `entry` is the JSON text of a `StreamEntry`, and `part` becomes a `wrote` entry. */
+export interface Published {
+  readonly entry?: string;
+  readonly status?: string;
+  readonly attributes?: Attributes;
+  readonly part?: readonly [at: number, count: number | null] | undefined;
+}
+
+export class StreamWriters {
+  /** The number of writers that have something to send. */
+  active = 0;
+  readonly port: FlowPort;
+  readonly send: (item: string, write: StreamWrite, chars: number) => Promise<void>;
+  readonly #byItem = new Map<string, StreamWriter>();
+  #isClosed = false;
+
+  constructor(port: FlowPort, send: StreamWriters['send']) {
+    this.port = port;
+    this.send = send;
+  }
+
+  find(item: string): StreamWriter | undefined {
+    return this.#byItem.get(item);
+  }
+
+  open(item: string): StreamWriter {
+    const writer = this.#byItem.get(item) ?? new StreamWriter(item, this);
+    if (this.#isClosed) writer.close();
+    else this.#byItem.set(item, writer);
+    return writer;
+  }
+
+  /** Of an item that has ended, or without one all. */
+  close(item?: string): void {
+    if (item === undefined) this.#isClosed = true;
+    if (this.#byItem.size === 0) return;
+    for (const key of item === undefined ? this.#byItem.keys() : [item]) {
+      this.#byItem.get(key)?.close();
+      this.#byItem.delete(key);
+    }
+  }
+}
+
+export class StreamWriter {
+  /** The parts of steps that have succeeded, but whose results the store has not confirmed. */
+  readonly unstored: Set<number> = new Set();
+  /** The run that may write. A step of an earlier one may still be running. */
+  owner: object | null = null;
+  readonly #item: string;
+  readonly #all: StreamWriters;
+  readonly #queue: Published[] = [];
+  #chars = 0;
+  #batches = 0;
+  #sending: Promise<void> | null = null;
+  #room: PromiseWithResolvers<void> | null = null;
+  #endPause: (() => void) | null = null;
+  #isUrgent = false;
+  #isClosed = false;
+
+  constructor(item: string, all: StreamWriters) {
+    this.#item = item;
+    this.#all = all;
+  }
+
+  /** Null if there is room for more; otherwise it resolves when there is. */
+  add(published: Published): Promise<void> | null {
+    if (this.#isClosed) return null;
+    this.#queue.push(published);
+    this.#chars += charsOf(published);
+    this.#sending ??= unrecorded(() => this.#sendAll());
+    return this.#chars <= BUFFER_CHARS_MAX ? null : (this.#room ??= Promise.withResolvers()).promise;
+  }
+
+  /** Resolves when everything is durable, or can no longer be stored. Null if nothing is waiting. */
+  flush(): Promise<void> | null {
+    this.#isUrgent = this.#sending !== null;
+    this.#endPause?.();
+    return this.#sending;
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    this.#queue.length = 0;
+    this.#endPause?.();
+    this.#room?.resolve();
+  }
+
+  async #sendAll(): Promise<void> {
+    const all = this.#all;
+    all.active += 1;
+    await Promise.resolve(); // for what the handler writes in the same turn
+    while (this.#queue.length > 0) {
+      const startedAt = all.port.now();
+      // oxlint-disable-next-line no-await-in-loop -- in order
+      await this.#send(this.#takeBatch());
+      if (this.#chars <= BUFFER_CHARS_MAX) {
+        this.#room?.resolve();
+        this.#room = null;
+      }
+      const pauseMs = Math.max(PAUSE_MS, (all.active * 1000) / BATCHES_PER_SECOND_MAX);
+      const leftMs = Math.min(pauseMs, startedAt + pauseMs - all.port.now());
+      const pauses = (this.#batches += 1) >= EAGER_BATCHES && leftMs > 0 && !this.#isUrgent && this.#chars < BATCH_CHARS_MAX;
+      // oxlint-disable-next-line no-await-in-loop -- in order
+      if (pauses) await this.#pause(leftMs);
+    }
+    all.active -= 1;
+    [this.#sending, this.#isUrgent] = [null, false];
+  }
+
+  #takeBatch(): Published[] {
+    let chars = 0;
+    const over = this.#queue.findIndex((one) => (chars += charsOf(one)) > BATCH_CHARS_MAX);
+    const batch = this.#queue.splice(0, over === -1 ? this.#queue.length : Math.max(1, over));
+    for (const one of batch) this.#chars -= charsOf(one);
+    return batch;
+  }
+
+  async #send(batch: readonly Published[]): Promise<void> {
+    const { port, send } = this.#all;
+    const entries = batch.flatMap(({ entry }) => entry ?? []);
+    const text = `[${entries.join()}]`;
+    const status = batch.findLast((one) => one.status !== undefined)?.status;
+    const attributes = batch.findLast((one) => one.attributes !== undefined)?.attributes;
+    const parts = [...new Map(batch.flatMap(({ part }) => (part === undefined ? [] : [part])))];
+    const write = {
+      do: 'write',
+      token: port.newId(),
+      parts,
+      ...(status && { status }),
+      ...(attributes && { attributes }),
+    } as const;
+    for (let failures = 0; !this.#isClosed; failures++) {
+      try {
+        // oxlint-disable-next-line no-await-in-loop -- until it succeeds
+        const stored = staysInline(text) ? text : await storePayload(port.blobs, text, 'a chunk');
+        const chars = Math.min(text.length, BATCH_CHARS_MAX) + (status?.length ?? 0);
+        // oxlint-disable-next-line no-await-in-loop -- until it succeeds
+        return await send(this.#item, entries.length === 0 ? write : { ...write, batch: stored }, chars);
+      } catch {
+        // The host reports why its storage fails.
+      }
+      // oxlint-disable-next-line no-await-in-loop -- until it succeeds
+      await this.#pause(backoffMs(failures, RETRY_MS, RETRY_MS_MAX));
+    }
+  }
+
+  async #pause(ms: number): Promise<void> {
+    if (this.#isClosed) return;
+    const { promise, resolve } = Promise.withResolvers<void>();
+    const cancel = this.#all.port.after(ms, resolve);
+    this.#endPause = resolve;
+    await promise;
+    this.#endPause = null;
+    cancel();
+  }
+}
+
+function charsOf({ entry = '', status = '' }: Published): number {
+  return entry.length + status.length + 8;
+}

@@ -1,0 +1,17 @@
+/** The types of `describe`, `find` and `stream`, which `skein/fleet` and `skein/client` both export. */
+export type {
+  Attributes,
+  ChunkEvent,
+  DecideOptions,
+  DiscardEvent,
+  EndEvent,
+  FindOptions,
+  FoundMessages,
+  MessageInfo,
+  MessageMethods,
+  MessagePhase,
+  MessageStream,
+  MessageWait,
+  StreamEvent,
+  StreamOptions,
+} from './features/flow/index.ts';
