@@ -146,7 +146,7 @@ export class WorkerAttempt {
       throw new NonRetryableError(`${this.#who} has more than ${REQUESTS_MAX} unanswered requests for one message`);
     this.#hold();
     if (line['sequential'] === true && this.#isConcurrent) this.#unflushed.push(line);
-    else if (line['sequential'] === true || line.type === 'write') this.#answer(line);
+    else if (line['sequential'] === true) this.#answer(line);
     else
       return new Promise((resolve) => {
         // Only the first operation of a turn is matched by name, so each of a concurrent worker gets a turn of its own.

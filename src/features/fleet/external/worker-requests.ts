@@ -2,6 +2,7 @@
 import type { Contract } from '../../../core/protocol/index.ts';
 import { type AgentContext, keepAwaited } from '../../flow/index.ts';
 import { contractAmong } from './answer.ts';
+import { WorkerCallbacks } from './worker-callbacks.ts';
 import { type Line, pickFields } from './worker-line.ts';
 import type { WorkerSteps } from './worker-steps.ts';
 
@@ -17,6 +18,18 @@ export function requestTable(
 ): ReadonlyMap<string, StartRequest> {
   const callee = ({ contract }: Line): Contract =>
     contractAmong(calls, contract, `${who} called`, 'the option "calls" of worker()');
+  const callbacks = new WorkerCallbacks(who, ctx);
+  let published = 0;
+  const publish =
+    (act: (value: never) => unknown): StartRequest =>
+    (line) => {
+      const run = steps.find(line);
+      const apply = (): Promise<unknown> => Promise.resolve(act((line['value'] ?? null) as never));
+      if (run === undefined) return Promise.resolve(); // its step has ended
+      if (run !== null) return run.within(apply);
+      // A replay recognizes a value by the last result that the handler got. With other requests open, the worker can be behind that.
+      return line['alone'] === true ? apply() : ctx.step(`${line.type} ${++published}`, apply);
+    };
   const table: Record<string, StartRequest> = {
     step: (line) => steps.start(line),
     sleep: ({ ms, until }) => ctx.sleep(typeof until === 'number' ? new Date(until) : (ms as number)),
@@ -24,6 +37,13 @@ export function requestTable(
     signal: (line) => keepAwaited(ctx.waitForSignal(line['name'] as string, pickFields(line, 'timeoutMs'))),
     call: (line) => ctx.call(callee(line), line['data']),
     'call-all': (line) => ctx.callAll(callee(line), line['data'] as unknown[], pickFields(line, 'concurrency')),
+    start: (line) => ctx.start(callee(line), line['data'], pickFields(line, 'delayMs', 'at', 'priority', 'attributes')),
+    callback: (line) => callbacks.create(line),
+    'callback-result': (line) => callbacks.result(line),
+    authorize: (line) => ctx.authorize(line['tool'] as string, line['input'], pickFields(line, 'approval')),
+    write: publish(ctx.write),
+    status: publish(ctx.setStatus),
+    attributes: publish(ctx.setAttributes),
     flag: (line) => ctx.flag(line['name'] as string, pickFields(line, 'key')),
     recall: ({ query }) => ctx.recall(query as string),
     patched: ({ name }) => Promise.resolve(ctx.patched(name as string)),

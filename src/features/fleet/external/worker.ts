@@ -11,7 +11,7 @@ const SUSPECTS_MAX = 4096; // the most messages that a fleet has in flight
 
 /** The options of `worker`. */
 export interface WorkerOptions extends ProgramOptions {
-  /** The contracts that the worker may call. Default: none. */
+  /** The contracts that the worker may call or start. Default: none. */
   readonly calls?: readonly Contract[];
   /** How long the worker has to end a cancelled message before it is killed, in milliseconds. Default: 5,000. */
   readonly cancelGraceMs?: number;
@@ -24,8 +24,8 @@ interface Pool {
 }
 
 /**
- * A handler that passes messages to one long-running process, several at a time. The process can emit, run durable steps, sleep,
- * wait for signals, call, recall, learn and spend. It starts with the first message, and again after a crash.
+ * A handler that passes messages to one long-running process, several at a time. The process can emit, run durable steps, wait,
+ * call, stream, recall, learn and spend. It starts with the first message, and again after a crash.
  *
  * @param argv - The program and its arguments. No shell interprets them.
  * @throws InvalidOptionError if an argument or option is invalid.

@@ -63,6 +63,39 @@ describe.skipIf(!hasPython)('a Python worker (needs python3)', { timeout: 60_000
       await app.settled();
       expect(await run('recalls')).toEqual(['lamps shine']);
     });
+
+    it('replaces the chunks of a step that fails or times out, and repeats none in a replay', async () => {
+      const { app, send } = await start(kind);
+      const texts = await Array.fromAsync(app.stream(await send('streams')).texts());
+      expect(texts).toEqual(['<', '<try 1', '<', '<try 2', '<', '<try 3', '<try 3 done', '<try 3 done>']);
+    });
+
+    it('repeats no chunk if a callback is completed before it is awaited', async () => {
+      const { app, send } = await start(kind);
+      const id = await send('hooked');
+      await eventually(async () => expect((await app.describe(id)).status).not.toBeNull());
+      expect(await app.callback((await app.describe(id)).status, 'answered')).toBe(true);
+      await app.signal(id, 'go', true);
+      expect(await app.stream(id).text()).toBe('asked answered');
+    });
+
+    it('starts a child, publishes its status, and waits for a callback and for a person', async () => {
+      const { app, send } = await start(kind);
+      const id = await send('observed');
+      await eventually(async () =>
+        expect(await app.describe(id)).toMatchObject({ state: 'waiting', status: { token: expect.any(String) } }),
+      );
+      const { status, attributes } = await app.describe(id);
+      expect(attributes).toEqual({ customer: 'acme' });
+      expect(await app.result(status.child)).toEqual({ text: 'child' });
+      await app.callback(status.token, { paid: true });
+      await eventually(async () =>
+        expect(await app.approvals()).toMatchObject([{ data: { tool: 'refund', input: { cents: 5 } } }]),
+      );
+      await app.reject((await app.approvals())[0].id, { comment: 'too late' });
+      expect(await app.result(id)).toEqual([{ paid: true }, null, false, expect.stringContaining('too late')]);
+      expect((await app.find({ attributes: { role: 'child' } })).messages).toMatchObject([{ id: status.child }]);
+    });
   });
 
   it('is killed if a step in a thread of its own ignores a cancellation', async () => {
@@ -73,7 +106,18 @@ describe.skipIf(!hasPython)('a Python worker (needs python3)', { timeout: 60_000
     await eventually(() => expect(isRunning(Number(logged()[0]))).toBe(false));
   });
 
+  it('names the missing setting if a callback has no URL', async () => {
+    const { run } = await start('sync');
+    await expect(run('unaddressed')).rejects.toThrow('needs SKEIN_PUBLIC_URL');
+  });
+
   describe('with parallel tasks', () => {
+    it('discards only the chunks of the step that failed, and repeats none from between steps', async () => {
+      const { app, send } = await start('async');
+      expect(await app.stream(await send('interleaves')).text()).toBe('kept whole');
+      expect((await app.stream(await send('narrates')).chunks()).toSorted()).toEqual(['!', 'a', 'b']);
+    });
+
     it('gives each its own results, even if a replay starts them in another order', async () => {
       const { run } = await start('async');
       expect(await run('branches')).toEqual(['a11', 'b11']);
