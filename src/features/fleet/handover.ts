@@ -4,6 +4,8 @@
  */
 import { ClosedError, getField, messageOf, SkeinError } from '../../core/kernel/index.ts';
 import { StoreError } from '../../core/ports/store.ts';
+import type { MessageStream, StreamOptions } from '../flow/index.ts';
+import { resumedStream } from './resumed-stream.ts';
 import type { FleetDefinition, OpenFleetOptions, RunningFleet } from './types.ts';
 
 /** One opening of a fleet. */
@@ -120,6 +122,7 @@ class RunningSlot {
       mesh: this.#forwarding((one) => one.mesh),
       send: (...args: unknown[]) => this.#use((one) => invoke(one, 'send', args), isRefusal),
       call: (...args: unknown[]) => this.#call(args),
+      stream: (id: string, options?: StreamOptions) => this.#stream(id, options),
       subscribe: (...args: Parameters<RunningFleet['subscribe']>) => this.#subscribe(...args),
       drain: (...args: Parameters<RunningFleet['drain']>) => end((one) => one.drain(...args)),
       close: () => end((one) => one.close()),
@@ -165,6 +168,20 @@ class RunningSlot {
     }
     const { id } = await this.#use((one) => invoke<{ readonly id: string }>(one, 'send', args), isRefusal);
     return this.handle.result(id);
+  }
+
+  #stream(id: string, options: StreamOptions | undefined): MessageStream {
+    this.#instance.fleet.stream(id, options); // checks the arguments, and reads nothing yet
+    const given = { ...options };
+    return resumedStream((after = given.after) =>
+      this.#use(async (one) => {
+        const instance = this.#instance;
+        return {
+          events: one.stream(id, { ...given, after }),
+          isReplaced: (error) => error instanceof ClosedError && this.#hasReplaced(instance),
+        };
+      }),
+    );
   }
 
   async #subscribe(...[options, subscriber]: Parameters<RunningFleet['subscribe']>): Promise<void> {

@@ -9,7 +9,9 @@ const Told = defineContract('told', Type.Integer());
 function version(number: number, { name = 'worker', work = (_id): unknown => null } = {}) {
   const worker = agent(name, { offers: [Ask], outputs: [Told] }, async ({ wait }, ctx) => {
     await ctx.step('work', () => work(ctx.message.id));
+    await ctx.write('before ');
     if (wait === true) await ctx.waitForSignal('go');
+    await ctx.write(`after ${number}`);
     ctx.emit(Told, number);
     return number;
   });
@@ -73,4 +75,19 @@ test('the old code runs on if the new code does not open, and one definition can
 
   void app.close(); // as a framework's dispose hook does
   expect(await (await opened(version(3), { home })).call(Ask, {})).toBe(3);
+});
+
+test('a stream and a call with an id continue with the new code, and repeat nothing', async () => {
+  const [home, texts] = [newHome(), []];
+  const app = await opened(version(1), { home });
+  await app.send(Ask, { wait: true }, { id: 'chat' });
+  const called = app.call(Ask, { wait: true }, { id: 'chat' });
+  for await (const text of app.stream('chat').texts())
+    if (texts.push(text) === 1) {
+      void version(2)
+        .open({ home })
+        .then(() => app.signal('chat', 'go'));
+    }
+  expect([texts, await called]).toEqual([['before ', 'before after 2'], 2]);
+  expect(() => app.stream('chat', { after: 'nowhere' })).toThrow(/cursor/);
 });
