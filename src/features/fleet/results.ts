@@ -1,8 +1,6 @@
 /** Awaits the results of many messages over a few exchanges with a fleet, so that slow messages do not hold up the others. */
 import { setMaxListeners } from 'node:events';
 import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
-import { isId } from '../../core/kernel/index.ts';
-import { FLOW_ROOM } from '../flow/core/index.ts';
 import type { Flow } from '../flow/index.ts';
 import type { MessageAccess } from '../flow/message-access.ts';
 import { REQUEST_ENDED } from './abort.ts';
@@ -23,7 +21,7 @@ export async function ownId(access: MessageAccess, id: string): Promise<string> 
 
 /** The fleet's side. With `wait`, answers as soon as one message has ended, or after a moment. */
 export async function endedResults(
-  flow: Pick<Flow, 'host' | 'result'> & { readonly access: MessageAccess },
+  flow: Pick<Flow, 'result'> & { readonly access: MessageAccess },
   ids: readonly string[],
   wait: boolean,
 ): Promise<Ended> {
@@ -31,8 +29,8 @@ export async function endedResults(
   const { signal } = stop;
   setMaxListeners(0, signal);
   const ended: Ended = [];
-  const ask = async (id: string): Promise<boolean> => (await flow.host.ask(FLOW_ROOM, { ask: 'pending', id })) === true;
-  const isPending = async (id: string): Promise<boolean> => (isId(id) && (await ask(id))) || ask(await ownId(flow.access, id));
+  const isPending = async (id: string): Promise<boolean> =>
+    (await flow.access.parts(id)).some(({ state }) => state !== 'completed' && state !== 'failed' && state !== 'cancelled');
   const watches = ids.map(async (id) => {
     if (!wait && (await isPending(id))) return;
     const outcome = await flow.result(id, { signal }).then(

@@ -93,6 +93,9 @@ export class FlowActivities {
   /** By item: the errors of the commits that the store has refused. */
   readonly #refusals = new Map<string, string[]>();
   readonly #writers: StreamWriters;
+  /** By item: the newest run. One that has outlived a reload or its timeout may still be running beside it. */
+  readonly #newest = new PassingMap<string, { isNewest: boolean }>();
+  #loads = 0;
   #isolatesUntil = 0;
   #batch: Batch | null = null;
 
@@ -128,6 +131,7 @@ export class FlowActivities {
 
   onCommitted(writes: readonly RecordWrite[], loaded: boolean): void {
     if (loaded) {
+      this.#loads += 1;
       this.#inherited.clear();
       this.#kept.clear();
     }
@@ -186,24 +190,29 @@ export class FlowActivities {
       this.#kept.delete(key);
       const { traceSource } = this.#port;
       const trace = traceSource === undefined ? null : RunTrace.start(traceSource, plan.name, payload);
+      const [loads, own] = [this.#loads, { isNewest: true }];
+      const earlier = this.#newest.get(key);
+      if (earlier !== undefined) earlier.isNewest = false;
+      this.#newest.set(key, own);
       const link: StepLink = {
         request: async (request, chars) => {
           const report = { key, run: payload.run!, ...request };
           await this.#send(trace?.packed === undefined ? report : { ...report, trace: trace.packed }, chars);
-          if (this.#inherited.get(key) === payload.run) throw new Error('the host has reloaded since the handler started');
+          if (this.#loads !== loads) throw new Error('the host has reloaded since the handler started');
         },
-        isHeld: this.#isHeld,
+        isHeld: () => this.#loads === loads && this.#isHeld?.() !== false,
         defer: (callback) => this.#port.defer(callback),
         follow: (receive) => {
           listener = inOrder(receive);
           this.#listeners.set(key, listener);
-          return payload.hasSteps === true ? this.#readLog(key, listener) : null;
+          // What an earlier run has written may have reached the log after this one was started.
+          return payload.hasSteps === true || this.#writers.find(key) !== undefined ? this.#readLog(key, listener) : null;
         },
       };
       const flow: FlowServices = {
         plan,
         link,
-        writers: { find: () => this.#writers.find(key), open: () => this.#writers.open(key) },
+        writers: { find: () => this.#writers.find(key), open: () => this.#writers.open(key), run: own },
         runtime,
         trace,
         isCancelled: () => this.#cancelled.has(key) && payload.compensating === undefined,
@@ -225,6 +234,7 @@ export class FlowActivities {
         });
         return await running;
       } finally {
+        if (own.isNewest) this.#newest.delete(key);
         this.#cancelled.delete(key);
         if (this.#listeners.get(key) === listener) this.#listeners.delete(key);
       }

@@ -33,7 +33,7 @@ const PATIENCE_MS = { forEarlierResult: 5_000, forNamesake: 1_000 } as const;
 export interface StepLink {
   /** Resolves once the request is durable, and after the entries that it caused were received. `chars`: roughly its size. */
   request(request: StepRequest, chars: number): Promise<void>;
-  /** False once another process may have taken over the actor. */
+  /** False once the actor has been loaded again, or another process may have taken it over. */
   readonly isHeld?: (() => boolean) | undefined;
   /** Calls back once the pending microtasks have run. */
   defer(callback: () => void): void;
@@ -258,7 +258,7 @@ export class Execution {
     if (this.started.size === 0) this.#signal.addEventListener('abort', this.#abort, { once: true });
     this.#open += 1;
     if (this.#signal.aborted) this.#abort();
-    if (this.#link.isHeld?.() === false) this.#lose(new Error('the lease of the partition has ended'));
+    if (this.#link.isHeld?.() === false) this.#lose(new Error('the host has reloaded, or its lease has ended'));
     if (this.#end !== null) {
       this.isSpoiled = true;
       return started;

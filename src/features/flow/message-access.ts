@@ -17,7 +17,7 @@ export interface MessagePart {
   readonly state: MessagePhase;
   readonly isOffered: boolean;
   readonly waitsFor: readonly MessageWait[];
-  /** False if another partition knows more of it, or may. */
+  /** False if it only points to the partition that handles the message. */
   readonly isComplete: boolean;
   /** The partition that has its stream and its waits. */
   readonly partition?: number | undefined;

@@ -27,18 +27,18 @@ export async function readParts(port: FlowPort, id: string): Promise<MessagePart
     const shown = { name, checksum, attributes: { ...attributes }, batches, status: JSON.parse(status ?? 'null') as Json };
     parts.set(agent, { id, agent, ...fields, ...shown });
   };
-  const ended = ({ error, isOffered }: ResultRecord | EndedView): Omit<MessagePart, 'id' | 'agent' | 'type' | 'isComplete'> => ({
+  const ended = ({ error, isOffered, remote }: ResultRecord | EndedView): Omit<MessagePart, 'id' | 'agent' | 'type'> => ({
     state: error === undefined ? 'completed' : error.kind === 'cancelled' ? 'cancelled' : 'failed',
     isOffered,
     waitsFor: [],
     error,
+    isComplete: remote === undefined,
+    partition: remote,
   });
-  for (const [agent, result] of results)
-    add(agent, { ...ended(result as unknown as ResultRecord), type: null, isComplete: false });
+  for (const [agent, result] of results) add(agent, { ...ended(result as unknown as ResultRecord), type: null });
   for (const [agent, value] of views) {
     const view = value as unknown as EndedView;
-    if (!agent.includes('/'))
-      add(agent, { ...ended(view), type: view.type, isComplete: view.remote === undefined, partition: view.remote }, view);
+    if (!agent.includes('/')) add(agent, { ...ended(view), type: view.type }, view);
   }
   for (const { agent, view, remote, ...fields } of open)
     add(agent, { ...fields, isComplete: remote === undefined, partition: remote }, view);

@@ -26,19 +26,21 @@ export interface StepOutput {
 export interface WriterSource {
   find(): StreamWriter | undefined;
   open(): StreamWriter;
+  /** Only the newest run of a message may write. */
+  readonly run: { readonly isNewest: boolean };
 }
 
 export class Publisher {
   readonly #execution: Execution;
   /** Undefined without a host, where nothing is stored. */
-  readonly #source: WriterSource | undefined;
+  readonly #source: () => WriterSource | undefined;
   #attributes: Attributes;
   #writer: StreamWriter | undefined;
   /** The part of the handler's last own write, and the number of those in it. */
   #part = -1;
   #count = 0;
 
-  constructor(execution: Execution, source: WriterSource | undefined, attributes: Attributes = {}) {
+  constructor(execution: Execution, source: () => WriterSource | undefined, attributes: Attributes = {}) {
     this.#execution = execution;
     this.#source = source;
     this.#attributes = attributes;
@@ -46,8 +48,7 @@ export class Publisher {
 
   /** Takes the message's writer from an earlier run. The step log is complete once the result has resolved. */
   takeOver(): Promise<void> | null {
-    this.#writer = this.#source?.find();
-    if (this.#writer !== undefined) this.#writer.owner = this;
+    this.#writer = this.#source()?.find();
     return this.flush();
   }
 
@@ -84,9 +85,9 @@ export class Publisher {
    */
   endStep(step: StepOutput, hasSucceeded: boolean): boolean {
     step.isOpen = false;
-    if (!step.hasWritten || this.#writer === undefined) return true;
-    if (this.#writer.owner !== this) return false;
-    if (hasSucceeded) this.#writer.unstored.add(step.at);
+    if (!step.hasWritten) return true;
+    if (this.#source()?.run.isNewest === false) return false;
+    if (hasSucceeded) this.#writer?.unstored.add(step.at);
     else this.#discard(step.at);
     return true;
   }
@@ -125,9 +126,9 @@ export class Publisher {
   }
 
   #add(published: Published): Promise<void> {
-    const writer = (this.#writer ??= this.#source?.open());
-    if (writer === undefined || (writer.owner ??= this) !== this) return DONE;
-    return writer.add(published) ?? DONE;
+    const source = this.#source();
+    if (source?.run.isNewest !== true) return DONE;
+    return (this.#writer ??= source.open()).add(published) ?? DONE;
   }
 }
 

@@ -140,7 +140,7 @@ class HandlerRun implements SuspendedRun {
     });
     this.#execution = execution;
     const environment = (): RunEnvironment => this.#environment;
-    const publisher = (this.#publisher = new Publisher(execution, flow?.writers, payload.attributes));
+    const publisher = (this.#publisher = new Publisher(execution, () => this.#environment.flow?.writers, payload.attributes));
     this.#operations = new Operations({ execution, publisher, environment, payload, idempotencyKey, retry: agent.plan.retry });
   }
 

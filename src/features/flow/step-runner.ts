@@ -189,7 +189,7 @@ export class StepRunner {
       } catch (error) {
         return execution.fail(error, operation); // the step has succeeded, so the handler must not take it for failed
       }
-      if (!publisher.endStep(output, true)) return;
+      if (!publisher.endStep(output, true)) return execution.failAttempt(new Error('a later run has repeated this step'));
       flow?.unstored.set(idempotencyKey, result);
       if (output.hasWritten) await publisher.flush();
     }

@@ -63,8 +63,6 @@ export class StreamWriters {
 export class StreamWriter {
   /** The parts of steps that have succeeded, but whose results the store has not confirmed. */
   readonly unstored: Set<number> = new Set();
-  /** The run that may write. A step of an earlier one may still be running. */
-  owner: object | null = null;
   readonly #item: string;
   readonly #all: StreamWriters;
   readonly #queue: Published[] = [];

@@ -20,11 +20,10 @@ export function clusterAccess(link: PartitionLink, layout: Layout): MessageAcces
       part.id === id ? [{ ...part, partition: part.partition ?? partition }] : [],
     );
 
-  /** `home` has a part for each agent of an input, and knows where the open ones are. It is asked first, because it hears of an end last. */
+  /** `home` has a part for each agent of an input, and knows where each is handled. It is asked first, because it hears of an end last. */
   const gather = async (id: string, home: number, own: readonly MessagePart[]): Promise<MessagePart[]> => {
-    const unknown = own.filter(({ isComplete }) => !isComplete);
-    const isLocated = own.length > 0 && unknown.every(({ partition }) => partition !== home);
-    const others = isLocated ? new Set(unknown.map(({ partition }) => partition!)) : link.all.filter((one) => one !== home);
+    const pointers = new Set(own.flatMap(({ isComplete, partition }) => (isComplete ? [] : [partition!])));
+    const others = own.length > 0 ? pointers : link.all.filter((one) => one !== home);
     const parts = new Map(own.map((part) => [part.agent, part]));
     for (const part of (await Promise.all([...others].map((one) => partsAt(one, id)))).flat())
       if (part.isComplete || !parts.has(part.agent)) parts.set(part.agent, part);
@@ -42,7 +41,8 @@ export function clusterAccess(link: PartitionLink, layout: Layout): MessageAcces
       const index = found.findIndex((parts) => parts.length > 0);
       if (index >= 0) return gather(found[index]![0]!.id, homes[index]!, found[index]!);
     }
-    return [];
+    // A dead letter in another partition can outlive the records in that one.
+    return (await Promise.all([...likely].map((home) => gather(idOfName(name, home), home, [])))).flat();
   };
   const askAll = async <T>(ask: (access: MessageAccess) => Promise<readonly T[]>): Promise<T[]> =>
     (await Promise.all(link.all.map((one) => ask(at(one))))).flat();

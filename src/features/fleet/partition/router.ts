@@ -146,7 +146,14 @@ export class FleetRouter {
     const home = await this.#homeOf(id);
     // A fleet that was imported has inputs in its first partition whose ids end at random.
     const mayBeImported = home !== 0 && this.#layout.common.length === 1;
-    return poll(home).catch((error: unknown) => (mayBeImported && isNotFound(error) ? poll(0) : Promise.reject(error)));
+    return poll(home).catch(async (error: unknown) => {
+      if (mayBeImported && isNotFound(error)) return poll(0);
+      // Its dead letter may have been retried in the partition that handles it.
+      const parts = error instanceof MessageFailedError ? await this.access.parts(id) : [];
+      const part = parts.find(({ isOffered }) => isOffered || parts.length === 1);
+      if (part === undefined || part.partition === home) throw error;
+      return poll(part.partition!);
+    });
   }
 
   async #signal(

@@ -44,6 +44,8 @@ export interface ResultRecord extends Ending {
   readonly isLast: boolean;
   /** No other agent receives the input. */
   readonly isOnly: boolean;
+  /** The partition that handled the input, if that is another one. Only that one hears of the retry of its dead letter. */
+  readonly remote?: number;
 }
 
 export const NO_OUTPUTS: OutputRange = { first: 1, last: 0 };

@@ -100,6 +100,7 @@ export class Arrivals {
     item.record.callers = callers;
     if (owner !== undefined) item.record.owner = owner;
     if (isAwaited === true) item.record.origin = from;
+    if (isAwaited === true && owner === undefined) item.record.resultId = message.id;
     work.items.save(item);
     work.recovery.adopt(item, context, out);
     if (spans.isCancelled(correlation)) work.cancellation.cancel([item], context, out);

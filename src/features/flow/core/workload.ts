@@ -545,7 +545,8 @@ export class Workload implements Lifecycle {
     const isOnly = takers.length === 1;
     const isLast = isOnly || takers.every((one) => this.items.get(`${one}/${item.id}`)?.record.resultId === undefined);
     const isOffered = this.offers(agent, type);
-    this.archive.putResult(resultId, agent, { ...ending, isOffered, isLast, isOnly }, context.now, out);
+    const place = record.remote === undefined ? null : { remote: record.remote };
+    this.archive.putResult(resultId, agent, { ...ending, isOffered, isLast, isOnly, ...place }, context.now, out);
   }
 
   #add(agent: string, message: FlowMessage, now: Millis, out: Effects): Item {

@@ -1,0 +1,141 @@
+import { describe, expect, it, onTestFinished } from 'vitest';
+import { connectFleet } from '../../../src/client.ts';
+import { agent, fleet } from '../../../src/fleet.ts';
+import { simulateFleet } from '../../../src/testing.ts';
+import { scaled } from '../../seeds.ts';
+import { addressingTests, Ask, Job, priorityTest } from './addressing.ts';
+import { opened } from './running-fleets.ts';
+
+const range = (length) => Array.from({ length }, (_, i) => i);
+const shop = (agents, options = {}) => fleet({ name: 'shop', agents, ...options });
+const DAY = 86_400_000;
+
+describe('an embedded fleet and its client', () => {
+  addressingTests(async (definition) => {
+    const app = await opened(definition);
+    return [app, await connectFleet({ home: app.home })];
+  });
+  priorityTest(opened);
+
+  it('gives a callback the public URL, or says how to set one', async () => {
+    const app = await opened(shop([agent('job', { offers: [Job] }, async (_, ctx) => (await ctx.callback()).url)]));
+    await expect(app.call(Job, {})).rejects.toThrow('SKEIN_PUBLIC_URL, which is not set');
+    process.env.SKEIN_PUBLIC_URL = 'https://shop.example/skein/';
+    onTestFinished(() => delete process.env.SKEIN_PUBLIC_URL);
+    expect(await app.call(Job, {})).toMatch(/^https:\/\/shop.example\/skein\/api\/v1\/fleets\/shop\/callbacks\/[0-9a-f]{96}$/);
+  });
+
+  it('refuses options and values that it cannot honour', async () => {
+    const app = await opened(shop([agent('job', { offers: [Job] }, async (_, ctx) => ctx.write(new Date()))]));
+    const many = Object.fromEntries(range(8).map((i) => [`a${i}`, 'x'.repeat(200)]));
+    for (const [options, problem] of [
+      [{ id: 'a', key: 'b' }, 'either "id" or "key"'],
+      [{ id: '' }, '1 to 200 characters'],
+      [{ delayMs: 1, at: 1 }, 'either "delayMs" or "at"'],
+      [{ at: new Date(Number.NaN) }, 'a valid Date'],
+      [{ attributes: { 'a b': 1 } }, 'attributes'],
+      [{ attributes: many }, 'ctx.setAttributes'],
+      [{ priority: 0.5 }, 'priority'],
+    ])
+      await expect(app.send(Job, {}, options)).rejects.toThrow(problem);
+    await expect(app.call(Job, {})).rejects.toThrow('a chunk is not JSON');
+    expect(() => agent('a', { offers: [Job], perKey: { key: 'usr', concurrency: 1 } }, () => {})).toThrow('has no such field');
+    expect(() => agent('a', { offers: [Job], perKey: { key: 'user' } }, () => {})).toThrow('needs "concurrency"');
+  });
+});
+
+describe('under crashes and failed commits', () => {
+  const options = { seeds: scaled(25, 1000), faults: { crashes: 6, storageErrors: 3 } };
+
+  it('a live reader ends with the exact text, although each attempt writes another', async () => {
+    let discards = 0;
+    const chat = agent('chat', { offers: [Job], maxAttempts: 50 }, async (_, ctx) => {
+      let text = '';
+      const write = (chunk) => ((text += chunk), ctx.write(chunk));
+      for (const turn of range(3)) {
+        await write(`[${turn}`);
+        // Like a model, it answers differently each time.
+        const answer = await ctx.step('model', async () => {
+          const tokens = range(4).map(() => `${Math.random()} `);
+          for (const token of tokens) await ctx.write(token);
+          return tokens.join('');
+        });
+        text += answer;
+        await write(']');
+        await ctx.sleep(10);
+      }
+      return text;
+    });
+    await simulateFleet(shop([chat]), options, async (app) => {
+      const read = async (id) => {
+        await app.send(Job, {}, { id });
+        const [text, events] = await Promise.all([app.stream(id).text(), Array.fromAsync(app.stream(id))]);
+        discards += events.filter(({ type }) => type === 'discard').length;
+        expect(text).toBe(await app.result(id));
+      };
+      await Promise.all(['a', 'b', 'c'].map(read));
+    });
+    expect(discards).toBeGreaterThan(0);
+  });
+
+  it('limits for a key, delays and detached children hold', async () => {
+    const parent = agent('parent', { offers: [Job] }, async ({ n }, ctx) => {
+      const { id } = await ctx.start(Ask, { user: `u${n % 2}`, n }, { delayMs: DAY });
+      await ctx.sleep(5);
+      return id;
+    });
+    const perKey = { key: 'user', concurrency: 1, rateLimit: { max: 1, perMs: 60_000 } };
+    const child = agent('child', { offers: [Ask], perKey }, async (_, ctx) => (await ctx.currentTime(), ctx.now));
+    await simulateFleet(shop([parent, child]), options, async (app) => {
+      const from = app.now;
+      const ids = await Promise.all(range(6).map((n) => app.call(Job, { n })));
+      const times = await Promise.all(ids.map((id) => app.result(id)));
+      await app.settled();
+      expect((await app.status()).agents[1]).toMatchObject({ done: 6, suspended: 0, waiting: 0 });
+      for (const user of [0, 1]) {
+        const own = times.filter((_, n) => n % 2 === user).toSorted((a, b) => a - b);
+        expect(own[0]).toBeGreaterThanOrEqual(from + DAY);
+        expect(Math.min(own[1] - own[0], own[2] - own[1])).toBeGreaterThanOrEqual(60_000);
+      }
+    });
+  });
+});
+
+describe('over days', () => {
+  it('a chosen id is taken until its result expires, and its view and stream go with that', async () => {
+    const keys = [];
+    const job = agent('job', { offers: [Job] }, async (_, ctx) => {
+      await ctx.step('charge', ({ idempotencyKey }) => keys.push(idempotencyKey));
+      await ctx.write(`run ${keys.length}`);
+      await ctx.sleep(3 * DAY);
+    });
+    await simulateFleet(shop([job]), { faults: false }, async (app) => {
+      const send = () => app.send(Job, {}, { id: 'order', attributes: { customer: 'acme' } });
+      for (const days of [2, 1.5, 0]) {
+        await send();
+        await app.advance(days * DAY);
+      }
+      expect(await app.stream('order').text()).toBe('run 1');
+      await app.advance(DAY);
+      await expect(app.describe('order')).rejects.toMatchObject({ code: 'not-found' });
+      expect(await app.find({ attributes: { customer: 'acme' } })).toEqual({ messages: [], next: null });
+      await send();
+      expect(await app.stream('order').text()).toBe('run 2');
+      expect(new Set(keys).size).toBe(2);
+    });
+  });
+
+  it('a burst that never pauses is handled after maxWaitMs', async () => {
+    const handled = [];
+    const search = agent('search', { inputs: [Job], debounce: { ms: 1000, maxWaitMs: 2200 } }, ({ n }) => handled.push(n));
+    await simulateFleet(shop([search]), { faults: false }, async (app) => {
+      for (const n of range(8)) {
+        await app.send(Job, { key: 'k', n });
+        if (n === 2) app.crash();
+        await app.advance(500);
+      }
+      await app.settled();
+    });
+    expect(handled).toEqual([4, 7]);
+  });
+});
