@@ -2,4 +2,17 @@
 
 // # AI SDK
 export { durable, type ModelSettings } from './features/llm/ai-sdk/durable.ts';
-export { currentStep, type DurableOptions } from './features/llm/index.ts';
+export { chatAgent } from './features/llm/ai-sdk/chat.ts';
+
+// # Models and chats
+export {
+  type ChatAgent,
+  type ChatFleet,
+  chatHandler,
+  type ChatHandlerOptions,
+  type ChatLimits,
+  type ChatMessage,
+  currentStep,
+  type DurableOptions,
+  type PerTurn,
+} from './features/llm/index.ts';

@@ -2,4 +2,17 @@
 
 // # OpenAI Agents SDK
 export { durableRun, type DurableRunOptions } from './features/llm/openai-agents/durable-run.ts';
-export { currentStep, type DurableOptions } from './features/llm/index.ts';
+export { chatAgent } from './features/llm/openai-agents/chat.ts';
+
+// # Models and chats
+export {
+  type ChatAgent,
+  type ChatFleet,
+  chatHandler,
+  type ChatHandlerOptions,
+  type ChatLimits,
+  type ChatMessage,
+  currentStep,
+  type DurableOptions,
+  type PerTurn,
+} from './features/llm/index.ts';

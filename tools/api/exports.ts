@@ -20,7 +20,7 @@ const parsed = new Map<string, ts.SourceFile>();
 /** The names in the file's `export { ... } from` statements and behind its `export * from`, in their order and each once. */
 export function exportsOf(path: string): readonly Export[] {
   const { statements, text } = parse(path);
-  const entryPoint = /^\/\*\* `(skein\/\w+)`/.exec(text)?.[1];
+  const entryPoint = /^\/\*\* `(skein\/[\w-]+)`/.exec(text)?.[1];
   let section = '';
   const all = statements.flatMap((statement) => {
     if (ts.isExportDeclaration(statement) && statement.exportClause === undefined && !statement.isTypeOnly)

@@ -1,4 +1,6 @@
 /** The API reference as Markdown. */
+import { existsSync } from 'node:fs';
+import { dirname, join } from 'node:path';
 import ts from 'typescript-classic';
 import { type Export, exportsOf } from './exports.ts';
 
@@ -11,7 +13,7 @@ const INTRODUCTION = `# API reference
 
 <!-- Generated from TSDoc by \`npm run generate\`. Do not edit. -->
 
-An entry point loads only what its capability needs. Each one also exports the [contracts](#contracts) and [errors](#errors).
+An entry point loads only what its capability needs. Each one but the adapters also exports the [contracts](#contracts) and [errors](#errors).
 
 | Entry point | Exports |
 |---|---|
@@ -21,7 +23,9 @@ An entry point loads only what its capability needs. Each one also exports the [
 | \`skein/memory\` | [Memory](#memory) |
 | \`skein/mesh\` | The [mesh](#mesh) |
 | \`skein/runs\` | [Runs](#runs) and [goals](#goals) |
-| \`skein\` | Everything on this page except the decision blocks |
+| \`skein\` | Everything on this page except the decision blocks and the adapters |
+| \`skein/ai-sdk\` | The adapter for the [AI SDK](#ai-sdk), and [chats](#models-and-chats) |
+| \`skein/openai-agents\` | The adapter for the [OpenAI Agents SDK](#openai-agents-sdk), and [chats](#models-and-chats) |
 | \`skein/decide\` | [Decision blocks](#decision-blocks) |
 
 The package also has \`skein/checks\`, with parsers and import graphs for the programs of a [goal](../guides/goals.md); \`skein/delegation\`, the built-in goals; and \`skein/cli\`, which runs the CLI inside your process.`;
@@ -36,7 +40,10 @@ const TAG_LABELS: Readonly<Record<string, string>> = {
 export function apiPage(entry: string, deprecatedEntry: string, ...otherEntries: readonly string[]): string {
   const deprecated = exportsOf(deprecatedEntry).map(({ name }) => name);
   const current = exportsOf(entry).filter(({ name }) => !deprecated.includes(name));
-  const sections = Map.groupBy([...current, ...otherEntries.flatMap(exportsOf)], ({ section }) => section);
+  const sections = Map.groupBy(
+    [...current, ...otherEntries.flatMap(exportsOf), ...adapterExports(entry)],
+    ({ section }) => section,
+  );
   const titles = [...sections.keys(), 'Deprecated'];
   return `${[
     INTRODUCTION,
@@ -49,6 +56,18 @@ export function apiPage(entry: string, deprecatedEntry: string, ...otherEntries:
       .map((name) => `\`${name}\``)
       .join(', ')}.`,
   ].join('\n\n')}\n`;
+}
+
+/** The root does not export them, because each needs its SDK. What both export is listed once. */
+function adapterExports(entry: string): readonly Export[] {
+  const paths = ['ai-sdk.ts', 'openai-agents.ts'].map((name) => join(dirname(entry), name));
+  const [first = [], second = []] = paths.filter((path) => existsSync(path)).map((path) => exportsOf(path));
+  const isIn = (list: readonly Export[], { section }: Export): boolean => list.some((one) => one.section === section);
+  const shared = first.filter((one) => isIn(second, one));
+  return [
+    ...[...first, ...second].filter((one) => !isIn(shared, one)),
+    ...shared.map((one) => ({ ...one, entryPoint: `${one.entryPoint}\` or \`${second[0]!.entryPoint}` })),
+  ];
 }
 
 function importHint({ entryPoint }: Export): readonly string[] {

@@ -4,12 +4,15 @@
  */
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { checkArgument, checkOptions, is, type Json, messageOf, type OptionRule, SkeinError } from '../../core/kernel/index.ts';
+import type { ApprovalRequest } from '../flow/approval-store.ts';
 import type { AgentContext, Step, StepOptions } from '../flow/context.ts';
 import { aiUsage, type ModelUsage, type TokenPrice } from '../flow/usage.ts';
 import { encodeValue } from '../flow/values.ts';
 import { isModelRetryable, isToolRetryable, notRetried, STEP_DEFAULTS } from './retries.ts';
 
 const CHARS_PER_TOKEN = 4;
+const REASON_CHARS_MAX = 400;
+const SHOWN_OUTPUT_CHARS_MAX = 1_000_000;
 const NAME_CHARS_MAX = 100; // twice this fits into a step's name
 
 /** How model and tool calls run. */
@@ -24,13 +27,10 @@ export interface DurableOptions {
   readonly toolSteps?: Readonly<Record<string, StepOptions | false>>;
 }
 
-export type Verdict = { readonly allowed: true } | { readonly allowed: false; readonly reason: string };
-
 /** The part of a handler's context that the adapters use. */
-export type DurableContext = Pick<AgentContext, 'step' | 'spend'> & {
-  readonly write?: (chunk: Json) => Promise<void>;
-  readonly authorize?: (tool: string, input: Json, options: { approval?: string }) => Promise<Verdict>;
-};
+export type DurableContext = Pick<AgentContext, 'step' | 'spend' | 'write' | 'authorize' | 'message'>;
+
+type Verdict = Awaited<ReturnType<AgentContext['authorize']>>;
 
 /** One attempt at a model call. */
 export interface ModelAttempt {
@@ -73,6 +73,8 @@ export const DURABLE_RULES: Readonly<Record<keyof DurableOptions, OptionRule>> =
 };
 
 const toolSteps = new AsyncLocalStorage<Step>();
+/** By context: the number of calls that were authorized. */
+const authorizations = new WeakMap<object, number>();
 const warned = new Set<string>();
 
 /**
@@ -88,11 +90,16 @@ export function currentStep(): Step {
   throw new SkeinError('not-in-step', 'currentStep() works only in a tool that runs as a step of a durable agent');
 }
 
+/** Whether this is the request behind a `tool-approval-request` chunk. False if a policy asks too: that is for an operator to decide. */
+export function isRequestOf({ correlation, reason, data }: ApprovalRequest, messageId: string, approvalId: string): boolean {
+  const isFromTool = reason === (data as { readonly approval?: unknown } | null)?.approval;
+  return correlation === messageId && isFromTool && reason.endsWith(` [call ${approvalId.slice(messageId.length + 1)}]`);
+}
+
 export class DurableCalls {
   readonly streams: boolean;
   readonly #ctx: DurableContext;
   readonly #options: DurableOptions;
-  #approvals = 0;
 
   constructor(owner: string, ctx: DurableContext, options: DurableOptions) {
     checkArgument(owner, 'ctx', ctx, aContext);
@@ -134,15 +141,17 @@ export class DurableCalls {
   async authorize(call: ToolCall, { approval, denial }: { approval?: string | undefined; denial?: string }): Promise<Verdict> {
     const { id: toolCallId, name } = call;
     const input = toJson(call.input);
-    const approvalId = `${toolCallId}#${(this.#approvals += 1)}`;
+    const number = (authorizations.get(this.#ctx) ?? 0) + 1;
+    authorizations.set(this.#ctx, number);
+    const approvalId = `${this.#ctx.message.id}-${number}`;
     const request = { type: 'tool-approval-request', approvalId, toolCallId };
     void this.#write({ type: 'tool-input-available', toolCallId, toolName: name, input, dynamic: call.isDynamic });
     if (approval !== undefined) void this.#write({ ...request, reason: approval });
+    const shortened =
+      approval !== undefined && approval.length > REASON_CHARS_MAX ? `${approval.slice(0, REASON_CHARS_MAX)}…` : approval;
+    const options = shortened === undefined ? {} : { approval: `${shortened.toWellFormed()} [call ${number}]` };
     const verdict: Verdict =
-      denial === undefined
-        ? ((await this.#ctx.authorize?.(name, input, approval === undefined ? {} : { approval })) ??
-          (approval === undefined ? { allowed: true } : { allowed: false, reason: 'nobody can approve it' }))
-        : { allowed: false, reason: denial };
+      denial === undefined ? await this.#ctx.authorize(name, input, options) : { allowed: false, reason: denial };
     if (verdict.allowed && approval === undefined) return verdict;
     if (approval === undefined) void this.#write({ ...request, isAutomatic: true });
     const reason = verdict.allowed ? undefined : verdict.reason;
@@ -175,12 +184,17 @@ export class DurableCalls {
       void this.#write({ type: 'tool-output-error', toolCallId, errorText: messageOf(error) });
       throw error;
     }
-    void this.#write({ type: 'tool-output-available', toolCallId, output: output ?? null });
+    const isShown = !this.streams || JSON.stringify(toJson(output)).length <= SHOWN_OUTPUT_CHARS_MAX;
+    const shown = isShown
+      ? (output ?? null)
+      : `The output has more than ${SHOWN_OUTPUT_CHARS_MAX} characters, so only the model gets it.`;
+    void this.#write({ type: 'tool-output-available', toolCallId, output: shown });
     return output;
   }
 
-  async #write(chunk: string | object): Promise<void> {
-    if (this.streams && chunk !== '') await this.#ctx.write?.(typeof chunk === 'string' ? chunk : toJson(chunk));
+  /** Throws rather than rejects, so the promise need not be awaited. */
+  #write(chunk: string | object): Promise<void> {
+    return this.streams && chunk !== '' ? this.#ctx.write(typeof chunk === 'string' ? chunk : toJson(chunk)) : Promise.resolve();
   }
 
   #priceOf(model: string): TokenPrice | undefined {

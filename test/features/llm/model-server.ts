@@ -21,16 +21,16 @@ export function shop({ messages }) {
  */
 export async function modelServer(script = shop) {
   const requests = [];
-  const server = createServer(async (request, response) => {
+  const reply = async (request, response) => {
     const body = await json(request);
     const number = requests.push(body);
-    const { text = '', calls = [], status = 200, usage = USAGE, cut, hold } = await script(body, number);
+    const { text = '', calls = [], status = 200, usage = USAGE, cut, hold } = script(body, number);
     response.writeHead(status, { 'content-type': status === 200 && body.stream ? 'text/event-stream' : 'application/json' });
     if (status !== 200) return response.end(JSON.stringify({ error: { message: `status ${status} for key sk-secret` } }));
     const head = { id: `response-${number}`, created: 1, model: body.model };
-    const toolCalls = calls.map(([name, input], index) => ({
+    const toolCalls = calls.map(([name, input, id], index) => ({
       index,
-      id: `call_${number}_${index}`,
+      id: id ?? `call_${number}_${index}`,
       type: 'function',
       function: { name, arguments: typeof input === 'string' ? input : JSON.stringify(input) },
     }));
@@ -51,8 +51,9 @@ export async function modelServer(script = shop) {
     if (calls.length > 0) await send({ role: 'assistant', tool_calls: toolCalls });
     await send({}, { finish_reason: reason }, { usage });
     return response.end('data: [DONE]\n\n');
-  });
+  };
+  const server = createServer((request, response) => void reply(request, response));
   await once(server.listen(0, '127.0.0.1'), 'listening');
-  onTestFinished(() => void server.close().closeAllConnections());
+  onTestFinished(() => server.close().closeAllConnections());
   return { url: `http://127.0.0.1:${server.address().port}/v1`, requests };
 }

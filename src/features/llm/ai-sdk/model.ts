@@ -112,7 +112,8 @@ function chunksOf(part: Content): (string | object)[] {
   return [];
 }
 
-function withoutType<T extends { type: string }>({ type: _, ...fields }: T): Omit<T, 'type'> {
+function withoutType<T extends { type: string }>(part: T): Omit<T, 'type'> {
+  const { type: _, ...fields } = part;
   return fields;
 }
 

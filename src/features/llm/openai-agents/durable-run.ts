@@ -69,7 +69,7 @@ export async function durableRun<A extends AnyAgent>(
     typeof model === 'string' ? model : durableModel(calls, model, name);
 
   const wrapTool = (tool: Tool): Tool => {
-    if (tool.type === 'hosted_tool') return tool;
+    if (tool.type === 'hosted_tool' && tool.providerData?.execution !== 'client') return tool;
     if (tool.type !== 'function' || 'on' in tool) throw asFinal(new InvalidOptionError(whyUnsupported(tool)));
     const overrides: Pick<FunctionTool, 'needsApproval' | 'invoke'> = {
       async needsApproval(run, args, id = '') {
@@ -87,6 +87,8 @@ export async function durableRun<A extends AnyAgent>(
   const wrapAgent = (own: AnyAgent): AnyAgent => {
     const known = agents.get(own);
     if (known !== undefined) return known;
+    if ('capabilities' in own)
+      throw asFinal(new InvalidOptionError(`the tools of the sandbox agent ${own.name} cannot run as steps; use an Agent`));
     const wrapped = Object.create(own) as AnyAgent;
     agents.set(own, wrapped);
     wrapped.model = wrapModel(own.model, own.name);

@@ -365,16 +365,18 @@ export const SETUP: Commands = {
     argumentsMax: 0,
     summary: 'Write a commented skein.yaml, or a starter fleet',
     description: [
-      'Writes `skein.yaml` with the default limits, and the detected checks as comments. The file is optional. Outside a git repository, or with `--fleet`, writes a starter `fleet.ts` instead. An existing file is never overwritten.',
+      'Writes `skein.yaml` with the default limits, and the detected checks as comments. The file is optional. Outside a git repository, or with `--fleet`, writes a starter `fleet.ts` instead. With `--chat`, writes a chat application with a page, which runs on a scripted model or on any OpenAI-compatible endpoint. An existing file is never overwritten.',
     ],
     flags: {
       print: { type: 'boolean', help: 'Print the file instead of writing it' },
       fleet: { type: 'boolean', help: 'Write a starter `fleet.ts` instead' },
+      chat: { type: 'boolean', help: 'Write a chat application instead' },
     },
     examples: [
       ['skein init', 'Write the file'],
       ['skein init --print', 'Preview it'],
       ['skein init --fleet', 'Write a fleet that needs no API key and no git'],
+      ['skein init --chat', 'Write a durable chat that needs no API key'],
     ],
     guide: 'reference/skein-yaml.md',
     load: () => import('../run/commands/init.ts'),

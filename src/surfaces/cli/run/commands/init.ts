@@ -13,6 +13,7 @@ const LINES_MAX = 40; // a person reads the first ones; --print has all
 
 export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode | Reply> {
   const writeStarter = async (): Promise<ExitCode> => (await import('../../fleet/starter.ts')).writeStarter(flags, surface);
+  if (flags.on('chat')) return (await import('../../fleet/chat-starter.ts')).writeChatStarter(flags, surface);
   if (flags.on('fleet')) return writeStarter();
   const json = wantsJson(surface, flags.on('json'));
   const opened = await surface.openFleet(surface.cwd);

@@ -1,0 +1,46 @@
+/** A chat agent that runs the AI SDK's tool loop. */
+import { type ModelMessage, ToolLoopAgent, type ToolLoopAgentSettings, type ToolSet } from 'ai';
+import { checkArgument, InvalidOptionError } from '../../../core/kernel/index.ts';
+import { asFinal } from '../../flow/failures.ts';
+import { type ChatAgent, type ChatLimits, defineChat, type PerTurn } from '../chat/turns.ts';
+import { DURABLE_RULES, type DurableOptions } from '../durable-calls.ts';
+import { durable, someSettings } from './durable.ts';
+
+/**
+ * Defines an agent that holds conversations, from the settings of a `ToolLoopAgent`. Each turn runs as with `durable`. The history is
+ * the agent's state for each chat. Serve it with `chatHandler`.
+ *
+ * @throws InvalidOptionError if an option is invalid, or its budget is in dollars and there is no `price`.
+ * @example
+ * const support = chatAgent('support', { model, instructions, tools: { refund } }, { price, budget: { usd: 5 } });
+ */
+export function chatAgent<Tools extends ToolSet = {}>(
+  name: string,
+  settings: PerTurn<ToolLoopAgentSettings<never, Tools>>,
+  options: DurableOptions & ChatLimits = {},
+): ChatAgent {
+  if (typeof settings !== 'function') checkArgument('chatAgent', 'settings', settings, someSettings);
+  return defineChat<ModelMessage, DurableOptions>(name, options, {
+    rules: DURABLE_RULES,
+    item: (role, content) => ({ role, content }),
+    async answer(messages, message, ctx, own) {
+      const given: unknown = typeof settings === 'function' ? await settings(message, ctx) : settings;
+      const agent = new ToolLoopAgent(durable(ctx, given as ToolLoopAgentSettings, own));
+      const { text, responseMessages: items } = await agent.generate({ messages });
+      const unanswered = findUnanswered(items);
+      if (unanswered === undefined) return { text, items };
+      const problem = `the call of the tool ${unanswered} has no result; a chat agent's tools need "execute", and its model enough output tokens`;
+      throw asFinal(new InvalidOptionError(problem));
+    },
+  });
+}
+
+/** A history with such a call would be refused in every later turn. */
+function findUnanswered(messages: readonly ModelMessage[]): string | undefined {
+  const open = new Map<string, string>();
+  for (const { content } of messages)
+    for (const part of typeof content === 'string' ? [] : content)
+      if (part.type === 'tool-call') open.set(part.toolCallId, part.toolName);
+      else if (part.type === 'tool-result') open.delete(part.toolCallId);
+  return open.values().next().value;
+}

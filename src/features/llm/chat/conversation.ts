@@ -1,0 +1,195 @@
+/** One user's chat, as seen from outside the fleet. Its turns are the messages that have its key as an attribute. */
+import { randomUUID } from 'node:crypto';
+import { sha256Hex } from '../../../core/kernel/index.ts';
+import type { Contract } from '../../../core/protocol/index.ts';
+import type { Flow } from '../../flow/open.ts';
+import { isRequestOf } from '../durable-calls.ts';
+import type { ChatMessage, UnfinishedTurn } from './turns.ts';
+import { type EndState, partsOf, type UiChunk, UiChunks, type UiPart } from './ui-chunks.ts';
+
+const PERSON_CHARS_MAX = 100;
+const PAGE_TURNS = 32;
+const PROMPT_WAIT_MS = 500;
+
+/** An open fleet, or a client from `connectFleet`. */
+export type ChatFleet = Pick<Flow, 'stream' | 'describe' | 'find' | 'cancel' | 'approvals' | 'approve' | 'reject'> & {
+  send(contract: Contract<ChatMessage, string>, data: ChatMessage, options: object): Promise<{ readonly id: string }>;
+};
+
+export type TurnInfo = Awaited<ReturnType<Flow['describe']>>;
+
+export interface UiMessage {
+  readonly id: string;
+  readonly role: 'user' | 'assistant';
+  readonly parts: readonly UiPart[];
+}
+
+export class Conversation {
+  readonly fleet: ChatFleet;
+  readonly #contract: Contract<ChatMessage, string>;
+  readonly #user: string;
+  readonly #key: string;
+
+  constructor(fleet: ChatFleet, contract: Contract<ChatMessage, string>, user: string, chatId: string) {
+    this.fleet = fleet;
+    this.#contract = contract;
+    this.#user = user;
+    this.#key = sha256Hex(JSON.stringify([contract.type, user, chatId])).slice(0, 40);
+  }
+
+  async latest(): Promise<TurnInfo | undefined> {
+    for await (const turn of this.#turns(1)) return turn;
+    return undefined;
+  }
+
+  /**
+   * Stops the open turn and starts another, unless the message is a repeat: then it returns the id of its first turn. An `edit` and a
+   * `regenerate` take the place of the earlier turn with this `messageId`, and of all later ones.
+   */
+  async send(messageId: string, text: string, kind: 'new' | 'edit' | 'regenerate'): Promise<string> {
+    const digest = sha256Hex(JSON.stringify([this.#key, messageId, text])).slice(0, 40);
+    const replaces = kind !== 'new';
+    const name = `chat-${replaces ? randomUUID() : digest}`;
+    const unfinished: UnfinishedTurn[] = [];
+    for await (const turn of this.#turns(1)) {
+      if (kind !== 'regenerate' && unfinished.length === 0 && turn.attributes.digest === digest) return turn.id;
+      if (turn.state === 'completed') break;
+      if (isOpen(turn)) {
+        const earlier = await this.fleet.describe(name).catch(undefinedIfMissing);
+        if (earlier !== undefined) return earlier.id;
+        await this.fleet.cancel(turn.id);
+      }
+      const summary = await this.#summarize(turn);
+      if (summary === null) break;
+      unfinished.unshift(summary);
+    }
+    const identity = { messageId, ...(replaces && { replaces }) };
+    const data = { chat: this.#key, user: this.#user, text, ...identity, ...(unfinished.length > 0 && { unfinished }) };
+    return (await this.fleet.send(this.#contract, data, { id: name, attributes: { chat: this.#key, digest, ...identity } })).id;
+  }
+
+  async stop(): Promise<boolean> {
+    const turn = await this.latest();
+    return turn !== undefined && (await this.fleet.cancel(turn.id));
+  }
+
+  /** The id of the fleet's request for an approval that a tool of this turn has asked its user for, if it is open. */
+  async requestFor(turnId: string, approvalId: string): Promise<string | undefined> {
+    return (await this.fleet.approvals()).find((request) => isRequestOf(request, turnId, approvalId))?.id;
+  }
+
+  /** False if that approval is not open. */
+  async decide(turnId: string, approvalId: string, approved: boolean, comment: string | undefined): Promise<boolean> {
+    const id = await this.requestFor(turnId, approvalId);
+    if (id === undefined) return false;
+    const by =
+      this.#user.length <= PERSON_CHARS_MAX ? this.#user.toWellFormed() : `sha256:${sha256Hex(this.#user.toWellFormed())}`;
+    try {
+      await this.fleet[approved ? 'approve' : 'reject'](id, { by, ...(comment !== undefined && { comment }) });
+      return true;
+    } catch (error) {
+      if ((await this.requestFor(turnId, approvalId)) === undefined) return false; // somebody else was faster
+      throw error;
+    }
+  }
+
+  /** The messages of the turns that the fleet still keeps, without the answer of an open turn. */
+  async messages(): Promise<UiMessage[]> {
+    const [all, turns]: [TurnInfo[], TurnInfo[]] = [[], []];
+    for await (const turn of this.#turns(PAGE_TURNS)) all.unshift(turn);
+    for (const turn of all) {
+      const { messageId, replaces } = turn.attributes;
+      const from = replaces === true ? turns.findIndex(({ attributes }) => attributes.messageId === messageId) : -1;
+      if (from >= 0) turns.length = from;
+      turns.push(turn);
+    }
+    const messages: UiMessage[] = [];
+    for (let start = 0; start < turns.length; start += PAGE_TURNS) {
+      const page = turns.slice(start, start + PAGE_TURNS).map((turn) => this.#messagesOf(turn));
+      // oxlint-disable-next-line no-await-in-loop -- a bounded number of streams at a time
+      messages.push(...(await Promise.all(page)).flat());
+    }
+    return messages;
+  }
+
+  /** Newest first. */
+  async *#turns(limit: number): AsyncGenerator<TurnInfo> {
+    let cursor: string | undefined;
+    do {
+      // oxlint-disable-next-line no-await-in-loop -- page by page
+      const page = await this.fleet.find({ attributes: { chat: this.#key }, limit, ...(cursor !== undefined && { cursor }) });
+      yield* page.messages.filter(({ type }) => type === this.#contract.type);
+      cursor = page.next ?? undefined;
+    } while (cursor !== undefined);
+  }
+
+  async #messagesOf(turn: TurnInfo): Promise<UiMessage[]> {
+    const { text, chunks } = isOpen(turn) ? { text: await this.#promptOf(turn), chunks: [] } : await this.read(turn.id);
+    const parts = partsOf(chunks);
+    const question: UiMessage = {
+      id: String(turn.attributes.messageId),
+      role: 'user',
+      parts: [{ type: 'text', text: text ?? '' }],
+    };
+    return [
+      ...(text === undefined ? [] : [question]),
+      ...(parts.length === 0 ? [] : [{ id: turn.id, role: 'assistant', parts } as const]),
+    ];
+  }
+
+  /** Undefined if the turn has not started. */
+  async #promptOf({ id, state }: TurnInfo): Promise<string | undefined> {
+    const signal = state === 'queued' ? AbortSignal.timeout(PROMPT_WAIT_MS) : undefined;
+    try {
+      for await (const event of this.fleet.stream(id, signal && { signal }))
+        if (event.type === 'chunk' && isPrompt(event.data)) return (event.data as UiChunk).text;
+    } catch (error) {
+      if (signal?.aborted !== true) throw error;
+    }
+    return undefined;
+  }
+
+  /** Waits for the end of the turn. */
+  async read(id: string): Promise<{ text: string | undefined; chunks: UiChunk[]; state: EndState }> {
+    let kept: { readonly part: number; readonly data: unknown }[] = [];
+    let state: EndState = 'failed';
+    for await (const event of this.fleet.stream(id))
+      if (event.type === 'chunk') kept.push(event);
+      else if (event.type === 'discard') kept = kept.filter(({ part }) => part !== (event.part ?? part));
+      else ({ state } = event);
+    const ui = new UiChunks();
+    const chunks = [...kept.flatMap(({ data, part }) => ui.chunk(data, part)), ...ui.end(state)];
+    return { text: (kept.find(({ data }) => isPrompt(data))?.data as UiChunk | undefined)?.text, chunks, state };
+  }
+
+  /** Null if the turn has completed after all. */
+  async #summarize(turn: TurnInfo): Promise<UnfinishedTurn | null> {
+    const { text, chunks, state } = await this.read(turn.id);
+    const parts = partsOf(chunks);
+    if (state === 'completed') return null;
+    const identity = { id: turn.id, messageId: String(turn.attributes.messageId), replaces: turn.attributes.replaces === true };
+    // A text that the model has refused, for example as too long, would make every later turn fail too.
+    if (text === undefined || (state === 'failed' && !parts.some((part) => 'toolCallId' in part))) return identity;
+    const ending = state === 'failed' ? '[This answer failed here.]' : '[The user stopped this answer here.]';
+    return { ...identity, exchange: { text, answer: [...parts.flatMap(summarizePart), ending].join('\n') } };
+  }
+}
+
+export function isOpen({ state }: TurnInfo): boolean {
+  return state !== 'completed' && state !== 'failed' && state !== 'cancelled';
+}
+
+function isPrompt(data: unknown): boolean {
+  return (data as UiChunk | null)?.type === 'user';
+}
+
+/** A tool's output is left out: it is not the assistant's text, and its size may be why the turn failed. */
+function summarizePart({ type, text, toolName = type.slice('tool-'.length), toolCallId, input, state }: UiPart): string[] {
+  if (toolCallId === undefined) return type === 'text' ? [text!] : [];
+  const outcome = { 'output-available': 'has run', 'output-denied': 'was denied' }[state!] ?? 'has not finished';
+  return [`[The tool call ${String(toolName)} ${JSON.stringify(input)} ${outcome}.]`];
+}
+
+function undefinedIfMissing(error: unknown): undefined {
+  if ((error as { code?: unknown } | null)?.code !== 'not-found') throw error;
+}

@@ -1,0 +1,97 @@
+/** The answer of one turn as server-sent events. The response ends with the turn, or where the user has to approve a tool call. */
+import { setTimeout as sleep } from 'node:timers/promises';
+import type { Conversation } from './conversation.ts';
+import { type UiChunk, UiChunks } from './ui-chunks.ts';
+
+const KEEP_ALIVE_MS = 15_000;
+const POLL_MS = { first: 10, max: 2_000 };
+const HEADERS = {
+  'content-type': 'text/event-stream',
+  'cache-control': 'no-store, no-transform',
+  'x-accel-buffering': 'no',
+  'x-vercel-ai-ui-message-stream': 'v1',
+};
+const RESTARTED = { type: 'error', errorText: 'The answer was started again. Reload the page when it has finished.' };
+
+const encoder = new TextEncoder();
+
+export interface TurnReading {
+  readonly turnId: string;
+  /** The approval at which the page's last response has ended. It gets only what follows. */
+  readonly after?: string;
+}
+
+export function turnResponse(conversation: Conversation, reading: TurnReading, isEnded = false): Response {
+  const closed = new AbortController();
+  const batches = (isEnded ? endedTurn : liveTurn)(conversation, reading, closed.signal);
+  let keepAlive: NodeJS.Timeout;
+  const close = (): void => {
+    clearInterval(keepAlive);
+    closed.abort();
+  };
+  const body = new ReadableStream<Uint8Array>({
+    start(controller) {
+      const ping = (): unknown => controller.desiredSize! > 0 && controller.enqueue(encoder.encode(':\n\n'));
+      keepAlive = setInterval(ping, KEEP_ALIVE_MS).unref();
+    },
+    async pull(controller) {
+      try {
+        const { done, value } = await batches.next();
+        const events = done === true ? ['[DONE]'] : value.map((chunk) => JSON.stringify(chunk));
+        controller.enqueue(encoder.encode(events.map((data) => `data: ${data}\n\n`).join('')));
+        if (done !== true) return;
+        controller.close();
+      } catch (error) {
+        controller.error(error); // the page sees a broken connection, and resumes
+      }
+      close();
+    },
+    cancel() {
+      close();
+      batches.return(undefined).catch(() => {});
+    },
+  });
+  return new Response(body, { headers: HEADERS });
+}
+
+/** Without what was discarded, so that it also works after any kind of retry. */
+async function* endedTurn(conversation: Conversation, { turnId }: TurnReading): AsyncGenerator<UiChunk[]> {
+  yield [{ type: 'start', messageId: turnId }, ...(await conversation.read(turnId)).chunks];
+}
+
+async function* liveTurn(conversation: Conversation, reading: TurnReading, signal: AbortSignal): AsyncGenerator<UiChunk[]> {
+  const { turnId, after } = reading;
+  yield [{ type: 'start', messageId: turnId }];
+  const ui = new UiChunks();
+  const events = conversation.fleet.stream(turnId, { signal })[Symbol.asyncIterator]();
+  let isSkipping = after !== undefined;
+  /* oxlint-disable no-await-in-loop -- event by event */
+  for (let next = events.next(); ;) {
+    const { done, value: event } = await next;
+    if (done === true) throw new Error(`the stream of the message ${turnId} has closed before its end`);
+    if (event.type === 'end') return yield ui.end(event.state);
+    const chunks = event.type === 'chunk' ? ui.chunk(event.data, event.part) : ui.discard(event.part);
+    if (chunks === null) return yield [RESTARTED];
+    const last = chunks.at(-1);
+    const asked = last?.type === 'tool-approval-request' && last.isAutomatic !== true ? last.approvalId! : undefined;
+    next = events.next();
+    next.catch(() => {}); // the reader may leave before it is awaited
+    if (isSkipping) isSkipping = asked !== after;
+    else if (asked !== undefined) {
+      const isWaiting = await waitsForUser(() => conversation.requestFor(turnId, asked), next);
+      yield chunks;
+      if (isWaiting) return;
+    } else if (chunks.length > 0) yield chunks;
+  }
+  /* oxlint-enable no-await-in-loop */
+}
+
+/** The chunk is written before the request is stored, and the policy may deny the call or ask an operator first. */
+async function waitsForUser(findRequest: () => Promise<unknown>, nextEvent: Promise<unknown>): Promise<boolean> {
+  const hasMoved = nextEvent.then(() => true);
+  /* oxlint-disable no-await-in-loop -- polling */
+  for (let ms = POLL_MS.first; !(await Promise.race([hasMoved, sleep(ms, false)])); ms = Math.min(2 * ms, POLL_MS.max))
+    if ((await findRequest()) !== undefined) return true;
+  /* oxlint-enable no-await-in-loop */
+  return false;
+}

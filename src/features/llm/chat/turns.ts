@@ -1,0 +1,114 @@
+/** A chat agent for any SDK: one message is one turn, and the conversation is the state of its ordering key. */
+import { Type } from 'typebox';
+import { checkArgument, checkOptions, InvalidOptionError, is, type OptionRule } from '../../../core/kernel/index.ts';
+import { type Contract, defineContract } from '../../../core/protocol/index.ts';
+import type { AgentContext } from '../../flow/context.ts';
+import { type Agent, agent, type AgentOptions } from '../../flow/open.ts';
+import type { DurableOptions } from '../durable-calls.ts';
+
+const CONCURRENCY = 1_024; // a turn mostly waits for its model
+
+/** One message to a chat agent. */
+export interface ChatMessage {
+  /** The conversation, which is the ordering key. */
+  readonly chat: string;
+  /** What the user says. */
+  readonly text: string;
+  /** Who says it. `chatHandler` sets it to what its `user` function returned. */
+  readonly user?: string;
+  /** @internal The page's id of the user's message. */
+  readonly messageId?: string;
+  /** @internal The turn takes the place of the one with the same `messageId`, and of all later ones. */
+  readonly replaces?: boolean;
+  /** @internal The turns before this one that were stopped or have failed, and so have committed nothing. */
+  readonly unfinished?: readonly UnfinishedTurn[];
+}
+
+export interface UnfinishedTurn extends Pick<ChatMessage, 'messageId' | 'replaces'> {
+  readonly id: string;
+  /** The user's text and a summary of the answer, unless the model need not know of the turn. */
+  readonly exchange?: { readonly text: string; readonly answer: string };
+}
+
+/** An agent that holds conversations. */
+export interface ChatAgent extends Agent {
+  /** What it offers. The result is the text of its last model call. */
+  readonly contract: Contract<ChatMessage, string>;
+}
+
+const AGENT_OPTIONS = ['budget', 'concurrency', 'rateLimit', 'waitingMax', 'breaker', 'scopes', 'placement', 'slo'] as const;
+
+/** The options of `agent` that a chat agent takes. `concurrency` defaults to 1,024. */
+export type ChatLimits = Pick<
+  AgentOptions<[], null>,
+  'budget' | 'concurrency' | 'rateLimit' | 'waitingMax' | 'breaker' | 'scopes' | 'placement' | 'slo'
+>;
+
+/** A value, or a function that makes it for each run of a turn's handler. */
+export type PerTurn<T> = T | ((message: ChatMessage, ctx: AgentContext) => T | Promise<T>);
+
+/** What differs between SDKs. `Item` is an entry of the SDK's history, and `O` are the adapter's options. */
+export interface ChatSdk<Item, O> {
+  readonly rules: Readonly<Record<string, OptionRule>>;
+  item(role: 'user' | 'assistant', text: string): Item;
+  answer(history: Item[], message: ChatMessage, ctx: AgentContext, options: O): Promise<{ text: string; items: Item[] }>;
+}
+
+interface Turn<Item> extends Pick<ChatMessage, 'messageId'> {
+  readonly id: string;
+  readonly items: readonly Item[];
+}
+
+export function chatContract(name: string): Contract<ChatMessage, string> {
+  const identity = { messageId: Type.Optional(Type.String()), replaces: Type.Optional(Type.Boolean()) };
+  const exchange = Type.Optional(Type.Object({ text: Type.String(), answer: Type.String() }));
+  const schema = Type.Object({
+    chat: Type.String({ minLength: 1, maxLength: 200 }),
+    text: Type.String({ minLength: 1 }),
+    user: Type.Optional(Type.String()),
+    ...identity,
+    unfinished: Type.Optional(Type.Array(Type.Object({ id: Type.String(), ...identity, exchange }))),
+  });
+  return defineContract(name, schema, { orderingKey: 'chat', result: Type.String() });
+}
+
+export function defineChat<Item, O extends DurableOptions>(
+  name: string,
+  options: O & ChatLimits,
+  sdk: ChatSdk<Item, O>,
+): ChatAgent {
+  checkArgument('chatAgent', 'name', name, is.matching(/^[a-z][a-z0-9-]*$/, 'lower-case letters, digits and hyphens'));
+  const owner = `chat agent ${name}`;
+  checkOptions(owner, options, { ...sdk.rules, ...Object.fromEntries(AGENT_OPTIONS.map((key) => [key, is.anything])) });
+  if (options.budget?.usd !== undefined && options.price === undefined)
+    throw new InvalidOptionError(
+      `${owner}: a budget in dollars needs "price", such as { inputPerMillion: 3, outputPerMillion: 15 }`,
+    );
+  const { limits = [], own = [] } = Object.groupBy(Object.entries(options), ([key]) => (key in sdk.rules ? 'own' : 'limits'));
+  const contract = chatContract(name);
+  const definition = { concurrency: CONCURRENCY, ...Object.fromEntries(limits), offers: [contract], state: [] as Turn<Item>[] };
+
+  const defined = agent(name, definition, async (message, ctx) => {
+    const turns = [...ctx.state];
+    const begin = (id: string, { messageId, replaces }: Pick<ChatMessage, 'messageId' | 'replaces'>, items: Item[]): void => {
+      // A retried dead letter is there already, as an unfinished turn, and must not remove the turns since then.
+      const from =
+        replaces !== true || turns.some((turn) => turn.id === id) ? -1 : turns.findIndex((turn) => turn.messageId === messageId);
+      if (from >= 0) turns.length = from;
+      turns.push({ id, ...(messageId !== undefined && { messageId }), items });
+    };
+    for (const { id, exchange, ...identity } of message.unfinished ?? [])
+      if (!turns.some((turn) => turn.id === id))
+        begin(id, identity, exchange ? [sdk.item('user', exchange.text), sdk.item('assistant', exchange.answer)] : []);
+    const items = [sdk.item('user', message.text)];
+    begin(ctx.message.id, message, items);
+    void ctx.write({ type: 'user', text: message.text });
+    const history = turns.flatMap((turn) => turn.items);
+    const answer = await sdk.answer(history, message, ctx as AgentContext, Object.fromEntries(own) as O);
+    // As plain JSON, so that the next state differs from this one only at its end.
+    items.push(...(JSON.parse(JSON.stringify(answer.items)) as Item[]));
+    ctx.setState(turns);
+    return answer.text;
+  });
+  return { ...defined, contract };
+}

@@ -1,0 +1,128 @@
+/** Turns a chat turn's stream into the AI SDK's UI message protocol (https://ai-sdk.dev/docs/ai-sdk-ui/stream-protocol). */
+
+export interface UiChunk {
+  readonly type: string;
+  readonly id?: string;
+  readonly delta?: string;
+  readonly text?: string;
+  readonly toolCallId?: string;
+  readonly toolName?: string;
+  readonly approvalId?: string;
+  readonly reason?: string;
+  readonly [field: string]: unknown;
+}
+
+export type EndState = 'completed' | 'failed' | 'cancelled';
+
+/** The cause is in the dead letter. It may name a key or an internal address, so a page does not get it. */
+export const FAILED_TEXT = 'The answer failed.';
+
+/** One instance reads one stream from its start. */
+export class UiChunks {
+  /** The text or reasoning that further deltas extend. */
+  #block: { readonly kind: string; readonly id: string } | null = null;
+  #blocks = 0;
+  /** The part of the stream that has started the current step. */
+  #stepPart: number | null = null;
+  #isReset = false;
+  readonly #finishedParts = new Set<number>();
+  /** The calls without an output, and whether each has had an approval request. */
+  readonly #openCalls = new Map<string, boolean>();
+
+  chunk(data: unknown, part = 0): UiChunk[] {
+    if (typeof data === 'string') return this.#delta('text', data);
+    const chunk = data as UiChunk | null;
+    if (typeof chunk?.type !== 'string' || chunk.type === 'user') return [];
+    const { type, toolCallId = '' } = chunk;
+    if (type === 'reasoning-delta') return this.#delta('reasoning', chunk.delta ?? '');
+    const before = this.#endBlock();
+    if (type === 'start-step') {
+      const [isRepeated, previous] = [this.#isReset, this.#stepPart];
+      [this.#isReset, this.#stepPart] = [false, part];
+      if (isRepeated) return before;
+      if (previous !== null) before.push({ type: 'finish-step' });
+      if (previous !== null) this.#finishedParts.add(previous);
+    }
+    if (type === 'tool-input-available') this.#openCalls.set(toolCallId, false);
+    if (type.startsWith('tool-output-')) this.#openCalls.delete(toolCallId);
+    if (type === 'tool-approval-request') {
+      this.#openCalls.set(toolCallId, true);
+      before.push(...this.#allowOthers());
+    }
+    return [...before, chunk];
+  }
+
+  /** Null if the protocol cannot take that part back, which only an operator's retry from an earlier step asks for. */
+  discard(part: number | null): UiChunk[] | null {
+    if (part === null || this.#finishedParts.has(part)) return this.#stepPart === null ? [] : null;
+    if (part !== this.#stepPart) return [];
+    [this.#block, this.#isReset] = [null, true];
+    this.#openCalls.clear();
+    return [{ type: 'reset-step' }];
+  }
+
+  end(state: EndState): UiChunk[] {
+    const errorText = state === 'cancelled' ? 'The answer was stopped.' : 'The call has no result.';
+    const unanswered = [...this.#openCalls.keys()].map((toolCallId) => ({ type: 'tool-output-error', toolCallId, errorText }));
+    const last = {
+      completed: { type: 'finish' },
+      cancelled: { type: 'abort' },
+      failed: { type: 'error', errorText: FAILED_TEXT },
+    };
+    return [...this.#endBlock(), ...unanswered, ...(this.#stepPart === null ? [] : [{ type: 'finish-step' }]), last[state]];
+  }
+
+  #delta(kind: string, delta: string): UiChunk[] {
+    if (this.#block?.kind === kind) return [{ type: `${kind}-delta`, id: this.#block.id, delta }];
+    const before = this.#endBlock();
+    const id = String((this.#blocks += 1));
+    this.#block = { kind, id };
+    return [...before, { type: `${kind}-start`, id }, { type: `${kind}-delta`, id, delta }];
+  }
+
+  #endBlock(): UiChunk[] {
+    const block = this.#block;
+    this.#block = null;
+    return block === null ? [] : [{ type: `${block.kind}-end`, id: block.id }];
+  }
+
+  /** `useChat` sends a decision only when no other call of the step is undecided. */
+  #allowOthers(): UiChunk[] {
+    return [...this.#openCalls].flatMap(([toolCallId, isAsked]) => {
+      if (isAsked) return [];
+      this.#openCalls.set(toolCallId, true);
+      const approvalId = `allowed ${toolCallId}`;
+      return [
+        { type: 'tool-approval-request', approvalId, toolCallId, isAutomatic: true },
+        { type: 'tool-approval-response', approvalId, approved: true },
+      ];
+    });
+  }
+}
+
+export type UiPart = Record<string, unknown> & { type: string; text?: string; state?: string };
+
+/** The parts of the message that a page builds from these chunks. */
+export function partsOf(chunks: readonly UiChunk[]): UiPart[] {
+  const parts: UiPart[] = [];
+  const approvals = new Map<unknown, UiPart>();
+  for (const { type, ...fields } of chunks) {
+    const { toolCallId, toolName, approvalId: id, delta, dynamic, input, approved, reason } = fields;
+    const call = (): UiPart => parts.findLast((part) => part.toolCallId === toolCallId) ?? { type };
+    if (type === 'start-step') parts.push({ type: 'step-start' });
+    else if (type === 'text-start' || type === 'reasoning-start')
+      parts.push({ type: type.split('-')[0]!, text: '', state: 'done' });
+    else if (type === 'text-delta' || type === 'reasoning-delta') parts.at(-1)!.text += delta!;
+    else if (type === 'source-url' || type.startsWith('data-')) parts.push({ type, ...fields });
+    else if (type === 'tool-input-available')
+      parts.push({
+        ...(dynamic === true ? { type: 'dynamic-tool', toolName } : { type: `tool-${toolName}` }),
+        toolCallId,
+        input,
+      });
+    else if (type === 'tool-approval-request') approvals.set(id, call());
+    else if (type === 'tool-approval-response') Object.assign(approvals.get(id) ?? {}, { approval: { id, approved, reason } });
+    else if (type.startsWith('tool-output-')) Object.assign(call(), fields, { state: type.slice('tool-'.length) });
+  }
+  return parts;
+}

@@ -1,0 +1,38 @@
+/** The AI SDK's own chat client, connected to a handler without a socket. */
+import { Chat } from '@ai-sdk/react';
+import { DefaultChatTransport, lastAssistantMessageIsCompleteWithApprovalResponses } from 'ai';
+import { chatHandler } from 'skein/ai-sdk';
+import { expect } from 'vitest';
+
+export const eventually = (read) => expect.poll(read, { timeout: 60_000, interval: 10 });
+
+export function site(app) {
+  const handler = chatHandler(app, 'support', { user: (request) => request.headers.get('x-user') });
+  const request = (user, path, body) =>
+    handler(
+      new Request(`http://localhost/api/chat${path}`, {
+        headers: { 'x-user': user, 'content-type': 'application/json' },
+        ...(body !== undefined && { method: 'POST', body: typeof body === 'string' ? body : JSON.stringify(body) }),
+      }),
+    );
+  const history = async (user = 'a') => (await request(user, '/main/messages')).json();
+  /** A page that has just been loaded. It sends the whole history, as `useChat` does by default. */
+  const page = async (user = 'a') =>
+    new Chat({
+      id: 'main',
+      messages: await history(user),
+      sendAutomaticallyWhen: lastAssistantMessageIsCompleteWithApprovalResponses,
+      transport: new DefaultChatTransport({
+        api: 'http://localhost/api/chat',
+        headers: { 'x-user': user },
+        fetch: (url, init) => handler(new Request(url, init)),
+      }),
+    });
+  return { handler, request, history, page };
+}
+
+/** Each message as one line: its texts, and the state of each tool call. */
+export const lines = (messages) =>
+  messages.map(({ parts }) => parts.flatMap((part) => part.text ?? (part.toolCallId ? `<${part.state}>` : [])).join(''));
+
+export const askedIn = (chat) => chat.lastMessage.parts.find(({ state }) => state === 'approval-requested').approval.id;

@@ -1,0 +1,128 @@
+/** The chat examples and the starter in Chromium, with their servers killed during an approval and in mid-answer. */
+import { spawn, spawnSync } from 'node:child_process';
+import { once } from 'node:events';
+import { mkdirSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { build } from 'esbuild';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import { freePort } from '../../src/features/run/adapters/index.ts';
+import { newHome } from '../features/fleet/running-fleets.ts';
+import { eventually } from '../features/llm/chat-client.ts';
+import { modelServer, shop } from '../features/llm/model-server.ts';
+import { executable, openBrowser } from '../fixtures/browser.ts';
+
+const CHECKOUT = join(import.meta.dirname, '../..');
+const ANSWER = 'The tool said: Order <i>A-17</i> is refunded.';
+
+/** The second call, which answers after the refund, stops after two words that its repetition does not have. */
+const interrupted = (body, number) => (number === 2 ? { text: 'Discard these words', hold: new Promise(() => {}) } : shop(body));
+
+async function application(file, cwd, env) {
+  const [PORT, SKEIN_HOME] = [String(await freePort()), newHome()];
+  const url = `http://127.0.0.1:${PORT}`;
+  let [child, output] = [null, ''];
+  const kill = async () => child.kill('SIGKILL') && (await once(child, 'close'));
+  const start = async () => {
+    const { PATH, TMPDIR, XDG_RUNTIME_DIR } = process.env;
+    const own = { PATH, TMPDIR, XDG_RUNTIME_DIR, PORT, SKEIN_HOME, ...env };
+    child = spawn(process.execPath, ['--conditions=skein-source', file], { cwd, env: own, stdio: ['ignore', 'pipe', 'inherit'] });
+    child.stdout.on('data', (chunk) => (output += chunk));
+    await eventually(() => fetch(`${url}/api/chat/none/stream`).then(({ status }) => status)).toBe(204);
+  };
+  onTestFinished(kill);
+  await start();
+  return { url, kill, start, refunds: () => output.match(/^refunded/gm)?.length ?? 0 };
+}
+
+async function refundThroughCrashes(page, app, requests) {
+  const texts = () => page.locator('.assistant p:not(.tool)').allTextContents();
+  const say = async (text) => {
+    await page.getByLabel('Message').fill(text);
+    await page.getByRole('button', { name: 'Send' }).click();
+  };
+  await say('refund <i>A-17</i>');
+  await page.getByRole('button', { name: 'Approve' }).waitFor();
+  await app.kill();
+  await app.start();
+  await page.reload();
+  await page.getByRole('button', { name: 'Approve' }).click();
+  await eventually(texts).toEqual(['Discard these ']);
+  await app.kill();
+  await app.start();
+  await eventually(texts).toEqual([ANSWER]);
+  expect([app.refunds(), requests.length]).toEqual([1, 3]);
+  expect(requests[2]).toEqual(requests[1]);
+
+  await say('thanks');
+  await eventually(texts).toEqual([ANSWER, 'You said: thanks']);
+  await page.reload();
+  await eventually(() => page.locator('article p:not(.tool)').allTextContents()).toEqual([
+    'refund <i>A-17</i>',
+    ANSWER,
+    'thanks',
+    'You said: thanks',
+  ]);
+  expect([await page.locator('article i').count(), requests.length]).toEqual([0, 4]);
+}
+
+describe.skipIf(executable === undefined)('with Chromium', () => {
+  let browser;
+  beforeAll(async () => (browser = await openBrowser()) && undefined, 120_000);
+  afterAll(() => browser.close());
+
+  async function newPage() {
+    const page = await browser.newPage();
+    onTestFinished(() => page.close());
+    page.setDefaultTimeout(60_000);
+    return page;
+  }
+
+  it.each(['ai-sdk', 'openai-agents'])(
+    'useChat ends with the exact text and one refund after two crashes of examples/%s',
+    async (name) => {
+      const { url, requests } = await modelServer(interrupted);
+      const app = await application(join(CHECKOUT, 'examples', name, 'chat.ts'), newHome(), { MODEL_URL: url });
+      const entryPoints = [join(CHECKOUT, 'examples/ai-sdk/page.jsx')];
+      const { outputFiles } = await build({ entryPoints, bundle: true, format: 'esm', jsx: 'automatic', write: false });
+      const page = await newPage();
+      const sent = [];
+      page.on('request', (request) => request.method() === 'POST' && sent.push(request.postData()));
+      await page.route(`${app.url}/page.js`, (route) =>
+        route.fulfill({ contentType: 'text/javascript', body: outputFiles[0].text }),
+      );
+      await page.route(`${app.url}/`, (route) =>
+        route.fulfill({ contentType: 'text/html', body: '<script type="module" src="/page.js"></script>' }),
+      );
+      await page.goto(app.url);
+      await refundThroughCrashes(page, app, requests);
+      expect(sent.at(-1)).not.toContain('A-17');
+    },
+  );
+
+  it('so does the page of skein init --chat, which also runs on its scripted model', async () => {
+    const cwd = newHome();
+    mkdirSync(join(cwd, 'node_modules'));
+    for (const name of ['ai', 'zod', '@ai-sdk', '@hono'])
+      symlinkSync(join(CHECKOUT, 'node_modules', name), join(cwd, 'node_modules', name));
+    symlinkSync(CHECKOUT, join(cwd, 'node_modules/skein'));
+    writeFileSync(join(cwd, 'package.json'), '{ "type": "commonjs" }');
+    const argv = ['--conditions=skein-source', join(CHECKOUT, 'src/surfaces/cli/bin.ts'), 'init', '--chat'];
+    const init = () => spawnSync(process.execPath, argv, { cwd }).status;
+    expect([init(), init(), readFileSync(join(cwd, 'package.json'), 'utf8')]).toEqual([0, 2, '{ "type": "commonjs" }']);
+    expect(readdirSync(cwd).toSorted()).toEqual(['chat.html', 'chat.mts', 'node_modules', 'package.json', 'scripted-model.mts']);
+
+    const { url, requests } = await modelServer(interrupted);
+    const app = await application('chat.mts', cwd, { MODEL_URL: url });
+    const page = await newPage();
+    await page.goto(app.url);
+    await refundThroughCrashes(page, app, requests);
+
+    const scripted = await application('chat.mts', cwd, {});
+    await page.goto(scripted.url);
+    await page.getByLabel('Message').fill('Please refund order A-17');
+    await page.getByRole('button', { name: 'Send' }).click();
+    await page.getByRole('button', { name: 'Reject' }).click();
+    await page.getByText(/The refund tool answered: .*rejected/).waitFor();
+    expect(scripted.refunds()).toBe(0);
+  });
+});
