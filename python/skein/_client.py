@@ -1,5 +1,6 @@
 """A client for one fleet, over the HTTP API. See docs/guides/http-api.md."""
 
+import json
 import math
 import os
 import re
@@ -12,7 +13,7 @@ from datetime import datetime
 from typing import Any, Literal
 from urllib.parse import quote
 
-from ._errors import ApiError, MessageCancelledError, ResultTimeoutError, message_failed
+from ._errors import ApiError, MessageCancelledError, NotFoundError, ResultTimeoutError, message_failed
 from ._http import Transport
 from ._stream import Stream
 from ._values import Attributes, Line, present, send_options
@@ -183,14 +184,32 @@ class Client:
         """The state, status and attributes of a message. Raises `NotFoundError`."""
         return _description(self._http.request("GET", self._message(id)))
 
+    def find(self, attributes: Attributes, *, state: str | None = None) -> Iterator[Description]:
+        """The open and recently finished messages that have all these attributes, newest first. Put the rarest first."""
+        wanted, cursor = json.dumps({**attributes}, allow_nan=False), None
+        while True:
+            page = self._http.request("GET", f"{self._path}/search", attributes=wanted, state=state, cursor=cursor)
+            yield from map(_description, page["items"])
+            if (cursor := page["next"]) is None:
+                return
+
     def stream(self, id: str, *, after: str | None = None, agent: str | None = None) -> Stream:
         """What the message's handler writes, from the start or after a cursor. `agent` selects one of several handlers."""
         path = f"{self._message(id)}/stream"
         return Stream(lambda: self._http.events(path, after, agent=agent))
 
-    def callback(self, token: str, data: Any) -> None:
-        """Posts data to a handler's `ctx.callback`."""
-        self._http.request("POST", f"{self._path}/callbacks/{_segment(token)}", data)
+    def callback(self, token: str, data: Any = None) -> bool:
+        """Completes a handler's `ctx.callback`. Without `data` the handler gets `{}`.
+
+        Returns False if the token is unknown or used. Raises `NotFoundError` if a try whose response was lost may have used it.
+        """
+        try:
+            self._http.request("POST", f"{self._path}/callbacks/{_segment(token)}", data)
+        except NotFoundError as error:
+            if error.may_have_applied:
+                raise
+            return False
+        return True
 
     def approvals(self) -> list[Approval]:
         """What waits for approval, oldest first."""

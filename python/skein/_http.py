@@ -41,7 +41,7 @@ class Transport:
         self,
         method: str,
         path: str,
-        body: Line | None = None,
+        body: Any = None,
         *,
         headers: Mapping[str, str] | None = None,
         retry_ms: float | None = None,

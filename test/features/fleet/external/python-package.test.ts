@@ -115,7 +115,7 @@ describe.skipIf(!hasPython)('a Python worker (needs python3)', { timeout: 60_000
     it('discards only the chunks of the step that failed, and repeats none from between steps', async () => {
       const { app, send } = await start('async');
       expect(await app.stream(await send('interleaves')).text()).toBe('kept whole');
-      expect((await app.stream(await send('narrates')).chunks()).toSorted()).toEqual(['!', 'a', 'b']);
+      expect(await app.stream(await send('narrates')).text()).toMatch(/^(?:ab|ba)!$/);
     });
 
     it('gives each its own results, even if a replay starts them in another order', async () => {
