@@ -14,7 +14,7 @@ const SLOW = [
   'examples/{ai-sdk,support-desk}/fleet.test.ts',
   'examples/quorum-vote/main.test.ts',
   'test/public-api/{entry-points,full-disk,hostile-values}.test.ts',
-  'test/features/fleet/{calls,client,failure-model,real-failures,flags,gather,memory,schedules,external/*,partition/partitions}.test.ts',
+  'test/features/fleet/{addressing,calls,client,failure-model,real-failures,flags,gather,memory,schedules,external/*,partition/partitions}.test.ts',
   'test/features/flow/{approvals,calls,compensations,data,lost-waits,parallel-steps,recovery,retention,steps,storm-handlers,worker-pools}.test.ts',
   'test/runtime/store/prune.test.ts',
   'test/features/shards/{halts,requests}.test.ts',
@@ -90,7 +90,7 @@ const LONG = [
 
 /** `npm test` runs a few seeds of each; the full `npm run test:chaos` runs them again with many. */
 const SEEDED = [
-  'test/features/fleet/{failure-model,testing}.test.ts',
+  'test/features/fleet/{addressing,failure-model,testing}.test.ts',
   'test/core/host/cold-records.test.ts',
   'src/features/memory/core/convergence.test.ts',
   'test/features/flow/{canary,storm,storm-handlers}.test.ts',

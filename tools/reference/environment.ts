@@ -79,6 +79,7 @@ export const SECTIONS: readonly Section[] = [
     title: 'Keys and tokens',
     variables: [
       ['SKEIN_API_TOKEN', 'Bearer token of the HTTP API, of at least 16 characters', '`api.token` in the state directory'],
+      ['SKEIN_PUBLIC_URL', 'Address of the HTTP API in the URLs of `ctx.callback`', 'that of `skein up --listen`'],
       ['SKEIN_OIDC_CLIENT_SECRET', 'Client secret of the OIDC provider that the file of `--access` names'],
       ['SKEIN_OPERATOR_KEY', 'Path of the private key that signs `skein halt`, `reduce` and `freeze`', "the repository's key"],
       [

@@ -45,7 +45,7 @@ describe('an embedded fleet and its client', () => {
 });
 
 describe('under crashes and failed commits', () => {
-  const options = { seeds: scaled(25, 1000), faults: { crashes: 6, storageErrors: 3 } };
+  const options = { seeds: scaled(20, 1000), faults: { crashes: 6, storageErrors: 3 } };
 
   it('a live reader ends with the exact text, although each attempt writes another', async () => {
     let discards = 0;

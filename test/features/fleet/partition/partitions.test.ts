@@ -81,7 +81,7 @@ describe('a fleet of several partitions', { timeout: 120_000 }, () => {
     await expect(running.send(Ask, { key: 1 })).rejects.toMatchObject({ code: 'invalid-data' });
     await expect(running.send(Job, { key: 'a' })).rejects.toThrow('not an input');
     await expect(running.result('f'.repeat(32))).rejects.toMatchObject({ code: 'not-found' });
-    await expect(running.result('x')).rejects.toMatchObject({ code: 'invalid-option' });
+    await expect(running.result('')).rejects.toMatchObject({ code: 'invalid-option' });
   });
 
   it('carries large values and callAll through a restart of the caller', async () => {
