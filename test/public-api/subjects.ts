@@ -55,6 +55,10 @@ const FLOW_METHODS = {
   signal: ['0'.repeat(32), Anything, note],
   result: ['0'.repeat(32), { timeoutMs: 10 }],
   call: [Note, note, { timeoutMs: 10 }],
+  find: [{ attributes: { customer: 'acme' }, state: 'waiting', limit: 10 }],
+  stream: ['order-1', { after: '1.0', agent: 'echo' }],
+  callback: ['0'.repeat(96), note],
+  approve: ['approval/0123456789abcdef', { comment: 'a', by: 'b' }],
 };
 
 export const OPENERS: Readonly<Record<string, Opener>> = {

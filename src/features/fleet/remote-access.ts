@@ -5,37 +5,34 @@
 import { randomUUID } from 'node:crypto';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { SkeinError } from '../../core/kernel/index.ts';
-import { type MessageAccess, Stop, type StreamCursor, type StreamPage } from '../flow/message-access.ts';
+import {
+  type AccessRequest,
+  type MessageAccess,
+  type SingleRequest,
+  Stop,
+  type StreamCursor,
+  type StreamPage,
+} from '../flow/message-access.ts';
 import { fitting, isPassing, type Outcome } from './partition/requests.ts';
 import { decodeError, encodeError } from './wire.ts';
 
 const POLL_MS = 1_000;
 const POLLS_MAX = 3;
 
-type Simple = Exclude<keyof MessageAccess, 'read'>;
-
-/** `replaces`: a poll that ends at once, because this one has taken over its cursors. */
-export type AccessRequest = { readonly op: 'message' } & (
-  | { readonly method: Simple; readonly args: readonly unknown[] }
-  | {
-      readonly method: 'read';
-      readonly poll: string;
-      readonly cursors: readonly StreamCursor[];
-      readonly replaces?: string | undefined;
-    }
-);
-
 /** By the position of the cursor. */
 type Pages = (readonly [index: number, page: Outcome<StreamPage>])[];
 
 type Request = <T>(request: AccessRequest) => Promise<T>;
 
-const SIMPLE: readonly Simple[] = ['parts', 'search', 'deliver', 'approvals', 'decide'];
+const SINGLE: readonly SingleRequest[] = ['parts', 'search', 'deliver', 'approvals', 'decide'];
 
 export function remoteAccess(request: Request): MessageAccess {
   const polls = new StreamPolls(request);
-  const simple = SIMPLE.map((method) => [method, (...args: unknown[]) => request({ op: 'message', method, args })]);
-  return { ...(Object.fromEntries(simple) as Pick<MessageAccess, Simple>), read: (cursor, stop) => polls.read(cursor, stop) };
+  const single = SINGLE.map((method) => [method, (...args: unknown[]) => request({ op: 'message', method, args })]);
+  return {
+    ...(Object.fromEntries(single) as Pick<MessageAccess, SingleRequest>),
+    read: (cursor, stop) => polls.read(cursor, stop),
+  };
 }
 
 /** Answers the requests of `remoteAccess`. */
@@ -49,7 +46,7 @@ export class AccessServer {
 
   async answer(request: AccessRequest): Promise<unknown> {
     if (request.method === 'read') return this.#read(request);
-    if (!SIMPLE.includes(request.method))
+    if (!SINGLE.includes(request.method))
       throw new SkeinError('unsupported', 'the fleet runs a version of Skein that does not support this request');
     return (this.#access[request.method] as (...args: readonly unknown[]) => unknown)(...request.args);
   }

@@ -12,11 +12,11 @@ import {
   SkeinError,
   TimeoutError,
 } from '../../core/kernel/index.ts';
+import type { AccessRequest } from '../flow/message-access.ts';
 import type { OnBehalf, SendOptions } from '../flow/send-options.ts';
 import type { FlagRequest } from './flags/control.ts';
 import type { MeshRequest } from './mesh/api.ts';
 import type { GatherWireRequest } from './mesh/gather-wire.ts';
-import type { AccessRequest } from './remote-access.ts';
 
 export type { SignalState } from '../flow/core/steps.ts';
 

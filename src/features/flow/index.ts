@@ -144,3 +144,4 @@ export {
   type StreamOptions,
 } from './stream-events.ts';
 export { openSigner, type Operator } from './signer.ts';
+export { aiUsage, type ModelUsage, type TokenPrice } from './usage.ts';

@@ -62,6 +62,20 @@ export interface MessageAccess {
   decide(decision: ApprovalDecision, correlation: string): Promise<unknown>;
 }
 
+/** The methods that take one request each when they are called in another process. */
+export type SingleRequest = Exclude<keyof MessageAccess, 'read'>;
+
+/** `replaces`: a poll that ends at once, because this one has taken over its cursors. */
+export type AccessRequest = { readonly op: 'message' } & (
+  | { readonly method: SingleRequest; readonly args: readonly unknown[] }
+  | {
+      readonly method: 'read';
+      readonly poll: string;
+      readonly cursors: readonly StreamCursor[];
+      readonly replaces?: string | undefined;
+    }
+);
+
 /** Ends the waits of many reads at once. An `AbortSignal` takes quadratic time for a thousand listeners. */
 export class Stop {
   isStopped = false;

@@ -271,7 +271,7 @@ export function addressingTests(open) {
     expect((await app.status()).agents[0]).toMatchObject({ suspended: 1, waiting: 0 });
     await other.cancel('never');
     await app.settled();
-    expect(handled.toSorted()).toEqual(['later', 'now']);
+    expect(handled.toSorted((a, b) => a.localeCompare(b))).toEqual(['later', 'now']);
     expect((await app.status()).open).toBe(0);
   });
 
@@ -309,7 +309,7 @@ export function addressingTests(open) {
 
     await Promise.all(range(12).map((i) => app.send(Ask, { key: `k${i}`, user: `u${i % 2}` })));
     await expect.poll(async () => (await app.status()).agents[1]).toMatchObject({ done: 4, suspended: 8 });
-    expect(starts.toSorted()).toEqual(['u0', 'u0', 'u1', 'u1']);
+    expect(starts.toSorted((a, b) => a.localeCompare(b))).toEqual(['u0', 'u0', 'u1', 'u1']);
   });
 }
 

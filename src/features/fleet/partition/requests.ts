@@ -3,8 +3,8 @@ import type { Json } from '../../../core/kernel/index.ts';
 import type { Input } from '../../flow/client.ts';
 import type { TransferBatch } from '../../flow/core/index.ts';
 import type { OnBehalf, RetryOptions } from '../../flow/index.ts';
+import type { AccessRequest } from '../../flow/message-access.ts';
 import type { FlagChange } from '../core/index.ts';
-import type { AccessRequest } from '../remote-access.ts';
 import type { WireError } from '../wire.ts';
 
 /** Of the variable part of a request or an answer. One value that is larger goes alone. */

@@ -1,9 +1,10 @@
 /** What a flow keeps of finished work, as cold records: the numbered output log, the results of inputs, and views. All expire. */
 import type { Id, Json, Millis } from '../../../core/kernel/index.ts';
 import type { ColdEffects, StoredRecord } from '../../../core/ports/index.ts';
+import type { View } from './items.ts';
 import type { FlowMessage } from './speech.ts';
 import type { Ending } from './steps.ts';
-import { deleteView, type ExpiredView, type View } from './views.ts';
+import { deleteView, type ExpiredView } from './views.ts';
 
 export const OUTPUT_TABLE = 'output';
 export const RESULT_TABLE = 'result';

@@ -3,14 +3,14 @@ import type { Millis } from '../../../core/kernel/index.ts';
 import type { ColdEffects, Context, Effects } from '../../../core/ports/index.ts';
 import type { InputOptions } from './input-options.ts';
 import type { Item } from './items.ts';
-import type { Workload } from './workload.ts';
+import type { Lifecycle } from './lifecycle.ts';
 
 export class Delays {
-  readonly #work: Workload;
+  readonly #work: Lifecycle;
   /** By agent and lane: the newest message, which waits for a pause. */
   readonly #debounced = new Map<string, Item>();
 
-  constructor(work: Workload) {
+  constructor(work: Lifecycle) {
     this.#work = work;
   }
 

@@ -89,12 +89,12 @@ export {
   type StreamWrite,
 } from './steps.ts';
 export { type FlowRoomOptions } from './workload.ts';
-export { CALLBACK_PREFIX, namesSignal } from './waits.ts';
+export { CALLBACK_PREFIX, type MessageWait, namesSignal } from './waits.ts';
 export { answerIn, isReceiptForOther, receiptOf } from './receipt.ts';
 export type { SignalState } from './steps.ts';
 export { sessionOf } from './person.ts';
 export { type Attributes, type InputOptions, subjectWith } from './input-options.ts';
-export type { MessageWait, OpenPart } from './open-parts.ts';
+export type { OpenPart } from './open-parts.ts';
 export {
   ATTRIBUTE_TABLE,
   attributePrefix,

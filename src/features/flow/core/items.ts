@@ -5,10 +5,10 @@
 import { type Id, type Json, type Millis, PassingMap } from '../../../core/kernel/index.ts';
 import { type Effects, NO_TRACE, type TraceContext, traceOf, type Tried, unpackTrace } from '../../../core/ports/index.ts';
 import { blobOf, type Contract, type Refusal } from '../../../core/protocol/index.ts';
+import type { Attributes } from './input-options.ts';
 import { orderingKeyOf } from './layout.ts';
 import type { FlowMessage } from './speech.ts';
 import { type Failure, STEP_TABLE, type StepEntry, stepKey } from './steps.ts';
-import type { View } from './views.ts';
 
 export const ITEM_TABLE = 'item';
 export const PAYLOAD_TABLE = 'payload';
@@ -33,6 +33,20 @@ export interface Crashes {
   readonly alone: number;
   /** The length of the step log at the last one. */
   readonly log: number;
+}
+
+/** See `views.ts`. */
+export interface View {
+  /** When the message was sent. */
+  readonly time: Millis;
+  name?: string;
+  /** That of the receipt, by which a repeated name with other data is recognised. */
+  checksum?: string;
+  attributes?: Attributes;
+  /** The number of batches in its stream. */
+  batches?: number;
+  /** The last write that was applied. */
+  written?: string;
 }
 
 /** The stored fields of an item. Its key is `<agent>/<message id>`. */

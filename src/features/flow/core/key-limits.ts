@@ -5,11 +5,11 @@
 import { canonicalJson, getField, type Json, type Millis, sha256Hex } from '../../../core/kernel/index.ts';
 import type { Effects } from '../../../core/ports/index.ts';
 import type { Item } from './items.ts';
+import type { Lifecycle } from './lifecycle.ts';
 import { spread } from './layout.ts';
 import type { KeyLimit } from './plan.ts';
 import { burstOf } from './rate.ts';
 import type { PermitTransfer } from './streams.ts';
-import type { Workload } from './workload.ts';
 
 /** By the key of the item. */
 export const PERMIT_TABLE = 'permit';
@@ -45,14 +45,14 @@ export function limitKeyOf({ key }: KeyLimit, data: Json): string {
 }
 
 export class KeyLimits {
-  readonly #work: Workload;
+  readonly #work: Lifecycle;
   readonly #permits = new Map<string, Permit>();
   readonly #groups = new Map<string, Group>();
   #order = 0;
   /** The item that `acquire` is asking for, which is still in its queue. */
   #asking: Item | null = null;
 
-  constructor(work: Workload) {
+  constructor(work: Lifecycle) {
     this.#work = work;
   }
 

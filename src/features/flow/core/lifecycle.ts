@@ -1,9 +1,10 @@
-/** The part of the workload that cancellation and recovery use. */
+/** The part of the workload that cancellation, recovery, delays and the limits for a key use. */
 import type { Id, Millis } from '../../../core/kernel/index.ts';
 import type { ColdEffects, Context, Effects } from '../../../core/ports/index.ts';
 import type { Contract } from '../../../core/protocol/index.ts';
 import type { Approvals } from './approvals.ts';
 import type { Archive } from './archive.ts';
+import type { Calls } from './calls.ts';
 import type { EventDetails, FlowEvent } from './events.ts';
 import type { InputOptions } from './input-options.ts';
 import type { Item, Items } from './items.ts';
@@ -34,11 +35,16 @@ export interface Lifecycle {
   readonly lines: ReadonlyMap<string, Line>;
   readonly items: Items;
   readonly waits: Waits;
+  readonly calls: Calls;
   readonly approvals: Approvals;
   readonly archive: Archive;
   readonly counters: Counters;
   readonly partition: Partition | undefined;
-  readonly cancellation: { disown(owner: string): void; resume(item: Item): void };
+  readonly cancellation: {
+    disown(owner: string): void;
+    resume(item: Item): void;
+    cancel(items: Item[], context: Context, out: ColdEffects): number;
+  };
   readonly recovery: {
     readonly retained: RetainedItems;
     retain(item: Item, kept: Omit<Retained, 'correlation' | 'owner'>, out: ColdEffects): void;
@@ -47,6 +53,10 @@ export interface Lifecycle {
   readonly onWithdrawn: (item: Item, out: Effects) => void;
   route(message: FlowMessage, route: Route, context: Context, out: ColdEffects): void;
   enqueueNew(agent: string, message: FlowMessage, now: Millis, out: Effects, priority?: number): Item;
+  lineOf(item: Item): Line;
+  laneOf(item: Item): string;
+  offers(agent: string, type: string): boolean;
+  enqueue(item: Item, now: Millis): Item;
   requeue(item: Item): void;
   withdraw(item: Item, now: Millis, out: Effects): void;
   wake(item: Item): void;

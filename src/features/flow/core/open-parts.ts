@@ -1,18 +1,8 @@
 /** Describes the open items of one message. */
 import type { Millis } from '../../../core/kernel/index.ts';
-import type { Item } from './items.ts';
-import type { View } from './views.ts';
-import type { Workload } from './workload.ts';
-
-/** Something that a message waits for. */
-export interface MessageWait {
-  /** `retry`: the next attempt of the handler or of a step. `limit`: its turn under the agent's `perKey` limits. */
-  readonly kind: 'delay' | 'sleep' | 'signal' | 'call' | 'approval' | 'retry' | 'budget' | 'limit';
-  /** The signal, the step or the called contract; otherwise empty. */
-  readonly name: string;
-  /** When the wait ends at the latest, in milliseconds since the epoch; null if it has no deadline. */
-  readonly until: Millis | null;
-}
+import type { Item, View } from './items.ts';
+import type { Lifecycle } from './lifecycle.ts';
+import type { MessageWait } from './waits.ts';
 
 export interface OpenPart {
   readonly agent: string;
@@ -27,7 +17,7 @@ export interface OpenPart {
   readonly isResuming: boolean;
 }
 
-export function openParts(work: Workload, id: string): OpenPart[] {
+export function openParts(work: Lifecycle, id: string): OpenPart[] {
   return work.items.ofMessage(id).map((item) => {
     const { agent, type, view, remote, delayed, running, wait, awaitsCallees } = item.record;
     const isWaiting = wait === 'suspended' || wait === 'approval';
@@ -44,7 +34,7 @@ export function openParts(work: Workload, id: string): OpenPart[] {
   });
 }
 
-function waitsOf({ waits, calls }: Workload, item: Item): MessageWait[] {
+function waitsOf({ waits, calls }: Lifecycle, item: Item): MessageWait[] {
   const { delayed, from, permit, wait, running } = item.record;
   const own = (kind: MessageWait['kind'], until: Millis | null = null): MessageWait => ({ kind, name: '', until });
   const called = new Set(calls.openCallees(item.key).map(({ record }) => record.type));

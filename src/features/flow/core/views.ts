@@ -2,10 +2,10 @@
  * What callers can see of a message while it runs: its chosen id, attributes, status and stream. They are cold records, which
  * outlive the item for as long as a result does. An item that has none of them costs nothing.
  */
-import { canonicalJson, type Json, type Millis, sha256Hex } from '../../../core/kernel/index.ts';
+import { canonicalJson, type Json, sha256Hex } from '../../../core/kernel/index.ts';
 import type { Effects } from '../../../core/ports/index.ts';
 import type { Attributes } from './input-options.ts';
-import type { Item, Items } from './items.ts';
+import type { Item, Items, View } from './items.ts';
 import type { Ending, StreamWrite } from './steps.ts';
 
 /** `<id>/<agent>`: an `EndedView`. `<id>/<agent>/status`: the status as JSON text. */
@@ -23,19 +23,6 @@ const NUMBER_DIGITS = 10;
 
 /** An entry of a batch: a chunk of a part, or the instruction to discard the earlier chunks of one part or of all. */
 export type StreamEntry = readonly [part: number, chunk: Json] | readonly [part: number | null];
-
-export interface View {
-  /** When the message was sent. */
-  readonly time: Millis;
-  name?: string;
-  /** That of the receipt, by which a repeated name with other data is recognised. */
-  checksum?: string;
-  attributes?: Attributes;
-  /** The number of batches in its stream. */
-  batches?: number;
-  /** The last write that was applied. */
-  written?: string;
-}
 
 export interface EndedView extends View {
   readonly type: string;

@@ -3,7 +3,6 @@ import { type Id, type Json, type Millis, PassingMap } from '../../../core/kerne
 import type { Effects } from '../../../core/ports/index.ts';
 import type { Spend } from './budgets.ts';
 import type { Item, Items } from './items.ts';
-import type { MessageWait } from './open-parts.ts';
 import { type Operation, operationOf, type SignalState, type StepEntry, type StepRequest, type StoredError } from './steps.ts';
 
 export const WAIT_TABLE = 'wait';
@@ -29,6 +28,16 @@ interface Wait extends Operation {
   /** The operation starts again when the wait is over. Without `until` it waits for a budget. */
   readonly isPause?: true;
   readonly reserve?: Spend;
+}
+
+/** Something that a message waits for. */
+export interface MessageWait {
+  /** `retry`: the next attempt of the handler or of a step. `limit`: its turn under the agent's `perKey` limits. */
+  readonly kind: 'delay' | 'sleep' | 'signal' | 'call' | 'approval' | 'retry' | 'budget' | 'limit';
+  /** The signal, the step or the called contract; otherwise empty. */
+  readonly name: string;
+  /** When the wait ends at the latest, in milliseconds since the epoch; null if it has no deadline. */
+  readonly until: Millis | null;
 }
 
 export interface Signal {
