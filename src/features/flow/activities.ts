@@ -9,6 +9,7 @@ import { ActivityError } from '../../runtime/embedded/activity.ts';
 import type { Agent } from './agent.ts';
 import {
   type AgentPayload,
+  type Budget,
   FLOW_ROOM,
   type FlowAgent,
   ITEM_TABLE,
@@ -57,8 +58,8 @@ interface Batch {
 }
 
 interface Hooks extends Pick<FlowServices, 'holds' | 'extendContext'> {
-  /** The budget of the whole flow is set. */
-  readonly hasBudget: boolean;
+  /** That of the whole flow. */
+  readonly budget: Budget | undefined;
   readonly confirmReservation?: ((agent: FlowAgent) => Promise<boolean>) | undefined;
   readonly isHeld?: (() => boolean) | undefined;
   readonly isolate?: (<T>(run: () => Promise<T>) => Promise<T>) | undefined;
@@ -106,7 +107,7 @@ export class FlowActivities {
       now: () => port.now(),
       after: (ms, callback) => port.after(ms, callback),
       onStorageFailure: (error) => port.onStorageFailure?.(error),
-      hasBudget: (hooks.hasBudget || plan.budget !== undefined) && !isSystemAgent(plan.name),
+      hasBudget: (hooks.budget ?? plan.budget) !== undefined && !isSystemAgent(plan.name),
       confirmReservation: hooks.confirmReservation?.bind(null, plan),
       reservationOf: (id) =>
         port.ask(FLOW_ROOM, { ask: 'reservation', key: `${plan.name}/${id}` }) as Promise<Reservation | null>,
@@ -125,7 +126,7 @@ export class FlowActivities {
     this.#isolate = hooks.isolate;
     this.#isHeld = hooks.isHeld;
     this.table = Object.fromEntries(
-      agents.map((agent) => [`flow.${agent.plan.name}`, this.#activityOf(agent, services(agent.plan))]),
+      agents.map((agent) => [`flow.${agent.plan.name}`, this.#activityOf(agent, services(agent.plan), hooks.budget)]),
     );
   }
 
@@ -171,8 +172,8 @@ export class FlowActivities {
     await Promise.allSettled(this.#closers.splice(0).map(async (close) => await close()));
   }
 
-  #activityOf({ plan, run }: PlannedAgent, services: SharedServices): FlowActivity {
-    const runtime = runtimeOf(plan, (close) => void this.#closers.push(close));
+  #activityOf({ plan, run }: PlannedAgent, services: SharedServices, budget: Budget | undefined): FlowActivity {
+    const runtime = runtimeOf(plan, (close) => void this.#closers.push(close), budget);
     return async (payload, io) => {
       const key = `${plan.name}/${payload.message.id}`;
       // The host restarts an interrupted activity by itself. The actor decides when it is safe to call the handler again.

@@ -87,6 +87,8 @@ export interface AgentRuntime {
   readonly outputs: readonly Contract[];
   /** The contracts that it can be called with. */
   readonly offers: readonly Contract[];
+  /** Whether a budget in dollars covers the agent, so that what it reports with `spend` needs a cost. */
+  readonly hasDollarBudget: boolean;
   /** Registers a function that closing the flow calls and awaits. */
   onClose(close: () => Promise<void>): void;
 }

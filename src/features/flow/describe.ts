@@ -154,7 +154,7 @@ export function describeFlow(options: FlowDefinition & FlowInternals, address: s
     connect(port, holds) {
       hasLoaded = false;
       const activities = new FlowActivities(agents, port, {
-        hasBudget: budget !== undefined,
+        budget,
         confirmReservation: confirm && confirmReservation,
         holds,
         extendContext,

@@ -18,6 +18,7 @@ import { CALLBACK_STEP, parseCallbackToken } from './callbacks.ts';
 import type { AgentContext, AgentRuntime, Callback, SignalOptions, SpendReport } from './context.ts';
 import {
   type AgentPayload,
+  type Budget,
   type Emitted,
   COMPENSATIONS,
   EMITTED,
@@ -68,8 +69,12 @@ export async function runHandler(agent: Definition, payload: AgentPayload, io: R
   }
 }
 
-export function runtimeOf({ name, says, offers = [] }: FlowAgent, onClose: AgentRuntime['onClose']): AgentRuntime {
-  return { name, outputs: says, offers, onClose };
+export function runtimeOf(
+  { name, says, offers = [], budget }: FlowAgent,
+  onClose: AgentRuntime['onClose'],
+  ofFlow?: Budget,
+): AgentRuntime {
+  return { name, outputs: says, offers, hasDollarBudget: (budget?.usd ?? ofFlow?.usd) !== undefined, onClose };
 }
 
 /** A step that has used up its own attempts is not given more by the handler's. */

@@ -6,6 +6,7 @@ import { AsyncLocalStorage } from 'node:async_hooks';
 import { checkArgument, checkOptions, is, type Json, messageOf, type OptionRule, SkeinError } from '../../core/kernel/index.ts';
 import type { ApprovalRequest } from '../flow/approval-store.ts';
 import type { AgentContext, Step, StepOptions } from '../flow/context.ts';
+import { NonRetryableError } from '../flow/failures.ts';
 import { aiUsage, type ModelUsage, type TokenPrice } from '../flow/usage.ts';
 import { encodeValue } from '../flow/values.ts';
 import { isModelRetryable, isToolRetryable, notRetried, STEP_DEFAULTS } from './retries.ts';
@@ -28,7 +29,7 @@ export interface DurableOptions {
 }
 
 /** The part of a handler's context that the adapters use. */
-export type DurableContext = Pick<AgentContext, 'step' | 'spend' | 'write' | 'authorize' | 'message'>;
+export type DurableContext = Pick<AgentContext, 'step' | 'spend' | 'write' | 'authorize' | 'message' | 'runtime'>;
 
 type Verdict = Awaited<ReturnType<AgentContext['authorize']>>;
 
@@ -200,9 +201,11 @@ export class DurableCalls {
   #priceOf(model: string): TokenPrice | undefined {
     const { price } = this.#options;
     const found = typeof price === 'function' ? price(model) : price;
-    if (found === undefined)
-      warnOnce(`the model ${model} has no price, so no budget in dollars limits it; pass "price", with 0 for a free model`);
-    else checkArgument(`the model ${model}`, 'price', found, aPrice);
+    if (found !== undefined) checkArgument(`the model ${model}`, 'price', found, aPrice);
+    else if (this.#ctx.runtime.hasDollarBudget)
+      throw new NonRetryableError(
+        `the model ${model} has no price, so the budget in dollars cannot limit it: pass "price", with 0 for a free model`,
+      );
     return found;
   }
 }
