@@ -1,5 +1,6 @@
-import { expect, onTestFinished, test, vi } from 'vitest';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { agent, defineContract, fleet, Type } from '../../../../src/fleet.ts';
+import { hasCluster, useCluster } from '../../../cluster/cluster.ts';
 import { newHome, opened } from '../running-fleets.ts';
 
 const Ask = defineContract('ask', Type.Object({ wait: Type.Optional(Type.Boolean()) }), { result: Type.Integer() });
@@ -90,4 +91,17 @@ test('a stream and a call with an id continue with the new code, and repeat noth
     }
   expect([texts, await called]).toEqual([['before ', 'before after 2'], 2]);
   expect(() => app.stream('chat', { after: 'nowhere' })).toThrow(/cursor/);
+});
+
+describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a node', { timeout: 120_000 }, () => {
+  const servers = useCluster();
+
+  test('hands over to a new definition too', async () => {
+    const cluster = await servers.create({ partitions: 2 });
+    const old = await cluster.open(version(1), { node: 'a' });
+    const result = old.result((await old.send(Ask, { wait: true }, { id: 'chat' })).id);
+    await cluster.open(version(2), { node: 'a' });
+    await old.signal('chat', 'go');
+    expect([await result, await old.call(Ask, {})]).toEqual([2, 2]);
+  });
 });
