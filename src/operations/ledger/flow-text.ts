@@ -1,6 +1,7 @@
 /** Formats what a flow records about a message for `skein explain`: its waits, steps, approvals, usage and outputs. */
 import type { ErrorInfo } from '../../core/kernel/index.ts';
 import type { Outcome } from '../../core/ports/index.ts';
+import { CALLBACK_STEP } from '../../features/flow/callbacks.ts';
 
 type Body = Readonly<Record<string, unknown>>;
 
@@ -28,6 +29,8 @@ export function formatFlowDecision(body: Body): string | null {
   if (typeof body['discarded'] === 'string')
     return `agent ${agent} discarded a signal (message ${message}): ${body['discarded']}`;
   if (Array.isArray(body['on'])) return `agent ${agent} waits for ${body['on'].join(', ')} (message ${message})`;
+  if (typeof body['started'] === 'string')
+    return `agent ${agent} (message ${message}) started ${String(body['type'])}: skein explain ${body['started']}`;
   if (typeof body['resumed'] === 'string') return `agent ${agent} resumed message ${message} from ${String(body['at'])}`;
   if (Array.isArray(body['compensated']))
     return `agent ${agent} compensated message ${message}: ${body['compensated'].join(', ')}`;
@@ -69,8 +72,8 @@ export function formatHandlerRequest({ do: action, kind, name, value, error, spe
   if (action !== 'store') return null;
   const operation = `${String(kind)} ${String(name)}`;
   if (error !== undefined) return `${operation} failed: ${preview((error as Body | null)?.['message'] ?? error)}`;
-  // A step's result is stored as JSON text, or as a reference to a blob.
-  return value === undefined
+  // A step's result is stored as JSON text, or as a reference to a blob. Whoever has the secret of a callback can complete it.
+  return value === undefined || name === CALLBACK_STEP
     ? `${operation} ended`
     : `${operation} returned ${typeof value === 'string' ? clip(value) : preview(value)}`;
 }

@@ -2,11 +2,13 @@
  * Collects what all hosts recorded about one message, its causes and its effects, by index lookups. Payloads are reduced to one line
  * of text as they are read, so memory depends on the length of the answer.
  */
+import { boundedKey } from '../../core/kernel/index.ts';
 import type { ExplanationLine } from '../../platform/types.ts';
 import { handlerRequests, type History, type MentionsPage, type PlacedInput } from '../../core/ports/history.ts';
 import type { LedgerEntry } from '../../core/ports/index.ts';
 import { decodeLedgerHeader } from '../../core/protocol/ledger.ts';
 import { fromHistory } from '../../runtime/embedded/store/history.ts';
+import { keyOfName } from '../../features/flow/client.ts';
 import { bodyOf, hashOfOutcome, stepOf } from '../../features/run/evidence/records.ts';
 import { formatEntry } from './entry-text.ts';
 import { formatHandlerRequest } from './flow-text.ts';
@@ -53,11 +55,13 @@ export class Trace {
     this.#hosts = hosts;
   }
 
-  /** `subject` is a message id, a correlation id or an idempotency key. Rejects with `StoreError`. */
+  /** `subject` is a message id, a chosen id, a correlation id or an idempotency key. Rejects with `StoreError`. */
   async follow(subject: string): Promise<void> {
-    await this.#lookUp([subject]);
+    const keys = [subject, keyOfName(subject)!].map(boundedKey);
+    await this.#lookUp([subject, ...keys]);
     const roots = new Set([subject]);
-    for (const { id, idempotencyKey } of this.messages) if (idempotencyKey === subject) roots.add(id);
+    for (const { id, idempotencyKey } of this.messages)
+      if (idempotencyKey !== null && keys.includes(idempotencyKey)) roots.add(id);
     await this.#lookUp([...roots]);
     // The entries about a message inside a flow are filed under its correlation id.
     for (const { cause, message } of this.entries)
@@ -94,7 +98,7 @@ export class Trace {
   }
 
   async #lookUp(wanted: readonly string[]): Promise<void> {
-    const keys = wanted.filter((key) => !this.#asked.has(key));
+    const keys = [...new Set(wanted)].filter((key) => !this.#asked.has(key));
     for (const key of keys) this.#asked.add(key);
     if (keys.length === 0) return;
     for (const [host, history] of this.#hosts) {

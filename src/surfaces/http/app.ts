@@ -14,6 +14,7 @@ import { API_PREFIX, type ApiRequest, type Route } from './route.ts';
 import { Snapshots } from './snapshots.ts';
 
 const RECHECK_MS = 30_000;
+const ANONYMOUS: Person = { name: 'anonymous', roles: [], how: 'token' };
 const HEADERS = {
   'Content-Security-Policy': PAGE_POLICY,
   'X-Content-Type-Options': 'nosniff',
@@ -98,7 +99,7 @@ export async function createApp(context: ApiContext, options: AppOptions): Promi
 }
 
 async function answer(route: Route, http: Http, point: MountPoint, snapshots: Snapshots, options: AppOptions): Promise<Response> {
-  const person = await point.admit(http, route.role);
+  const person = route.role === 'anyone' ? ANONYMOUS : await point.admit(http, route.role);
   const signal = point.lifetime(http);
   const request: ApiRequest = {
     context: point.context,
@@ -106,7 +107,7 @@ async function answer(route: Route, http: Http, point: MountPoint, snapshots: Sn
     signal,
     http,
     params: readFields(route.params, 'the path', (name) => http.req.param(name)),
-    query: readQuery(http, route.query),
+    query: route.role === 'anyone' ? undefined : readQuery(http, route.query),
     headers: readFields(route.headers, 'a header', (name) => http.req.header(name)),
     body: route.body && route.consumes === undefined ? await readJson(http, route.body, route.bodyBytesMax) : undefined,
   };

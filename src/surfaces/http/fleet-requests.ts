@@ -1,9 +1,12 @@
 /** What the routes that talk to a running fleet share. */
 import { randomUUID } from 'node:crypto';
 import type { FleetConnection } from '../../features/fleet/connection.ts';
+import { remoteAccess } from '../../features/fleet/remote-access.ts';
 import { ResultWaiters } from '../../features/fleet/results.ts';
 import type { FleetRequest, FleetSummary } from '../../features/fleet/wire.ts';
-import type { Receipt } from '../../features/flow/index.ts';
+import type { Receipt, SendOptions } from '../../features/flow/index.ts';
+import type { MessageAccess } from '../../features/flow/message-access.ts';
+import { type MessageMethods, messageMethods } from '../../features/flow/message-methods.ts';
 import { copyJson, TimeoutError } from '../../core/kernel/index.ts';
 import { Type } from '../../core/protocol/index.ts';
 import { typeNamed } from '../shared/contract-names.ts';
@@ -12,6 +15,12 @@ import { ApiError } from './errors.ts';
 const ANSWER_MS = 30_000;
 
 export const InFleet = Type.Object({ fleet: Type.String() });
+export const MessageId = Type.String({
+  minLength: 1,
+  maxLength: 200,
+  description: "A message's own id, or the one that its sender chose",
+});
+export const OfMessage = Type.Object({ ...InFleet.properties, id: MessageId });
 export const ContractName = Type.String({ description: 'A type such as shop.event.ticket.v1, or the name in it' });
 export const IDEMPOTENCY = { 'idempotency-key': Type.Optional(Type.String({ minLength: 1 })) };
 export const TRACE = { traceparent: Type.Optional(Type.String()), tracestate: Type.Optional(Type.String()) };
@@ -33,6 +42,15 @@ export async function ask<T>(fleet: FleetConnection, request: FleetRequest, sign
   }
 }
 
+export function accessTo(fleet: FleetConnection, signal: AbortSignal): MessageAccess {
+  return remoteAccess((request) => ask(fleet, request, signal));
+}
+
+/** Those of `connectFleet`, with the deadline of `ask`. */
+export function methodsOf(fleet: FleetConnection, signal: AbortSignal): Pick<MessageMethods, 'describe' | 'find' | 'callback'> {
+  return messageMethods(accessTo(fleet, signal), () => Promise.reject(new Error('these methods sign nothing')));
+}
+
 const ROLE_NAMES = { accepts: 'an input', outputs: 'an output', actions: 'an action' } as const;
 
 export async function typeIn(fleet: FleetConnection, list: keyof typeof ROLE_NAMES, word: string): Promise<string> {
@@ -45,7 +63,8 @@ export async function typeIn(fleet: FleetConnection, list: keyof typeof ROLE_NAM
   throw new ApiError(422, 'unknown-contract', found.problem.what, found.problem);
 }
 
-export interface Sending {
+export interface Sending extends Pick<SendOptions, 'id' | 'attributes' | 'delayMs' | 'priority'> {
+  readonly at?: number | undefined;
   readonly contract: string;
   readonly data: unknown;
   readonly person: string;
@@ -67,7 +86,7 @@ export async function sendMessage(
   throw new ApiError(
     422,
     'idempotency-conflict',
-    `nothing was sent: message ${id} has the same idempotency key, but different data`,
+    `nothing was sent: message ${id} has the same ${more.id === undefined ? 'idempotency key' : 'id'}, but different data`,
   );
 }
 

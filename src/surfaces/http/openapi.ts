@@ -34,7 +34,7 @@ function operationOf({ id, path, summary, role, params, query, headers, body, co
     operationId: id,
     summary,
     tags: [path.split('/')[1]],
-    security: [{ bearer: [role] }],
+    security: role === 'anyone' ? [] : [{ bearer: [role] }],
     parameters: [...parametersOf(params, 'path'), ...parametersOf(query, 'query'), ...parametersOf(headers, 'header')],
     ...(types.length === 0 ? {} : { requestBody: { content: accepted } }),
     responses: {

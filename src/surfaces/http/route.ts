@@ -27,8 +27,8 @@ interface Operation<P, Q, H, B, R> {
   /** Below `/api/v1`, such as `/fleets/:fleet`. A client percent-encodes a slash in a parameter. */
   readonly path: string;
   readonly summary: string;
-  /** The least role. */
-  readonly role: Role;
+  /** The least role. With `anyone`, the handler checks a secret of its own, and the query is ignored: a webhook's sender may add one. */
+  readonly role: Role | 'anyone';
   readonly params?: P;
   /** Values are converted to the numbers, booleans and arrays that the schema asks for. */
   readonly query?: Q;

@@ -6,6 +6,7 @@ import { type AppOptions, createApp, type Mount } from './app.ts';
 import { mountConsoleRoutes } from './console-routes.ts';
 import { type ContextOptions, openContext } from './context.ts';
 import { ApiError } from './errors.ts';
+import { isCallback } from './routes/callbacks.ts';
 import { ROUTES } from './routes/index.ts';
 
 export type { Mount };
@@ -51,8 +52,8 @@ export async function serveApi(options: ServeOptions): Promise<ApiServer> {
     ...access.guard,
     host: options.host,
     bodyBytesMax: BODY_BYTES_MAX,
-    // A scraper or a kubelet names this machine in ways that cannot be known here.
-    anyHost: ({ url }) => isProbe(url) && !isLoopback(options.host),
+    // A scraper or a kubelet names this machine in ways that cannot be known here. Nor can the name of a tunnel for callbacks.
+    anyHost: (request) => (isProbe(request.url) && !isLoopback(options.host)) || isCallback(request),
     refuse,
     onError,
   };

@@ -5,11 +5,16 @@ import { ROUTES } from '../../../src/surfaces/http/routes/index.ts';
 import { type Api, startApi } from './fixture.ts';
 
 const TOO_WEAK = { viewer: [''], operator: ['', 'viewer', 'viewer,approver'], approver: ['', 'viewer', 'viewer,operator'] };
+const GUARDED = ROUTES.filter(({ role }) => role !== 'anyone');
 let api: Api;
 beforeAll(async () => void (api = await startApi()));
 afterAll(() => api.close());
 
-test.each(ROUTES)('$method $path refuses missing credentials, a wrong token and each role that is too weak', async (route) => {
+test('only callbacks need no credentials', () => {
+  expect(ROUTES.filter(({ role }) => role === 'anyone').map(({ id }) => id)).toEqual(['completeCallback']);
+});
+
+test.each(GUARDED)('$method $path refuses missing credentials, a wrong token and each role that is too weak', async (route) => {
   const ask = (how) => api.request(route.method, route.path.replaceAll(/:\w+/g, '1'), undefined, how);
   for (const how of [{ as: null }, { headers: { authorization: `Bearer ${api.token}x` } }]) {
     const { status, headers, body } = await ask(how);
@@ -37,7 +42,7 @@ test('the OpenAPI document is valid, and has every route once, with all its path
   expect(new Set(ROUTES.map(({ id }) => id)).size).toBe(ROUTES.length);
   for (const { id, method, path, role } of ROUTES) {
     const operation = document.paths[`/api/v1${path.replaceAll(/:(\w+)/g, '{$1}')}`][method.toLowerCase()];
-    expect(operation).toMatchObject({ operationId: id, security: [{ bearer: [role] }] });
+    expect(operation).toMatchObject({ operationId: id, security: role === 'anyone' ? [] : [{ bearer: [role] }] });
     const inPath = operation.parameters.filter((one) => one.in === 'path').map(({ name }) => `:${name}`);
     expect(inPath.toSorted(), id).toEqual((path.match(/:\w+/g) ?? []).toSorted());
   }

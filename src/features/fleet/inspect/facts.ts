@@ -80,20 +80,17 @@ export class Facts {
   }
 
   async #findCorrelations(subject: string, agents: readonly string[]): Promise<void> {
-    const key = boundedKey(subject);
-    await this.#lookUp([key], (_, { inputs, entries }) => {
+    const keys = [subject, keyOfName(subject)!].map(boundedKey);
+    await this.#lookUp(keys, (_, { inputs, entries }) => {
       for (const { input } of inputs)
-        if (input.kind === 'message' && [input.envelope.id, input.envelope.idempotencyKey].includes(key))
+        if (input.kind === 'message' && keys.some((key) => [input.envelope.id, input.envelope.idempotencyKey].includes(key)))
           this.correlations.add(input.envelope.correlation);
       for (const { header } of entries) {
         const { kind, causation } = decodeLedgerHeader(header) ?? {};
         if (kind === 'activity.intent' && causation != null) this.correlations.add(causation);
       }
     });
-    if (!isId(subject))
-      return this.correlations.size === 0 && !subject.startsWith('id/')
-        ? this.#findCorrelations(keyOfName(subject)!, agents)
-        : undefined;
+    if (!isId(subject)) return;
     // A message that is still queued is in no ledger.
     const query = { room: flow.FLOW_ROOM, table: flow.ITEM_TABLE, keys: agents.map((agent) => `${agent}/${subject}`) };
     for (const { value } of (await Promise.all(this.#partitions.map((partition) => partition.records(query)))).flat())

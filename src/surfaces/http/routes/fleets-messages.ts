@@ -22,7 +22,7 @@ const Position = Type.Union([
 ]);
 const OfMessage = Type.Object({
   fleet: Type.String(),
-  id: Type.String({ description: 'A message id, a correlation id or an idempotency key' }),
+  id: Type.String({ description: 'A message id, a chosen id, a correlation id or an idempotency key' }),
 });
 
 export const FLEET_MESSAGE_ROUTES: readonly Route[] = [

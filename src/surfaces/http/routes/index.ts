@@ -2,12 +2,14 @@
 import { INBOX_ROUTES } from './inbox.ts';
 import { ME_ROUTES } from '../access/me.ts';
 import type { Route } from '../route.ts';
+import { CALLBACK_ROUTES } from './callbacks.ts';
 import { CODING_AGENT_ROUTES } from './coding-agents.ts';
 import { EVENT_ROUTES } from './events.ts';
 import { FLEET_ROUTES } from './fleets.ts';
 import { FLEET_MESSAGE_ROUTES } from './fleets-messages.ts';
 import { MEMBER_ROUTES } from './members.ts';
 import { MESH_ROUTES } from './mesh.ts';
+import { MESSAGE_PROGRESS_ROUTES } from './message-progress.ts';
 import { MESSAGE_ROUTES } from './messages.ts';
 import { OUTPUT_ROUTES } from './outputs.ts';
 import { RECORD_ROUTES } from './records.ts';
@@ -21,6 +23,8 @@ export const ROUTES: readonly Route[] = [
   ...FLEET_ROUTES,
   ...FLEET_MESSAGE_ROUTES,
   ...MESSAGE_ROUTES,
+  ...MESSAGE_PROGRESS_ROUTES,
+  ...CALLBACK_ROUTES,
   ...EVENT_ROUTES,
   ...OUTPUT_ROUTES,
   ...MEMBER_ROUTES,

@@ -7,12 +7,40 @@ import { decodeError, type SignalState } from '../../../features/fleet/wire.ts';
 import { copyJson, PAYLOAD_BYTES_MAX, sha256Hex, SkeinError } from '../../../core/kernel/index.ts';
 import { Type } from '../../../core/protocol/index.ts';
 import { ApiError } from '../errors.ts';
-import { ask, ContractName, IDEMPOTENCY, InFleet, keyOf, sendMessage, TRACE, waitersOf } from '../fleet-requests.ts';
+import {
+  ask,
+  ContractName,
+  IDEMPOTENCY,
+  InFleet,
+  keyOf,
+  MessageId,
+  OfMessage,
+  sendMessage,
+  TRACE,
+  waitersOf,
+} from '../fleet-requests.ts';
 import { PAGE, Page, paginate } from '../pagination.ts';
 import { type ApiRequest, type Route, route } from '../route.ts';
 
-const id = Type.String({ pattern: '^[0-9a-f]{32}$' });
-const OfMessage = Type.Object({ ...InFleet.properties, id });
+const id = Type.String({ description: "The message's own id after a send, and otherwise the id in the path" });
+const Sending = Type.Object(
+  {
+    contract: ContractName,
+    data: Type.Unknown(),
+    id: Type.Optional(Type.String({ ...MessageId, description: 'An id of your choice, in place of an idempotency key' })),
+    attributes: Type.Optional(
+      Type.Object({}, { additionalProperties: Type.Union([Type.String(), Type.Number(), Type.Boolean(), Type.Null()]) }),
+    ),
+    delayMs: Type.Optional(Type.Number({ minimum: 0 })),
+    at: Type.Optional(
+      Type.Union([Type.Number(), Type.String({ format: 'date-time' })], {
+        description: 'In place of `delayMs`: milliseconds since the epoch, or an RFC 3339 time',
+      }),
+    ),
+    priority: Type.Optional(Type.Integer({ description: 'Queued messages with a higher one start first' })),
+  },
+  { additionalProperties: false },
+);
 const Wait = Type.Object({
   wait: Type.Optional(Type.Number({ minimum: 0, maximum: 300, description: 'Seconds to wait for the result' })),
 });
@@ -56,7 +84,7 @@ export const MESSAGE_ROUTES: readonly Route[] = [
     params: InFleet,
     query: Wait,
     headers: Type.Object({ ...IDEMPOTENCY, ...TRACE }),
-    body: Type.Object({ contract: ContractName, data: Type.Unknown() }, { additionalProperties: false }),
+    body: Sending,
     bodyBytesMax: PAYLOAD_BYTES_MAX,
     statuses: [202, 200],
     response: Result,
@@ -64,9 +92,11 @@ export const MESSAGE_ROUTES: readonly Route[] = [
       const { context, person, params, query, headers, body, signal, http } = request;
       const fleet = await context.fleet(params.fleet);
       const { traceparent, tracestate } = headers;
+      const at = typeof body.at === 'string' ? Date.parse(body.at) : body.at;
+      if (Number.isNaN(at)) throw new ApiError(422, 'invalid-request', `the request body is invalid: /at is not a valid time`);
       const sent = await sendMessage(
         fleet,
-        { ...body, person: person.name, key: keyOf(headers), traceparent, tracestate },
+        { ...body, at, person: person.name, key: keyOf(headers), traceparent, tracestate },
         signal,
       );
       http.header('Location', `${http.req.path}/${sent.id}/result`);

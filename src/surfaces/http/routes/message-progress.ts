@@ -1,0 +1,119 @@
+/** The state of a message, the search by attributes, and the stream that a handler writes. */
+import type { FleetConnection } from '../../../features/fleet/connection.ts';
+import { remoteAccess } from '../../../features/fleet/remote-access.ts';
+import type { MessageAccess } from '../../../features/flow/message-access.ts';
+import type { FindOptions } from '../../../features/flow/message-methods.ts';
+import type { StreamEvent, StreamOptions } from '../../../features/flow/stream-events.ts';
+import { openStream } from '../../../features/flow/stream-reader.ts';
+import { Type } from '../../../core/protocol/index.ts';
+import { parsed } from '../../shared/calls.ts';
+import type { ServerEvent } from '../events.ts';
+import { accessTo, InFleet, methodsOf, OfMessage } from '../fleet-requests.ts';
+import { PAGE, Page } from '../pagination.ts';
+import { type Route, route, streamRoute } from '../route.ts';
+
+const Phase = Type.Enum(['delayed', 'queued', 'running', 'waiting', 'completed', 'failed', 'cancelled']);
+const Message = Type.Object({
+  id: Type.String(),
+  name: Type.Optional(Type.String({ description: 'The id that its sender chose' })),
+  type: Type.Union([Type.String(), Type.Null()]),
+  state: Phase,
+  status: Type.Unknown({ description: 'The last value of `ctx.setStatus`, or null' }),
+  attributes: Type.Object({}, { additionalProperties: Type.Union([Type.String(), Type.Number(), Type.Boolean()]) }),
+  waitsFor: Type.Array(
+    Type.Object({ kind: Type.String(), name: Type.String(), until: Type.Union([Type.Number(), Type.Null()]) }),
+  ),
+  error: Type.Optional(Type.String()),
+});
+const Event = Type.Union([
+  Type.Object({ type: Type.Literal('chunk'), cursor: Type.String(), part: Type.Integer(), data: Type.Unknown() }),
+  Type.Object({
+    type: Type.Literal('discard'),
+    cursor: Type.String(),
+    part: Type.Union([Type.Integer(), Type.Null()], { description: 'Drop the earlier chunks of this part; null: of all parts' }),
+  }),
+  Type.Object({
+    type: Type.Literal('end'),
+    state: Type.Enum(['completed', 'failed', 'cancelled']),
+    error: Type.Optional(Type.String()),
+  }),
+]);
+
+export const MESSAGE_PROGRESS_ROUTES: readonly Route[] = [
+  route({
+    id: 'describeMessage',
+    method: 'GET',
+    path: '/fleets/:fleet/messages/:id',
+    summary: 'Read the state, status and attributes of a message, also while its handler runs or waits',
+    role: 'viewer',
+    params: OfMessage,
+    response: Message,
+    handle: async ({ context, params, signal }) => methodsOf(await context.fleet(params.fleet), signal).describe(params.id),
+  }),
+  route({
+    id: 'findMessages',
+    method: 'GET',
+    path: '/fleets/:fleet/search',
+    summary: 'Find messages by their attributes, newest first. A short or empty page may have a next one',
+    role: 'viewer',
+    params: InFleet,
+    query: Type.Object({
+      attributes: Type.String({ description: 'A JSON object of the values that a message must all have, the rarest first' }),
+      state: Type.Optional(Phase),
+      cursor: PAGE.cursor,
+      limit: Type.Optional(Type.Integer({ minimum: 1, maximum: 1_000, default: 50 })),
+    }),
+    response: Page(Message),
+    async handle({ context, params, query, signal }) {
+      const attributes = (parsed(query.attributes) ?? query.attributes) as FindOptions['attributes']; // `find` validates it
+      const { messages, next } = await methodsOf(await context.fleet(params.fleet), signal).find({ ...query, attributes });
+      return { items: messages, next };
+    },
+  }),
+  streamRoute({
+    id: 'streamMessage',
+    method: 'GET',
+    path: '/fleets/:fleet/messages/:id/stream',
+    summary: 'Follow what the handler of a message writes, as the events chunk, discard and end',
+    role: 'viewer',
+    params: OfMessage,
+    query: Type.Object({
+      after: Type.Optional(Type.String({ description: 'The cursor of the last event that the client has' })),
+      agent: Type.Optional(Type.String({ description: 'Whose stream to read, if several agents receive the message' })),
+    }),
+    headers: Type.Object({ 'last-event-id': Type.Optional(Type.String({ description: 'Overrides `after`' })) }),
+    response: Event,
+    async handle({ context, params, query: { after, agent }, headers, signal }) {
+      return follow(await context.fleet(params.fleet), params.id, { after: headers['last-event-id'] || after, agent }, signal);
+    },
+  }),
+];
+
+/** All readers of a fleet share a few long polls. */
+const readers = new WeakMap<FleetConnection, MessageAccess>();
+
+/** Resolves at the first read, which follows the checks of the message, the agent and the cursor, so that those fail with a status. */
+async function follow(
+  fleet: FleetConnection,
+  id: string,
+  options: StreamOptions,
+  signal: AbortSignal,
+): Promise<AsyncIterable<ServerEvent<StreamEvent>>> {
+  const shared = readers.get(fleet) ?? remoteAccess((request) => fleet.request(request));
+  readers.set(fleet, shared);
+  const checked = Promise.withResolvers<void>();
+  const read: MessageAccess['read'] = (cursor, stop) => {
+    checked.resolve();
+    return shared.read(cursor, stop);
+  };
+  const events = openStream({ ...accessTo(fleet, signal), read }, id, { ...options, signal })[Symbol.asyncIterator]();
+  const first = events.next();
+  await Promise.race([checked.promise, first]);
+  return (async function* () {
+    // oxlint-disable-next-line no-await-in-loop -- only as fast as the client reads
+    for (let next = await first; next.done !== true; next = await events.next()) {
+      const data = next.value;
+      yield { event: data.type, data, ...(data.type === 'end' ? {} : { id: data.cursor }) };
+    }
+  })();
+}
