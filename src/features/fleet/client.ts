@@ -12,11 +12,12 @@ import {
 import { aContract, type Contract, isContract } from '../../core/protocol/index.ts';
 import type { FlowStatus } from '../flow/core/index.ts';
 import type { ApprovalRequest } from '../flow/approval-store.ts';
-import type { Receipt } from '../flow/flow.ts';
+import type { MessageId, Receipt, ResultOptions } from '../flow/flow.ts';
 import { warnOfConflict } from '../flow/key-conflict.ts';
 import { type MessageMethods, messageMethods } from '../flow/message-methods.ts';
 import { acceptSendOptions, aMessageId, type SendOptions, toSendOptions } from '../flow/send-options.ts';
 import { encodeValue } from '../flow/values.ts';
+import type { ClientReceipt, QueueingConnection } from './backlog/client.ts';
 import { CLUSTER_RULES, type ClusterOptions } from './cluster/options.ts';
 import { connectInHome, type FleetConnection } from './connection.ts';
 import { type FlagControl, flagControl } from './flags/control.ts';
@@ -26,6 +27,7 @@ import type { FleetMesh } from './mesh/types.ts';
 import { aFleetName, stateDirectory } from './names.ts';
 import { remoteAccess } from './remote-access.ts';
 import { subscribe, type SubscribeOptions, type Subscriber } from './subscriptions.ts';
+import type { FleetSummary, SendRequest } from './wire.ts';
 
 const RECONNECT_MS = 30_000;
 
@@ -37,6 +39,8 @@ export interface ConnectOptions extends Pick<ClusterOptions, 'store' | 'nats' | 
   readonly name?: string;
   /** How long to wait for the fleet to start or to come back, in milliseconds. Default: 30,000. */
   readonly timeoutMs?: number;
+  /** Connects without a running fleet. While that is down, `send` stores the message for it and resolves with `queued`. Requires `name`. Default: false. */
+  readonly queueWhenDown?: boolean;
 }
 
 /** Talks to a running fleet. It holds no connection while it is idle, so it needs no closing and outlives a restart of the fleet. */
@@ -46,17 +50,17 @@ export interface FleetClient extends FlagControl, MessageMethods {
   /** The fleet's members: coordinated actions and scatter-gather. */
   readonly mesh: FleetMesh;
   /** Sends a message and resolves once it is durable. A repeated idempotency `key` returns the id of the first message, with `conflict` if that had different data. */
-  send<T, I = never>(
-    contract: Contract<T, unknown, I>,
+  send<T, R, I = never>(
+    contract: Contract<T, R, I>,
     data: NoInfer<T | I>,
     key?: string | SendOptions,
-  ): Promise<{ readonly id: string; readonly conflict?: true }>;
-  /** Sends a request to the agent that offers the contract, and resolves with its result. */
+  ): Promise<Receipt<R> & { readonly queued?: true }>;
+  /** Sends a request to the agent that offers the contract, and resolves with its result. It never queues, but waits for the fleet. */
   call<T, R, I = never>(contract: Contract<T, R, I>, data: NoInfer<T | I>, key?: string | SendOptions): Promise<R>;
   /** Waits for the result of a message. Rejects with `MessageFailedError`, `CancelledError` or `TimeoutError`. */
-  result(id: string, options?: { readonly timeoutMs?: number; readonly signal?: AbortSignal }): Promise<unknown>;
-  /** Delivers a signal to the handler of a message. False if the message has ended or is unknown. */
-  signal<T>(id: string, signal: Contract<T> | string, data?: NoInfer<T>): Promise<boolean>;
+  result<R = unknown>(id: MessageId<R> | string, options?: ResultOptions): Promise<R>;
+  /** Delivers a signal to the handler of a message. False if the message has ended or is unknown. A repeated idempotency `key` is ignored. */
+  signal<T>(id: string, signal: Contract<T> | string, data?: NoInfer<T>, key?: string): Promise<boolean>;
   /** Cancels a message. False if it has ended or is unknown. */
   cancel(id: string): Promise<boolean>;
   /** The messages that wait for approval. */
@@ -80,11 +84,23 @@ export interface FleetClient extends FlagControl, MessageMethods {
  */
 export async function connectFleet(options: ConnectOptions = {}): Promise<FleetClient> {
   const rules = { store: CLUSTER_RULES.store, nats: CLUSTER_RULES.nats, security: CLUSTER_RULES.security };
-  checkOptions<ConnectOptions>('connectFleet', options, { home: is.path, name: aFleetName, timeoutMs: is.number(0), ...rules });
+  checkOptions<ConnectOptions>('connectFleet', options, {
+    home: is.path,
+    name: aFleetName,
+    timeoutMs: is.number(0),
+    queueWhenDown: is.boolean,
+    ...rules,
+  });
   const { name, store, nats, security, timeoutMs = RECONNECT_MS } = options;
   if (store === undefined && nats !== undefined) throw new InvalidOptionError('connectFleet: nats requires store');
   if (store === undefined && security !== undefined) throw new InvalidOptionError('connectFleet: security requires store');
   const home = stateDirectory('connectFleet', options.home);
+  if (options.queueWhenDown === true) {
+    if (name === undefined) throw new InvalidOptionError('connectFleet: queueWhenDown requires name');
+    const { connectQueueing } = await import('./backlog/client.ts');
+    const queueing = await connectQueueing({ store, nats, security, fleet: name, home }, timeoutMs);
+    return clientOf(queueing.connection, home, queueing);
+  }
   if (store === undefined) return clientOf(await connectInHome(home, name, timeoutMs, timeoutMs), home);
   const { connectToNodes } = await import('./cluster/fleet-connection.ts');
   return clientOf((await connectToNodes({ store, nats, security, fleet: name, home }, timeoutMs, timeoutMs)).connection, home);
@@ -95,41 +111,43 @@ export function meshOf(connection: FleetConnection): MeshClient {
 }
 
 /** The key of the state directory `home` signs approvals. */
-export function clientOf(connection: FleetConnection, home: string | null = null): FleetClient {
+export function clientOf(connection: FleetConnection, home: string | null = null, queueing?: QueueingConnection): FleetClient {
   const access = remoteAccess((request) => connection.request(request));
+  const send = async (
+    contract: Contract,
+    given: unknown,
+    how: string | SendOptions | undefined,
+    mayQueue: boolean,
+  ): Promise<ClientReceipt> => {
+    checkArgument('send', 'contract', contract, aContract);
+    const { key, trace, options } = acceptSendOptions(how);
+    const [{ type }, data] = [contract, copyJson(given, contract.type)];
+    const request: SendRequest = { op: 'send', type, data, key, token: randomUUID(), ...trace, ...toSendOptions(options) };
+    const receipt = await (queueing?.send(request, { field: idempotencyField(contract, data), mayQueue }) ??
+      connection.request<Receipt>(request));
+    if (receipt.conflict === true) warnOfConflict(type, receipt.id);
+    return receipt;
+  };
   const client: FleetClient = {
     name: connection.fleet.name,
     mesh: meshOf(connection),
     ...flagControl((request) => connection.request(request)),
     ...messageMethods(access, async (file) => (await import('../flow/signer.ts')).openSigner(file, home)),
     approvals: () => access.approvals(null),
-    async send(contract, data, how) {
-      checkArgument('send', 'contract', contract, aContract);
-      const { key, trace, options } = acceptSendOptions(how);
-      const request = {
-        op: 'send',
-        type: contract.type,
-        data: copyJson(data, contract.type),
-        token: randomUUID(),
-        ...trace,
-        ...toSendOptions(options),
-      } as const;
-      const receipt = await connection.request<Receipt>(key === undefined ? request : { ...request, key });
-      if (receipt.conflict === true) warnOfConflict(contract.type, receipt.id);
-      return receipt;
-    },
-    call: async (contract, data, key) => (await client.result((await client.send(contract, data, key)).id)) as never,
+    send: (contract, data, how) => send(contract, data, how, true) as never,
+    call: async (contract, data, how) => client.result((await send(contract, data, how, false)).id),
     async result(id, how = {}) {
       checkArgument('result', 'id', id, aMessageId);
       const aSignal = is.rule('an AbortSignal', (value) => value instanceof AbortSignal);
       checkOptions('result', how, { timeoutMs: is.integer(0, TIMER_MS_MAX), signal: aSignal });
       const deadline = how.timeoutMs === undefined ? undefined : AbortSignal.timeout(how.timeoutMs);
       const signal = AbortSignal.any([how.signal, deadline].filter((one) => one !== undefined));
-      return connection.request({ op: 'result', id }, signal).catch((error: unknown) => {
+      return connection.request<never>({ op: 'result', id }, signal).catch((error: unknown) => {
         throw error === deadline?.reason ? new TimeoutError(`message ${id} has not ended within ${how.timeoutMs} ms`) : error;
       });
     },
-    async signal(id, signal, data) {
+    async signal(id, signal, data, key = randomUUID()) {
+      checkArgument('signal', 'key', key, is.string);
       checkArgument('signal', 'id', id, aMessageId);
       checkArgument(
         'signal',
@@ -141,14 +159,23 @@ export function clientOf(connection: FleetConnection, home: string | null = null
         typeof signal === 'string'
           ? { name: signal, data: encodeValue(data ?? null, `the signal ${signal}`), isEncoded: true as const }
           : { name: signal.type, data: signal.parse(data) };
-      return connection.request({ op: 'signal', id, ...sent, token: randomUUID() });
+      return connection.request({ op: 'signal', id, ...sent, token: key });
     },
     async cancel(id) {
       checkArgument('cancel', 'id', id, aMessageId);
       return connection.request({ op: 'cancel', id });
     },
     status: () => connection.request({ op: 'status' }),
-    subscribe: async (how, subscriber) => subscribe(connection.outputLog(), how, subscriber),
+    async subscribe(how, subscriber) {
+      const { outputs } = queueing === undefined ? connection.fleet : await connection.request<FleetSummary>({ op: 'describe' });
+      return subscribe(connection.outputLog(outputs), how, subscriber);
+    },
   };
   return client;
+}
+
+/** It also validates the data, because the fleet may not be there to refuse it. */
+function idempotencyField(contract: Contract, data: unknown): unknown {
+  const value = contract.parse(data) as Readonly<Record<string, unknown>>;
+  return contract.idempotency === 'id' ? undefined : value[contract.idempotency];
 }

@@ -7,6 +7,7 @@ import type { MessageAccess } from '../flow/message-access.ts';
 import { decodeValue } from '../flow/values.ts';
 import { listContracts } from './contract-list.ts';
 import { REQUEST_ENDED } from './abort.ts';
+import type { SendChosen } from './backlog/send.ts';
 import { answerFlags } from './flags/control.ts';
 import type { FlagStore } from './flags/store.ts';
 import type { MeshService } from './mesh/service.ts';
@@ -15,7 +16,7 @@ import { endedResults, ownId } from './results.ts';
 import { socketRequest } from './socket-request.ts';
 import type { OutputLog } from './subscriptions.ts';
 import type { FleetDefinition } from './types.ts';
-import { encodeError, type FleetAnswer, type FleetRequest, type FleetSummary } from './wire.ts';
+import { encodeError, type FleetAnswer, type FleetRequest, type FleetSummary, type SendRequest } from './wire.ts';
 
 const ANSWER_MS = 2_000; // well within the time for which a client waits
 const PAGE_CHARS = 1_000_000; // of outputs in one answer, beyond the first
@@ -24,6 +25,7 @@ interface ServedFlow extends Pick<Flow, 'host' | 'status' | 'approvals' | 'send'
   signal(id: string, name: string, data: unknown, key: string, by: OnBehalf): Promise<boolean>;
   cancel(id: string, by: OnBehalf): Promise<boolean>;
   readonly access: MessageAccess;
+  readonly sendAfterBacklog: SendChosen;
 }
 
 export class CommandServer {
@@ -126,8 +128,16 @@ export class CommandServer {
     return { name, pid: process.pid, ...this.#node, accepts, actions, outputs: outputs.map(({ type }) => type) };
   }
 
-  #send(flow: ServedFlow, request: Extract<FleetRequest, { op: 'send' }>): Promise<unknown> {
-    const { type, data, key, token, id, attributes, delayMs, at, priority, person, traceparent = '', tracestate } = request; // the active span here is not the client's
+  #send(flow: ServedFlow, { op: _op, token, afterBacklog, ...message }: SendRequest): Promise<unknown> {
+    const send = (): Promise<unknown> =>
+      afterBacklog === true ? flow.sendAfterBacklog(message) : this.#sendNow(flow, message, token);
+    const sending = this.#sending.get(token) ?? send().finally(() => this.#sending.delete(token));
+    this.#sending.set(token, sending);
+    return sending;
+  }
+
+  #sendNow(flow: ServedFlow, request: Omit<SendRequest, 'op' | 'token'>, token: string): Promise<unknown> {
+    const { type, data, key, id, attributes, delayMs, at, priority, person, traceparent = '', tracestate } = request; // the active span here is not the client's
     const { name, inputs, offers } = this.#definition;
     const contract = [...inputs, ...offers].find((one) => one.type === type);
     if (contract === undefined)
@@ -137,9 +147,7 @@ export class CommandServer {
     const hasOwnKey = contract.idempotency !== 'id' && Object.hasOwn(Object(data) as object, contract.idempotency);
     const options = { id, attributes, delayMs, at, priority, traceparent, tracestate, person };
     const how = { ...options, key: key ?? (hasOwnKey || id !== undefined ? undefined : token) };
-    const sending = this.#sending.get(token) ?? flow.send(contract, data, how).finally(() => this.#sending.delete(token));
-    this.#sending.set(token, sending);
-    return sending;
+    return flow.send(contract, data, how);
   }
 }
 

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { ClosedError, InvalidOptionError, SkeinError } from '../../core/kernel/index.ts';
 import { unlessAborted } from './abort.ts';
-import { recordPath, recordPaths } from './cluster/home.ts';
+import { readRecord, recordPath, recordPaths } from './cluster/home.ts';
 import { partitionDirectory } from './names.ts';
 import { askSocket } from './socket-request.ts';
 import type { OutputLog } from './subscriptions.ts';
@@ -26,6 +26,11 @@ export async function connectInHome(
   const fleet = await findFleet(home, name, waitMs);
   const store = fleet.node === undefined ? embeddedStore(home, fleet.name) : recordPath(home, fleet.name);
   return new FleetConnection(fleet, (request) => exchange(store, request), reconnectMs);
+}
+
+/** For a fleet that need not be running. */
+export function exchangeInHome(home: string, name: string): Exchange {
+  return (request) => exchange(readRecord(home, name) === null ? embeddedStore(home, name) : recordPath(home, name), request);
 }
 
 /** Waits up to `waitMs` for a running fleet. Without a name, exactly one must be running. */
@@ -92,9 +97,9 @@ export class FleetConnection {
     }
   }
 
-  outputLog(): OutputLog {
+  outputLog(types: readonly string[] = this.fleet.outputs): OutputLog {
     return {
-      types: this.fleet.outputs,
+      types,
       start: (name, from) => this.request({ op: 'start', name, ...(from === undefined ? {} : { from }) }),
       read: (after, wait, signal) =>
         this.request<Awaited<ReturnType<OutputLog['read']>>>({ op: 'read', after, wait }, signal).catch((error: unknown) => {

@@ -6,6 +6,8 @@ import { StoreError } from '../../core/ports/store.ts';
 import type { Flow } from '../flow/index.ts';
 import { accessOf } from '../flow/open.ts';
 import type { BackendContext, FleetBackend } from './backend.ts';
+import { fileBacklog } from './backlog/file.ts';
+import { serveBacklog } from './backlog/serve.ts';
 import { recordPath } from './cluster/home.ts';
 import { CLUSTER_RULES } from './cluster/options.ts';
 import { encryptedFields } from './cluster/security/fields.ts';
@@ -39,7 +41,18 @@ export async function embeddedBackend(context: BackendContext): Promise<FleetBac
     mesh: { calls: host.client, clock: how.clock },
     async start(mesh) {
       const flags = hostFlags(host.flow);
-      const served = host.flow.then(async (flow) => ({ ...flow, access: accessOf(await host.client, () => flow.approvals()) }));
+      const backlog = Promise.all([host.flow, host.client]).then(([flow, client]) =>
+        serveBacklog(definition, {
+          backlog: fileBacklog(home, name),
+          flow,
+          access: accessOf(client, () => flow.approvals()),
+          submit: (input) => client.submit(input),
+          warn: (detail) => process.emitWarning(`the fleet ${name}: ${detail}`, 'SkeinWarning'),
+          stopping: stopping.signal,
+          isResponsible: () => true,
+        }),
+      );
+      const served = backlog.then(async (one) => ({ ...(await host.flow), ...one.served }));
       const server = new CommandServer(definition, partitionDirectory(home, name, 0), served, host.log, mesh, flags);
       const { options, internals } = definition.compose({ memory, remote: shard, flags });
       await memory.openIfStored();
@@ -52,11 +65,13 @@ export async function embeddedBackend(context: BackendContext): Promise<FleetBac
       void memory.pending.sweep({ host: flow.host, stopping: stopping.signal });
       await shard.serveOffers();
       for (const timetable of definition.timetables) void runTimetable(flow, timetable, stopping.signal);
+      await (await backlog).start();
       // oxlint-disable-next-line typescript/unbound-method -- a fleet omits the deprecated names
       const { tell: _tell, said: _said, ...methods } = flow;
       return {
         methods: {
           ...methods,
+          ...(await backlog).methods,
           memory: () => memory.open(),
           metrics: () => metricsOf(flow, telemetry, memory.metrics(), storeFailures(flow.host.alerts).length > 0),
           readiness: () => readinessOf(flow, home, name, stopping.signal.aborted),

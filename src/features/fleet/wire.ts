@@ -32,7 +32,7 @@ export type FleetRequest =
   | GatherWireRequest
   | { readonly op: 'describe' | 'contracts' | 'status' | 'approvals' }
   | { readonly op: 'results'; readonly ids: readonly string[]; readonly wait: boolean }
-  | ({ readonly op: 'send'; readonly type: string; readonly data: unknown; readonly token: string } & SendOptions)
+  | SendRequest
   | { readonly op: 'result' | 'signals'; readonly id: string }
   | ({ readonly op: 'cancel'; readonly id: string } & OnBehalf)
   | ({
@@ -47,6 +47,15 @@ export type FleetRequest =
   | { readonly op: 'start'; readonly name: string; readonly from?: 'earliest' | 'latest' }
   | { readonly op: 'read'; readonly after: number; readonly wait: boolean }
   | { readonly op: 'acknowledge'; readonly name: string; readonly number: number };
+
+export interface SendRequest extends SendOptions {
+  readonly op: 'send';
+  readonly type: string;
+  readonly data: unknown;
+  readonly token: string;
+  /** From a client that may queue: it has an `id`, perhaps beside a `key`, and comes after the messages that are queued. */
+  readonly afterBacklog?: true;
+}
 
 /** `pending`: the request takes longer than one exchange may; repeat it. */
 export type FleetAnswer = { readonly value: unknown } | { readonly pending: true } | { readonly error: WireError };

@@ -1,18 +1,16 @@
 /** What the commands for a running fleet report when things do not go as their caller meant. */
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { agent, defineContract, fleet, NonRetryableError, Type } from '../../../src/index.ts';
-import { main, processSurface } from '../../../src/surfaces/cli/index.ts';
 import { suspended } from '../flow/fixture.ts';
-import { newHome, opened } from './running-fleets.ts';
+import { runCli } from './places.ts';
+import { jsonLines, newHome, opened } from './running-fleets.ts';
 
 const Ask = defineContract('ask', Type.Unknown());
 const Answer = defineContract('desk.event.answer.v1', Type.Boolean());
 const desk = (handler) => fleet({ name: 'desk', agents: [agent('clerk', { offers: [Ask] }, handler)] });
 
 async function skein({ home }, args: string[], isTTY = false) {
-  const written = { out: '', err: '' };
-  const stream = (name) => ({ write: (text) => void (written[name] += text), isTTY, columns: 200, rows: 24, colors: 1 });
-  const code = await main([...args, '--home', home], { ...processSurface(), stdout: stream('out'), stderr: stream('err') });
+  const { code, ...written } = await runCli([...args, '--home', home], isTTY);
   return { code, ...written, document: isTTY ? null : JSON.parse(written.out) };
 }
 
@@ -113,4 +111,79 @@ test('explain shows the steps of the fleet that served a call, and not those of 
   const { out } = await skein(app, ['explain', id]);
   expect(out).toContain('step price of tea returned 4');
   expect(out).not.toContain('coffee');
+});
+
+test('send sets the options of a message, and signal and cancel take its chosen id', async () => {
+  const app = await opened(
+    desk(async (_, ctx) => {
+      ctx.setStatus({ stage: 'asking' });
+      return [await ctx.waitForSignal('answer'), await ctx.waitForSignal('answer')];
+    }),
+  );
+  const attributes = ['customer=a=b', 'n=17', 'zip=007', 'text="17"', 'paid=true'].flatMap((one) => ['--attribute', one]);
+  const { document } = await skein(app, ['send', 'ask', '--id', 'order 17', '--priority', '-3', ...attributes]);
+  await suspended(app);
+  expect((await skein(app, ['signal', 'order 17', '--status'])).document).toMatchObject({
+    id: document.id,
+    state: 'waiting',
+    status: { stage: 'asking' },
+    attributes: { customer: 'a=b', n: 17, zip: '007', text: '17', paid: true },
+    waitsFor: [{ kind: 'signal', name: 'answer' }],
+  });
+  expect((await skein(app, ['signal', 'order 17', '--status'], true)).out).toMatch(
+    /state +waiting\n[^]*waits for +signal answer\n/,
+  );
+  expect((await skein(app, ['send', 'ask', '1', '--id', 'order 17'])).document.next).toContain('another --id');
+  for (const key of ['1', '1', '2']) await skein(app, ['signal', 'order 17', 'answer', key, '--key', key]);
+  expect(await app.result('order 17')).toEqual([1, 2]);
+
+  await skein(app, ['send', 'ask', '--id', 'at', '--at', '2099-01-31T09:00+01:00']);
+  expect((await app.describe('at')).waitsFor).toMatchObject([{ until: Date.UTC(2099, 0, 31, 8) }]);
+  await skein(app, ['send', 'ask', '--id', 'delay', '--delay', '2h']);
+  expect(((await app.describe('delay')).waitsFor[0].until - Date.now()) / 3_600_000).toBeCloseTo(2, 1);
+  expect([(await skein(app, ['cancel', 'at'])).code, (await skein(app, ['cancel', 'at'])).code]).toEqual([0, 1]);
+  expect(await skein(app, ['signal', 'nothing', '--status'])).toMatchObject({
+    code: 1,
+    out: expect.stringContaining('no message'),
+  });
+
+  for (const [flags, problem] of [
+    ['--delay 5', '--delay needs'],
+    ['--at 2099-02-30T09:00Z', '--at needs'],
+    ['--at 2099-01-31T09:00', '--at needs'],
+    ['--delay 1s --at 2099-01-31T09:00Z', 'either --delay or --at'],
+    ['--id a --key b', 'either --id or --key'],
+    ['--priority 0x10', 'integer'],
+    ['--attribute a', 'NAME=VALUE'],
+    ['--attribute a=1 --attribute a=2', 'twice'],
+    ['--attribute 1=2', 'attributes'],
+    ['--queue --wait', 'cannot be combined'],
+  ])
+    expect(await skein(app, ['send', 'ask', ...flags.split(' ')])).toMatchObject({
+      code: 2,
+      out: expect.stringContaining(problem),
+    });
+});
+
+test('send --stream prints the chunks, and fails with the message', async () => {
+  const app = await opened(
+    desk(async (data, ctx) => {
+      for (const chunk of ['Hel', 'lo\n\u001B[2Jyou', { tool: 'mail' }]) await ctx.write(chunk);
+      if (data === 'fail') throw new NonRetryableError('as asked');
+      return 7;
+    }),
+  );
+  const send = (args, isTTY) => runCli(['send', 'ask', ...args, '--stream', '--home', app.home], isTTY);
+  expect(await send([], true)).toMatchObject({ code: 0, out: 'Hello\nyou\n{"tool":"mail"}\n' });
+  expect(await send(['"fail"'], true)).toMatchObject({ code: 1, err: expect.stringContaining('as asked') });
+  expect(jsonLines((await send(['--wait'])).out)).toMatchObject([
+    { schema: 'skein.sent.v1' },
+    { type: 'chunk', data: 'Hel' },
+    { type: 'chunk' },
+    { type: 'chunk', data: { tool: 'mail' } },
+    { type: 'end', state: 'completed' },
+    { type: 'result', result: 7 },
+  ]);
+  const failed = await send(['"fail"']);
+  expect([failed.code, jsonLines(failed.out).at(-1).state]).toEqual([1, 'failed']);
 });

@@ -2,6 +2,8 @@
 import { randomInt } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { SkeinError } from '../../../core/kernel/index.ts';
+import { queueInCluster } from '../backlog/postgres.ts';
+import type { QueuedMessage } from '../backlog/table.ts';
 import { FleetConnection } from '../connection.ts';
 import { decodeError, type FleetAnswer, type FleetRequest, type FleetSummary } from '../wire.ts';
 import { connectCluster, type ConnectClusterOptions } from './client.ts';
@@ -37,7 +39,7 @@ export async function connectToNodes(
   }
 }
 
-class AnyNode {
+export class AnyNode {
   /** Whether the roster had a node that is up when it was last read. */
   hasFoundNode = false;
   #options: ConnectClusterOptions;
@@ -54,10 +56,8 @@ class AnyNode {
 
   /** Text if no node answered. Throws what a retry cannot fix, such as a wrong password. */
   async exchange(request: FleetRequest): Promise<FleetAnswer | string> {
-    clearTimeout(this.#idle);
-    this.#busy += 1;
     try {
-      const link = await (this.#link ??= this.#connect());
+      const link = await this.#acquire();
       const node = (this.#node ??= await this.#choose(link));
       const timeoutMs = Math.min(ANSWER_MS_MAX, Math.max(ANSWER_MS_MIN, link.fleet.leaseMs));
       const answer = await link.ask({ node }, { verb: 'fleet', request }, { timeoutMs }).catch((error: unknown) => {
@@ -71,8 +71,22 @@ class AnyNode {
       if (error instanceof SkeinError && error.retryable) return error.message;
       throw error;
     } finally {
-      this.#busy -= 1;
-      if (this.#busy === 0) this.#idle = setTimeout(() => void this.close(), IDLE_MS).unref();
+      this.#release();
+    }
+  }
+
+  /** See `Backlog.add`. It needs only PostgreSQL. */
+  async queue(message: QueuedMessage): Promise<boolean> {
+    try {
+      return await queueInCluster(await this.#acquire(), message);
+    } catch (error) {
+      if (!(error instanceof SkeinError && error.code === 'not-running')) throw error;
+      // Its first node decides whether it is encrypted and where its data may be.
+      throw new SkeinError(error.code, `${error.message}, so nothing was queued: start it once with skein up`, {
+        retryable: true,
+      });
+    } finally {
+      this.#release();
     }
   }
 
@@ -81,6 +95,17 @@ class AnyNode {
     const link = this.#link;
     this.#link = null;
     await link?.then((one) => one.close()).catch(() => {});
+  }
+
+  #acquire(): Promise<ClusterLink> {
+    clearTimeout(this.#idle);
+    this.#busy += 1;
+    return (this.#link ??= this.#connect());
+  }
+
+  #release(): void {
+    this.#busy -= 1;
+    if (this.#busy === 0) this.#idle = setTimeout(() => void this.close(), IDLE_MS).unref();
   }
 
   async #connect(): Promise<ClusterLink> {

@@ -2,9 +2,14 @@
 import { dirname } from 'node:path';
 import { exposition } from '../../../runtime/embedded/index.ts';
 import type { BackendContext, FleetBackend } from '../backend.ts';
+import { fileBacklog } from '../backlog/file.ts';
+import { postgresBacklog } from '../backlog/postgres.ts';
+import { serveBacklog, type ServedBacklog } from '../backlog/serve.ts';
+import type { Backlog } from '../backlog/table.ts';
 import { CommandServer } from '../command-server.ts';
 import { systemClock } from '../mesh/alarm.ts';
 import { metricsOf, storeFailures } from '../monitoring.ts';
+import { partitionHost } from '../names.ts';
 import { type Partitions, startPartitions } from '../partition/start.ts';
 import { connectCluster } from './client.ts';
 import { startControl } from './control/start.ts';
@@ -54,9 +59,24 @@ export async function clusterBackend(context: BackendContext, store: string): Pr
       const { hosts, flow, local, log, flags, access } = partitions;
       calls.resolve(partitions.calls);
       const directory = dirname(recordPath(home, name));
-      const server = new CommandServer(definition, directory, Promise.resolve({ ...flow, access }), log, mesh, flags, node.name);
+      const serve = (backlog: Backlog, isResponsible: () => boolean): ServedBacklog =>
+        serveBacklog(definition, {
+          backlog,
+          flow,
+          access,
+          submit: (input) => partitions.calls.submit(input),
+          warn: (detail) => node.report('warn', detail),
+          stopping: stopping.signal,
+          isResponsible,
+        });
+      const backlog = serve(await postgresBacklog(node), () => node.holds(partitionHost(name, 0)));
+      const served = Promise.resolve({ ...flow, ...backlog.served });
+      const server = new CommandServer(definition, directory, served, log, mesh, flags, node.name);
       plug({ close: node.serve({ fleet: (request) => server.answer(request) }) });
       await node.hold(hosts.map(control.govern).map(regions.place));
+      const embedded = fileBacklog(home, name); // from before the fleet moved to the cluster
+      if (embedded.exists) await serve(embedded, () => true).start();
+      await backlog.start();
       plug(startUpkeep(node, definition.agents, partitions, stopping.signal));
       const health = control.expose({
         metrics: async () =>
@@ -65,7 +85,7 @@ export async function clusterBackend(context: BackendContext, store: string): Pr
         readiness: async () => nodeReadiness(node, local.host.alerts),
       });
       return {
-        methods: { ...flow, ...health, memory: (options) => memory.open(options) },
+        methods: { ...flow, ...backlog.methods, ...health, memory: (options) => memory.open(options) },
         log,
         flags,
         async drain(timeoutMs) {

@@ -13,7 +13,7 @@ export type PartKind = 'store' | 'database' | 'file' | 'blob' | 'secret' | 'soft
 
 const PARTS: readonly (readonly [PartKind, RegExp])[] = [
   ['store', /^(?:runs\/[1-9]\d{0,8}|hosts\/[0-9a-f]{12}|mesh\/\d{1,9})\/store\.db$/],
-  ['database', /^(?:halt|register|money|witness\/seen)\.db$/],
+  ['database', /^(?:halt|register|money|witness\/seen|hosts\/[0-9a-f]{12}\/backlog)\.db$/],
   ['blob', /^(?:runs\/[1-9]\d{0,8}|hosts\/[0-9a-f]{12}|mesh)\/blobs\/[0-9a-f]{2}\/[0-9a-f]{62}$/],
   ['secret', /^(?:operator|realm)\.seed$|^memory\/(?:[^/]+\/)?(?:author\.seed|shared\.secret)$/],
   ['secret', /^(?:(?:runs|hosts|mesh)\/[0-9a-f]{1,12}|witness)\/(?:host\.key|identity\.seed)$/],
@@ -26,7 +26,7 @@ const PARTS: readonly (readonly [PartKind, RegExp])[] = [
   ['file', /^skills\/(?:proposed|accepted|rejected)\/[a-z0-9-]{1,64}\/SKILL\.md$/],
   ['file', /^shard-payloads\/\d{1,15}-[0-9a-f]{8}-[0-9a-f]{64}\.json$/],
   ['file', /^(?:policy|mesh\/jobs\/\d{1,15})\/./],
-  ['soft', /-(?:wal|shm)$|\.[0-9a-f-]{36}$|\.(?:new|now|\d+)$/], // of databases, and of what is being written
+  ['soft', /-(?:wal|shm|journal)$|\.[0-9a-f-]{36}$|\.(?:new|now|\d+)$/], // of databases, and of what is being written
   ['soft', /^(?:api\.token$|passkeys\/)/], // a restore must not bring back a revoked credential
   ['soft', /\/socket-directory$/], // of an open host
   [

@@ -1,8 +1,12 @@
 /** What the commands that talk to a running fleet share: finding it, reading their arguments, and reporting its errors. */
 import { isUtf8 } from 'node:buffer';
 import { buffer as readAll } from 'node:stream/consumers';
+import type { QueueingConnection } from '../../../features/fleet/backlog/client.ts';
 import type { FleetConnection } from '../../../features/fleet/connection.ts';
-import { copyJson, messageOf, SkeinError } from '../../../core/kernel/index.ts';
+import { aMessageId } from '../../../features/flow/send-options.ts';
+import { aFleetName } from '../../../features/fleet/names.ts';
+import { checkArgument, copyJson, InvalidOptionError, isId, messageOf, SkeinError } from '../../../core/kernel/index.ts';
+import { shellWord } from '../../../core/kernel/shell-quote.ts';
 import { connectToFleet, type RunningFleetLink } from '../../../operations/running-fleet.ts';
 import type { Outcome, Problem } from '../../../platform/index.ts';
 import { failure, unwrap } from '../../../platform/problem.ts';
@@ -14,14 +18,15 @@ import { givenAddress } from '../cluster/address.ts';
 
 export { nameOf, typeNamed } from '../../shared/contract-names.ts';
 
+const RECONNECT_MS = 30_000;
 const USAGE_CODES: ReadonlySet<string> = new Set(['invalid-option', 'invalid-data', 'payload-too-large']);
 
-/** Runs `action` on the fleet that the flags select. A `Problem` or a `SkeinError` becomes the command's failure. */
+/** Runs `action` on the fleet that the flags select. A `Problem` or a `SkeinError` becomes the command's failure. With `--queue`, the fleet need not be running. */
 export async function withFleet(
   command: string,
   flags: Parsed,
   surface: Surface,
-  action: (connection: FleetConnection, json: boolean) => Promise<ExitCode | Problem>,
+  action: (connection: FleetConnection, json: boolean, queueing: QueueingConnection | null) => Promise<ExitCode | Problem>,
 ): Promise<ExitCode> {
   const json = wantsJson(surface, flags.on('json'));
   const home = unwrap(homeOf(flags, surface, { create: true }));
@@ -30,9 +35,16 @@ export async function withFleet(
   let next = given === null ? `skein ${command} --fleet NAME` : `skein help ${command}`;
   let link: RunningFleetLink | null = null;
   try {
-    link = await connectToFleet(home, given ?? {}, fleet);
+    let queueing: QueueingConnection | null = null;
+    if (flags.on('queue')) {
+      if (fleet === undefined) throw new InvalidOptionError('--queue needs the name of the fleet');
+      checkArgument('--fleet', 'name', fleet, aFleetName);
+      const { connectQueueing } = await import('../../../features/fleet/backlog/client.ts');
+      queueing = await connectQueueing({ ...given, fleet, home }, RECONNECT_MS);
+    }
+    link = queueing ?? (await connectToFleet(home, given ?? {}, fleet));
     next = `skein help ${command}`;
-    const done = await action(link.connection, json);
+    const done = await action(link.connection, json, queueing);
     return typeof done === 'number' ? done : fail(surface, json, done);
   } catch (error) {
     if (!(error instanceof SkeinError)) throw error;
@@ -70,12 +82,17 @@ function decodeJson(bytes: Buffer): string | null {
 }
 
 export function messageId(word: string | undefined, command: string): Outcome<string> {
-  if (word !== undefined && /^[0-9a-f]{32}$/.test(word)) return { ok: true, value: word };
-  const what = word === undefined ? `skein ${command} needs a message id` : `"${word}" is not a message id`;
-  return usage(`${what}: 32 hexadecimal digits, as skein send prints them`, `skein help ${command}`);
+  if (word !== undefined && aMessageId(word, 'id') === null) return { ok: true, value: word };
+  const what = word === undefined ? `skein ${command} needs a message id` : 'a message id has 1 to 200 characters';
+  return usage(`${what}: the one that skein send printed, or that its sender chose`, `skein help ${command}`);
 }
 
 export function notOpen(id: string, fleet: string): Problem {
   const what = `the fleet ${fleet} has no open message ${id}: it has ended, or the id is wrong`;
-  return { kind: 'refused', what, details: [], next: `skein explain ${id}` };
+  return {
+    kind: 'refused',
+    what,
+    details: [],
+    next: isId(id) ? `skein explain ${id}` : `skein signal ${shellWord(id)} --status`,
+  };
 }

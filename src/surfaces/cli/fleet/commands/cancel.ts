@@ -2,6 +2,7 @@
 import { unwrap } from '../../../../platform/problem.ts';
 import type { Parsed } from '../../../shared/flags.ts';
 import { emit, type ExitCode, type Surface } from '../../../shared/surface.ts';
+import { clean } from '../../../shared/terminal.ts';
 import { messageId, notOpen, withFleet } from '../running-fleet.ts';
 
 export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
@@ -9,7 +10,7 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
   return withFleet('cancel', flags, surface, async (connection, json) => {
     const fleet = connection.fleet.name;
     if ((await connection.request({ op: 'cancel', id })) !== true) return notOpen(id, fleet);
-    emit(surface, json, { schema: 'skein.cancelled.v1', fleet, id }, () => [`cancelled ${id}`]);
+    emit(surface, json, { schema: 'skein.cancelled.v1', fleet, id }, () => [`cancelled ${clean(id)}`]);
     return 0;
   });
 }

@@ -1,36 +1,62 @@
-/** `skein send`: sends one message to a running fleet, and can wait for its result. */
+/** `skein send`: sends one message to a fleet, and can wait for its result or print its stream. */
 import { randomUUID } from 'node:crypto';
-import type { Receipt } from '../../../../features/flow/flow.ts';
+import { isId } from '../../../../core/kernel/index.ts';
+import type { ClientReceipt } from '../../../../features/fleet/backlog/client.ts';
 import { unwrap } from '../../../../platform/problem.ts';
 import { type Parsed, usage } from '../../../shared/flags.ts';
 import { emit, type ExitCode, type Surface } from '../../../shared/surface.ts';
 import { clean } from '../../../shared/terminal.ts';
+import { printStream } from '../message-output.ts';
 import { jsonArgument, typeNamed, withFleet } from '../running-fleet.ts';
+import { sendOptions } from '../send-flags.ts';
 
 export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const [word, text = '{}'] = flags.words;
+  const options = sendOptions(flags);
+  const [waits, streams] = [flags.on('wait'), flags.on('stream')];
+  if (flags.on('queue') && (waits || streams))
+    unwrap(
+      usage(
+        `--queue does not wait for the fleet, so it cannot be combined with --${waits ? 'wait' : 'stream'}`,
+        'skein help send',
+      ),
+    );
   const data = unwrap(word === undefined ? usage('skein send needs a contract', 'skein help send') : await jsonArgument(text));
-  return withFleet('send', flags, surface, async (connection, json) => {
+  return withFleet('send', flags, surface, async (connection, json, queueing) => {
     const { name: fleet, accepts } = connection.fleet;
-    const type = typeNamed(word!, accepts, `an input of the fleet ${fleet}`);
+    // With --queue, only the fleet knows its contracts.
+    const type =
+      queueing === null ? typeNamed(word!, accepts, `an input of the fleet ${fleet}`) : ({ ok: true, value: word! } as const);
     if (!type.ok) return type.problem;
-    const key = flags.text('key');
-    const request = { op: 'send', type: type.value, data, token: randomUUID() } as const;
-    const { id, conflict } = await connection.request<Receipt>(key === null ? request : { ...request, key });
+    const request = { op: 'send', type: type.value, data, token: randomUUID(), ...options } as const;
+    const { id, conflict, queued } = await (queueing?.send(request, { mayQueue: true }) ??
+      connection.request<ClientReceipt>(request));
     if (conflict === true) {
-      const what = `nothing was sent: message ${id} has the same idempotency key, but different data`;
-      return { kind: 'refused', what, details: [], next: `send it with another --key, or see the first: skein explain ${id}` };
+      const [name, flag] = options.id === undefined ? ['idempotency key', '--key'] : ['id', '--id'];
+      const what = `nothing was sent: message ${id} has the same ${name}, but different data`;
+      const next = `send it with another ${flag}${isId(id) ? `, or see the first: skein explain ${id}` : ''}`;
+      return { kind: 'refused', what, details: [], next };
     }
-    const sent = { schema: 'skein.sent.v1', fleet, type: type.value, id };
-    if (!flags.on('wait')) {
-      emit(surface, json, sent, () => [id]);
+    const sent = { schema: 'skein.sent.v1', fleet, type: type.value, id, queued };
+    if (!waits && !streams) {
+      emit(surface, json, sent, () => [clean(id)]);
+      if (queued === true && surface.stderr.isTTY) surface.stderr.write(`queued until the fleet ${fleet} starts\n`);
       return 0;
     }
     if (surface.stderr.isTTY) surface.stderr.write(`waiting for ${id}\n`);
+    if (streams) {
+      if (json) surface.stdout.write(`${JSON.stringify(sent)}\n`);
+      const { state, error = state } = await printStream(connection, id, surface, json);
+      if (state !== 'completed')
+        return json ? 1 : { kind: 'refused', what: error, details: [], next: state === 'failed' ? 'skein dlq' : '' };
+      if (!waits) return 0;
+    }
     const result = await connection.request({ op: 'result', id });
-    emit(surface, json, { ...sent, result }, () =>
-      (result === null ? 'done' : JSON.stringify(result, null, 2)).split('\n').map(clean),
-    );
+    if (streams && json) surface.stdout.write(`${JSON.stringify({ type: 'result', result })}\n`);
+    else
+      emit(surface, json, { ...sent, result }, () =>
+        (result === null ? 'done' : JSON.stringify(result, null, 2)).split('\n').map(clean),
+      );
     return 0;
   });
 }

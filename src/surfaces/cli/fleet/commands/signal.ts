@@ -1,4 +1,4 @@
-/** `skein signal`: answers a `ctx.waitForSignal` in a running fleet. */
+/** `skein signal`: answers a `ctx.waitForSignal` in a running fleet, or shows what a message waits for. */
 import { randomUUID } from 'node:crypto';
 import type { SignalState } from '../../../../features/fleet/wire.ts';
 import { failure, unwrap } from '../../../../platform/problem.ts';
@@ -6,6 +6,7 @@ import type { Parsed } from '../../../shared/flags.ts';
 import { hint } from '../../../shared/nearest.ts';
 import { emit, type ExitCode, type Surface, wantsJson } from '../../../shared/surface.ts';
 import { clean } from '../../../shared/terminal.ts';
+import { printMessage } from '../message-output.ts';
 import { jsonArgument, messageId, nameOf, notOpen, withFleet } from '../running-fleet.ts';
 
 export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
@@ -13,16 +14,20 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
   // Not null, which a handler would take for a missed deadline.
   const [word, name, text = '{}'] = flags.words;
   const id = unwrap(messageId(word, 'signal'));
+  if (flags.on('status')) {
+    if (name !== undefined) throw failure('usage', '--status sends no signal, so it takes only the id', 'skein help signal');
+    return withFleet('signal', flags, surface, (connection) => printMessage(connection, id, surface, json));
+  }
   if (name === undefined) throw failure('usage', 'skein signal needs the name of a signal', 'skein help signal');
   const data = unwrap(await jsonArgument(text));
   return withFleet('signal', flags, surface, async (connection) => {
     const fleet = connection.fleet.name;
-    const isOpen = await connection.request({ op: 'signal', id, name, data, token: randomUUID() });
+    const isOpen = await connection.request({ op: 'signal', id, name, data, token: flags.text('key') ?? randomUUID() });
     if (isOpen !== true) return notOpen(id, fleet);
     const { kept, awaited } = await connection.request<SignalState>({ op: 'signals', id });
     const warning = kept.includes(name) ? notAwaited(name, awaited) : null;
     const document = { schema: 'skein.signalled.v1', fleet, id, name, received: warning === null, awaited };
-    emit(surface, json, document, () => [`stored the signal ${clean(name)} for ${id}`]);
+    emit(surface, json, document, () => [`stored the signal ${clean(name)} for ${clean(id)}`]);
     if (warning !== null) surface.stderr.write(`skein: ${clean(warning)}\n`);
     return 0;
   });

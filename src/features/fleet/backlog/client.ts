@@ -1,0 +1,78 @@
+/** The client's side: sends to the fleet if it answers, and otherwise adds the message to its backlog. */
+import { randomUUID } from 'node:crypto';
+import { ClosedError, sha256Hex } from '../../../core/kernel/index.ts';
+import type { Receipt } from '../../flow/flow.ts';
+import { acceptPayload } from '../../flow/payloads.ts';
+import { acceptSendOptions } from '../../flow/send-options.ts';
+import type { ConnectClusterOptions } from '../cluster/client.ts';
+import { readRecord } from '../cluster/home.ts';
+import { exchangeInHome, FleetConnection } from '../connection.ts';
+import type { SendRequest } from '../wire.ts';
+import type { QueuedMessage } from './table.ts';
+
+/** What `send` of a client resolves with. */
+export interface ClientReceipt<R = unknown> extends Receipt<R> {
+  /** Present if the fleet was down, and takes the message when it starts. `id` is then the message's chosen id. */
+  readonly queued?: true;
+}
+
+export interface QueueingConnection {
+  /** Its `fleet` has only the name. */
+  readonly connection: FleetConnection;
+  /** `field`: the value of the contract's idempotency field, if it has one. */
+  send(request: SendRequest, how: { readonly field?: unknown; readonly mayQueue: boolean }): Promise<ClientReceipt>;
+  close(): Promise<void>;
+}
+
+type Place = Omit<ConnectClusterOptions, 'store'> & {
+  readonly store?: string | undefined;
+  readonly fleet: string;
+  readonly home: string;
+};
+
+/** Does no I/O before the first request. */
+export async function connectQueueing(place: Place, reconnectMs: number): Promise<QueueingConnection> {
+  const { store, fleet, home } = place;
+  const nodes = store === undefined ? null : new (await import('../cluster/fleet-connection.ts')).AnyNode({ ...place, store });
+  const exchange = nodes === null ? exchangeInHome(home, fleet) : nodes.exchange.bind(nodes);
+  const summary = { name: fleet, pid: 0, accepts: [], outputs: [] };
+  const impatient = new FleetConnection(summary, exchange, 0);
+  const add = async (message: QueuedMessage): Promise<boolean> => {
+    if (nodes !== null) return nodes.queue(message);
+    const record = readRecord(home, fleet);
+    if (record === null) return (await import('./file.ts')).fileBacklog(home, fleet).add(message);
+    const cluster = new (await import('../cluster/fleet-connection.ts')).AnyNode(record);
+    return cluster.queue(message).finally(() => cluster.close());
+  };
+  const connection = new FleetConnection(summary, exchange, reconnectMs);
+  let adding: Promise<unknown> = Promise.resolve();
+  return {
+    connection,
+    async send(given, { field, mayQueue }) {
+      const [request, now] = [withChosenId(given, field), Date.now()];
+      if (!mayQueue) return connection.request<Receipt>(request);
+      const { op: _op, token: _token, afterBacklog: _after, delayMs, ...rest } = request;
+      const message = delayMs ? { ...rest, at: now + delayMs } : rest;
+      const { type, data, key: _key, ...options } = message;
+      acceptSendOptions(options, false);
+      acceptPayload(data, type);
+      try {
+        return await impatient.request<Receipt>(request);
+      } catch (error) {
+        if (!(error instanceof ClosedError)) throw error;
+      }
+      const added = adding.then(() => add(message));
+      adding = added.catch(() => {});
+      const id = message.id as Receipt['id'];
+      return (await added) ? { id, queued: true } : { id, conflict: true };
+    },
+    close: async () => nodes?.close(),
+  };
+}
+
+/** The id is the same whenever the send is repeated, so the fleet recognises a message whose acknowledgement was lost. */
+function withChosenId(request: SendRequest, field: unknown): SendRequest & { readonly id: string } {
+  const { type, id, key = field === undefined ? undefined : `${type}/${JSON.stringify(field)}` } = request;
+  const derived = key === undefined ? `q-${randomUUID()}` : `q-${sha256Hex(JSON.stringify([type, key])).slice(0, 32)}`;
+  return { ...request, id: id ?? derived, afterBacklog: true };
+}

@@ -1,0 +1,121 @@
+/** Moves the messages of a backlog into the running fleet, in order. Each has a chosen id, so taking one twice is harmless. */
+import { setTimeout as sleep } from 'node:timers/promises';
+import { MessageFailedError, messageOf } from '../../../core/kernel/index.ts';
+import type { Receipt } from '../../flow/index.ts';
+import { unlessAborted } from '../abort.ts';
+import { isPassing } from '../partition/requests.ts';
+import { encodeError } from '../wire.ts';
+import type { Backlog, BacklogRow, QueuedMessage } from './table.ts';
+
+const POLL_MS = 2_000;
+const START_MS = 2_000; // full queues must not keep the fleet from opening
+
+export interface IntakeOptions {
+  readonly backlog: Backlog;
+  readonly send: (message: QueuedMessage) => Promise<Receipt>;
+  readonly warn: (detail: string) => void;
+  readonly stopping: AbortSignal;
+  /** Whether this process looks for new messages by itself. Any process may take them when it is asked for one. */
+  readonly isResponsible: () => boolean;
+}
+
+export class Intake {
+  readonly backlog: Backlog;
+  readonly #options: IntakeOptions;
+  #pass: Promise<void> = Promise.resolve();
+  #nextPass: Promise<void> | null = null;
+  #progress = Promise.withResolvers<void>();
+  #reported: string | null = null;
+
+  constructor(options: IntakeOptions) {
+    this.backlog = options.backlog;
+    this.#options = options;
+  }
+
+  /** Resolves once what is queued has been taken, or after a moment. */
+  async start(): Promise<void> {
+    const { backlog, stopping, isResponsible } = this.#options;
+    const look = (): Promise<void> => (isResponsible() ? this.#takeOrReport() : Promise.resolve());
+    const first = backlog.renewRefused().then(look, (error: unknown) => this.#report(error));
+    void (async () => {
+      for (await first; await sleep(POLL_MS, true, { signal: stopping, ref: false }).catch(() => false);) await look();
+    })();
+    if (backlog.exists) await Promise.race([first, sleep(START_MS, null, { ref: false })]);
+  }
+
+  /** Resolves when every message that was queued before the call has been taken or set aside. */
+  takeAll(): Promise<void> {
+    const begin = (): Promise<void> => {
+      this.#nextPass = null;
+      return (this.#pass = this.#takeBatches());
+    };
+    return (this.#nextPass ??= this.#pass.then(begin, begin));
+  }
+
+  /** Waits while the message is pending. Resolves with its row if it was set aside. */
+  async arrival(id: string, signal?: AbortSignal): Promise<BacklogRow | null> {
+    for (;;) {
+      const { promise: progress } = this.#progress;
+      const row = await this.backlog.find(id);
+      if (row?.state !== 'pending') return row;
+      await unlessAborted(Promise.race([progress, this.takeAll()]), signal);
+    }
+  }
+
+  #takeOrReport(): Promise<void> {
+    return this.takeAll().then(
+      () => void (this.#reported = null),
+      (error: unknown) => this.#report(error),
+    );
+  }
+
+  #report(error: unknown): void {
+    const { warn, stopping } = this.#options;
+    const detail = `queued messages cannot be taken at present, and are kept: ${messageOf(error)}`;
+    if (detail !== this.#reported && !stopping.aborted) warn(detail);
+    this.#reported = detail;
+  }
+
+  async #takeBatches(): Promise<void> {
+    const { backlog, send } = this.#options;
+    for (let rows = await backlog.next(); rows.length > 0; rows = await backlog.next()) {
+      const read = await Promise.allSettled(rows.map((row) => row.message()));
+      for (const one of read) if (one.status === 'rejected' && isTemporary(one.reason)) throw one.reason;
+      // All in one turn, which keeps their order.
+      const sent = await Promise.allSettled(
+        read.map((one) => (one.status === 'fulfilled' ? send(one.value) : Promise.reject(one.reason))),
+      );
+      await backlog.remove(rows.filter((_, i) => sent[i]!.status === 'fulfilled' && sent[i]!.value.conflict !== true));
+      for (const [i, outcome] of sent.entries()) {
+        const one = read[i]!;
+        await this.#settle(
+          rows[i]!,
+          one.status === 'fulfilled' ? JSON.stringify(one.value.id) : `#${rows[i]!.position}`,
+          outcome,
+        );
+      }
+      this.#progress.resolve();
+      this.#progress = Promise.withResolvers();
+    }
+  }
+
+  async #settle(row: BacklogRow, name: string, outcome: PromiseSettledResult<Receipt>): Promise<void> {
+    if (outcome.status === 'fulfilled' && outcome.value.conflict !== true) return;
+    if (outcome.status === 'rejected' && isTemporary(outcome.reason)) throw outcome.reason;
+    const detail =
+      outcome.status === 'fulfilled'
+        ? `the queued message ${name} was not taken, and is kept: message ${outcome.value.id} has its id or idempotency key, but different data`
+        : `the queued message ${name} was refused, and is kept for the next start unless it is cancelled: ${messageOf(outcome.reason)}`;
+    await this.backlog.setAside(row, outcome.status === 'fulfilled' ? 'conflict' : 'refused', detail);
+    this.#options.warn(detail);
+  }
+}
+
+export async function refusalOf(row: BacklogRow): Promise<Error> {
+  return new MessageFailedError(await row.error(), { reason: 'refused' });
+}
+
+function isTemporary(error: unknown): boolean {
+  const encoded = encodeError(error);
+  return encoded.retryable || isPassing(encoded);
+}

@@ -1,0 +1,96 @@
+/** Makes the methods that address a message also find one that is still in the backlog. */
+import type { Flow, OnBehalf, ResultOptions } from '../../flow/index.ts';
+import type { MessageAccess, MessagePart } from '../../flow/message-access.ts';
+import { messageMethods } from '../../flow/message-methods.ts';
+import { resultWithin } from '../../flow/real-time.ts';
+import type { FleetDefinition } from '../types.ts';
+import { encodeError } from '../wire.ts';
+import { type Intake, refusalOf } from './intake.ts';
+import type { BacklogRow } from './table.ts';
+
+/** The partition of a message that has none yet. */
+const BACKLOG = -1;
+
+export interface Addressing extends Pick<Flow, 'result' | 'settled'> {
+  signal(id: string, signal: never, data: unknown, key?: string, by?: OnBehalf): Promise<boolean>;
+  cancel(id: string, by?: OnBehalf): Promise<boolean>;
+}
+
+export type Overrides = Pick<Flow, 'result' | 'settled' | 'signal' | 'cancel' | 'describe' | 'stream'>;
+
+export function includingBacklog(
+  flow: Addressing,
+  taken: MessageAccess,
+  intake: Intake,
+  definition: FleetDefinition,
+): { readonly methods: Overrides; readonly access: MessageAccess } {
+  const { backlog } = intake;
+  const access: MessageAccess = {
+    ...taken,
+    async parts(id) {
+      const parts = await taken.parts(id);
+      if (parts.length > 0 || !backlog.exists) return parts;
+      const row = await backlog.find(id);
+      return row === null ? taken.parts(id) : partsOf(row, definition); // it may have moved in between
+    },
+    read: (cursor, stop) =>
+      cursor.partition === BACKLOG
+        ? Promise.race([intake.arrival(cursor.id).then(() => []), stop.wait(new Set()).then(() => null)])
+        : taken.read(cursor, stop),
+  };
+
+  // Looked up beforehand, because the answer to a signal is stored with its key. In turn, so that no signal overtakes another.
+  const lookups = new Map<string, Promise<BacklogRow | null>>();
+  const onceTaken = (id: string, use: (aside: BacklogRow | null) => Promise<boolean>): Promise<boolean> => {
+    if (typeof id !== 'string' || !backlog.exists) return use(null);
+    const look = (): Promise<BacklogRow | null> => intake.arrival(id);
+    const lookup = lookups.get(id)?.then(look, look) ?? look();
+    lookups.set(id, lookup);
+    return lookup.finally(() => lookups.get(id) === lookup && lookups.delete(id)).then(use);
+  };
+  const laterResult = async (id: string, signal?: AbortSignal): Promise<unknown> => {
+    const aside = await intake.arrival(id, signal);
+    if (aside !== null) throw await refusalOf(aside);
+    return flow.result(id, signal === undefined ? {} : { signal });
+  };
+  const found = messageMethods(access, () => Promise.reject(new Error('it signs nothing')));
+  const methods: Record<keyof Overrides, unknown> = {
+    describe: (id: string) => found.describe(id),
+    stream: ((id, options) => found.stream(id, options)) satisfies Flow['stream'],
+    settled: () => (backlog.exists ? intake.takeAll().then(() => flow.settled()) : flow.settled()),
+    result: (id: string, options?: ResultOptions) =>
+      flow.result(id, options).catch((error: unknown) => {
+        if (encodeError(error).code !== 'not-found' || !backlog.exists) throw error;
+        return resultWithin({ result: laterResult }, id, options);
+      }),
+    signal: (id: string, signal: never, data: unknown, key?: string, by?: OnBehalf) =>
+      onceTaken(id, () => flow.signal(id, signal, data, key, by)),
+    cancel: (id: string, by?: OnBehalf) =>
+      onceTaken(id, async (aside) => {
+        if (aside !== null) await backlog.remove([aside]);
+        return (await flow.cancel(id, by)) || aside !== null;
+      }),
+  };
+  return { methods: methods as Overrides, access };
+}
+
+async function partsOf(row: BacklogRow, { agents }: FleetDefinition): Promise<MessagePart[]> {
+  const { id, type, attributes } = await row.message();
+  const has = (contracts: readonly { readonly type: string; readonly name: string }[] = []): boolean =>
+    contracts.some((one) => one.type === type || one.name === type);
+  const common = {
+    id,
+    name: id,
+    type,
+    attributes: attributes as MessagePart['attributes'],
+    waitsFor: [],
+    partition: BACKLOG,
+    ...(row.state === 'pending'
+      ? ({ state: 'queued', isComplete: false } as const)
+      : ({ state: 'failed', isComplete: true, error: { kind: 'failed', message: await row.error() } } as const)),
+  };
+  const parts = agents
+    .filter(({ plan }) => has(plan.takes))
+    .map(({ plan }) => ({ ...common, agent: plan.name, isOffered: has(plan.offers) }));
+  return parts.length > 0 ? parts : [{ ...common, agent: '', isOffered: true }];
+}

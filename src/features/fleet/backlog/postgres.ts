@@ -1,0 +1,45 @@
+/** The backlog of a cluster: a table in its main database, encrypted if the fleet is. */
+import { SkeinError } from '../../../core/kernel/index.ts';
+import { migrate } from '../../../runtime/postgres/index.ts';
+import { readRegions } from '../cluster/regions/registry.ts';
+import type { ClusterLink } from '../cluster/types.ts';
+import { Backlog, type QueuedMessage } from './table.ts';
+
+const STEPS = [
+  `CREATE TABLE skein.fleet_backlog (
+    position bigint GENERATED ALWAYS AS IDENTITY PRIMARY KEY, fleet text NOT NULL, id_hash text NOT NULL, state text NOT NULL,
+    error text, body text NOT NULL, UNIQUE (fleet, id_hash)
+  )`,
+];
+const SEALED = 'sealed:';
+
+type Link = Pick<ClusterLink, 'database' | 'fleet' | 'cipher'>;
+
+export async function postgresBacklog(link: Link): Promise<Backlog> {
+  const { database, fleet } = link;
+  await migrate(database, 'backlog', STEPS);
+  const cipher = await link.cipher();
+  return new Backlog(
+    {
+      table: 'skein.fleet_backlog',
+      exists: () => true,
+      query: (text, values) => database.query(text, values),
+      seal: async (json) => (cipher === null ? json : SEALED + cipher.encryptBytes(Buffer.from(json)).toString('base64')),
+      open: async (stored) =>
+        cipher !== null && stored.startsWith(SEALED)
+          ? (await cipher.decryptBytes(Buffer.from(stored.slice(SEALED.length), 'base64'))).toString()
+          : stored,
+    },
+    fleet.name,
+  );
+}
+
+/** See `Backlog.add`. A client does not know which agent receives the message, so any region with its own database rules it out. */
+export async function queueInCluster(link: Link, message: QueuedMessage): Promise<boolean> {
+  const region = (await readRegions(link.database, link.fleet.name)).find(({ id }) => id !== null);
+  if (region === undefined) return (await postgresBacklog(link)).add(message);
+  throw new SkeinError(
+    'unsupported',
+    `no node of the fleet ${link.fleet.name} answers, and nothing was queued: the data of its region ${region.name} must stay out of the main database. Send again once a node is up`,
+  );
+}

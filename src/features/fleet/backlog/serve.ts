@@ -1,0 +1,34 @@
+/** Connects a running fleet to its backlog. */
+import type { Input } from '../../flow/client.ts';
+import type { Receipt } from '../../flow/index.ts';
+import type { MessageAccess } from '../../flow/message-access.ts';
+import type { FleetDefinition } from '../types.ts';
+import { Intake, type IntakeOptions } from './intake.ts';
+import { type Addressing, includingBacklog, type Overrides } from './lookup.ts';
+import { chosenSender, type SendChosen } from './send.ts';
+
+interface ServeOptions extends Omit<IntakeOptions, 'send'> {
+  readonly flow: Addressing;
+  readonly access: MessageAccess;
+  readonly submit: (input: Input) => Promise<Receipt>;
+}
+
+export interface ServedBacklog {
+  /** They replace those of the flow. */
+  readonly methods: Overrides;
+  /** For the command server. */
+  readonly served: Overrides & { readonly access: MessageAccess; readonly sendAfterBacklog: SendChosen };
+  /** Call it once the fleet accepts messages. */
+  start(): Promise<void>;
+}
+
+export function serveBacklog(
+  definition: FleetDefinition,
+  { flow, access: taken, submit, ...options }: ServeOptions,
+): ServedBacklog {
+  const send = chosenSender(definition, submit);
+  const intake = new Intake({ ...options, send });
+  const { methods, access } = includingBacklog(flow, taken, intake, definition);
+  const sendAfterBacklog: SendChosen = (message) => intake.takeAll().then(() => send(message));
+  return { methods, served: { ...methods, access, sendAfterBacklog }, start: () => intake.start() };
+}

@@ -1,0 +1,136 @@
+/** The messages that clients have queued while a fleet was down, as a table in SQLite or PostgreSQL. */
+import { canonicalJson, type Json, OverloadedError, sha256Hex } from '../../../core/kernel/index.ts';
+import type { SendOptions } from '../../flow/send-options.ts';
+
+const MESSAGES_MAX = 100_000;
+const BATCH_MAX = 256;
+const BATCH_BYTES = 8_000_000; // beyond the first message
+
+/** It is JSON. `type` may be the name of a contract, and a delay is stored as `at`. */
+export interface QueuedMessage extends Omit<SendOptions, 'delayMs'> {
+  readonly id: string;
+  readonly type: string;
+  readonly data: unknown;
+}
+
+/** `refused` is tried again when the fleet starts, and `conflict` never. */
+export type BacklogState = 'pending' | 'refused' | 'conflict';
+
+export interface BacklogRow {
+  readonly position: number;
+  readonly state: BacklogState;
+  readonly message: () => Promise<QueuedMessage>;
+  /** Why it was not taken. */
+  readonly error: () => Promise<string>;
+}
+
+export interface BacklogDatabase {
+  readonly table: string;
+  /** False while nothing has ever been queued, if that is known without a query. */
+  exists(): boolean;
+  /** Commits durably. `$1` is the first value. */
+  query<Row>(text: string, values: readonly (string | number)[]): Promise<Row[]>;
+  seal(json: string): Promise<string>;
+  open(stored: string): Promise<string>;
+}
+
+interface StoredRow {
+  readonly position: number | string;
+  readonly state: BacklogState;
+  readonly body: string;
+  readonly error: string | null;
+}
+
+export class Backlog {
+  readonly #database: BacklogDatabase;
+  readonly #table: string;
+  readonly #fleet: string;
+
+  constructor(database: BacklogDatabase, fleet: string) {
+    this.#database = database;
+    this.#table = database.table;
+    this.#fleet = fleet;
+  }
+
+  get exists(): boolean {
+    return this.#database.exists();
+  }
+
+  /** Resolves once it is durable. False if a message with its id and other data is waiting. It replaces one that was not taken. */
+  async add(message: QueuedMessage): Promise<boolean> {
+    const [table, hash] = [this.#table, sha256Hex(message.id)];
+    const body = await this.#database.seal(JSON.stringify(message));
+    await this.#query(`DELETE FROM ${table} WHERE fleet = $1 AND id_hash = $2 AND state <> 'pending'`, hash);
+    const added = await this.#query(
+      `INSERT INTO ${table} (fleet, id_hash, state, body) SELECT $1, $2, 'pending', $3
+       WHERE (SELECT count(*) FROM ${table} WHERE fleet = $1) < ${MESSAGES_MAX} ON CONFLICT DO NOTHING RETURNING 1`,
+      hash,
+      body,
+    );
+    if (added.length > 0) return true;
+    const first = await (await this.find(message.id))?.message();
+    if (first !== undefined) return isSame(first, message);
+    const [counted] = await this.#query<{ total: number | string }>(`SELECT count(*) AS total FROM ${table} WHERE fleet = $1`);
+    if (Number(counted!.total) < MESSAGES_MAX) return this.add(message); // the fleet has just taken what was in the way
+    throw new OverloadedError(`${MESSAGES_MAX} messages are queued for the fleet ${this.#fleet}: start it with skein up`);
+  }
+
+  async find(id: string): Promise<BacklogRow | null> {
+    if (!this.exists) return null;
+    const [row] = await this.#rows(`SELECT * FROM ${this.#table} WHERE fleet = $1 AND id_hash = $2`, sha256Hex(id));
+    return row ?? null;
+  }
+
+  /** The oldest that are pending. */
+  async next(): Promise<BacklogRow[]> {
+    if (!this.exists) return [];
+    return this.#rows(
+      `SELECT * FROM ${this.#table} WHERE position IN (
+         SELECT position FROM (
+           SELECT position, sum(bytes) OVER (ORDER BY position) - bytes AS earlier FROM (
+             SELECT position, octet_length(body) AS bytes FROM ${this.#table}
+             WHERE fleet = $1 AND state = 'pending' ORDER BY position LIMIT ${BATCH_MAX}
+           ) AS oldest
+         ) AS summed WHERE earlier < ${BATCH_BYTES}
+       ) ORDER BY position`,
+    );
+  }
+
+  async remove(rows: readonly BacklogRow[]): Promise<void> {
+    const positions = rows.map(({ position }) => position).join();
+    if (rows.length > 0) await this.#query(`DELETE FROM ${this.#table} WHERE fleet = $1 AND position IN (${positions})`);
+  }
+
+  async setAside({ position }: BacklogRow, state: Exclude<BacklogState, 'pending'>, error: string): Promise<void> {
+    const sealed = await this.#database.seal(JSON.stringify(error));
+    await this.#query(
+      `UPDATE ${this.#table} SET state = $2, error = $3 WHERE fleet = $1 AND position = $4`,
+      state,
+      sealed,
+      position,
+    );
+  }
+
+  async renewRefused(): Promise<void> {
+    if (this.exists) await this.#query(`UPDATE ${this.#table} SET state = 'pending' WHERE fleet = $1 AND state = 'refused'`);
+  }
+
+  async #rows(text: string, ...values: readonly string[]): Promise<BacklogRow[]> {
+    const open = async <T>(stored: string): Promise<T> => JSON.parse(await this.#database.open(stored)) as T;
+    return (await this.#query<StoredRow>(text, ...values)).map(({ position, state, body, error }) => ({
+      position: Number(position),
+      state,
+      message: () => open(body),
+      error: () => open(error ?? '""'),
+    }));
+  }
+
+  #query<Row>(text: string, ...values: readonly (string | number)[]): Promise<Row[]> {
+    return this.#database.query<Row>(text, [this.#fleet, ...values]);
+  }
+}
+
+function isSame(a: QueuedMessage, b: QueuedMessage): boolean {
+  const text = ({ type, data }: QueuedMessage): string => canonicalJson([type.split('.')[2] ?? type, data as Json]);
+  return text(a) === text(b);
+}

@@ -1,0 +1,54 @@
+/** Prints one message of a running fleet: its present state, or its stream as it is written. */
+import type { FleetConnection } from '../../../features/fleet/connection.ts';
+import { remoteAccess } from '../../../features/fleet/remote-access.ts';
+import { type MessageMethods, messageMethods } from '../../../features/flow/message-methods.ts';
+import type { EndEvent } from '../../../features/flow/stream-events.ts';
+import { emit, type ExitCode, type Surface } from '../../shared/surface.ts';
+import { clean } from '../../shared/terminal.ts';
+
+export async function printMessage(connection: FleetConnection, id: string, surface: Surface, json: boolean): Promise<ExitCode> {
+  const info = await methodsOf(connection).describe(id);
+  const rows: (readonly [label: string, text: string | null | undefined])[] = [
+    ['id', info.name === undefined || info.name === info.id ? info.id : `${info.name} (${info.id})`],
+    ['type', info.type],
+    ['state', info.state],
+    ['error', info.error],
+    ['status', info.status === null ? null : JSON.stringify(info.status)],
+    ...Object.entries(info.attributes).map(([name, value]) => ['attribute', `${name}=${JSON.stringify(value)}`] as const),
+    ...info.waitsFor.map(({ kind, name, until }) => {
+      const deadline = until === null ? '' : ` until ${new Date(until).toJSON() ?? until}`;
+      return ['waits for', `${kind} ${name}`.trim() + deadline] as const;
+    }),
+  ];
+  emit(surface, json, { schema: 'skein.message-state.v1', fleet: connection.fleet.name, ...info }, (style) =>
+    rows.flatMap(([label, text]) => (text == null ? [] : `${style.paint('dim', label.padEnd(10))} ${clean(text)}`)),
+  );
+  return 0;
+}
+
+/** With `json`, each event is a line. Otherwise strings are printed as text, and other chunks as lines of JSON. */
+export async function printStream(connection: FleetConnection, id: string, surface: Surface, json: boolean): Promise<EndEvent> {
+  let isInLine = false;
+  const write = (text: string): void => {
+    if (text !== '') isInLine = !text.endsWith('\n');
+    surface.stdout.write(text.replaceAll(/[^\n\t]+/g, clean));
+  };
+  const endLine = (): void => write(isInLine ? '\n' : '');
+  for await (const event of methodsOf(connection).stream(id)) {
+    if (json) surface.stdout.write(`${JSON.stringify(event)}\n`);
+    else if (event.type === 'chunk' && typeof event.data === 'string') write(event.data);
+    else {
+      endLine();
+      if (event.type === 'chunk') write(`${JSON.stringify(event.data)}\n`);
+      if (event.type === 'discard')
+        surface.stderr.write(`skein: the output ${event.part === null ? 'so far' : 'of a step'} was discarded\n`);
+    }
+    if (event.type === 'end') return event;
+  }
+  throw new Error('a stream ended without its last event');
+}
+
+function methodsOf(connection: FleetConnection): Pick<MessageMethods, 'describe' | 'stream'> {
+  const access = remoteAccess((request) => connection.request(request));
+  return messageMethods(access, () => Promise.reject(new Error('it signs nothing')));
+}

@@ -1,0 +1,49 @@
+import { randomBytes } from 'node:crypto';
+import { describe, expect, it } from 'vitest';
+import { connectFleet } from '../../src/client.ts';
+import { backlogTests, Job, shop } from '../features/fleet/backlog.ts';
+import { clusterPlace } from '../features/fleet/places.ts';
+import { hasCluster, useCluster } from './cluster.ts';
+
+describe.skipIf(!hasCluster)('with PostgreSQL and NATS, the backlog of a cluster', { timeout: 120_000 }, () => {
+  const servers = useCluster();
+  const queueing = { name: 'shop', queueWhenDown: true };
+  backlogTests(async () => clusterPlace(await servers.create({ partitions: 2 })));
+
+  it("is encrypted like the fleet, and is reached from a node's home", async () => {
+    const cluster = await servers.create({ partitions: 2 });
+    const place = clusterPlace(cluster, { keySource: `file:${cluster.write('key', randomBytes(32).toString('base64'))}` });
+    const client = await place.connect(queueing);
+    await expect(client.send(Job, { n: 0 })).rejects.toThrow('nothing was queued: start it once');
+    await (await place.open(shop())).close();
+    await client.send(Job, { n: 'secret' }, { id: 'secret-1' });
+    await (await connectFleet({ home: place.home, ...queueing })).send(Job, { n: 'secret' }, { id: 'secret-2' });
+    const keyless = await place.connect({ ...queueing, security: undefined });
+    await expect(keyless.send(Job, { n: 'secret' })).rejects.toMatchObject({ code: 'key-missing' });
+    const rows = () => cluster.link().then(({ database }) => database.query('SELECT * FROM skein.fleet_backlog'));
+    const stored = await rows();
+    expect([stored.length, JSON.stringify(stored).includes('secret')]).toEqual([2, false]);
+
+    const handled = [];
+    const nodes = await Promise.all(['a', 'b'].map((node) => place.open(shop(handled), { node })));
+    expect([await nodes[0].result('secret-1'), await nodes[1].result('secret-2')]).toEqual(['secret', 'secret']);
+    await expect.poll(rows).toEqual([]);
+    expect(handled).toHaveLength(2);
+  });
+
+  it('is refused if a region has its own database', async () => {
+    const place = clusterPlace(await servers.create({ partitions: 2 }));
+    const inEu = { labels: { region: 'eu' }, regionStores: { eu: await servers.postgres.createDatabase() } };
+    await (await place.open(shop([], { placement: { region: 'eu' } }), inEu)).close();
+    await expect((await place.connect(queueing)).send(Job, { n: 1 })).rejects.toThrow(
+      'region eu must stay out of the main database',
+    );
+  });
+
+  it('takes what was queued in a home before that became a node', async () => {
+    const place = clusterPlace(await servers.create({ partitions: 1 }));
+    const { id } = await (await connectFleet({ home: place.home, ...queueing })).send(Job, { n: 'moved' });
+    const app = await place.open(shop());
+    await expect.poll(() => app.result(id)).toBe('moved');
+  });
+});

@@ -1,0 +1,166 @@
+// Sending while the fleet is down, for any place of a fleet.
+import { expect, it, onTestFinished, vi } from 'vitest';
+import { agent, defineContract, fleet, Type } from '../../../src/fleet.ts';
+import { Backlog } from '../../../src/features/fleet/backlog/table.ts';
+import { ClosedError } from '../../../src/core/kernel/index.ts';
+import { FleetConnection } from '../../../src/features/fleet/connection.ts';
+import { runCli } from './places.ts';
+
+const fields = Type.Object({ key: Type.Optional(Type.String()), n: Type.Unknown() });
+export const Job = defineContract('shop.intent.job.v1', fields, { orderingKey: 'key' });
+const Pay = defineContract('shop.intent.pay.v1', Type.Object({ n: Type.String() }), { idempotency: 'n' });
+const Later = defineContract('shop.intent.later.v1', fields);
+const range = (length) => Array.from({ length }, (_, i) => i);
+
+export function shop(handled = [], { offers = [Job, Pay], ...options } = {}) {
+  const clerk = agent('clerk', { offers, ...options }, async ({ n }, ctx) => {
+    await ctx.step('note', () => void handled.push(n));
+    await ctx.write(`got ${n}`);
+    return n === 'wait' ? ctx.waitForSignal('go') : n;
+  });
+  return fleet({ name: 'shop', agents: [clerk] });
+}
+
+function spy(...args) {
+  const mock = vi.spyOn(...args);
+  onTestFinished(() => mock.mockRestore());
+  return mock;
+}
+
+/** `newPlace` resolves with a place from `places.ts`. */
+export function backlogTests(newPlace) {
+  const stopped = async () => {
+    const place = await newPlace();
+    await (await place.open(shop())).close();
+    return { place, client: await place.connect({ name: 'shop', queueWhenDown: true }) };
+  };
+
+  it('takes queued messages in order, before later ones, and counts a delay from the send', async () => {
+    const { place, client } = await stopped();
+    const receipts = [];
+    for (const n of range(12)) receipts.push(await client.send(Job, { key: 'k', n }));
+    expect(receipts).toEqual(range(12).map(() => ({ id: expect.any(String), queued: true })));
+    const before = Date.now();
+    await client.send(Job, { n: 'late' }, { id: 'late', delayMs: 3_600_000, attributes: { customer: 'acme' } });
+    const after = Date.now();
+    await expect(client.send(Pay, { n: 1 })).rejects.toMatchObject({ code: 'invalid-data' });
+
+    const handled = [];
+    const opening = place.open(shop(handled));
+    for (const n of range(12)) receipts.push(await client.send(Job, { key: 'k', n: 12 + n }));
+    const app = await opening;
+    expect(await Promise.all(receipts.map(({ id }, n) => (n % 2 ? app : client).result(id)))).toEqual(range(24));
+    expect(await client.send(Job, { key: 'k', n: 24 })).not.toHaveProperty('queued');
+    await expect.poll(() => handled).toEqual(range(25));
+    await expect.poll(() => client.describe('late')).toMatchObject({ state: 'delayed', attributes: { customer: 'acme' } });
+    const [{ until }] = (await client.describe('late')).waitsFor;
+    expect([until >= before + 3_600_000, until <= after + 3_600_000]).toEqual([true, true]);
+  });
+
+  it('handles a message once after a lost acknowledgement, a repeat, and a stop in mid-drain', async () => {
+    const { place, client } = await stopped();
+    const handled = [];
+    const first = await place.open(shop(handled));
+    await first.call(Job, { n: 'plain' }, 'shared');
+    const { request } = FleetConnection.prototype;
+    const losing = spy(FleetConnection.prototype, 'request').mockImplementation(async function (...args) {
+      await request.apply(this, args);
+      await first.settled();
+      throw new ClosedError('the acknowledgement was lost');
+    });
+    const failing = spy(Backlog.prototype, 'remove').mockRejectedValue(new ClosedError('stopped before the rows were removed'));
+    spy(process, 'emitWarning').mockImplementation(() => {});
+    const lost = await client.send(Job, { n: 'lost' });
+    expect(lost.queued).toBe(true);
+    losing.mockRestore();
+    await first.close();
+
+    const sends = [
+      [Job, { n: 'id' }, { id: 'one' }],
+      [Job, { n: 'key' }, 'two'],
+      [Pay, { n: 'field' }],
+    ];
+    const receipts = [];
+    for (const args of sends) {
+      receipts.push(await client.send(...args));
+      expect(await client.send(...args)).toEqual(receipts.at(-1));
+    }
+    expect(await client.send(Job, { n: 'other' }, { id: 'one' })).toEqual({ id: 'one', conflict: true });
+    await client.send(Job, { n: 'plain' }, 'shared');
+    const second = await place.open(shop(handled));
+    await expect.poll(() => Promise.all(receipts.map(({ id }) => second.result(id)))).toEqual(['id', 'key', 'field']);
+    await second.close();
+    failing.mockRestore();
+
+    const third = await place.open(shop(handled));
+    for (const args of sends) await client.send(...args);
+    await third.settled();
+    expect(await client.result(lost.id)).toBe('lost');
+    expect(handled.toSorted()).toEqual(['field', 'id', 'key', 'lost', 'plain']);
+  });
+
+  it('finds a message that was queued just after the fleet had looked', async () => {
+    const { place, client } = await stopped();
+    const handled = [];
+    const app = await place.open(shop(handled));
+    const queue = async (id, n) => {
+      const down = spy(FleetConnection.prototype, 'request').mockRejectedValueOnce(new ClosedError('not up yet'));
+      expect(await client.send(Job, { n }, { id })).toEqual({ id, queued: true });
+      down.mockRestore();
+      return id;
+    };
+    for (const [i, handle] of [app, client].entries()) {
+      expect(await handle.describe(await queue(`d${i}`, 1))).toMatchObject({ name: `d${i}`, type: Job.type });
+      expect(await handle.result(await queue(`r${i}`, 2))).toBe(2);
+      expect(await handle.stream(await queue(`s${i}`, 3)).text()).toBe('got 3');
+      expect(await handle.cancel(await queue(`c${i}`, 'wait'))).toBe(true);
+      const id = await queue(`${i}`.repeat(32), 'wait');
+      expect([await handle.signal(id, 'go', 4, 'once'), await handle.signal(id, 'go', 4, 'once')]).toEqual([true, true]);
+      expect(await handle.result(id)).toBe(4);
+      await expect(handle.result('unknown')).rejects.toMatchObject({ code: 'not-found' });
+    }
+    await queue('unasked', 'unasked');
+    await expect.poll(() => handled).toContain('unasked');
+  });
+
+  it('opens although more is queued than its agents can hold', async () => {
+    const { place, client } = await stopped();
+    for (const n of ['wait', ...range(30)]) await client.send(Job, { key: 'k', n }, { id: `m-${n}` });
+    const app = await place.open(shop([], { waitingMax: 4 }));
+    expect(await app.describe('m-29')).toMatchObject({ state: 'queued' });
+    const last = client.result('m-29');
+    await app.signal('m-wait', 'go');
+    expect(await last).toBe(29);
+  });
+
+  it('keeps and reports a message that the fleet refuses, and takes it once the fleet accepts it', async () => {
+    const { place, client } = await stopped();
+    const logged = [];
+    spy(process, 'emitWarning').mockImplementation((text) => logged.push(text));
+    for (const id of ['early', 'unwanted']) await client.send(Later, { n: id }, { id });
+    await client.send(Job, { n: 'fine' }, { id: 'fine' });
+    const app = await place.open(shop(), { onEvent: ({ detail }) => logged.push(detail) });
+    expect(await client.result('fine')).toBe('fine');
+    await expect(client.result('early')).rejects.toMatchObject({ code: 'message-failed' });
+    await expect(client.stream('early').text()).rejects.toThrow('is not an input');
+    expect(await client.describe('early')).toMatchObject({ state: 'failed', error: expect.stringContaining('is not an input') });
+    expect(logged).toContainEqual(expect.stringMatching(/"early" was refused, and is kept.*is not an input/));
+    expect(await client.cancel('unwanted')).toBe(true);
+    await app.close();
+
+    const handled = [];
+    await (await place.open(shop(handled, { offers: [Job, Pay, Later] }))).settled();
+    expect(handled).toEqual(['early']);
+  });
+
+  it('queues from the command line', async () => {
+    const { place } = await stopped();
+    const args = ['send', 'job', '{"n":7}', '--queue', '--id', 'seven', ...place.flags];
+    expect(await runCli(args)).toMatchObject({ code: 2, out: expect.stringContaining('--queue needs the name') });
+    expect(JSON.parse((await runCli([...args, '--fleet', 'shop'])).out)).toMatchObject({ id: 'seven', queued: true });
+    const app = await place.open(shop());
+    expect(await app.result('seven')).toBe(7);
+    const again = JSON.parse((await runCli([...args, '--fleet', 'shop'])).out);
+    expect([again.id, again.queued]).toEqual([(await app.describe('seven')).id, undefined]);
+  });
+}

@@ -1,0 +1,178 @@
+// The scenarios that stop, kill or replace their fleet, or need one to themselves.
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { describe, expect, it } from 'vitest';
+import { agent, defineContract, fleet, Type } from '../../../../src/fleet.ts';
+import { simulateFleet } from '../../../../src/testing.ts';
+import { runCli } from '../places.ts';
+import { jsonLines, newHome } from '../running-fleets.ts';
+
+const DAY = 86_400_000;
+const KILLS = 6;
+const FIELDS = Type.Object({ key: Type.Optional(Type.String()), n: Type.Optional(Type.Unknown()) });
+const [Job, Race, Rounds, Count] = ['job', 'race', 'rounds', 'count'].map((name) =>
+  defineContract(`apps.intent.${name}.v1`, FIELDS, { orderingKey: 'key' }),
+);
+const range = (length) => Array.from({ length }, (_, i) => i);
+const apps = (handler, options = {}) => fleet({ name: 'apps', agents: [agent('job', { offers: [Job], ...options }, handler)] });
+
+const PRELUDE = `
+  import { appendFileSync } from 'node:fs';
+  import { setTimeout as sleep } from 'node:timers/promises';
+  import { agent, defineContract, fleet, Type } from 'skein/fleet';
+  const fields = Type.Object({ key: Type.Optional(Type.String()), n: Type.Optional(Type.Unknown()) });
+  const contract = (name) => defineContract('apps.intent.' + name + '.v1', fields, { orderingKey: 'key' });
+  const [Job, Race, Rounds, Count] = ['job', 'race', 'rounds', 'count'].map(contract);`;
+
+/** Its steps give another value each time. Every run of a handler writes down what it has seen. */
+const racingFleet = (log) => `${PRELUDE}
+  const note = (key, seen) => appendFileSync(${JSON.stringify(log)}, JSON.stringify({ key, seen }) + '\\n');
+  const random = () => sleep(Math.random() * 60, Math.random());
+  const rivals = (ctx) => [ctx.step('rival', random), ctx.sleep(30).then(() => 'timer'), ctx.call(Job, {})];
+  const racer = (name, offer, ways) =>
+    agent(name, { offers: [offer], maxAttempts: Infinity }, async ({ key }, ctx) => {
+      const seen = [];
+      for (const way of ways) {
+        seen.push(await Promise[way](rivals(ctx)));
+        await ctx.step('decided', () => null);
+        note(key, seen);
+      }
+      await ctx.waitForSignal('finish');
+      return seen;
+    });
+  export default fleet({ name: 'apps', agents: [
+    racer('race', Race, ['race', 'all', 'any']),
+    racer('rounds', Rounds, Array(6).fill('race')),
+    agent('job', { offers: [Job], maxAttempts: Infinity }, async (_, ctx) => ctx.step('random', random)),
+    agent('count', { offers: [Count], state: 0, maxAttempts: Infinity }, async (_, ctx) => {
+      await ctx.step('work', random);
+      ctx.setState(ctx.state + 1);
+      return ctx.state + 1;
+    }),
+  ] });`;
+
+/** `newPlace` resolves with a place from `places.ts`. */
+export function ownFleetScenarios(newPlace) {
+  it('cron', async () => {
+    const ticks = [];
+    const schedules = [{ cron: '* * * * * *', contract: Job, data: (at) => ({ key: 'k', n: at.getTime() }), catchUp: 'all' }];
+    const definition = fleet({
+      name: 'apps',
+      agents: [agent('job', { inputs: [Job] }, ({ n }) => void ticks.push(n))],
+      schedules,
+    });
+    await (await newPlace()).open(definition);
+    await expect.poll(() => ticks.length).toBeGreaterThanOrEqual(2);
+    expect([ticks[0] % 1000, ticks[1] - ticks[0]]).toEqual([0, 1000]);
+  });
+
+  it('priority', async () => {
+    const gate = Promise.withResolvers();
+    const order = [];
+    const app = await (await newPlace()).open(apps(async ({ n }) => (order.push(n), gate.promise), { concurrency: 1 }));
+    await app.send(Job, { n: 'first' });
+    await expect.poll(() => order).toHaveLength(1);
+    for (const priority of [0, -1, 9, 3]) await app.send(Job, { n: priority }, { priority });
+    gate.resolve();
+    await app.settled();
+    expect(order).toEqual(['first', 9, 3, 0, -1]);
+  });
+
+  it('send while the fleet is down', async () => {
+    const place = await newPlace();
+    const definition = apps(({ n }, ctx) => (ctx.setState(ctx.state + n), ctx.state + n), { state: '' });
+    await (await place.open(definition)).close();
+    const client = await place.connect({ name: 'apps', queueWhenDown: true });
+    await client.send(Job, { key: 'k', n: 'a' });
+    const { id, queued } = await client.send(Job, { key: 'k', n: 'b' });
+    await place.open(definition);
+    expect([queued, await client.result(id)]).toEqual([true, 'ab']);
+  });
+
+  it('duplicate start on day 3', async () => {
+    let starts = 0;
+    const definition = apps(async (_, ctx) => {
+      await ctx.step('welcome', () => (starts += 1));
+      await ctx.sleep(14 * DAY);
+    });
+    const start = (app) => Promise.all(['trial-1', { id: 'trial-2' }].map((how) => app.send(Job, {}, how)));
+    const place = await newPlace();
+    const first = await place.open(definition);
+    const receipts = await start(first);
+    for (const { id } of receipts) await expect.poll(async () => (await first.describe(id)).state).toBe('waiting');
+    await first.close();
+    expect([await start(await place.open(definition)), starts]).toEqual([receipts, 2]);
+    // A key lasts for a day, which no option shortens, so the days pass in virtual time.
+    await simulateFleet(definition, { faults: false }, async (app) => {
+      starts = 0;
+      const sent = await start(app);
+      await app.advance(3 * DAY);
+      expect(await start(app)).toEqual(sent);
+      await app.settled();
+      expect(starts).toBe(2);
+    });
+  });
+
+  it('check of a deploy', async () => {
+    const source = (inserted) => `${PRELUDE}
+      export default fleet({ name: 'apps', agents: [agent('job', { offers: [Job] }, async (_, ctx) => {
+        ${inserted}
+        await ctx.step('charge', () => 1);
+        await ctx.waitForSignal('ship');
+      })] });`;
+    const place = await newPlace();
+    const app = await place.open(apps(async (_, ctx) => (await ctx.step('charge', () => 1), ctx.waitForSignal('ship'))));
+    const { id } = await app.send(Job, {});
+    await expect.poll(async () => (await app.describe(id)).state).toBe('waiting');
+    const check = async (inserted) => {
+      const { code, out } = await runCli(['up', place.write(source(inserted)), '--check', ...place.flags]);
+      return { code, ...JSON.parse(out) };
+    };
+    const step = "await ctx.step('fraud-check', () => 1);";
+    expect(await check(step)).toMatchObject({ code: 1, open: 1, failing: [{ message: id }] });
+    expect(await check(`if (ctx.patched('fraud')) ${step}`)).toMatchObject({ code: 0, open: 1, failing: [] });
+  });
+
+  describe(`under ${KILLS} kill -9`, () => {
+    let outcome = null;
+    const killed = () => (outcome ??= runAndKill());
+    async function runAndKill() {
+      const [place, log] = [await newPlace(), join(newHome(), 'seen.jsonl')];
+      let kill = await place.up(racingFleet(log));
+      const client = await place.connect({ name: 'apps', timeoutMs: 100_000 });
+      const [races, counts] = [[], []];
+      for (const round of range(KILLS)) {
+        for (const [contract, key] of [
+          [Race, `race-${round}`],
+          [Rounds, `rounds-${round}`],
+        ])
+          races.push((await client.send(contract, { key }, { id: key }), key));
+        const sent = await Promise.all(range(6).map((n) => client.send(Count, { key: `k${n % 2}` })));
+        counts.push(...sent.map(({ id }) => id));
+        await Promise.race(sent.map(({ id }) => client.result(id).catch(() => {})));
+        await kill();
+        kill = await place.up(racingFleet(log));
+      }
+      for (const key of races) await client.signal(key, 'finish');
+      const results = new Map(await Promise.all(races.map(async (key) => [key, await client.result(key)])));
+      const counted = await Promise.all(counts.map((id) => client.result(id)));
+      return { results, counted, notes: jsonLines(readFileSync(log, 'utf8')) };
+    }
+    const expectConsistent = async (prefix, length) => {
+      const { results, notes } = await killed();
+      for (const key of range(KILLS).map((round) => `${prefix}-${round}`)) {
+        const seen = notes.filter((note) => note.key === key).map((note) => note.seen);
+        expect([results.get(key).length, seen.length > length]).toEqual([length, true]);
+        expect(seen).toEqual(seen.map((one) => results.get(key).slice(0, one.length)));
+      }
+    };
+
+    it('race, all and any over steps, timers and calls', () => expectConsistent('race', 3));
+    it('repeated race', () => expectConsistent('rounds', 6));
+    it('keyed counter', async () => {
+      const { counted } = await killed();
+      for (const key of [0, 1])
+        expect(counted.filter((_, i) => i % 2 === key).toSorted((a, b) => a - b)).toEqual(range(3 * KILLS).map((n) => n + 1));
+    });
+  });
+}
