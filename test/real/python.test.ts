@@ -5,9 +5,10 @@ import { connect, createServer } from 'node:net';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { PYTHON_PACKAGE } from '../features/fleet/external/fleets.ts';
-import { scratchProject } from '../manual/examples.ts';
+import { blockOf, blocksOf, scratchProject } from '../manual/examples.ts';
 
 const hasPip = spawnSync('python3', ['-m', 'pip', '-V']).status === 0;
+const page = blocksOf('docs/reference/python.md');
 const TOKEN = 'a-token-for-this-test';
 const FLEET = `
 import { agent, defineContract, fleet, Type, worker } from 'skein/fleet';
@@ -24,14 +25,14 @@ describe.skipIf(!hasPip)('the Python package (needs pip and its registry)', () =
     const { directory } = scratchProject();
     bin = join(directory, '.venv/bin');
     cpSync(PYTHON_PACKAGE, join(directory, 'python'), { recursive: true });
-    const install =
-      'python3 -m venv --without-pip .venv && python3 -m pip --python .venv/bin/python install -q ./python && rm -r python';
+    const pip = blockOf(page, { language: 'sh' }).text.trim().replace('pip', 'python3 -m pip --python .venv/bin/python');
+    const install = `python3 -m venv --without-pip .venv && ${pip} && rm -r python`;
     const { status, stderr } = spawnSync('sh', ['-c', install], { cwd: directory, encoding: 'utf8' });
     expect(status, stderr).toBe(0);
   });
 
-  function project(files) {
-    const made = scratchProject({ files, env: { SKEIN_API_TOKEN: TOKEN } });
+  function project(files, token = TOKEN) {
+    const made = scratchProject({ files, env: { SKEIN_API_TOKEN: token, SKEIN_PUBLIC_URL: 'https://hooks.invalid' } });
     const env = { PATH: `${bin}:${made.env.PATH}` };
     return { ...made, start: (command) => made.start(command, { env }), run: (command) => made.run(command, { env }) };
   }
@@ -72,6 +73,47 @@ describe.skipIf(!hasPip)('the Python package (needs pip and its registry)', () =
       unknown: ['NotFoundError', 'not-found'],
       token: ['ApiError', 'unauthenticated'],
     });
+  });
+
+  it('runs the example of its page', async () => {
+    const example = project(page, '');
+    const server = example.start('exec skein up fleet.ts --listen 0');
+    onTestFinished(async () => void (await server.stop()));
+    const [origin] = await server.waitFor(/http:\/\/127\.0\.0\.1:\d+/);
+    example.write({ 'ask.py': example.read('ask.py').replace('http://127.0.0.1:4100', origin) });
+    const { stdout, stderr } = await example.run('python3 ask.py');
+    expect(stdout, stderr).toBe(blockOf(page, { language: 'text' }).text);
+  });
+
+  it('addresses a message by its own id, completes callbacks and decides approvals', async () => {
+    const { scenario, port } = await support();
+    expect(await scenario('addressed', port)).toEqual({
+      same: true,
+      waiting: ['order/17 é?', { customer: 'acme' }, 'a refund', { text: 'yes' }],
+      results: [
+        [{ paid: 1 }, true],
+        ['first', false],
+      ],
+      callbacks: [true, false],
+      found: ['order/17 é?'],
+      decided: ['ApiError', 'not-waiting'],
+      delayed: ['delayed', 'delayed'],
+      streams: [
+        ['MessageCancelledError', 'cancelled'],
+        ['MessageFailedError', 'message-failed'],
+        ['NotFoundError', 'not-found'],
+      ],
+    });
+  });
+
+  it('ends with the exact text after a kill -9 of the fleet in mid-stream', async () => {
+    const { server, port, up, start } = await support();
+    const reader = start('killed', port);
+    await reader.waitFor(/halfway/);
+    await server.stop('SIGKILL');
+    await up(port);
+    const rest = `${Array.from({ length: 200 }, (_, number) => `é2.${number} `).join('')}😀`;
+    expect(await reportOf(reader)).toEqual({ live: `> intro 1: ${rest}`, final: `> intro 1: ${rest}`, rest });
   });
 
   it('doubles no message, signal or output when responses are lost', async () => {
