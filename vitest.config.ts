@@ -82,7 +82,7 @@ const LONG = [
   'test/surfaces/mcp/mcp.test.ts',
   'test/surfaces/{mcp/mcp,a2a/a2a}-fleet.test.ts',
   'test/surfaces/{http,console}/records.test.ts',
-  'test/surfaces/http/{cluster,messages}.test.ts',
+  'test/surfaces/http/{client,cluster,messages,progress}.test.ts',
   'test/surfaces/report/browser.test.ts',
   'test/surfaces/{http/guard,http/oidc,console/access}.test.ts',
   'test/{chaos,packed,real}/**/*.test.ts',

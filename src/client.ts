@@ -1,8 +1,9 @@
-/** `skein/client`: call a fleet that runs in another process. */
+/** `skein/client`: call a fleet over HTTP, from any runtime that has `fetch`. It loads no module of Node and no dependency. */
 
 // # Client
-export { connectFleet, type ConnectOptions, type FleetClient } from './features/fleet/client.ts';
-export type { Receipt, MessageId, ResultOptions, SendOptions, SignalOptions } from './features/flow/index.ts';
+export { createClient, type HttpClient, type PendingApproval } from './features/fleet/http-client.ts';
+export type { ClientOptions } from './features/fleet/http-transport.ts';
+export type { MessageId, ResultOptions, SendOptions } from './features/flow/index.ts';
 export type * from './message-types.ts';
 
-export * from './contracts-and-errors.ts';
+export * from './errors.ts';

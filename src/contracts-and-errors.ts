@@ -1,4 +1,4 @@
-/** The names that every entry point exports. */
+/** The names that every entry point for Node exports. */
 // oxlint-disable-next-line import/no-unassigned-import -- it registers the schema validator that contracts use
 import './runtime/embedded/checking.ts';
 
@@ -15,17 +15,4 @@ export type {
   Json,
 } from './core/kernel/index.ts';
 
-// # Errors
-export {
-  SkeinError,
-  InvalidOptionError,
-  InvalidDataError,
-  PayloadTooLargeError,
-  OverloadedError,
-  ClosedError,
-  StorageError,
-  CancelledError,
-  MessageFailedError,
-  TimeoutError,
-  NonDeterminismError,
-} from './core/kernel/index.ts';
+export * from './errors.ts';

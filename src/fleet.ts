@@ -3,6 +3,7 @@
 // # Fleets
 export { fleet } from './features/fleet/definition.ts';
 export type { FleetDefinition, FleetEvent, FleetOptions, OpenFleetOptions, RunningFleet } from './features/fleet/types.ts';
+export { connectFleet, type ConnectOptions, type FleetClient } from './features/fleet/client.ts';
 export type { ClusterEvent, ClusterOptions, Labels } from './features/fleet/cluster/options.ts';
 export type { SecurityOptions } from './features/fleet/cluster/security/options.ts';
 export { defineFlag, type FeatureFlag, type FlagOptions, type FlagValue, type ReadFlagOptions } from './features/flow/flag.ts';

@@ -4,7 +4,7 @@ import { constants } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
-import { connectFleet } from 'skein/client';
+import { connectFleet } from 'skein/fleet';
 import { Resolved, Ticket } from './fleet.ts';
 import { type Child, Workspace } from './processes.ts';
 import { missingServers, startNats, startPostgres } from './servers.ts';

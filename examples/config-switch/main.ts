@@ -6,7 +6,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { constants, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { ActResult } from 'skein/mesh';
-import { connectFleet } from 'skein/client';
+import { connectFleet } from 'skein/fleet';
 import { Switch } from './fleet.ts';
 import { pathOf, start, stopAll } from './processes.ts';
 

@@ -3,7 +3,7 @@ import { createHash } from 'node:crypto';
 import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
-import { connectFleet, SkeinError } from 'skein/client';
+import { connectFleet, SkeinError } from 'skein/fleet';
 import { runBacktest } from './backtest.ts';
 import { Session } from './contracts.ts';
 import { InputError } from './input-error.ts';

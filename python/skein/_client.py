@@ -243,7 +243,9 @@ class Client:
         return f"{self._path}/messages/{_segment(id)}"
 
     def _post_once(self, path: str, body: Line, key: str | None, headers: dict[str, str]) -> Any:
-        if key is not None:
+        if isinstance(key, _DefaultKey):
+            body = {**body, "defaultKey": key}
+        elif key is not None:
             if not re.fullmatch(r"[ -~]+", key):
                 raise ValueError(f"an idempotency key must be printable ASCII, but is {key!r}")
             headers = {**headers, "Idempotency-Key": f'"{key}"'}  # the quotes keep spaces at its ends
@@ -259,8 +261,12 @@ def _description(one: Line) -> Description:
     return Description(one["id"], one.get("name"), *fields, one.get("error"))
 
 
+class _DefaultKey(str):
+    """A key that the client made for its retries. The idempotency field of a contract takes precedence over it."""
+
+
 def _key_for(id: str | None, key: str | None) -> str | None:
-    return str(uuid.uuid4()) if id is None and key is None else key
+    return _DefaultKey(uuid.uuid4()) if id is None and key is None else key
 
 
 def _segment(word: str) -> str:

@@ -1,10 +1,11 @@
 /** The published package in repositories of other people: what it holds, what it does there, and what it leaves alone. */
-import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
+import { type ChildProcess, execFileSync, spawn, spawnSync } from 'node:child_process';
 import { copyFileSync, existsSync, mkdirSync, readdirSync, readFileSync, statSync, symlinkSync, writeFileSync } from 'node:fs';
 import { delimiter, dirname, join } from 'node:path';
 import type { Readable } from 'node:stream';
 import { setTimeout as after } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
+import { runInNewContext } from 'node:vm';
 import { buildSync } from 'esbuild';
 import type { TSchema } from 'typebox';
 import { Check } from 'typebox/value';
@@ -168,6 +169,26 @@ describe('in the project of an application', () => {
     buildSync({ ...bundle, format: 'esm', outfile: join(cwd, 'out/server.mjs'), external: ['express'] });
     for (const file of ['server.mjs', 'out/server.cjs', 'out/server.mjs'])
       expect(node(temporary('elsewhere'), join(cwd, file)), file).toBe('hono: hello, express: hello\n');
+  });
+
+  it('the types report mistakes with contracts, and accept valid uses', async ({ annotate }) => {
+    await annotate('runs the compiler');
+    const cwd = project('types');
+    symlinkSync(join(MODULES, 'zod'), join(cwd, 'node_modules/zod'));
+    copyFileSync(new URL('../public-api/types/mistakes.ts', import.meta.url), join(cwd, 'mistakes.mts'));
+    const terms = ['--strict', '--noEmit', '--skipLibCheck', '--target', 'es2024', '--module', 'nodenext', '--typeRoots', TYPES];
+    const { stdout, status } = spawnSync(TSC, ['--ignoreConfig', ...terms, '--types', 'node', 'mistakes.mts'], { cwd });
+    expect([String(stdout), status]).toEqual(['', 0]);
+  });
+
+  it('skein/client is a small bundle that needs only the APIs of the web', async () => {
+    const stdin = { contents: "export { createClient } from 'skein/client';", resolveDir: project('client') };
+    const how = { stdin, bundle: true, minify: true, write: false, platform: 'browser', globalName: 'skein' } as const;
+    const [{ text }] = buildSync(how).outputFiles;
+    expect(text.length).toBeLessThan(15_000);
+    const fetch = async () => Response.json({ id: 'a', state: 'completed', result: 7 });
+    const web = { fetch, crypto, Headers, URLSearchParams, AbortController, TextDecoder, setTimeout, clearTimeout };
+    expect(await runInNewContext(`${text}; skein.createClient({ url: '/', fleet: 'app' }).call('ask', { a: [1] })`, web)).toBe(7);
   });
 
   it("a bundled agent uses the application's copy of the OpenAI Agents SDK", async ({ annotate }) => {

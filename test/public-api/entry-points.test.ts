@@ -6,8 +6,7 @@ import * as skein from '../../src/index.ts';
 
 /** The most modules that each entry point may load, ours and those of dependencies, and the features among them. */
 const LIMITS = {
-  'skein/fleet': [490, 20, ['fleet', 'flow', 'forges', 'memory']],
-  'skein/client': [290, 20, ['fleet', 'flow', 'mesh']],
+  'skein/fleet': [520, 20, ['fleet', 'flow', 'forges', 'memory', 'mesh']],
   'skein/memory': [550, 10, ['memory']],
   'skein/mesh': [270, 20, ['fleet', 'flow', 'mesh']],
   'skein/runs': [230, 10, ['run']],

@@ -252,6 +252,7 @@ export const FUNCTIONS: Readonly<Record<string, () => Example>> = {
     noop,
     { canary: { version: '2', handler: noop, share: 5 } },
   ],
+  createClient: () => [{ url: process.env.OWN_SERVER, fleet: 'desk', token: 'a', retryMs: 5, fetch: noop }],
   defineFlag: () => ['a', { default: 1, description: 'b', values: [1, 2], min: 0, max: 2 }],
   replayFlow: () => [{ home: 'absent', name: 'desk', agents: [echo] }],
   fuzzAgent: () => [echo, { seed: '1', messages: guarded(1) }],

@@ -57,11 +57,11 @@ export interface ContractOptions<R = TSchema | StandardSchema> extends Partial<C
 
 /**
  * A message type: its name, schema and delivery options. Create one with `defineContract`. `T` is the type of its data, `R` that of
- * its result, and `I` that of its data before defaults are applied.
+ * its result, `I` that of its data before defaults are applied, and `N` its `type`.
  */
-export interface Contract<T = unknown, R = unknown, I = never> extends ContractTerms, Validator<T, I> {
+export interface Contract<T = unknown, R = unknown, I = never, N extends string = string> extends ContractTerms, Validator<T, I> {
   /** `domain.kind.name.vN`. */
-  readonly type: string;
+  readonly type: N;
   readonly domain: string;
   readonly kind: ContractKind;
   readonly name: string;
@@ -81,6 +81,21 @@ export type ResultOf<C> = C extends Contract<unknown, infer R> ? R : never;
 
 type OutputOf<S> = S extends StandardSchema<unknown, infer O> ? O : S extends TSchema ? Static<S> : unknown;
 type InputOf<S> = S extends StandardSchema<infer I, unknown> ? I : never;
+type TypeOf<N extends string, Risk> = string extends N
+  ? string
+  : N extends `${string}.${string}.${string}`
+    ? N
+    : `app.${Risk extends 'gated' ? 'intent' : 'event'}.${N extends `${string}.${string}` ? N : `${N}.v1`}`;
+type FieldOf<T> = T extends unknown ? ([keyof T] extends [never] ? string : keyof T) : never;
+/** Refuses a key `K` that is not a field, by requiring a property that no string has. Unlike a conditional type, it lets a generic `S` pass. */
+type Key<S, K extends string> = K & Record<KeyProblem<S, K>, unknown>;
+type KeyProblem<S, K extends string> = S extends unknown
+  ? K extends 'id' | FieldOf<OutputOf<S>>
+    ? 'length'
+    : string extends K
+      ? 'length'
+      : `${K} is not a field of the schema`
+  : never;
 
 const DEFAULTS: ContractTerms = {
   minor: 0,
@@ -135,25 +150,34 @@ const OPTIONS: OptionRules<ContractOptions> = {
  * const Quote = defineContract('shop.intent.quote.v1', z.object({ text: z.string() }), { result: z.number() });
  * ```
  */
-export function defineContract<S extends TSchema | StandardSchema, R extends TSchema | StandardSchema | undefined = undefined>(
-  name: string,
+export function defineContract<
+  S extends TSchema | StandardSchema,
+  R extends TSchema | StandardSchema | undefined = undefined,
+  const N extends string = string,
+  const K extends string = string,
+  const Risk extends ContractTerms['risk'] = string extends N ? ContractTerms['risk'] : 'open',
+>(
+  name: N,
   schema: S,
-  options: ContractOptions<R> = {},
-): Contract<OutputOf<S>, OutputOf<R>, InputOf<S>> {
+  options?: ContractOptions<R> & {
+    readonly orderingKey?: Key<S, K> | null;
+    readonly idempotency?: Key<S, K>;
+    readonly risk?: Risk;
+  },
+): Contract<OutputOf<S>, OutputOf<R>, InputOf<S>, NoInfer<TypeOf<N, Risk>>>;
+export function defineContract(
+  name: string,
+  schema: TSchema | StandardSchema,
+  options: ContractOptions<TSchema | StandardSchema | undefined> = {},
+): Contract {
   checkArgument('defineContract', 'name', name, aName);
   checkOptions<ContractOptions>(name, options, OPTIONS);
   const short = SHORT_NAME.exec(name);
   const kind = options.risk === 'gated' ? 'intent' : 'event'; // only a gated intent needs its author's own signature
   const type = short === null ? name : `app.${kind}.${short[1]}.${short[2] ?? 'v1'}`;
   const { result, encrypted, ...terms } = options;
-  const data = validatorOf<OutputOf<S>, InputOf<S>>(type, schema);
-  return assemble(
-    type,
-    data,
-    result === undefined ? null : validatorOf<OutputOf<R>>(`the result of ${type}`, result),
-    terms,
-    encrypted,
-  );
+  const data = validatorOf<unknown, never>(type, schema);
+  return assemble(type, data, result === undefined ? null : validatorOf(`the result of ${type}`, result), terms, encrypted);
 }
 
 /** One of Skein's own contracts. A test of the catalogue looks for mistakes in their schemas, so that not every process has to. */

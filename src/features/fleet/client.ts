@@ -60,7 +60,14 @@ export interface FleetClient extends FlagControl, MessageMethods {
   /** Waits for the result of a message. Rejects with `MessageFailedError`, `CancelledError` or `TimeoutError`. */
   result<R = unknown>(id: MessageId<R> | string, options?: ResultOptions): Promise<R>;
   /** Delivers a signal to the handler of a message. False if the message has ended or is unknown. A repeated idempotency `key` is ignored. */
-  signal<T>(id: string, signal: Contract<T> | string, data?: NoInfer<T>, key?: string): Promise<boolean>;
+  signal<T, I = never>(
+    id: string,
+    signal: Contract<T, unknown, I> | string,
+    data: NoInfer<T | I>,
+    key?: string,
+  ): Promise<boolean>;
+  /** The same for a signal that has only a name. */
+  signal(id: string, signal: string, data?: unknown, key?: string): Promise<boolean>;
   /** Cancels a message. False if it has ended or is unknown. */
   cancel(id: string): Promise<boolean>;
   /** The messages that wait for approval. */
@@ -135,7 +142,7 @@ export function clientOf(connection: FleetConnection, home: string | null = null
     ...messageMethods(access, async (file) => (await import('../flow/signer.ts')).openSigner(file, home)),
     approvals: () => access.approvals(null),
     send: (contract, data, how) => send(contract, data, how, true) as never,
-    call: async (contract, data, how) => client.result((await send(contract, data, how, false)).id),
+    call: async (contract, data, how) => client.result<never>((await send(contract, data, how, false)).id as string),
     async result(id, how = {}) {
       checkArgument('result', 'id', id, aMessageId);
       const aSignal = is.rule('an AbortSignal', (value) => value instanceof AbortSignal);
@@ -146,7 +153,7 @@ export function clientOf(connection: FleetConnection, home: string | null = null
         throw error === deadline?.reason ? new TimeoutError(`message ${id} has not ended within ${how.timeoutMs} ms`) : error;
       });
     },
-    async signal(id, signal, data, key = randomUUID()) {
+    async signal(id: string, signal: Contract | string, data?: unknown, key: string = randomUUID()) {
       checkArgument('signal', 'key', key, is.string);
       checkArgument('signal', 'id', id, aMessageId);
       checkArgument(
@@ -159,7 +166,7 @@ export function clientOf(connection: FleetConnection, home: string | null = null
         typeof signal === 'string'
           ? { name: signal, data: encodeValue(data ?? null, `the signal ${signal}`), isEncoded: true as const }
           : { name: signal.type, data: signal.parse(data) };
-      return connection.request({ op: 'signal', id, ...sent, token: key });
+      return connection.request<boolean>({ op: 'signal', id, ...sent, token: key });
     },
     async cancel(id) {
       checkArgument('cancel', 'id', id, aMessageId);

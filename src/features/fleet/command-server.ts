@@ -146,7 +146,7 @@ export class CommandServer {
       );
     const hasOwnKey = contract.idempotency !== 'id' && Object.hasOwn(Object(data) as object, contract.idempotency);
     const options = { id, attributes, delayMs, at, priority, traceparent, tracestate, person };
-    const how = { ...options, key: key ?? (hasOwnKey || id !== undefined ? undefined : token) };
+    const how = { ...options, key: key ?? (hasOwnKey || id !== undefined ? undefined : (request.defaultKey ?? token)) };
     return flow.send(contract, data, how);
   }
 }

@@ -2,7 +2,7 @@
 import { checkOptions, InvalidOptionError, is } from '../../core/kernel/index.ts';
 import { aContract, type Contract } from '../../core/protocol/index.ts';
 import { aRetention } from '../../runtime/embedded/store/retention.ts';
-import { anAgent } from '../flow/agent.ts';
+import { type Agent, anAgent } from '../flow/agent.ts';
 import { misfits } from '../flow/core/index.ts';
 import { DEFINITION_RULES } from '../flow/describe.ts';
 import { aFlag } from '../flow/flag.ts';
@@ -22,7 +22,12 @@ const OFFERS_MAX = 32; // the capabilities of one shard
  * @example
  * export default fleet({ name: 'support', agents: [triage, quote, pay] }); // then run: skein up fleet.ts
  */
-export function fleet<S extends readonly unknown[] = []>(options: FleetOptions<S>): FleetDefinition {
+export function fleet<
+  S extends readonly unknown[] = [],
+  A extends readonly Agent[] = readonly Agent[],
+  I extends readonly Contract[] = readonly never[],
+>(options: FleetOptions<S, A, I>): FleetDefinition<A[number]['inputs' | 'offers'][number] | I[number]>;
+export function fleet(options: FleetOptions): FleetDefinition {
   checkOptions<FleetOptions>('fleet', options, {
     name: is.required(aFleetName),
     agents: is.required(is.listOf(anAgent, 1)),
@@ -45,17 +50,7 @@ export function fleet<S extends readonly unknown[] = []>(options: FleetOptions<S
     onApproval: is.function,
     onAlert: is.function,
   });
-  const {
-    name,
-    agents,
-    inputs = [],
-    outputs = [],
-    schedules = [],
-    flags = [],
-    policy,
-    embeddings,
-    ...shared
-  } = options as FleetOptions;
+  const { name, agents, inputs = [], outputs = [], schedules = [], flags = [], policy, embeddings, ...shared } = options;
   const owner = `fleet ${name}`;
   const timetables = schedules.map((schedule) => new Timetable(owner, schedule));
   const plans = agents.map(({ plan }) => plan);

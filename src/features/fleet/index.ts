@@ -14,7 +14,7 @@ export type { ClusterEvent, ClusterOptions, Labels } from './cluster/options.ts'
 export { type SecurityOptions, SECURITY_VARIABLES } from './cluster/security/options.ts';
 export { fleet } from './definition.ts';
 export { fleetProbes, type Readiness } from './health.ts';
-export { partitionDirectory } from './names.ts';
+export { aFleetName, partitionDirectory } from './names.ts';
 export { type Caller, fleetMemories, type RecallStore } from './recall.ts';
 export type { RemoteCalls } from './remote-calls.ts';
 export { ClockReport, type Schedule, type Timetable } from './schedules.ts';
@@ -52,3 +52,7 @@ export { loadValue, previewValue } from './inspect/values.ts';
 export { MessageClient, type MessageState } from './message-client.ts';
 export type { FlagControl, FlagStatus, SetFlagOptions } from './flags/control.ts';
 export { REQUEST_ENDED } from './abort.ts';
+export { type ClientReceipt, connectQueueing, type QueueingConnection } from './backlog/client.ts';
+export { remoteAccess } from './remote-access.ts';
+export { createClient, type HttpClient, type PendingApproval } from './http-client.ts';
+export type { ClientOptions } from './http-transport.ts';

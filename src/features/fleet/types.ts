@@ -25,13 +25,17 @@ export type SharedFlowOptions = Pick<
 >;
 
 /** The options of `fleet`. */
-export interface FleetOptions<S extends readonly unknown[] = readonly unknown[]> extends SharedFlowOptions {
+export interface FleetOptions<
+  S extends readonly unknown[] = readonly unknown[],
+  A extends readonly Agent[] = readonly Agent[],
+  I extends readonly Contract[] = readonly Contract[],
+> extends SharedFlowOptions {
   /** Lower-case letters, digits and hyphens. The fleet's data is stored under it, and its agents are `agent:<name>/<agent>`. */
   readonly name: string;
   /** The agents, each from `agent()`. */
-  readonly agents: readonly Agent[];
+  readonly agents: A;
   /** Further contracts that `send` accepts. It always accepts those that agents offer, or receive from no other agent. */
-  readonly inputs?: readonly Contract[];
+  readonly inputs?: I;
   /** Further contracts to publish to subscribers. Those that agents emit and no agent receives are always published. */
   readonly outputs?: readonly Contract[];
   /** Cedar `forbid` rules, or the path or URL of a `.cedar` file. A rule annotated `@approval("why")` asks a person instead. */
@@ -46,16 +50,16 @@ export interface FleetOptions<S extends readonly unknown[] = readonly unknown[]>
   readonly schedules?: { readonly [K in keyof S]: Schedule<S[K]> };
 }
 
-/** The result of `fleet`. Export it as the default of a file for `skein up`, or call `open`. */
-export interface FleetDefinition {
+/** The result of `fleet`, which accepts the contracts `C`. Export it as the default of a file for `skein up`, or call `open`. */
+export interface FleetDefinition<C extends Contract = Contract> {
   /** The fleet's name. */
   readonly name: string;
   /** Its agents. */
   readonly agents: readonly Agent[];
   /** The contracts that start work from outside, without those in `offers`. */
-  readonly inputs: readonly Contract[];
+  readonly inputs: readonly C[];
   /** The contracts that its agents answer, for this fleet's callers and for other shards of the state directory. */
-  readonly offers: readonly Contract[];
+  readonly offers: readonly C[];
   /** The contracts that it publishes to subscribers. */
   readonly outputs: readonly Contract[];
   /** Its feature flags. */
@@ -76,7 +80,7 @@ export interface FleetDefinition {
    *
    * @throws StoreError with the code `busy` if another process runs it, and in the same cases as `openFlow`.
    */
-  open(options?: OpenFleetOptions): Promise<RunningFleet>;
+  open(options?: OpenFleetOptions): Promise<RunningFleet<C['type']>>;
   /**
    * Runs the recorded messages through this definition's handlers and reports where they behave differently, and
    * which open messages would fail, as `replayFlow` does.
@@ -107,8 +111,8 @@ export type FleetEvent =
   /** The fleet has stopped for good, for example because the disk is full. */
   | { readonly kind: 'crashed'; readonly detail: string };
 
-/** A fleet that runs in this process. */
-export interface RunningFleet extends Omit<Flow, 'tell' | 'said'>, FlagControl {
+/** A fleet that runs in this process, and accepts contracts of the types `Types`. */
+export interface RunningFleet<Types extends string = string> extends Omit<Flow<Contract, Types>, 'tell' | 'said'>, FlagControl {
   /** The fleet's name. */
   readonly name: string;
   /** The absolute path of the state directory. */

@@ -53,6 +53,8 @@ export interface SendRequest extends SendOptions {
   readonly type: string;
   readonly data: unknown;
   readonly token: string;
+  /** The idempotency key in place of `token`, if the message has no other. */
+  readonly defaultKey?: string | undefined;
   /** From a client that may queue: it has an `id`, perhaps beside a `key`, and comes after the messages that are queued. */
   readonly afterBacklog?: true;
 }

@@ -29,6 +29,7 @@ import {
 import type { NodeUpkeep } from './meter.ts';
 import { acceptPayload } from './payloads.ts';
 import { somePauses, aLimit, aPause, aTimeLimit, type Backoff, retryPolicy, timeLimit } from './retry-options.ts';
+import type { MessageOf } from './type-checks.ts';
 import { encodeValue } from './values.ts';
 import { type AnyHandler, runHandler } from './run-handler.ts';
 import type { FlowServices, RunIo } from './run-services.ts';
@@ -57,7 +58,7 @@ type Returned<I extends Contracts, F extends Contracts> = F extends readonly []
 /** The function of an agent with the inputs `I`, the state `M`, the outputs `O` and the offers `F`. */
 export type Handler<I extends Contracts, M = null, O extends Contracts = Contracts, F extends Contracts = readonly []> = (
   data: DataOf<I[number] | F[number]>,
-  ctx: AgentContext<Wide<M>, O[number]>,
+  ctx: AgentContext<Wide<M>, O[number], MessageOf<I[number] | F[number]>>,
 ) => Returned<I, F> | Promise<Returned<I, F>>;
 
 /** The contracts and limits of an agent. It needs `inputs`, `offers` or both. */

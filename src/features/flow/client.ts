@@ -199,7 +199,7 @@ export class FlowClient {
       signal?.addEventListener('abort', stop);
       try {
         if (sent !== undefined) await sent;
-        if (signal?.aborted === true || !(await this.isPending(id))) stop();
+        if (signal?.aborted === true || !(await this.#isPending(id))) stop();
         const record = await last;
         signal?.throwIfAborted();
         // A reload may have ended the watch before the input was stored.
@@ -212,7 +212,12 @@ export class FlowClient {
   }
 
   isPending(given: string): Promise<boolean> {
-    return this.#addressing('isPending', given, (id) => this.#ask({ ask: 'pending', id }) as Promise<boolean>);
+    return this.#addressing('isPending', given, (id) => this.#isPending(id));
+  }
+
+  /** By the message's own id only. */
+  #isPending(id: string): Promise<boolean> {
+    return this.guard(() => this.#ask({ ask: 'pending', id }) as Promise<boolean>);
   }
 
   signal(given: string, signal: Contract | string, data: unknown = true, key?: string, person?: string): Promise<boolean> {
@@ -348,7 +353,7 @@ export class FlowClient {
     this.#tails.onCommitted(writes, loaded);
     // A commit that was reported as failed may be durable after all.
     if (loaded)
-      for (const id of this.#waiters.keys()) this.isPending(id).then((isPending) => isPending || this.#notify(id, null), noop);
+      for (const id of this.#waiters.keys()) this.#isPending(id).then((isPending) => isPending || this.#notify(id, null), noop);
     // The first commit of a flow from record version 1 moves its outputs, which were delivered long ago.
     let moved: Set<string> | null = null;
     for (const { room, table, key, value } of writes) {

@@ -94,10 +94,10 @@ export interface AgentRuntime {
 }
 
 /**
- * The context of one run of a handler, with the state `M` and the outputs `O`. After a wait, a failure or a crash the handler runs
+ * The context of one run of a handler, with the state `M`, the outputs `O` and the message `G`. After a wait, a failure or a crash the handler runs
  * again from the top, and the steps, waits and calls that have ended return their stored results.
  */
-export interface AgentContext<M = unknown, O extends Contract = Contract> {
+export interface AgentContext<M = unknown, O extends Contract = Contract, G extends FlowMessage = FlowMessage> {
   /** Emits a copy of the data. All messages are committed together when the handler returns, and none if it throws. */
   readonly emit: <C extends O>(contract: C, data: NoInfer<Sendable<C>>) => void;
   /** @deprecated Use `emit`. */
@@ -210,8 +210,8 @@ export interface AgentContext<M = unknown, O extends Contract = Contract> {
   readonly busy: <T>(promise: Promise<T>) => Promise<T>;
   /** The same object for all messages of this agent, until the flow closes. */
   readonly runtime: AgentRuntime;
-  /** The message with its id, type and correlation id. */
-  readonly message: FlowMessage;
+  /** The message with its id, type and correlation id. Comparing its `type` with that of a contract narrows its `data`. */
+  readonly message: G;
   /** When this attempt started, in milliseconds since the epoch. Once a step or wait is stored, it no longer changes: see `currentTime`. */
   readonly now: number;
   /** The number of this attempt, starting at 1. Continuing after a wait is not a new attempt. */

@@ -199,8 +199,22 @@ export function guarded<T>(what: string, callback: ((value: T) => unknown) | und
   };
 }
 
+/** The highest cap at which the demands fit into `total` together. What a small demand leaves goes to the larger ones. */
+function fairShare(demands: readonly number[], total: number): number {
+  let left = total;
+  for (const [i, demand] of demands.toSorted((a, b) => a - b).entries()) {
+    const share = Math.floor(left / (demands.length - i));
+    if (demand > share) return share;
+    left -= demand;
+  }
+  return total;
+}
+
 function planAgents({ name, fleet = name, agents, systemOutputs = [] }: FlowDefinition & FlowInternals): PlannedAgent[] {
-  const share = Math.floor((IN_FLIGHT_MAX - OUTPUT_CONCURRENCY) / Math.max(1, agents.length));
+  const share = fairShare(
+    agents.map(({ plan }) => plan.atOnce),
+    IN_FLIGHT_MAX - OUTPUT_CONCURRENCY,
+  );
   const planned = agents.map(({ plan, run }) => {
     const says = isSystemAgent(plan.name) ? plan.says : [...plan.says, ...systemOutputs];
     // The scope of the address `agent:<flow>/<agent>`, if the names allow one and the activity has room for it.

@@ -118,7 +118,8 @@ export function errorFrom(stored: StoredError): Error {
     cause === undefined ? {} : { cause: errorFrom(cause) },
   );
   const copied = waitMs === undefined ? fields : { ...fields, retryAfterMs: waitMs };
-  for (const [name, value] of Object.entries(copied)) setField(error as unknown as Record<string, unknown>, name, value);
+  for (const [name, value] of Object.entries(copied))
+    if (name !== 'name' || value !== error.name) setField(error as unknown as Record<string, unknown>, name, value);
   if (stack !== undefined) error.stack = stack;
   if (className !== undefined) copiedClasses.set(error, className);
   return wasFinal === true ? asFinal(error) : error;

@@ -8,6 +8,7 @@ import type { Budget, FlowMessage, FlowStatus, SaidOutside } from './core/index.
 import type { MessageId } from './message-id.ts';
 import type { MessageMethods } from './message-methods.ts';
 import type { SendOptions } from './send-options.ts';
+import type { Accepted } from './type-checks.ts';
 
 export type { MessageId };
 
@@ -100,8 +101,8 @@ export interface FlowOptions<O extends readonly Contract[] = readonly Contract[]
   readonly onFailed?: (error: Error) => void;
 }
 
-/** A running flow with the outputs `O`. Once it is closed, pending and later calls reject with a `ClosedError`. */
-export interface Flow<O extends Contract = Contract> extends MessageMethods {
+/** A running flow with the outputs `O`, which accepts contracts of the types `Types`. Once it is closed, pending and later calls reject with a `ClosedError`. */
+export interface Flow<O extends Contract = Contract, Types extends string = string> extends MessageMethods {
   /** The host that the flow runs on. */
   readonly host: OpenHost;
   /**
@@ -111,7 +112,11 @@ export interface Flow<O extends Contract = Contract> extends MessageMethods {
    *
    * @throws InvalidDataError if the data violates the contract, or the contract is neither an input nor offered.
    */
-  send<T, R, I = never>(contract: Contract<T, R, I>, data: NoInfer<T | I>, key?: string | SendOptions): Promise<Receipt<R>>;
+  send<T, R, I = never, N extends string = string>(
+    contract: Contract<T, R, I, N> & Accepted<N, Types>,
+    data: NoInfer<T | I>,
+    key?: string | SendOptions,
+  ): Promise<Receipt<R>>;
   /** @deprecated Use `send`. */
   tell<T>(contract: Contract<T>, data: NoInfer<T>, key?: string): Promise<void>;
   /**
@@ -122,7 +127,11 @@ export interface Flow<O extends Contract = Contract> extends MessageMethods {
    */
   result<R = unknown>(id: MessageId<R> | string, options?: ResultOptions): Promise<R>;
   /** `send` followed by `result`. */
-  call<T, R, I = never>(contract: Contract<T, R, I>, data: NoInfer<T | I>, key?: string | SendOptions): Promise<R>;
+  call<T, R, I = never, N extends string = string>(
+    contract: Contract<T, R, I, N> & Accepted<N, Types>,
+    data: NoInfer<T | I>,
+    key?: string | SendOptions,
+  ): Promise<R>;
   /**
    * Sends a signal to the handlers of an input and of the messages that it caused. One `waitForSignal` receives it, now or later.
    * Resolves once it is durable, with false if none of those messages is open. A repeated idempotency `key` is ignored, with a

@@ -114,9 +114,11 @@ export {
 export { type Meter, metered, meters, type NodeUpkeep } from './meter.ts';
 export { PARTS_MAX, readState } from './state-text.ts';
 export type { Reservation } from './core/index.ts';
-export { CALLBACK_STEP } from './callbacks.ts';
+export { CALLBACK_STEP, parseCallbackToken } from './callbacks.ts';
 export type { AttributeChanges } from './attributes.ts';
 export {
+  type AccessRequest,
+  type SingleRequest,
   type MessageAccess,
   type MessagePart,
   type MessagePhase,
@@ -143,5 +145,6 @@ export {
   type StreamEvent,
   type StreamOptions,
 } from './stream-events.ts';
+export { openStream } from './stream-reader.ts';
 export { openSigner, type Operator } from './signer.ts';
 export { aiUsage, type ModelUsage, type TokenPrice } from './usage.ts';

@@ -2,7 +2,7 @@
 export { schemaLibrary } from './checking.ts'; // loading this room is what provides it
 export { type ActivityFunction, type ActivityIo, ActivityError, blameless, InterruptedError } from './activity.ts';
 export { type ActivitiesOptions, type ActivityTable, embeddedActivities, failureOf } from './activities.ts';
-export { syncPath, writeAtomic, writeAtomicSync } from './atomic-file.ts';
+export { syncPath, syncPathSync, writeAtomic, writeAtomicSync } from './atomic-file.ts';
 export { type Blobs, fileBlobs, blobPath, readBlobSync } from './blobs.ts';
 export { type BusOptions, inProcessBus } from './bus/in-process-bus.ts';
 export { callAt, type ClockOptions, embeddedClock } from './clock.ts';

@@ -69,6 +69,7 @@ export interface Sending extends Pick<SendOptions, 'id' | 'attributes' | 'delayM
   readonly data: unknown;
   readonly person: string;
   readonly key?: string | undefined;
+  readonly defaultKey?: string | undefined;
   readonly traceparent?: string | undefined;
   readonly tracestate?: string | undefined;
 }

@@ -1,6 +1,5 @@
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { connectFleet } from '../../../src/client.ts';
-import { agent, fleet } from '../../../src/fleet.ts';
+import { agent, connectFleet, fleet } from '../../../src/fleet.ts';
 import { simulateFleet } from '../../../src/testing.ts';
 import { scaled } from '../../seeds.ts';
 import { addressingTests, Ask, Job, priorityTest } from './addressing.ts';

@@ -117,6 +117,11 @@ export function backlogTests(newPlace) {
       const id = await queue(`${i}`.repeat(32), 'wait');
       expect([await handle.signal(id, 'go', 4, 'once'), await handle.signal(id, 'go', 4, 'once')]).toEqual([true, true]);
       expect(await handle.result(id)).toBe(4);
+      const { id: own } = await handle.send(Job, { n: 'wait' }, { id: `${i}a`.repeat(16) });
+      const early = handle.result(`${i}a`.repeat(16));
+      await expect.poll(() => handle.describe(own)).toMatchObject({ state: 'waiting' });
+      await handle.signal(own, 'go', 5);
+      expect(await early).toBe(5);
       await expect(handle.result('unknown')).rejects.toMatchObject({ code: 'not-found' });
     }
     await queue('unasked', 'unasked');

@@ -1,6 +1,5 @@
 import { validateUIMessages } from 'ai';
-import { connectFleet } from 'skein/client';
-import { fleet } from 'skein/fleet';
+import { connectFleet, fleet } from 'skein/fleet';
 import { describe, expect, it } from 'vitest';
 import { hasCluster, useCluster } from '../../cluster/cluster.ts';
 import { opened } from '../fleet/running-fleets.ts';

@@ -160,6 +160,14 @@ it('refuses an agent as a tool, whose own calls would not be durable', async () 
   expect(requests).toEqual([]);
 });
 
+it('does not call a model without a price under a budget in dollars', async () => {
+  const { url, requests } = await modelServer();
+  const handler = async (prompt, ctx) => (await generateText(durable(ctx, { model: aiModel(url), prompt }))).text;
+  const app = await open(handler, { budget: { usd: 5 } });
+  await expect(app.call(Ask, 'hello')).rejects.toThrow('price');
+  expect(requests).toEqual([]);
+});
+
 it('names an argument that is missing or invalid', async () => {
   const settings = { model: aiModel('http://127.0.0.1:1') };
   const app = await open(() => '');

@@ -14,6 +14,11 @@ const worker = agent('worker', { offers: [Job], maxAttempts: 2 }, async ({ kind 
   if (kind === 'fail') throw new Error('out of ink');
   if (kind === 'stray') void Promise.reject(new Error('nobody awaits me'));
   if (kind === 'wait') return [await ctx.waitForSignal('go'), version];
+  if (kind === 'webhook') {
+    const { url, result } = await ctx.callback();
+    await ctx.step('submit', () => console.error('post to ' + url));
+    return result;
+  }
   if (kind === 'busy') console.error('busy now');
   while (kind === 'busy' && !existsSync('release')) await sleep(20);
   return version;
@@ -58,7 +63,7 @@ test('a file that cannot be run gets an error that names the cause and the remed
     ['nothing.ts', 4, /there is no file .*nothing.ts.*skein init --fleet/],
     ['named.ts', 2, /has no default export.*export default app/],
     ['other.js', 2, /is an object, not the result of fleet\(\)/],
-    ['throws.ts', 2, /must be .*lower-case.*throws.ts:15/],
+    ['throws.ts', 2, /must be .*lower-case.*throws.ts:20/],
     ['needs.ts', 2, /npm install no-such-package/],
     ['--listen http', 2, /--listen takes a port/],
   ])
@@ -78,6 +83,11 @@ test('it serves health, logs failures, refuses a second copy, and drains on a si
   expect((await documentOf(project, `skein send job '{"kind":1}'`, 2)).what).toContain('/kind');
   expect((await documentOf(project, 'skein send jobs', 2)).what).toContain('did you mean job');
   expect(await (await fetch(`${url}/metrics`)).text()).toMatch(/^skein_\w+.*worker.* \d+$/m);
+
+  const hooked = documentOf(project, job('webhook', '--wait'));
+  const [callback] = await first.waitFor(/(?<=post to )\S+/);
+  const post = () => fetch(callback, { method: 'POST', headers: { 'content-type': 'application/json' }, body: '{"paid":true}' });
+  expect([callback.startsWith(url), (await post()).ok, (await hooked).result]).toEqual([true, true, { paid: true }]);
 
   const { id } = await documentOf(project, job('busy'));
   await first.waitFor(/busy now/);

@@ -26,6 +26,8 @@ export class Intake {
   #nextPass: Promise<void> | null = null;
   #progress = Promise.withResolvers<void>();
   #reported: string | null = null;
+  /** Positions in the current batch that the fleet has taken. Their rows stay until the rest finds room. */
+  readonly #taken = new Set<number>();
 
   constructor(options: IntakeOptions) {
     this.backlog = options.backlog;
@@ -58,6 +60,7 @@ export class Intake {
       const { promise: progress } = this.#progress;
       const row = await this.backlog.find(id);
       if (row?.state !== 'pending') return row;
+      if (this.#taken.has(row.position)) return null;
       await unlessAborted(Promise.race([progress, this.takeAll()]), signal);
     }
   }
@@ -77,15 +80,15 @@ export class Intake {
   }
 
   async #takeBatches(): Promise<void> {
-    const { backlog, send } = this.#options;
+    const { backlog } = this.#options;
     for (let rows = await backlog.next(); rows.length > 0; rows = await backlog.next()) {
       const read = await Promise.allSettled(rows.map((row) => row.message()));
       for (const one of read) if (one.status === 'rejected' && isTemporary(one.reason)) throw one.reason;
       // All in one turn, which keeps their order.
       const sent = await Promise.allSettled(
-        read.map((one) => (one.status === 'fulfilled' ? send(one.value) : Promise.reject(one.reason))),
+        read.map((one, i) => (one.status === 'fulfilled' ? this.#take(rows[i]!, one.value) : Promise.reject(one.reason))),
       );
-      await backlog.remove(rows.filter((_, i) => sent[i]!.status === 'fulfilled' && sent[i]!.value.conflict !== true));
+      await backlog.remove(rows.filter(({ position }) => this.#taken.has(position))).finally(() => this.#taken.clear());
       for (const [i, outcome] of sent.entries()) {
         const one = read[i]!;
         await this.#settle(
@@ -94,9 +97,20 @@ export class Intake {
           outcome,
         );
       }
-      this.#progress.resolve();
-      this.#progress = Promise.withResolvers();
+      this.#wake();
     }
+  }
+
+  async #take({ position }: BacklogRow, message: QueuedMessage): Promise<Receipt> {
+    const receipt = await this.#options.send(message);
+    if (receipt.conflict !== true) this.#taken.add(position);
+    this.#wake();
+    return receipt;
+  }
+
+  #wake(): void {
+    this.#progress.resolve();
+    this.#progress = Promise.withResolvers();
   }
 
   async #settle(row: BacklogRow, name: string, outcome: PromiseSettledResult<Receipt>): Promise<void> {

@@ -61,6 +61,7 @@ export async function runFleets(
   const supervisors = fleets.map((fleet) => new Supervisor({ ...fleet, cluster, drainMs }));
   const served = address === null ? null : await serve({ ...address, home }, supervisors[0]!, flags, surface);
   if (served?.ok === false) return fail(surface, json, served.problem);
+  if (served !== null) process.env['SKEIN_PUBLIC_URL'] ||= new URL(served.value.url).origin; // for the URLs of callbacks
   const running = new Set(supervisors);
   let isStopping = false;
   const stop = (why: string): void => {

@@ -4,6 +4,7 @@ import type { Static } from 'typebox';
 import type { FleetConnection } from '../../../features/fleet/connection.ts';
 import { CONTRACT_ROLES, type ListedContract } from '../../../features/fleet/contract-list.ts';
 import { decodeError, type SignalState } from '../../../features/fleet/wire.ts';
+import type { Attributes } from '../../../features/flow/index.ts';
 import { copyJson, PAYLOAD_BYTES_MAX, sha256Hex, SkeinError } from '../../../core/kernel/index.ts';
 import { Type } from '../../../core/protocol/index.ts';
 import { ApiError } from '../errors.ts';
@@ -28,6 +29,12 @@ const Sending = Type.Object(
     contract: ContractName,
     data: Type.Unknown(),
     id: Type.Optional(Type.String({ ...MessageId, description: 'An id of your choice, in place of an idempotency key' })),
+    defaultKey: Type.Optional(
+      Type.String({
+        ...MessageId,
+        description: 'The idempotency key if neither the request nor the contract has one. For retries',
+      }),
+    ),
     attributes: Type.Optional(
       Type.Object({}, { additionalProperties: Type.Union([Type.String(), Type.Number(), Type.Boolean(), Type.Null()]) }),
     ),
@@ -96,7 +103,15 @@ export const MESSAGE_ROUTES: readonly Route[] = [
       if (Number.isNaN(at)) throw new ApiError(422, 'invalid-request', `the request body is invalid: /at is not a valid time`);
       const sent = await sendMessage(
         fleet,
-        { ...body, at, person: person.name, key: keyOf(headers), traceparent, tracestate },
+        {
+          ...body,
+          attributes: body.attributes as Attributes | undefined,
+          at,
+          person: person.name,
+          key: keyOf(headers),
+          traceparent,
+          tracestate,
+        },
         signal,
       );
       http.header('Location', `${http.req.path}/${sent.id}/result`);

@@ -1,7 +1,7 @@
 import { readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { connectFleet } from '../../../../src/client.ts';
+import { connectFleet } from '../../../../src/fleet.ts';
 import { backUp, restore } from '../../../../src/index.ts';
 import { backlogTests, Job, shop } from '../backlog.ts';
 import { embeddedPlace, runCli } from '../places.ts';

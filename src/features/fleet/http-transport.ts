@@ -1,0 +1,194 @@
+/** The requests of `createClient`, repeated while the server or the fleet is away. It uses no API of Node. */
+import {
+  CancelledError,
+  ClosedError,
+  InvalidDataError,
+  InvalidOptionError,
+  MessageFailedError,
+  messageOf,
+  OverloadedError,
+  SkeinError,
+} from '../../core/kernel/errors.ts';
+
+const PAUSE_MS = 100;
+const PAUSE_MS_MAX = 2_000;
+const SILENCE_MS = 45_000; // the server answers, or sends a heartbeat, within 30 seconds
+const TEMPORARY = new Set([429, 502, 503, 504]);
+
+/** The options of `createClient`. */
+export interface ClientOptions {
+  /** The address of the HTTP API, such as `http://127.0.0.1:4100`, or of a route that forwards to it. In a page it may be relative. */
+  readonly url: string | URL;
+  /** The fleet's name. */
+  readonly fleet: string;
+  /** The bearer token, or a function that returns it for each request. Default: none, for a proxy that adds it. */
+  readonly token?: string | undefined | (() => string | Promise<string>);
+  /** How long to repeat a request while the server or the fleet is unavailable, in milliseconds. Default: 30,000. */
+  readonly retryMs?: number | undefined;
+  /** Makes the requests. Default: the global `fetch`. */
+  readonly fetch?: ((url: string, init: RequestInit) => Promise<Response>) | undefined;
+}
+
+export interface Call {
+  /** Below `/api/v1`. */
+  readonly path: string;
+  readonly query?: Readonly<Record<string, string | number | undefined>>;
+  /** With one, it is a POST. */
+  readonly body?: object;
+  readonly headers?: Readonly<Record<string, string | undefined>>;
+  readonly signal?: AbortSignal | undefined;
+}
+
+interface Problem {
+  readonly status: number;
+  readonly code: string;
+  readonly detail: string;
+  readonly details?: readonly string[];
+}
+
+export class Transport {
+  readonly #options: ClientOptions;
+
+  constructor(options: ClientOptions) {
+    this.#options = { ...options };
+  }
+
+  /** The call must be safe to repeat. */
+  async json<T>(call: Call): Promise<T> {
+    for (const retries = this.#retries(call); ;) {
+      try {
+        let text = '';
+        // oxlint-disable-next-line no-await-in-loop -- one attempt after another
+        for await (const part of this.#text(call)) text += part;
+        return parse(text) as T;
+      } catch (error) {
+        // oxlint-disable-next-line no-await-in-loop -- as above
+        await retries(error);
+      }
+    }
+  }
+
+  /** The data of server-sent events, resumed after the last id until the caller stops reading. */
+  async *events<T>(call: Call): AsyncGenerator<T> {
+    let lastId: string | undefined;
+    for (let retries = this.#retries(call); ;) {
+      try {
+        let rest = '';
+        // oxlint-disable-next-line no-await-in-loop -- one connection after another
+        for await (const part of this.#text({ ...call, headers: { accept: 'text/event-stream', 'last-event-id': lastId } })) {
+          const blocks = part.includes('\n') ? (rest + part).split('\n\n') : [rest + part];
+          rest = blocks.pop()!;
+          for (const block of blocks) {
+            const { event, id, data } = fieldsOf(block);
+            if (event === 'problem') throw errorOf(parse(data ?? '') as Problem);
+            retries = this.#retries(call);
+            lastId = id ?? lastId;
+            call.signal?.throwIfAborted();
+            if (data !== undefined) yield parse(data) as T;
+          }
+        }
+        throw unreachable('the stream broke off');
+      } catch (error) {
+        // oxlint-disable-next-line no-await-in-loop -- as above
+        await retries(error);
+      }
+    }
+  }
+
+  /** The function pauses after a temporary error, and throws any other, or one that has lasted too long. */
+  #retries({ signal }: Call): (error: unknown) => Promise<void> {
+    let [deadline, pauseMs] = [Infinity, PAUSE_MS];
+    return async (error) => {
+      signal?.throwIfAborted();
+      deadline = Math.min(deadline, Date.now() + (this.#options.retryMs ?? 30_000));
+      if (!(error instanceof SkeinError && (error.retryable || error instanceof ClosedError)) || Date.now() >= deadline)
+        throw error;
+      await new Promise((resolve) => void setTimeout(resolve, pauseMs * (0.5 + Math.random() / 2)));
+      pauseMs = Math.min(2 * pauseMs, PAUSE_MS_MAX);
+    };
+  }
+
+  /** One request, whose body is read only as fast as the caller. */
+  async *#text({ path, query = {}, body, headers, signal }: Call): AsyncGenerator<string> {
+    const { url, token, fetch: send = fetch } = this.#options;
+    const bearer = typeof token === 'function' ? await token() : token;
+    const search = String(new URLSearchParams(present(query)));
+    const all = { ...headers, authorization: bearer && `Bearer ${bearer.trim()}`, 'content-type': body && 'application/json' };
+    const stop = new AbortController();
+    const abort = (): void => stop.abort();
+    const init = {
+      headers: new Headers(present(all)),
+      signal: stop.signal,
+      ...(body && { method: 'POST', body: JSON.stringify(body) }),
+    };
+    const watched = async <T>(pending: Promise<T>): Promise<T> => {
+      const timer = setTimeout(abort, SILENCE_MS);
+      try {
+        return await pending;
+      } catch (error) {
+        throw unreachable(`${String(url)} does not answer: ${messageOf((error as Error).cause ?? error)}`, error);
+      } finally {
+        clearTimeout(timer);
+      }
+    };
+    signal?.throwIfAborted();
+    signal?.addEventListener('abort', abort);
+    try {
+      const response = await watched(send(`${String(url).replace(/\/$/, '')}/api/v1${path}${search && '?'}${search}`, init));
+      if (!response.ok) throw errorOf(problemOf(response.status, await watched(response.text())));
+      const [reader, decoder] = [response.body?.getReader(), new TextDecoder()];
+      // oxlint-disable-next-line no-await-in-loop -- in order
+      for (let read; reader && !(read = await watched(reader.read())).done;)
+        yield decoder.decode(read.value as Uint8Array, { stream: true });
+    } finally {
+      signal?.removeEventListener('abort', abort);
+      abort();
+    }
+  }
+}
+
+/** The error for a message that did not complete. */
+export function failureOf(state: string, message: string, reason?: string | null): Error {
+  return state === 'cancelled' ? new CancelledError(message) : new MessageFailedError(message, reason == null ? {} : { reason });
+}
+
+function present(fields: Readonly<Record<string, string | number | undefined>>): [string, string][] {
+  return Object.entries(fields).flatMap(([name, value]) => (value === undefined ? [] : [[name, String(value)]]));
+}
+
+function fieldsOf(block: string): Readonly<Record<string, string | undefined>> {
+  return Object.fromEntries(block.split('\n').map((line) => line.split(/: (.*)/s, 2) as [string, string]));
+}
+
+function parse(text: string): unknown {
+  try {
+    return JSON.parse(text);
+  } catch {
+    throw new SkeinError('bad-response', `the answer is not from Skein's HTTP API, so check "url": ${text.slice(0, 100)}`);
+  }
+}
+
+/** A proxy answers in a format of its own. */
+function problemOf(status: number, text: string): Problem {
+  const problem = text.startsWith('{"status":') ? (parse(text) as Problem) : null;
+  if (problem?.code !== undefined) return problem;
+  return {
+    status,
+    code: TEMPORARY.has(status) ? 'unavailable' : 'bad-response',
+    detail: `HTTP ${status}: ${text.slice(0, 100)}`,
+  };
+}
+
+function errorOf({ status, code, detail, details = [] }: Problem): Error {
+  const message = [detail, ...details].join('; ');
+  if (code === 'invalid-data') return new InvalidDataError(message);
+  if (code === 'invalid-option' || code === 'invalid-request') return new InvalidOptionError(message);
+  if (code === 'closed') return new ClosedError(message);
+  return code === 'overloaded'
+    ? new OverloadedError(message)
+    : new SkeinError(code, message, { retryable: TEMPORARY.has(status) });
+}
+
+function unreachable(message: string, cause?: unknown): Error {
+  return new SkeinError('unavailable', message, { retryable: true, cause });
+}
