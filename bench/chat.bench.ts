@@ -49,8 +49,11 @@ export default async function chatBench({ rounds = 41, streams = 1_000, tokens =
   const underLoad = async (kind: string): Promise<{ readonly mb: number; readonly rate: number }> => {
     const server = await start(kind, 'load');
     const answers = await Promise.all(Array.from({ length: streams }, () => say(server, randomUUID(), tokens, 'paced')));
-    const began = Math.min(...answers.map(({ firstAt }) => firstAt));
-    const mb = (await (await fetch(`http://127.0.0.1:${server.port}`)).json()) as number;
+    const { mb, startedAt } = (await (await fetch(`http://127.0.0.1:${server.port}`)).json()) as {
+      mb: number;
+      startedAt: number;
+    };
+    const began = startedAt - performance.timeOrigin;
     await server.stop();
     return { mb, rate: median(answers.map(({ endedAt }) => ((tokens - 1) * 1000) / (endedAt - began))) };
   };

@@ -9,12 +9,15 @@ type Part = Awaited<ReturnType<Model['doStream']>>['stream'] extends ReadableStr
 const TOKEN_MS = 20;
 const [kind, home = '', streams] = process.argv.slice(2);
 const allStarted = Promise.withResolvers<void>();
-let started = 0;
+let [started, startedAt] = [0, 0];
 
 /** The user's text is a number of tokens. With `paced` they come at 50 a second, once all streams have started. */
 async function* answer(request: string): AsyncGenerator<Part> {
   const [tokens, isPaced] = [Number.parseInt(request), request.includes('paced')];
-  if (isPaced && (started += 1) === Number(streams)) allStarted.resolve();
+  if (isPaced && (started += 1) === Number(streams)) {
+    startedAt = Date.now();
+    allStarted.resolve();
+  }
   if (isPaced) await allStarted.promise;
   const began = performance.now();
   yield { type: 'text-start', id: '0' };
@@ -53,5 +56,5 @@ async function plain(request: Request): Promise<Response> {
 
 const chat = kind === 'skein' ? await withSkein() : plain;
 const fetch = (request: Request): Response | Promise<Response> =>
-  request.method === 'GET' ? Response.json(process.resourceUsage().maxRSS / 1024) : chat(request);
+  request.method === 'GET' ? Response.json({ mb: process.resourceUsage().maxRSS / 1024, startedAt }) : chat(request);
 serve({ fetch, hostname: '127.0.0.1', port: 0 }, ({ port }) => console.log(port));

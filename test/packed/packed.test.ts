@@ -44,7 +44,7 @@ beforeAll(async () => {
 
 describe('what is published', () => {
   it('is the compiled program, its types, its schemas, the manual and the examples, and no test', () => {
-    const others = skein.packed.filter((path) => !/^dist\/.*(?:\.d\.c?ts|\.c?js)$|^(?:deploy|docs|examples)\//.test(path));
+    const others = skein.packed.filter((path) => !/^dist\/.*(?:\.d\.c?ts|\.c?js)$|^(?:deploy|docs|examples|python)\//.test(path));
     expect(others.toSorted()).toEqual([
       'CHANGELOG.md',
       'LICENSE',
@@ -54,6 +54,9 @@ describe('what is published', () => {
       'package.json',
       ...SCHEMAS.map((name) => `schema/${name}`),
     ]);
+    expect(skein.packed).toEqual(
+      expect.arrayContaining(['python/pyproject.toml', 'python/skein/_client.py', 'python/skein/py.typed']),
+    );
     expect(skein.packed.filter((path) => /\.test\.|\.bench\.|conformance|fixtures/.test(path))).toEqual([]);
   });
 

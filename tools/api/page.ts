@@ -13,12 +13,12 @@ const INTRODUCTION = `# API reference
 
 <!-- Generated from TSDoc by \`npm run generate\`. Do not edit. -->
 
-An entry point loads only what its capability needs. Each one but the adapters also exports the [contracts](#contracts) and [errors](#errors).
+An entry point loads only what its capability needs. Each one but the adapters also exports the [errors](#errors), and of those all but the client export the [contracts](#contracts).
 
 | Entry point | Exports |
 |---|---|
 | \`skein/fleet\` | [Fleets](#fleets) and [flows](#flows) |
-| \`skein/client\` | The [client](#client) of a fleet in another process |
+| \`skein/client\` | The [client](#client) of the HTTP API, for any runtime with \`fetch\` |
 | \`skein/testing\` | The simulator, replay and fuzzing, for [testing](#testing) |
 | \`skein/memory\` | [Memory](#memory) |
 | \`skein/mesh\` | The [mesh](#mesh) |

@@ -103,7 +103,7 @@ class Stamp extends Identity {
 
 const probations = new WeakMap<object, { promises: number }>();
 let job: Job | null = null;
-let graphsOn = 0;
+const graphsOn = new Set<PromiseGraph>();
 let stopHooks: Function | undefined;
 
 export class PromiseGraph {
@@ -139,10 +139,15 @@ export class PromiseGraph {
   turn(isOn: boolean): void {
     if (isOn === this.isOn) return;
     this.isOn = isOn;
-    graphsOn += isOn ? 1 : -1;
-    if (graphsOn === 0) stopHooks!();
-    else if (graphsOn === 1 && isOn) stopHooks = promiseHooks.createHook(HOOKS);
-    if (graphsOn === 0 || job?.graph === this) job = null;
+    graphsOn[isOn ? 'add' : 'delete'](this);
+    if (graphsOn.size === 0) stopHooks!();
+    else if (graphsOn.size === 1 && isOn) stopHooks = promiseHooks.createHook(HOOKS);
+    if (graphsOn.size === 0 || job?.graph === this) job = null;
+  }
+
+  abandon(): void {
+    this.isComplete = false;
+    this.turn(false);
   }
 
   /** Adds a wait that the running code has started. Returns the graph that records from now on. */
@@ -253,8 +258,9 @@ function onInit(promise: object, parent: object | undefined): void {
   if (job === null) return source && link(source, unknownNode(source.graph));
   const { graph, running } = job;
   if ((graph.probation.promises -= 1) < 0) {
-    graph.isComplete = false;
-    return graph.turn(false);
+    // Also the runs that are in a step, which would otherwise keep the hooks installed until it ends.
+    for (const other of graphsOn) if (other.probation === graph.probation) other.abandon();
+    return graph.abandon();
   }
   const node = Stamp.add(promise, graph);
   node.inside = job.adopter;

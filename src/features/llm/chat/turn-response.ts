@@ -1,9 +1,10 @@
 /** The answer of one turn as server-sent events. The response ends with the turn, or where the user has to approve a tool call. */
-import { setTimeout as sleep } from 'node:timers/promises';
+import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
 import type { Conversation } from './conversation.ts';
 import { type UiChunk, UiChunks } from './ui-chunks.ts';
 
 const KEEP_ALIVE_MS = 15_000;
+const READ_AHEAD_CHARS = 16_384;
 const POLL_MS = { first: 10, max: 2_000 };
 const HEADERS = {
   'content-type': 'text/event-stream',
@@ -24,6 +25,7 @@ export interface TurnReading {
 export function turnResponse(conversation: Conversation, reading: TurnReading, isEnded = false): Response {
   const closed = new AbortController();
   const batches = (isEnded ? endedTurn : liveTurn)(conversation, reading, closed.signal);
+  const read = eventReader(batches);
   let keepAlive: NodeJS.Timeout;
   const close = (): void => {
     clearInterval(keepAlive);
@@ -36,10 +38,9 @@ export function turnResponse(conversation: Conversation, reading: TurnReading, i
     },
     async pull(controller) {
       try {
-        const { done, value } = await batches.next();
-        const events = done === true ? ['[DONE]'] : value.map((chunk) => JSON.stringify(chunk));
-        controller.enqueue(encoder.encode(events.map((data) => `data: ${data}\n\n`).join('')));
-        if (done !== true) return;
+        const { text, isLast } = await read();
+        controller.enqueue(encoder.encode(text));
+        if (!isLast) return;
         controller.close();
       } catch (error) {
         controller.error(error); // the page sees a broken connection, and resumes
@@ -52,6 +53,29 @@ export function turnResponse(conversation: Conversation, reading: TurnReading, i
     },
   });
   return new Response(body, { headers: HEADERS });
+}
+
+/** Each read has all events that are ready in one turn of the event loop, because a write to a socket costs far more than an event. */
+function eventReader(batches: AsyncGenerator<UiChunk[]>): () => Promise<{ readonly text: string; readonly isLast: boolean }> {
+  let [text, isLast] = ['', false];
+  let next: Promise<void> | null = null;
+  const readAhead = (): Promise<void> => {
+    next = batches.next().then(({ done, value }) => {
+      isLast = done === true;
+      for (const data of done === true ? ['[DONE]'] : value.map((chunk) => JSON.stringify(chunk))) text += `data: ${data}\n\n`;
+      next = null;
+      if (!isLast && text.length < READ_AHEAD_CHARS) void readAhead();
+    });
+    next.catch(() => {}); // the next read throws it
+    return next;
+  };
+  return async () => {
+    if (text === '') await (next ?? readAhead());
+    await nextTurn();
+    const ready = { text, isLast };
+    text = '';
+    return ready;
+  };
 }
 
 /** Without what was discarded, so that it also works after any kind of retry. */

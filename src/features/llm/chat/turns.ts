@@ -6,7 +6,8 @@ import type { AgentContext } from '../../flow/context.ts';
 import { type Agent, agent, type AgentOptions } from '../../flow/open.ts';
 import type { DurableOptions } from '../durable-calls.ts';
 
-const CONCURRENCY = 1_024; // a turn mostly waits for its model
+// A turn mostly waits for its model. Running turns count as part of the queue.
+const LIMITS = { concurrency: 1_024, waitingMax: 4_096 };
 
 /** One message to a chat agent. */
 export interface ChatMessage {
@@ -38,7 +39,7 @@ export interface ChatAgent extends Agent {
 
 const AGENT_OPTIONS = ['budget', 'concurrency', 'rateLimit', 'waitingMax', 'breaker', 'scopes', 'placement', 'slo'] as const;
 
-/** The options of `agent` that a chat agent takes. `concurrency` defaults to 1,024. */
+/** The options of `agent` that a chat agent takes. `concurrency` defaults to 1,024, and `waitingMax` to 4,096. */
 export type ChatLimits = Pick<
   AgentOptions<[], null>,
   'budget' | 'concurrency' | 'rateLimit' | 'waitingMax' | 'breaker' | 'scopes' | 'placement' | 'slo'
@@ -86,7 +87,7 @@ export function defineChat<Item, O extends DurableOptions>(
     );
   const { limits = [], own = [] } = Object.groupBy(Object.entries(options), ([key]) => (key in sdk.rules ? 'own' : 'limits'));
   const contract = chatContract(name);
-  const definition = { concurrency: CONCURRENCY, ...Object.fromEntries(limits), offers: [contract], state: [] as Turn<Item>[] };
+  const definition = { ...LIMITS, ...Object.fromEntries(limits), offers: [contract], state: [] as Turn<Item>[] };
 
   const defined = agent(name, definition, async (message, ctx) => {
     const turns = [...ctx.state];
