@@ -180,8 +180,10 @@ describe('in the project of an application', () => {
     symlinkSync(join(MODULES, 'zod'), join(cwd, 'node_modules/zod'));
     copyFileSync(new URL('../public-api/types/mistakes.ts', import.meta.url), join(cwd, 'mistakes.mts'));
     const terms = ['--strict', '--noEmit', '--skipLibCheck', '--target', 'es2024', '--module', 'nodenext', '--typeRoots', TYPES];
-    const { stdout, status } = spawnSync(TSC, ['--ignoreConfig', ...terms, '--types', 'node', 'mistakes.mts'], { cwd });
-    expect([String(stdout), status]).toEqual(['', 0]);
+    const { stdout } = spawnSync(TSC, ['--ignoreConfig', ...terms, '--types', 'node', 'mistakes.mts'], { cwd });
+    const lines = readFileSync(join(cwd, 'mistakes.mts'), 'utf8').split('\n');
+    const marked = lines.flatMap((line, i) => (line.includes('// Mistake:') ? `mistakes.mts(${i + 2},` : []));
+    expect([...new Set(String(stdout).match(/^\S+\(\d+,/gm))], String(stdout)).toEqual(marked);
   });
 
   it('skein/client is a small bundle that needs only the APIs of the web', async () => {

@@ -176,7 +176,7 @@ export function defineContract(
   const kind = options.risk === 'gated' ? 'intent' : 'event'; // only a gated intent needs its author's own signature
   const type = short === null ? name : `app.${kind}.${short[1]}.${short[2] ?? 'v1'}`;
   const { result, encrypted, ...terms } = options;
-  const data = validatorOf<unknown, never>(type, schema);
+  const data = validatorOf<unknown>(type, schema);
   return assemble(type, data, result === undefined ? null : validatorOf(`the result of ${type}`, result), terms, encrypted);
 }
 

@@ -142,7 +142,7 @@ export function clientOf(connection: FleetConnection, home: string | null = null
     ...messageMethods(access, async (file) => (await import('../flow/signer.ts')).openSigner(file, home)),
     approvals: () => access.approvals(null),
     send: (contract, data, how) => send(contract, data, how, true) as never,
-    call: async (contract, data, how) => client.result<never>((await send(contract, data, how, false)).id as string),
+    call: async (contract, data, how) => client.result<never>((await send(contract, data, how, false)).id),
     async result(id, how = {}) {
       checkArgument('result', 'id', id, aMessageId);
       const aSignal = is.rule('an AbortSignal', (value) => value instanceof AbortSignal);

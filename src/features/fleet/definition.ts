@@ -2,7 +2,8 @@
 import { checkOptions, InvalidOptionError, is } from '../../core/kernel/index.ts';
 import { aContract, type Contract } from '../../core/protocol/index.ts';
 import { aRetention } from '../../runtime/embedded/store/retention.ts';
-import { type Agent, anAgent } from '../flow/agent.ts';
+import { anAgent } from '../flow/agent.ts';
+import type { Agent } from '../flow/open.ts';
 import { misfits } from '../flow/core/index.ts';
 import { DEFINITION_RULES } from '../flow/describe.ts';
 import { aFlag } from '../flow/flag.ts';

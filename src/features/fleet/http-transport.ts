@@ -136,9 +136,10 @@ export class Transport {
     try {
       const response = await watched(send(`${String(url).replace(/\/$/, '')}/api/v1${path}${search && '?'}${search}`, init));
       if (!response.ok) throw errorOf(problemOf(response.status, await watched(response.text())));
-      const [reader, decoder] = [response.body?.getReader(), new TextDecoder()];
+      if (response.body === null) return;
+      const [reader, decoder] = [response.body.getReader(), new TextDecoder()];
       // oxlint-disable-next-line no-await-in-loop -- in order
-      for (let read; reader && !(read = await watched(reader.read())).done;)
+      for (let read; !(read = await watched(reader.read())).done;)
         yield decoder.decode(read.value as Uint8Array, { stream: true });
     } finally {
       signal?.removeEventListener('abort', abort);

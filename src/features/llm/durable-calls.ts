@@ -6,7 +6,7 @@ import { AsyncLocalStorage } from 'node:async_hooks';
 import { checkArgument, checkOptions, is, type Json, messageOf, type OptionRule, SkeinError } from '../../core/kernel/index.ts';
 import type { ApprovalRequest } from '../flow/approval-store.ts';
 import type { AgentContext, Step, StepOptions } from '../flow/context.ts';
-import { NonRetryableError } from '../flow/agent.ts';
+import { NonRetryableError } from '../flow/open.ts';
 import { aiUsage, type ModelUsage, type TokenPrice } from '../flow/usage.ts';
 import { encodeValue } from '../flow/values.ts';
 import { isModelRetryable, isToolRetryable, notRetried, STEP_DEFAULTS } from './retries.ts';

@@ -57,11 +57,11 @@ export class Trace {
 
   /** `subject` is a message id, a chosen id, a correlation id or an idempotency key. Rejects with `StoreError`. */
   async follow(subject: string): Promise<void> {
-    const keys = [subject, keyOfName(subject)!].map(boundedKey);
-    await this.#lookUp([subject, ...keys]);
+    const ownKeys = [subject, keyOfName(subject)!].map(boundedKey);
+    await this.#lookUp([subject, ...ownKeys]);
     const roots = new Set([subject]);
     for (const { id, idempotencyKey } of this.messages)
-      if (idempotencyKey !== null && keys.includes(idempotencyKey)) roots.add(id);
+      if (idempotencyKey !== null && ownKeys.includes(idempotencyKey)) roots.add(id);
     await this.#lookUp([...roots]);
     // The entries about a message inside a flow are filed under its correlation id.
     for (const { cause, message } of this.entries)

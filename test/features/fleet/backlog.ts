@@ -15,7 +15,7 @@ const range = (length) => Array.from({ length }, (_, i) => i);
 export function shop(handled = [], { offers = [Job, Pay], ...options } = {}) {
   const clerk = agent('clerk', { offers, ...options }, async ({ n }, ctx) => {
     await ctx.step('note', () => void handled.push(n));
-    await ctx.write(`got ${n}`);
+    await ctx.write(`got ${String(n)}`);
     return n === 'wait' ? ctx.waitForSignal('go') : n;
   });
   return fleet({ name: 'shop', agents: [clerk] });
@@ -62,7 +62,7 @@ export function backlogTests(newPlace) {
     const handled = [];
     const first = await place.open(shop(handled));
     await first.call(Job, { n: 'plain' }, 'shared');
-    const { request } = FleetConnection.prototype;
+    const request = Reflect.get(FleetConnection.prototype, 'request');
     const losing = spy(FleetConnection.prototype, 'request').mockImplementation(async function (...args) {
       await request.apply(this, args);
       await first.settled();
@@ -96,7 +96,7 @@ export function backlogTests(newPlace) {
     for (const args of sends) await client.send(...args);
     await third.settled();
     expect(await client.result(lost.id)).toBe('lost');
-    expect(handled.toSorted()).toEqual(['field', 'id', 'key', 'lost', 'plain']);
+    expect(handled.map(String).toSorted()).toEqual(['field', 'id', 'key', 'lost', 'plain']);
   });
 
   it('finds a message that was queued just after the fleet had looked', async () => {

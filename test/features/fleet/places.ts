@@ -37,7 +37,7 @@ export function embeddedPlace() {
 }
 
 /** `cluster`: from `useCluster().create`. Clients and the CLI are on a machine that is no node. */
-export function clusterPlace(cluster, security = undefined) {
+export function clusterPlace(cluster, security?) {
   const { store, nats } = cluster;
   const home = newHome();
   return {

@@ -1,4 +1,4 @@
-// Compiled by `test/packed/packed.test.ts` against the published types, and never run. Each directive marks a mistake that the compiler must report.
+// Compiled by `test/packed/packed.test.ts` against the published types, and never run. The compiler must report each marked line, and no other.
 import { createClient } from 'skein/client';
 import {
   agent,
@@ -20,11 +20,11 @@ const Refund = defineContract('shop.intent.refund.v2', Type.Object({ cents: Type
 const Paid = defineContract('paid.v3', Type.Object({ by: Type.String() }), { risk: 'gated' });
 export const types: ['app.event.order.v1', 'shop.intent.refund.v2', 'app.intent.paid.v3'] = [Order.type, Refund.type, Paid.type];
 
-// @ts-expect-error a misspelled key
+// Mistake: a misspelled key
 defineContract('order', order, { orderingKey: 'custmer' });
-// @ts-expect-error a misspelled key
+// Mistake: a misspelled key
 defineContract('order', Type.Object({ n: Type.String() }), { orderingKey: 'n', idempotency: 'm' });
-// @ts-expect-error a misspelled option
+// Mistake: a misspelled option
 defineContract('order', order, { orderKey: 'customer' });
 defineContract('either', z.union([order, z.object({ team: z.string() })]), { orderingKey: 'team', idempotency: 'id' });
 defineContract('plain', { type: 'object', properties: { n: {} } }, { orderingKey: 'n' });
@@ -37,7 +37,7 @@ const clerk = agent('clerk', { offers: [Order], inputs: [Refund], state: new Map
   const at: Date = await anyStep(ctx, () => new Date());
   ctx.setState(new Map([...ctx.state, ['last', at]]));
   if (ctx.message.type === Refund.type) return ctx.message.data.cents;
-  // @ts-expect-error it is an order here
+  // Mistake: it is an order here
   void ctx.message.data.cents;
   return ctx.message.data.count;
 });
@@ -47,20 +47,20 @@ const shop = fleet({ name: 'shop', agents: [clerk, agent('scribe', { inputs: [No
 const app = await shop.open();
 export const total: number = await app.call(Order, { customer: 'acme' });
 await app.send(Note, 'text');
-// @ts-expect-error the fleet lacks the contract
+// Mistake: the fleet lacks the contract
 await app.send(Paid, { by: 'card' });
-// @ts-expect-error the fleet lacks the contract
+// Mistake: the fleet lacks the contract
 await app.call(Paid, { by: 'card' });
 await (await fleet({ name: 'shop', agents: [clerk], inputs: [Paid] }).open()).send(Paid, { by: 'card' });
 export const wide: [FleetDefinition, RunningFleet] = [shop, app];
 export const sendAny = <T>(contract: Contract<T>, data: T) => app.send(contract, data);
-// @ts-expect-error a signal without its data
+// Mistake: a signal without its data
 await app.signal('id', Paid);
 
 const local = await connectFleet();
 export const result: number = await local.result((await local.send(Order, { customer: 'acme' })).id);
 await local.signal('id', Paid, { by: 'card' }, 'key');
-// @ts-expect-error a signal without its data
+// Mistake: a signal without its data
 await local.signal('id', Paid);
 
 const remote = createClient<typeof shop>({ url: '/skein', fleet: 'shop' });
@@ -69,10 +69,10 @@ export const results: number[] = [
   await remote.result((await remote.send('app.event.order.v1', { customer: 'acme' })).id),
 ];
 await remote.send('refund', { cents: 1 });
-// @ts-expect-error the fleet lacks the contract
+// Mistake: the fleet lacks the contract
 await remote.send('paid', { by: 'card' });
-// @ts-expect-error the data of another contract
+// Mistake: the data of another contract
 await remote.send('refund', { customer: 'acme' });
-// @ts-expect-error the result is a number
+// Mistake: the result is a number
 export const text: string = await remote.call('order', { customer: 'acme' });
 await createClient({ url: '/skein', fleet: 'shop' }).send('anything', 1);

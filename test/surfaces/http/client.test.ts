@@ -68,7 +68,7 @@ test('a stream has the exact text, wherever its connections break', async () => 
   }
 });
 
-test('decides approvals', async () => {
+test('a handler learns why its tool call was rejected', async () => {
   const client = connect();
   const result = client.call('chat', { mode: 'tool' });
   await expect.poll(() => client.approvals()).toHaveLength(1);

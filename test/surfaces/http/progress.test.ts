@@ -49,7 +49,7 @@ test('a message can be delayed, and a search has pages and typed values', async 
   for (const [i, delay] of delays.entries()) await send('quick', { id: `late${i}`, attributes: { n: 7 }, ...delay });
   const first = (await search('{"n":7}', '&limit=2&state=delayed')).body;
   const second = (await search('{"n":7}', `&cursor=${first.next}`)).body;
-  expect([...first.items, ...second.items].map(({ name }) => name).toSorted()).toEqual(['late0', 'late1', 'late2']);
+  expect([...first.items, ...second.items].map(({ name }) => String(name)).toSorted()).toEqual(['late0', 'late1', 'late2']);
   expect((await api.get(at('late2'))).body.waitsFor).toMatchObject([{ kind: 'delay', until: later.getTime() }]);
   expect((await search('{"n":"7"}')).body.items).toEqual([]);
 });

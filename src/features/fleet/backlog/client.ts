@@ -42,7 +42,11 @@ export async function connectQueueing(place: Place, reconnectMs: number): Promis
     const record = readRecord(home, fleet);
     if (record === null) return (await import('./file.ts')).fileBacklog(home, fleet).add(message);
     const cluster = new (await import('../cluster/fleet-connection.ts')).AnyNode(record);
-    return cluster.queue(message).finally(() => cluster.close());
+    try {
+      return await cluster.queue(message);
+    } finally {
+      await cluster.close();
+    }
   };
   const connection = new FleetConnection(summary, exchange, reconnectMs);
   let adding: Promise<unknown> = Promise.resolve();
