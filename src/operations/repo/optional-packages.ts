@@ -1,6 +1,7 @@
 /** The optional packages, by the capability that needs them. */
 export const EXTRAS: readonly { readonly gives: string; readonly packages: readonly string[] }[] = [
   { gives: 'model: agents', packages: ['ai', '@ai-sdk/openai-compatible'] },
+  { gives: 'skein/openai-agents', packages: ['@openai/agents'] },
   { gives: 'hosts on multiple machines', packages: ['@nats-io/jetstream', '@nats-io/transport-node'] },
   { gives: 'fleets on PostgreSQL', packages: ['pg'] },
   { gives: 'memory sync through Redis', packages: ['@redis/client'] },
