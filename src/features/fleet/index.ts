@@ -48,7 +48,7 @@ export { type RetryPlan, retryPlanOf } from './inspect/retry-plan.ts';
 export { checkFleet } from './replay.ts';
 export { clusterSource, embeddedSource, type FleetSource, readOutline, type StoredOutline } from './inspect/source.ts';
 export { type MessageHistory, readHistory } from './inspect/timeline.ts';
-export { loadValue, previewValue } from './inspect/values.ts';
+export { loadValue, previewValue, withoutEncrypted } from './inspect/values.ts';
 export { MessageClient, type MessageState } from './message-client.ts';
 export type { FlagControl, FlagStatus, SetFlagOptions } from './flags/control.ts';
 export { REQUEST_ENDED } from './abort.ts';

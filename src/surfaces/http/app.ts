@@ -12,6 +12,7 @@ import { openApiOf } from './openapi.ts';
 import { type Http, type HttpEnv, readFields, readJson, readQuery, violations } from './request.ts';
 import { API_PREFIX, type ApiRequest, type Route } from './route.ts';
 import { Snapshots } from './snapshots.ts';
+import { maskFor } from './masking.ts';
 
 const RECHECK_MS = 30_000;
 const ANONYMOUS: Person = { name: 'anonymous', roles: [], how: 'token' };
@@ -111,8 +112,9 @@ async function answer(route: Route, http: Http, point: MountPoint, snapshots: Sn
     headers: readFields(route.headers, 'a header', (name) => http.req.header(name)),
     body: route.body && route.consumes === undefined ? await readJson(http, route.body, route.bodyBytesMax) : undefined,
   };
-  const jsonOf = (value: unknown): string => {
-    const json = JSON.stringify(value);
+  const mask = route.role === 'anyone' ? null : maskFor(person, point.context, http.req.param('fleet'));
+  const jsonOf = async (value: unknown): Promise<string> => {
+    const json = JSON.stringify(mask === null ? value : await mask(value));
     const wrong = options.checkResponses === true ? violations(route.response, JSON.parse(json)) : [];
     if (wrong.length > 0) throw new Error(`the response of ${route.id} violates its schema: ${wrong.join('; ')}`);
     return json;
@@ -125,21 +127,23 @@ async function answer(route: Route, http: Http, point: MountPoint, snapshots: Sn
   if (route.live !== undefined && http.req.header('accept')?.includes('text/event-stream') === true) {
     const read = async (watched: AbortSignal): Promise<string> => {
       try {
-        return formatEvent('snapshot', jsonOf(await route.handle({ ...request, signal: watched })));
+        return formatEvent('snapshot', await jsonOf(await route.handle({ ...request, signal: watched })));
       } catch (error) {
         return failure(error, watched);
       }
     };
-    return stream(snapshots.watch(JSON.stringify([route.id, request.params, request.query]), route.live, read, signal));
+    return stream(
+      snapshots.watch(JSON.stringify([route.id, request.params, request.query, mask === null]), route.live, read, signal),
+    );
   }
   http.status(route.statuses?.[0] ?? 200);
   const result = await route.handle(request);
-  if (route.streams !== true) return http.body(jsonOf(result), { headers: { 'Content-Type': 'application/json' } });
+  if (route.streams !== true) return http.body(await jsonOf(result), { headers: { 'Content-Type': 'application/json' } });
   return stream(
     (async function* () {
       try {
         for await (const { event, id, data } of result as AsyncIterable<ServerEvent>)
-          yield formatEvent(event, data === undefined ? data : jsonOf(data), id);
+          yield formatEvent(event, data === undefined ? data : await jsonOf(data), id);
       } catch (error) {
         if (!signal.aborted) yield failure(error, signal);
       }

@@ -36,7 +36,11 @@ export async function loadValue({ stored, blobs, isText }: StoredValue, encrypte
   }
 }
 
-function shown(value: Json, isText: boolean | undefined, encrypted: readonly string[]): ShownValue {
+export function withoutEncrypted(value: Json, encrypted: readonly string[]): unknown {
+  return shown(value, false, encrypted).json;
+}
+
+function shown(value: Json, isText: boolean | undefined, encrypted: readonly string[]): ShownValue & { state: 'shown' } {
   const hidden = new Set<string>();
   // Like the encryption, this covers every property of that name, also in JSON inside a string.
   const hide = (key: string, part: unknown): unknown => {
