@@ -56,7 +56,7 @@ import {
   unsealed,
   witnessOf,
 } from '../runtime/embedded/index.ts';
-import { hostPruner } from '../runtime/embedded/store/retention.ts';
+import { hostPruner, keepExpiring } from '../runtime/embedded/store/retention.ts';
 import { hostId } from './host-address.ts';
 import { AutomaticHalts } from './halt/automatic-halts.ts';
 import { openHome, silentHosts } from './halt/halts.ts';
@@ -333,6 +333,8 @@ export async function openHost(options: HostOptions): Promise<OpenHost> {
     // On a backend the host only records prunings: its node plans them and carries them out.
     const pruner = hostPruner(path, (entry) => host.audit(entry), backend === undefined ? plan.retention : undefined);
     opened.push(() => pruner.close());
+    if (plan.retention !== undefined)
+      opened.push(keepExpiring('the policy log', plan.retention, (before) => new PolicyFiles(home).expireDecisions(before)));
     if (plan.home !== undefined) {
       // Where there can be no socket its letters wait until it is closed.
       const commands: HostCommands = {

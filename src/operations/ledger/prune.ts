@@ -15,6 +15,7 @@ import { canShrink, pruneClosed, rebuildStore } from '../../runtime/embedded/sto
 import { lookAtStore } from '../../runtime/embedded/store/reading.ts';
 import { awaitPruning, ledgerLengthOf, LIVE_BLOB_AGE_MS_MIN } from '../../runtime/embedded/store/retention.ts';
 import { hostStore, storesOf } from './verify-all.ts';
+import { PolicyFiles } from '../../runtime/embedded/policy/files.ts';
 
 export interface PruneOptions {
   readonly home: string;
@@ -69,6 +70,7 @@ export async function pruneHosts(options: PruneOptions): Promise<Outcome<readonl
   const pruned: PrunedHost[] = [];
   // oxlint-disable-next-line no-await-in-loop -- one at a time, to spare the disk of running hosts
   for (const [name, path] of stores) pruned.push(await pruneHost(name, path, places.witness, options));
+  if (!options.dryRun) new PolicyFiles(home).expireDecisions(options.before);
   return { ok: true, value: pruned };
 }
 

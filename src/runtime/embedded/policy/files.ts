@@ -260,6 +260,13 @@ export class PolicyFiles {
     if (kept.length < lines.length) this.#write('decisions.jsonl', kept.map((line) => `${line}\n`).join(''));
   }
 
+  /** Removes the decisions from before a time, whose inputs hold messages. Those about a run's work go with their run. */
+  expireDecisions(before: number): void {
+    const lines = this.#lines('decisions.jsonl');
+    const kept = lines.filter((line) => (line.includes('"name":"work.') && line.includes('"run":')) || decidedAt(line) >= before);
+    if (kept.length < lines.length) this.#write('decisions.jsonl', kept.map((line) => `${line}\n`).join(''));
+  }
+
   #writeDecisions(): void {
     const path = this.#decisions;
     const added = waiting.get(path);
@@ -335,5 +342,14 @@ export function verifyReview(publicKey: Uint8Array, bytes: Uint8Array, signature
     return verify(null, bytes, key, signature);
   } catch {
     return false;
+  }
+}
+
+/** 0 for a line that was cut off. */
+function decidedAt(line: string): number {
+  try {
+    return (JSON.parse(line) as { readonly action?: { readonly at?: number } }).action?.at ?? Infinity;
+  } catch {
+    return 0;
   }
 }

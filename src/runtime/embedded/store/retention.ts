@@ -81,13 +81,30 @@ const PROGRESS = `
     (SELECT max(id) FROM archive) AS last, (SELECT page_count FROM pragma_page_count) AS pages
 `;
 
+/** Calls `expire` from time to time with the start of the retention period. Returns the function that stops it. */
+export function keepExpiring(what: string, { maxAgeMs }: Retention, expire: (before: number) => void): () => void {
+  const once = (): void => {
+    try {
+      expire(Date.now() - maxAgeMs);
+    } catch (error) {
+      process.emitWarning(`the retention of ${what} was not applied: ${(error as Error).message}`, 'SkeinWarning');
+    }
+  };
+  const timers = [setTimeout(once, INTERVAL_MS.first).unref(), setInterval(once, intervalOf(maxAgeMs)).unref()];
+  return () => timers.forEach(clearTimeout);
+}
+
+function intervalOf(maxAgeMs: number): number {
+  return Math.min(Math.max(maxAgeMs / 10, INTERVAL_MS.min), INTERVAL_MS.max);
+}
+
 async function keepRetention(
   path: string,
   record: (body: unknown) => void,
   { maxAgeMs }: Retention,
   signal: AbortSignal,
 ): Promise<void> {
-  const interval = Math.min(Math.max(maxAgeMs / 10, INTERVAL_MS.min), INTERVAL_MS.max);
+  const interval = intervalOf(maxAgeMs);
   const once = async (delay: number): Promise<void> => {
     await sleep(delay, undefined, { signal, ref: false });
     const before = Math.max(0, Math.floor(Date.now() - maxAgeMs));
