@@ -1,8 +1,8 @@
 import { agent, defineContract, fleet, Type } from 'skein/fleet';
 
-const ticket = Type.Object({ id: Type.String(), text: Type.String({ minLength: 1, maxLength: 4096 }) });
+const ticket = Type.Object({ id: Type.String(), customer: Type.String(), text: Type.String({ minLength: 1, maxLength: 4096 }) });
 const refund = Type.Object({ id: Type.String(), amount: Type.Number() });
-const Ticket = defineContract('shop.event.ticket.v1', ticket);
+const Ticket = defineContract('shop.event.ticket.v1', ticket, { user: 'customer' }); // each has a memory of their own
 const Quote = defineContract('shop.intent.quote.v1', Type.Object({ reports: Type.Integer() }), { result: Type.Number() });
 const Refund = defineContract('shop.intent.refund.v1', refund);
 const Paid = defineContract('shop.event.paid.v1', refund);
@@ -14,7 +14,7 @@ const triage = agent('triage', { inputs: [Ticket], outputs: [Refund] }, async ({
   ctx.emit(Refund, { id, amount });
 });
 
-// Also a shard: other fleets in the state directory can call it. A known defect gets a full refund.
+// Also a shard: other fleets in the state directory can call it. A repeated complaint gets a full refund.
 const quote = agent('quote', { offers: [Quote] }, ({ reports }) => (reports > 0 ? 79.9 : 19.99));
 
 const pay = agent('pay', { inputs: [Refund], outputs: [Paid] }, async ({ id, amount }, ctx) => {

@@ -129,7 +129,7 @@ export class Delivery {
       place: null,
       routing: draft.routing ?? 'direct',
       keyId: '',
-      session: '',
+      session: draft.session ?? '',
       sequence: 0,
       haltEpoch: 0,
       approvals: NO_APPROVALS,

@@ -109,6 +109,7 @@ export interface Draft<T = unknown> {
   readonly routing?: Routing;
   /** The W3C `traceparent` of the span that sends it. Default: none. */
   readonly traceparent?: string;
+  readonly session?: string;
 }
 
 export interface AuditEntry {

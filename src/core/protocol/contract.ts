@@ -53,6 +53,8 @@ export interface ContractOptions<R = TSchema | StandardSchema> extends Partial<C
   readonly result?: R;
   /** The fields of the data or the result that a cluster stores only as ciphertext. It is not part of the hash. Default: none. */
   readonly encrypted?: readonly string[];
+  /** The field that identifies the end user, whose own memory the handlers then use. It is not part of the hash. Default: none. */
+  readonly user?: string;
 }
 
 /**
@@ -72,6 +74,8 @@ export interface Contract<T = unknown, R = unknown, I = never, N extends string 
   readonly result: Validator<R> | null;
   /** The fields that a cluster stores only as ciphertext, if there are any. */
   readonly encrypted?: readonly string[];
+  /** The field that identifies the end user, if there is one. */
+  readonly user?: string;
 }
 
 /** The type of a contract's data. */
@@ -134,6 +138,7 @@ const OPTIONS: OptionRules<ContractOptions> = {
   p95: is.number(0),
   result: is.anything,
   encrypted: is.listOf(is.text),
+  user: is.text,
 };
 
 /**
@@ -162,6 +167,7 @@ export function defineContract<
   options?: ContractOptions<R> & {
     readonly orderingKey?: Key<S, K> | null;
     readonly idempotency?: Key<S, K>;
+    readonly user?: Key<S, K>;
     readonly risk?: Risk;
   },
 ): Contract<OutputOf<S>, OutputOf<R>, InputOf<S>, NoInfer<TypeOf<N, Risk>>>;
@@ -175,9 +181,12 @@ export function defineContract(
   const short = SHORT_NAME.exec(name);
   const kind = options.risk === 'gated' ? 'intent' : 'event'; // only a gated intent needs its author's own signature
   const type = short === null ? name : `app.${kind}.${short[1]}.${short[2] ?? 'v1'}`;
-  const { result, encrypted, ...terms } = options;
+  const { result, encrypted, user, ...terms } = options;
   const data = validatorOf<unknown>(type, schema);
-  return assemble(type, data, result === undefined ? null : validatorOf(`the result of ${type}`, result), terms, encrypted);
+  return assemble(type, data, result === undefined ? null : validatorOf(`the result of ${type}`, result), terms, {
+    encrypted,
+    user,
+  });
 }
 
 /** One of Skein's own contracts. A test of the catalogue looks for mistakes in their schemas, so that not every process has to. */
@@ -201,7 +210,7 @@ function assemble<T, R, I>(
   data: Validator<T, I>,
   result: Validator<R> | null,
   given: Partial<ContractTerms>,
-  encrypted: readonly string[] = [],
+  { encrypted = [], user }: { readonly encrypted?: readonly string[] | undefined; readonly user?: string | undefined } = {},
 ): Contract<T, R, I> {
   const terms = { ...DEFAULTS, ...Object.fromEntries(Object.entries<unknown>(given).filter(([, value]) => value !== undefined)) };
   if (terms.ttlMin > terms.ttlMax)
@@ -215,7 +224,10 @@ function assemble<T, R, I>(
       `${type}: ${field} is not a field of its schema, so it cannot be the ordering or idempotency key; ${known}`,
     );
   }
+  if (user !== undefined && !fieldsOf(data.schema).includes(user))
+    throw new InvalidOptionError(`${type}: ${user} is not a field of its schema, so it cannot identify the user`);
   for (const field of encrypted) {
+    if (field === user) throw new InvalidOptionError(`${type}: ${field} identifies the user, which is stored unencrypted`);
     if (![data, result].some((one) => one !== null && fieldsOf(one.schema).includes(field)))
       throw new InvalidOptionError(`${type}: ${field} is not a field of its schema or its result, so it cannot be encrypted`);
     if (field === terms.orderingKey || (field === terms.idempotency && field !== 'id'))
@@ -231,6 +243,7 @@ function assemble<T, R, I>(
     version: Number(version),
     result,
     ...protection,
+    ...(user !== undefined && { user }),
   };
   return Object.freeze(Object.assign(new Meaning(type, data.schema, terms), data, terms, named));
 }

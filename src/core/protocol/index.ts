@@ -212,3 +212,4 @@ export { metricHeader } from './metric-help.ts';
 export { type TaskReading, READINGS } from './task-readings.ts';
 export { abortsWork, HALT_MODES, haltedState, type HaltMode, type WorkPhase } from './halt-levels.ts';
 export { described } from './described.ts';
+export { userKey } from './user-key.ts';

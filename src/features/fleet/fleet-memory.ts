@@ -12,6 +12,7 @@ import { PendingLearns } from './fleet-memory-pending.ts';
 import { memoryHost } from './names.ts';
 import type { Caller, RecallStore } from './recall.ts';
 import { SweptRequests } from './uncommitted-learns.ts';
+import { isUserScope, userScope } from '../memory/core/access.ts';
 
 const KEY_KEPT_MS = 12 * 3_600_000; // half of the time for which a memory deduplicates by key
 /** The memory belongs to one fleet, so `universal` means all of its agents. */
@@ -47,8 +48,9 @@ export class FleetMemory implements RecallStore {
   async search(request: memory.RecallRequest, caller: Caller): Promise<readonly string[]> {
     const opened = await this.open();
     await Promise.allSettled(this.#learning); // what earlier messages learned is found
-    caller.signal.throwIfAborted();
-    const { found, gaps } = await opened.recall(request, { agent: caller.agent, correlation: caller.correlation }).catch(rethrow);
+    const { agent, userKey, correlation, signal } = caller;
+    signal.throwIfAborted();
+    const { found, gaps } = await opened.recall(request, { agent, userKey, correlation }).catch(rethrow);
     // An empty result would be stored as the answer.
     const failure = gaps.find((gap) => gap.startsWith('the memory search failed'));
     if (failure !== undefined) throw new Error(failure);
@@ -87,15 +89,17 @@ export class FleetMemory implements RecallStore {
   }
 
   async #learn(given: memory.LearnRequest | Promise<memory.LearnRequest>, caller: Caller, since: number): Promise<string> {
-    const { agent, correlation, idempotencyKey } = caller;
+    const { agent, userKey, correlation, idempotencyKey } = caller;
     const request = await given;
     const opened = await this.open();
     // After a long outage the key may have expired, although the first attempt stored the memory.
     const isOld = this.#options.shared === undefined && Date.now() - since > KEY_KEPT_MS;
+    const isOwn = ({ scope }: memory.EngramRecord): boolean =>
+      userKey !== undefined && (request.scope ?? 'instance') === 'instance' ? scope === userScope(userKey) : !isUserScope(scope);
     const stored = isOld
-      ? opened.engrams().find((one) => one.author === agent && one.text === request.text && one.at >= since)
+      ? opened.engrams().find((one) => one.author === agent && one.text === request.text && one.at >= since && isOwn(one))
       : undefined;
-    return stored?.id ?? opened.learn(request, { agent, correlation, idempotencyKey }).catch(rethrow);
+    return stored?.id ?? opened.learn(request, { agent, userKey, correlation, idempotencyKey }).catch(rethrow);
   }
 }
 

@@ -9,6 +9,8 @@ import { acceptPayload } from '../flow/payloads.ts';
 export interface Caller {
   /** `agent:<fleet>/<agent>` */
   readonly agent: string;
+  /** The `user` of the message. */
+  readonly userKey?: string | undefined;
   readonly correlation: string;
   /** The same for every attempt. */
   readonly idempotencyKey: string;
@@ -68,10 +70,12 @@ export function memoryMethods(
       });
       // The step may have run on another node.
       if (store.catchUp !== undefined && ids.some((id) => store.read(id) === null)) await ctx.busy(store.catchUp(ctx.signal));
-      return ids.flatMap((id) => store.read(id) ?? []);
+      const found = ids.flatMap((id) => store.read(id) ?? []);
+      return request.tags === undefined ? found : found.map((one) => withValuesFrom(found, one));
     },
     learn(fact) {
-      const request = accepted(memory.LearnIntent, fact, 'the argument of learn()');
+      const given = accepted(memory.LearnIntent, fact, 'the argument of learn()');
+      const request = given.instance === undefined ? given : { ...given, scope: given.scope ?? 'instance' };
       // The same in a replay, and different for an attempt that learns something else.
       const key = sha256Hex(canonicalJson([ctx.idempotencyKey, learned++, request]));
       ctx.emit(Learn, { author: address, key });
@@ -79,6 +83,12 @@ export function memoryMethods(
       beforeCommit(() => (all.of?.(address) ?? all).pending.put(key, request, item));
     },
   };
+}
+
+/** A contested fact lists all its rivals, also those that the tags of a request have excluded. */
+function withValuesFrom(found: readonly memory.EngramRecord[], record: memory.EngramRecord): memory.EngramRecord {
+  const isFound = (value: string): boolean => found.some(({ object, text }) => value === text || value === `${object}: ${text}`);
+  return record.contested ? { ...record, values: record.values.filter(isFound) } : record;
 }
 
 export function memoryAgent(all: RecallStore): Agent {
@@ -97,7 +107,7 @@ export function callerOf(
   { message, idempotencyKey, signal }: Pick<AgentContext, 'message' | 'idempotencyKey' | 'signal'>,
   address: string,
 ): Caller {
-  return { agent: address, correlation: message.correlation, idempotencyKey, signal };
+  return { agent: address, userKey: message.user, correlation: message.correlation, idempotencyKey, signal };
 }
 
 /** A full disk or a failing store is not the message's fault. */

@@ -217,7 +217,7 @@ const RULES = {
   backoff: somePauses,
   breaker: (value: unknown, name: string): string | null => (value === false ? null : someBreakerOptions(value, name)),
   rateLimit: aRateLimit,
-  perKey: is.shape<KeyLimit>({ key: is.required(is.text), concurrency: is.integer(1), rateLimit: aRateLimit }),
+  perKey: is.shape<KeyLimit>({ key: is.text, concurrency: is.integer(1), rateLimit: aRateLimit }),
   debounce: is.shape<Debounce>({ ms: is.required(is.integer(1, PERIOD_MS_MAX)), maxWaitMs: is.integer(1, PERIOD_MS_MAX) }),
   budget: aBudget,
   slo: is.shape({ p95: is.required(is.number(0)) }),
@@ -360,11 +360,13 @@ function findMisfitKey({ takes, order, perKey, debounce }: FlowAgent): string | 
   if (perKey === undefined) return null;
   if (perKey.concurrency === undefined && perKey.rateLimit === undefined)
     return '"perKey" needs "concurrency", "rateLimit" or both';
+  const { key } = perKey;
+  if (key === undefined) return null;
   const keyless = takes.find(({ schema }) => {
     const { properties } = schema as { readonly properties?: object };
-    return properties !== undefined && !Object.hasOwn(properties, perKey.key);
+    return properties !== undefined && !Object.hasOwn(properties, key);
   });
-  return keyless === undefined ? null : `"perKey.key" is ${JSON.stringify(perKey.key)}, but ${keyless.type} has no such field`;
+  return keyless === undefined ? null : `"perKey.key" is ${JSON.stringify(key)}, but ${keyless.type} has no such field`;
 }
 
 /** The rule for an option that is an agent. */

@@ -29,7 +29,7 @@ const INLINE_DEPTH_MAX = 56;
 const INLINE_KEYS_MAX = 1000;
 
 type Fields = Readonly<Record<string, Json>>;
-type KeyTerms = Pick<Contract, 'orderingKey' | 'idempotency' | 'risk'>;
+type KeyTerms = Pick<Contract, 'orderingKey' | 'idempotency' | 'user' | 'risk'>;
 
 /** A value to store. With its contract, the fields that are its keys stay inline. */
 interface Payload {
@@ -104,9 +104,12 @@ async function moveToBlob(blobs: Blobs, { value, what, contract }: Payload): Pro
   const keys = [contract?.orderingKey, contract?.idempotency].filter((key) => typeof key === 'string');
   // `id` is also the default of `idempotency`, where it means the message id.
   const fields = keys.filter((key) => key !== 'id' || contract?.orderingKey === 'id');
+  if (contract?.user !== undefined) fields.push(contract.user);
   const { kept, moved } = isFields(value) ? split(value, fields, { left: KEPT_CHARS_MAX }) : { kept: {}, moved: value };
   if (!fits(kept, INLINE_CHARS_MAX))
-    throw new InvalidDataError(`the ordering or idempotency key of ${what} exceeds the limit of ${INLINE_CHARS_MAX} characters`);
+    throw new InvalidDataError(
+      `the ordering or idempotency key or the user of ${what} exceeds the limit of ${INLINE_CHARS_MAX} characters`,
+    );
   const { sha256, bytes } = await blobs.put(canonicalJson(moved));
   return { ...kept, [BLOB_FIELD]: { sha256, bytes } };
 }

@@ -14,9 +14,11 @@ import {
   type SyncMetrics,
   syncMetrics,
   type Trouble,
+  isUserScope,
+  userScope,
 } from './core/index.ts';
 import { LoadIntent } from './core/lazy-load.ts';
-import type { Contract } from '../../core/protocol/index.ts';
+import { type Contract, userKey } from '../../core/protocol/index.ts';
 import type { Metrics } from '../../runtime/embedded/index.ts';
 import { notAgreed, Proposals } from './agreement.ts';
 import type { Agreement, ConsensusOptions } from './consensus-options.ts';
@@ -69,6 +71,7 @@ export class Memory {
   readonly #requests: MemoryRequests;
   readonly #settled: () => Promise<void>;
   readonly #scrubbed: () => Promise<void>;
+  readonly #scrubNow: () => Promise<void>;
   readonly #unlearned: () => Promise<readonly Unlearned[]>;
   readonly #home: string;
   readonly #transfers: TransferStore;
@@ -91,12 +94,15 @@ export class Memory {
       readonly group: Group | null;
       /** Resolves when the erasures so far have been scrubbed from the files. */
       readonly scrubbed: () => Promise<void>;
+      /** The same without a sync. */
+      readonly scrubNow: () => Promise<void>;
       /** Cleans up after the host has closed. */
       readonly settled: () => Promise<void>;
     },
   ) {
     this.#settled = opened.settled;
     this.#scrubbed = opened.scrubbed;
+    this.#scrubNow = opened.scrubNow;
     this.#unlearned = opened.plan.unlearned ?? (() => readUnlearned(pendingDirectory(opened.plan.home, identity.name)));
     this.#home = opened.plan.home;
     this.identity = identity;
@@ -248,6 +254,19 @@ export class Memory {
     const finished = (): Promise<void> => this.settled().then(this.#scrubbed);
     const say = (data: Asked<typeof memory.EraseIntent>): Promise<memory.MemoryAnswer> => this.say(memory.EraseIntent, data);
     return forgetMemories({ home: this.#home, records: this.#records, say, finished, unlearned: this.#unlearned }, ids, reason);
+  }
+
+  /** Erases all memories of an end user, as `forget` does. It does not erase their messages. `sameText` has only common memories. */
+  async forgetUser(user: string, reason?: string): Promise<Erasure> {
+    checkArgument('forgetUser', 'user', user, is.text);
+    await this.syncStore();
+    await this.settled();
+    const erasure = await this.forget(
+      this.engrams({ user }).map(({ id }) => id),
+      reason,
+    );
+    await this.flushStore();
+    return { ...erasure, sameText: erasure.sameText.filter((id) => !isUserScope(this.get(id)?.scope ?? '')) };
   }
 
   /** Resolves an open conflict on every replica. The ledger names `person`, if given, beside this memory's agent. */
@@ -432,9 +451,15 @@ export class Memory {
   /** @internal */
   exportPage: TransferStore['exportPage'] = (...args) => this.#transfers.exportPage(...args);
 
-  /** All memories on this host, including archived ones. */
-  engrams(): readonly memory.EngramRecord[] {
-    return [...this.#records.engrams()];
+  /** All memories on this host, or those of one end user, including archived ones. */
+  engrams(options: { readonly user?: string } = {}): readonly memory.EngramRecord[] {
+    checkOptions('engrams', options, { user: is.text });
+    if (!('user' in options)) return [...this.#records.engrams()];
+    checkArgument('engrams', 'user', options.user, is.text); // a missing id must not select everybody
+    const own = userScope(userKey(options.user));
+    const found: memory.EngramRecord[] = [];
+    for (const one of this.#records.engrams()) if (one.scope === own) found.push(one);
+    return found;
   }
 
   /** The ids of the archived memories that last changed before `time`, in milliseconds since the epoch. */
@@ -604,6 +629,7 @@ export class Memory {
       await sleep(0); // their answers are written
     }
     this.#transfers.close();
+    await this.#scrubNow().catch(() => {}); // `erase` has reported the error
     await this.#host.close();
     this.#index.close();
     await this.#settled();

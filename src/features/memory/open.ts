@@ -2,6 +2,7 @@
  * Opens a memory: a host with the `memory` actor, its search index and its encryption. On disk, `<home>/memory/` holds the host
  * name, the keys and the index, and `<home>/hosts/<id>/store.db` the records.
  */
+import { setTimeout as sleep } from 'node:timers/promises';
 import { randomInt } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
@@ -34,6 +35,8 @@ import { StreamBus } from './stream-bus.ts';
 import { acceptStreams, syncCommands } from './stream-endpoint.ts';
 import { MemoryStore } from './storage/memory-store.ts';
 import { repairs } from './storage/repair.ts';
+
+const SCRUB_DELAY_MS = 1000; // a scrub rewrites the files, so one waits for further erasures unless a caller needs it
 
 export type { Memory, Placing } from './client.ts';
 export type { MemoryStats } from './stats.ts';
@@ -89,7 +92,9 @@ export async function openMemory(given: MemoryOptions): Promise<Memory> {
   let file: SqliteStore | null = null;
   let scrubbing: Promise<void> = Promise.resolve();
   let due = false; // a pending scrub also covers later erasures
+  let hurry = new AbortController();
   const scrub = async (): Promise<void> => {
+    await sleep(SCRUB_DELAY_MS, null, { signal: hurry.signal }).catch(() => {});
     due = false;
     index.scrub();
     await vectors.scrub();
@@ -99,13 +104,18 @@ export async function openMemory(given: MemoryOptions): Promise<Memory> {
     if (link !== null && writes.some(({ table }) => table === 'log')) link.changed();
     if (!due && !loaded && writes.some(({ table, value }) => table === memory.ERASED_TABLE && value !== null)) {
       due = true;
+      hurry = new AbortController();
       scrubbing = scrubbing.catch(() => {}).then(scrub);
       scrubbing.catch(() => {}); // `erase` reports the error
     }
   };
+  const scrubNow = (): Promise<void> => {
+    hurry.abort();
+    return scrubbing;
+  };
   const scrubbed = async (): Promise<void> => {
     await link?.sync();
-    await scrubbing;
+    await scrubNow();
   };
   const room = (): MemoryRoom => {
     const { address: host, keys: author, secret } = identity;
@@ -186,6 +196,7 @@ export async function openMemory(given: MemoryOptions): Promise<Memory> {
     plan: options,
     settled,
     scrubbed,
+    scrubNow,
     link,
     vectors,
     group,

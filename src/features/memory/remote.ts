@@ -41,6 +41,7 @@ export const METHODS = [
   'revoke',
   'archivedBefore',
   'forget',
+  'forgetUser',
   'settled',
   'propose',
   'agreement',

@@ -1,23 +1,33 @@
 /** Carries the requests of a memory's client to its actor, and matches the events that answer them. */
 import { randomBytes } from 'node:crypto';
 import { memory, memorySync } from '../../core/contracts/index.ts';
-import { checkArgument, type Id, is, TimeoutError, TIMER_MS_MAX } from '../../core/kernel/index.ts';
+import { checkArgument, getField, type Id, is, TimeoutError, TIMER_MS_MAX } from '../../core/kernel/index.ts';
 import { guarded } from '../../platform/callbacks.ts';
-import type { Contract, Envelope } from '../../core/protocol/index.ts';
+import { type Contract, type Envelope, userKey } from '../../core/protocol/index.ts';
 import { awaitWrite, type Consistency } from './consistency.ts';
-import type { MemoryQuestion, Offer, PeerState } from './core/index.ts';
+import { isUserInstance, type MemoryQuestion, type Offer, type PeerState, userInstance } from './core/index.ts';
 import { MemoryRefused } from './errors.ts';
 import type { MemoryOptions } from './options.ts';
 import type { MemoryHost } from './shared/link.ts';
 
 export const ANSWER_MS = 30_000;
 
-const aCaller = is.shape<MemoryCaller>({ agent: is.required(is.text), correlation: is.string, idempotencyKey: is.string });
+const aCaller = is.shape<MemoryCaller>({
+  agent: is.text,
+  user: is.text,
+  userKey: is.text,
+  correlation: is.string,
+  idempotencyKey: is.string,
+});
 
 /** On whose behalf a request is made, when several agents use one open memory. */
 export interface MemoryCaller {
-  /** `agent:<realm>/<name>`: the author of what is learned, the policy principal, and the owner of the scope `agent`. */
-  readonly agent: string;
+  /** `agent:<realm>/<name>`: the author of what is learned, the policy principal, and the owner of the scope `agent`. Default: the memory's own. */
+  readonly agent?: string;
+  /** The id of an end user. What is learned is then theirs unless it names a `scope`, and a search covers their memories too. */
+  readonly user?: string | undefined;
+  /** @internal In place of `user`: the `user` of a fleet's message, which has been shortened if it was long. */
+  readonly userKey?: string | undefined;
   /** The id of the operation that the request belongs to: 32 hexadecimal digits. */
   readonly correlation?: string;
   /** A repeated request with this key gets the first answer. */
@@ -49,7 +59,11 @@ export class MemoryRequests {
 
   async learn(said: memory.LearnRequest, caller: MemoryCaller): Promise<string> {
     checkArgument('learn', 'caller', caller, aCaller);
-    const answer = (await this.#host.say(memory.LearnIntent, said, headersOf(caller))) as unknown as memory.MemoryAnswer;
+    const request = forUser(
+      (caller.user ?? caller.userKey) === undefined ? said : { ...said, scope: said?.scope ?? 'instance' },
+      caller,
+    );
+    const answer = (await this.#host.say(memory.LearnIntent, request, this.#headersOf(caller))) as unknown as memory.MemoryAnswer;
     if (!answer.ok) throw new MemoryRefused(answer.reason, answer.message);
     await awaitWrite(this.#consistency, answer, (...args) => this.held(...args));
     return answer.id!;
@@ -92,7 +106,8 @@ export class MemoryRequests {
     caller: MemoryCaller = { agent: this.#agent },
   ): Promise<T> {
     checkArgument(contract.type, 'caller', caller, aCaller);
-    this.#listenAs(caller.agent);
+    const request = forUser(data, caller);
+    this.#listenAs(caller.agent ?? this.#agent);
     const id = randomBytes(16).toString('hex') as Id;
     const { promise, resolve, reject } = Promise.withResolvers<unknown>();
     const expire = (): void => reject(new TimeoutError(`${contract.type} got no answer within ${within / 1000} s`));
@@ -100,7 +115,10 @@ export class MemoryRequests {
     let key = about?.({ ok: true }) ?? id;
     this.#waiting.set(key, resolve);
     try {
-      const answer = (await this.#host.say(contract, data, { ...headersOf(caller), id })) as unknown as memory.MemoryAnswer;
+      const answer = (await this.#host.say(contract, request, {
+        ...this.#headersOf(caller),
+        id,
+      })) as unknown as memory.MemoryAnswer;
       if (!answer.ok) throw new MemoryRefused(answer.reason, answer.message);
       key = about?.(answer) ?? id;
       this.#waiting.set(key, resolve);
@@ -110,6 +128,18 @@ export class MemoryRequests {
       this.#waiting.delete(key);
       promise.catch(() => {});
     }
+  }
+
+  #headersOf({ agent, correlation, idempotencyKey }: MemoryCaller): {
+    source: string;
+    correlation?: Id;
+    idempotencyKey?: string;
+  } {
+    return {
+      source: agent ?? this.#agent,
+      ...(correlation === undefined ? {} : { correlation: correlation as Id }),
+      ...(idempotencyKey === undefined ? {} : { idempotencyKey }),
+    };
   }
 
   #listenAs(agent: string): void {
@@ -139,16 +169,18 @@ export class MemoryRequests {
   }
 }
 
-function headersOf({ agent, correlation, idempotencyKey }: MemoryCaller): {
-  source: string;
-  correlation?: Id;
-  idempotencyKey?: string;
-} {
-  return {
-    source: agent,
-    ...(correlation === undefined ? {} : { correlation: correlation as Id }),
-    ...(idempotencyKey === undefined ? {} : { idempotencyKey }),
-  };
+/** The actor knows an end user as an instance that all agents share. */
+function forUser<T>(request: T, caller: MemoryCaller): T {
+  const user = caller.user === undefined ? caller.userKey : userKey(caller.user);
+  const instance = getField(request, 'instance');
+  if (typeof instance === 'string' && isUserInstance(instance))
+    throw new MemoryRefused('invalid', 'this "instance" is reserved for end users');
+  if (user === undefined) return request;
+  if (instance === undefined) return { ...request, instance: userInstance(user) };
+  throw new MemoryRefused(
+    'invalid',
+    'a request for an end user cannot have "instance": tell their conversations apart by "tags"',
+  );
 }
 
 interface Pages {

@@ -52,7 +52,7 @@ it("runs the support desk's memory, call, policy and approval", async () => {
   const [Ticket] = support.inputs;
   await simulateFleet(support, { seeds: scaled(5, 200) }, async (app) => {
     for (const id of ['a', 'b', 'c']) {
-      await app.send(Ticket, { id, text: 'the kettle leaks' });
+      await app.send(Ticket, { id, customer: 'c7', text: 'the kettle leaks' });
       await app.idle();
     }
     await expect(app.settled()).rejects.toMatchObject({ code: 'deadlock' });

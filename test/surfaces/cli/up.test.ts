@@ -34,9 +34,12 @@ test('the starter runs and remembers where skein is not installed and package.js
   expect(await documentOf(project, 'skein init --fleet')).toMatchObject({ written: true });
   expect((await documentOf(project, 'skein init --fleet', 2)).what).toMatch(/already exists/);
   const running = await up(project);
-  await documentOf(project, `skein send ask '{"question":"What is a fleet?"}' --wait`);
-  const { result } = await documentOf(project, `echo '{"question":"fleet"}' | skein send ask - --wait`);
-  expect(result.remembered).toEqual(['A user asked: What is a fleet?']);
+  await documentOf(project, `skein send ask '{"user":"ada","question":"What is a fleet?"}' --wait`);
+  const { result } = await documentOf(project, `echo '{"user":"ada","question":"fleet"}' | skein send ask - --wait`);
+  expect(result.remembered).toEqual(['The user asked: What is a fleet?']);
+  const asOther = await documentOf(project, `skein send ask '{"user":"bob","question":"fleet"}' --wait`);
+  expect(asOther.result.remembered).toEqual([]);
+  expect(await documentOf(project, 'skein memory forget --user ada')).toMatchObject({ erased: { length: 2 }, kept: [] });
   expect(await running.stop()).toMatchObject({ code: 0, stderr: '' });
 });
 

@@ -34,8 +34,8 @@ describe.skipIf(noChromium)('with Chromium, the inbox', () => {
     const [support, shop, lab] = api.fleets;
     await lab.send(Order, { cents: 1, note: '' }); // its alert fires within ten seconds
     const Ticket = supportDesk.agents[0].inputs[0];
-    await support.call(Ticket, { id: 't1', text: 'the kettle leaks' });
-    await support.send(Ticket, { id: MARKUP, text: 'the kettle leaks' });
+    await support.call(Ticket, { id: 't1', customer: 'c7', text: 'the kettle leaks' });
+    await support.send(Ticket, { id: MARKUP, customer: 'c7', text: 'the kettle leaks' });
     state.isBroken = true;
     await shop.send(Order, { cents: 1, note: MARKUP });
     memory = await disputedMemory(api.home);

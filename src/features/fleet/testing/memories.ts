@@ -1,6 +1,7 @@
 /** A fleet's memory for simulations. It survives crashes, and ranks by the number of shared words instead of the real index. */
 import type { memory } from '../../../core/contracts/index.ts';
 import type { Caller, RecallStore } from '../recall.ts';
+import { isUserScope, userScope } from '../../memory/core/access.ts';
 
 const LIMIT = 10;
 
@@ -14,9 +15,10 @@ export class SimulatedMemories implements RecallStore {
     remove: async (key) => void this.#pending.delete(key),
   };
 
-  async search({ text = '', limit = LIMIT }: memory.RecallRequest): Promise<readonly string[]> {
+  async search({ text = '', limit = LIMIT }: memory.RecallRequest, { userKey }: Caller): Promise<readonly string[]> {
     const wanted = wordsIn(text);
     return [...this.#records.values()]
+      .filter(({ scope }) => !isUserScope(scope) || (userKey !== undefined && scope === userScope(userKey)))
       .map(({ id, text: known }) => ({ id, shared: wordsIn(known).filter((word) => wanted.includes(word)).length }))
       .filter(({ shared }) => shared > 0 || wanted.length === 0)
       .toSorted((a, b) => b.shared - a.shared)
@@ -29,7 +31,7 @@ export class SimulatedMemories implements RecallStore {
   }
 
   async learn(given: memory.LearnRequest | Promise<memory.LearnRequest>, caller: Caller, since: number): Promise<string> {
-    const { agent, idempotencyKey } = caller;
+    const { agent, userKey, idempotencyKey } = caller;
     const request = await given;
     const known = this.#idsByKey.get(idempotencyKey);
     if (known !== undefined) return known;
@@ -41,7 +43,7 @@ export class SimulatedMemories implements RecallStore {
       id,
       text,
       type,
-      scope,
+      scope: userKey !== undefined && (request.scope ?? 'instance') === 'instance' ? userScope(userKey) : scope,
       subject,
       relation,
       object,

@@ -44,6 +44,7 @@ import { OUTBOUND_TABLE, STREAM_TABLE, type StreamTotals, type Transfer, type Tr
 import { ATTRIBUTE_TABLE, CHUNK_TABLE, VIEW_TABLE } from './views.ts';
 import { CALLBACK_PREFIX, SIGNAL_TABLE, WAIT_TABLE } from './waits.ts';
 import { type FlowRoomOptions, Workload } from './workload.ts';
+import { userIn } from './users.ts';
 
 /** Has a record from `StopIntent` until the next load. */
 const STOPPED_TABLE = 'stopped';
@@ -354,8 +355,8 @@ export class FlowRoom implements ColdRoom<FlowQuestion, FlowAnswer> {
     const from = envelope.source === `${address}/${FLOW_ROOM}` && work.lines.has(subject) ? subject : undefined;
     const [, only] = envelope.audience.split(`/${FLOW_ROOM}/`);
     const source = from !== undefined && only === undefined && namesSenders === true ? work.sourceOf(from) : envelope.source;
-    const trace = unpackTrace(envelope.traceparent);
-    const message: FlowMessage = { id, type, data: data as Json, source, time, correlation, causation, approvals, ...trace };
+    const inherited = { ...unpackTrace(envelope.traceparent), ...(isOwn && userIn(envelope)) };
+    const message: FlowMessage = { id, type, data: data as Json, source, time, correlation, causation, approvals, ...inherited };
     if (only === undefined) {
       const receipt = digest === null ? id : receiptOf(id, type, data as Json);
       if (!isOwn) out.answer(receipt); // a duplicate gets the same answer, and so the id of the first

@@ -128,6 +128,7 @@ export class ItemRecord {
   declare overBudget?: true | undefined;
   declare view?: View | undefined;
   declare priority?: number | undefined;
+  declare user?: string | undefined;
   /** It is in no queue before `from`. `date`: that time on the wall clock. `since`: it is debounced, in a burst that began then. */
   declare delayed?: { readonly date?: number; readonly since?: Millis } | undefined;
   /** The hash of its key under its agent's `perKey` limits. */
@@ -299,6 +300,7 @@ export class Items {
     const { record } = item;
     record.type = message.type;
     record.correlation = message.correlation;
+    if (message.user !== undefined) record.user = message.user;
     record.orderingKey = orderingKeyOf(contract, message.data, message.id);
     item.message = message;
     out.put(PAYLOAD_TABLE, item.key, messageRecord(message));

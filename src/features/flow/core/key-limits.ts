@@ -9,6 +9,7 @@ import type { Lifecycle } from './lifecycle.ts';
 import { spread } from './layout.ts';
 import type { KeyLimit } from './plan.ts';
 import { burstOf } from './rate.ts';
+import type { FlowMessage } from './speech.ts';
 import type { PermitTransfer } from './streams.ts';
 
 /** By the key of the item. */
@@ -40,8 +41,8 @@ interface Group {
 }
 
 /** Messages without the field share one key. */
-export function limitKeyOf({ key }: KeyLimit, data: Json): string {
-  return sha256Hex(canonicalJson(getField(data, key) ?? null)).slice(0, 24);
+export function limitKeyOf({ key }: KeyLimit, { data, user }: FlowMessage): string {
+  return sha256Hex(canonicalJson((key === undefined ? user : getField(data, key)) ?? null)).slice(0, 24);
 }
 
 export class KeyLimits {

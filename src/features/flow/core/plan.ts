@@ -48,8 +48,8 @@ export interface FlowAgent {
 
 /** Limits that apply to each value of one field of the messages, such as a customer. */
 export interface KeyLimit<K extends string = string> {
-  /** The field. Messages that lack it share one key. */
-  readonly key: K;
+  /** The field. Messages that lack it share one key. Default: the message's end user. */
+  readonly key?: K;
   /** The maximum number of running handlers for one key. Suspended ones do not count. Default: no limit. */
   readonly concurrency?: number;
   /** How often an attempt starts for one key. Default: no limit. */

@@ -9,6 +9,7 @@ import { messageIdIn, progressOf, type Retained, RetainedItems } from './retaine
 import type { FlowMessage } from './speech.ts';
 import type { Ending, StoredError } from './steps.ts';
 import { discardStream } from './views.ts';
+import { userOf, userSession } from './users.ts';
 
 export class Recovery {
   readonly retained: RetainedItems = new RetainedItems();
@@ -35,7 +36,11 @@ export class Recovery {
     work.event(item, 'dead-letter', { detail: refusal.detail, error, step }, out);
     work.dropOperations(item, context, out);
     work.onWithdrawn(item, out);
-    const about = { letter, message: { causation: message.causation }, ...(isMismatch === true ? { isMismatch } : {}) };
+    const about = {
+      letter,
+      message: { causation: message.causation, ...userOf(message) },
+      ...(isMismatch === true ? { isMismatch } : {}),
+    };
     this.retain(item, { ...about, progress: progressOf(record) }, out);
     work.remove(item, true, context.now, out);
     work.passOn(item, { error: failureOf(record.agent, record.type, refusal) }, context, out);
@@ -59,7 +64,7 @@ export class Recovery {
     const { id, type, data, source, time, correlation, approvals } = message;
     const letter = context.nextId();
     out.put('count', agent, work.counters.add(agent, 'given_up') as unknown as Json);
-    const spoken = { id: letter, source, time, subject: agent, audience: work.sourceOf(agent) };
+    const spoken = { id: letter, source, time, subject: agent, audience: work.sourceOf(agent), session: userSession(message) };
     const idempotencyKey = `again ${letter}${item?.record.resultId === undefined ? '' : ` ${item.record.resultId}`}`;
     const more = { correlation, causation: correlation, approvals, idempotencyKey, traceparent: packTrace(message) };
     const envelope = makeEnvelope(work.contracts.get(type)!, data, { ...spoken, ...more });

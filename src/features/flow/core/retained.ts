@@ -34,7 +34,7 @@ export interface Retained {
   readonly owner?: string;
   readonly progress?: Partial<Pick<ItemRecord, (typeof PROGRESS)[number]>>;
   /** The fields of its message that the dead letter does not have. */
-  readonly message?: Pick<FlowMessage, 'causation'>;
+  readonly message?: Pick<FlowMessage, 'causation' | 'user'>;
   readonly isMismatch?: true;
   /** A callee that has finished while its caller was not waiting. Without this and `progress`, it is open again. */
   readonly ending?: Ending;

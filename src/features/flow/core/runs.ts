@@ -25,6 +25,7 @@ import { EMITTED, errorInfo, type Failure, operationOf, type Report } from './st
 import { countCrash, needsIsolation } from './suspects.ts';
 import { applyWrite, discardStream } from './views.ts';
 import { inheritedBy, type Workload } from './workload.ts';
+import { userOf, userSession } from './users.ts';
 
 /** What speaks against whoever was called; a halt or a policy does not. */
 const FAULTS: ReadonlySet<string> = new Set(['unavailable', 'timed-out', 'invalid']);
@@ -492,7 +493,8 @@ export class Runs {
         this.gatedSent += 1;
         work.partition?.spans.linger(correlation, now, out);
         const traceparent = packTrace(trace);
-        out.send({ contract, data, audience: address, subject: agent, correlation, causation: correlation, traceparent });
+        const about = { correlation, causation: correlation, traceparent, session: userSession(item.record) };
+        out.send({ contract, data, audience: address, subject: agent, ...about });
       } else {
         const message = {
           id: context.nextId(),
@@ -504,6 +506,7 @@ export class Runs {
           causation: item.id,
           approvals: [],
           ...trace,
+          ...userOf(item.record),
         };
         work.route(message, { from: agent, isHeld: held === true, options: inheritedBy(item) }, context, out);
       }

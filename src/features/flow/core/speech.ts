@@ -23,6 +23,8 @@ export interface FlowMessage extends TraceContext {
   readonly causation: Id | null;
   /** For a gated message: the policy decisions that let it pass. */
   readonly approvals: readonly string[];
+  /** Its end user: from the `user` field of its contract, or else from the message that caused it. A very long id is shortened. */
+  readonly user?: string;
 }
 
 /** The payload of the activity `flow.<agent>`. */

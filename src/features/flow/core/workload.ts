@@ -38,6 +38,7 @@ import {
 } from './steps.ts';
 import type { Followed } from './streams.ts';
 import { Suspects } from './suspects.ts';
+import { userOf, withUser } from './users.ts';
 import { setAttributes, storeEndedView } from './views.ts';
 import { Waits } from './waits.ts';
 
@@ -187,7 +188,8 @@ export class Workload implements Lifecycle {
   }
 
   /** Gives a message to each agent that receives it, and publishes it if it is an output of the flow. */
-  route(message: FlowMessage, route: Route, context: Context, out: ColdEffects): void {
+  route(given: FlowMessage, route: Route, context: Context, out: ColdEffects): void {
+    const message = withUser(given, this.contracts.get(given.type) ?? {});
     const { from, only, resultId, inputKey, options } = route;
     for (const agent of only === undefined ? (this.#takers.get(message.type) ?? []) : [only]) {
       if (this.items.get(`${agent}/${message.id}`) !== undefined) continue; // an ephemeral message that arrived twice
@@ -250,7 +252,7 @@ export class Workload implements Lifecycle {
     this.follow(id, now);
     out.audit({ kind: 'decision', body: { agent, message: parent.id, started: id, type } });
     this.endOperation(parent, request, { value: JSON.stringify(id) }, out);
-    this.route({ id, type, data, ...about, ...parent.trace }, { resultId: id, options }, context, out);
+    this.route({ id, type, data, ...about, ...parent.trace, ...userOf(parent.record) }, { resultId: id, options }, context, out);
   }
 
   publish(message: FlowMessage, out: ColdEffects): void {
@@ -386,7 +388,15 @@ export class Workload implements Lifecycle {
     if (list.length === 0) return this.endOperation(caller, operation, {}, out);
     this.items.append(caller, { is: 'begun', ...operation }, out);
     const source = this.sourceOf(caller.record.agent);
-    const about = { source, time: now, correlation, causation: caller.id, approvals: [], ...caller.trace };
+    const about = {
+      source,
+      time: now,
+      correlation,
+      causation: caller.id,
+      approvals: [],
+      ...caller.trace,
+      ...userOf(caller.record),
+    };
     for (const [place, staged] of list.entries()) {
       const { index, data, id } =
         request.isRepeated === true ? (staged as unknown as RepeatedCall) : { index: place, data: staged };
@@ -549,10 +559,12 @@ export class Workload implements Lifecycle {
     this.archive.putResult(resultId, agent, { ...ending, isOffered, isLast, isOnly, ...place }, context.now, out);
   }
 
-  #add(agent: string, message: FlowMessage, now: Millis, out: Effects): Item {
-    const item = this.items.add(agent, message, this.contracts.get(message.type)!, now, out);
+  #add(agent: string, given: FlowMessage, now: Millis, out: Effects): Item {
+    const contract = this.contracts.get(given.type)!;
+    const message = withUser(given, contract);
+    const item = this.items.add(agent, message, contract, now, out);
     const { perKey } = this.lineOf(item).agent;
-    if (perKey !== undefined) item.record.limitKey = limitKeyOf(perKey, message.data);
+    if (perKey !== undefined) item.record.limitKey = limitKeyOf(perKey, message);
     return item;
   }
 

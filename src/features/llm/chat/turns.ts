@@ -15,7 +15,7 @@ export interface ChatMessage {
   readonly chat: string;
   /** What the user says. */
   readonly text: string;
-  /** Who says it. `chatHandler` sets it to what its `user` function returned. */
+  /** Who says it, and whose memory the turn uses. `chatHandler` sets it to what its `user` function returned. */
   readonly user?: string;
   /** @internal The page's id of the user's message. */
   readonly messageId?: string;
@@ -37,12 +37,22 @@ export interface ChatAgent extends Agent {
   readonly contract: Contract<ChatMessage, string>;
 }
 
-const AGENT_OPTIONS = ['budget', 'concurrency', 'rateLimit', 'waitingMax', 'breaker', 'scopes', 'placement', 'slo'] as const;
+const AGENT_OPTIONS = [
+  'budget',
+  'concurrency',
+  'rateLimit',
+  'perKey',
+  'waitingMax',
+  'breaker',
+  'scopes',
+  'placement',
+  'slo',
+] as const;
 
 /** The options of `agent` that a chat agent takes. `concurrency` defaults to 1,024, and `waitingMax` to 4,096. */
 export type ChatLimits = Pick<
   AgentOptions<[], null>,
-  'budget' | 'concurrency' | 'rateLimit' | 'waitingMax' | 'breaker' | 'scopes' | 'placement' | 'slo'
+  'budget' | 'concurrency' | 'rateLimit' | 'perKey' | 'waitingMax' | 'breaker' | 'scopes' | 'placement' | 'slo'
 >;
 
 /** A value, or a function that makes it for each run of a turn's handler. */
@@ -70,7 +80,7 @@ export function chatContract(name: string): Contract<ChatMessage, string> {
     ...identity,
     unfinished: Type.Optional(Type.Array(Type.Object({ id: Type.String(), ...identity, exchange }))),
   });
-  return defineContract(name, schema, { orderingKey: 'chat', result: Type.String() });
+  return defineContract(name, schema, { orderingKey: 'chat', user: 'user', result: Type.String() });
 }
 
 export function defineChat<Item, O extends DurableOptions>(

@@ -2,6 +2,7 @@
  * Who may read and write which scope. A scope is known by its name, which says whose it is:
  *
  *   instance/<agent>/<instance>   one conversation or process; never leaves its host
+ *   instance/~user/<hash>         one end user, for every agent that acts for them; likewise
  *   agent/<agent>                 all instances of one agent, on the hosts that hold it too
  *   collective/<id>               the members of a federation; observers read, relays hold it and read nothing
  *   control/<id>                  who is in that federation; written by its leader
@@ -10,6 +11,7 @@
  * What no line allows is denied.
  */
 import type { memory } from '../../../core/contracts/index.ts';
+import { sha256Hex } from '../../../core/kernel/index.ts';
 
 /** Records of the table `scope`: who holds it beside this host, and who is in it. */
 export interface ScopeSettings {
@@ -52,6 +54,11 @@ export const ALONE: ScopeSettings = {
   sealed: false,
 };
 
+/** Starts the `instance` of a request that is made for an end user. */
+const USER_MARK = '\u0001user/';
+const PLAIN_INSTANCE = /^[!-{}~]+$/;
+const HASHED_INSTANCE = /^~[0-9a-f]{40}$/;
+
 const READS = new Set<memory.FederationRole>(['leader', 'member', 'observer']);
 const WRITES = new Set<memory.FederationRole>(['leader', 'member']);
 
@@ -66,12 +73,47 @@ export interface Speaker {
 
 export function speakerOf(source: string, instance: string | undefined, operators: ReadonlySet<string>): Speaker {
   const path = source.slice(source.indexOf('/') + 1);
-  return { name: source, path, instance: instance ?? 'main', operator: operators.has(source) };
+  return { name: source, path, instance: instanceName(instance ?? 'main'), operator: operators.has(source) };
+}
+
+/** An id that cannot be part of a scope's name is hashed. So is one that looks like a hash, which could otherwise pass for another. */
+function instanceName(id: string): string {
+  if (isUserInstance(id) ? PLAIN_INSTANCE.test(id.slice(1)) : PLAIN_INSTANCE.test(id) && !isHashedInstance(id)) return id;
+  return `~${digestOf(id)}`;
+}
+
+export function isHashedInstance(name: string): boolean {
+  return HASHED_INSTANCE.test(name);
+}
+
+export function userInstance(user: string): string {
+  return USER_MARK + digestOf(user);
+}
+
+export function isUserInstance(instance: string): boolean {
+  return instance.startsWith(USER_MARK);
+}
+
+export function userScope(user: string): string {
+  return instanceScope({ path: '', instance: userInstance(user) });
+}
+
+export function isUserScope(scope: string): boolean {
+  return scope.startsWith('instance/~user/');
+}
+
+function instanceScope({ path, instance }: Pick<Speaker, 'path' | 'instance'>): string {
+  return isUserInstance(instance) ? `instance/~${instance.slice(1)}` : `instance/${path}/${instance}`;
+}
+
+/** As JSON, because UTF-8 would make all lone surrogates equal. */
+function digestOf(id: string): string {
+  return sha256Hex(JSON.stringify(id)).slice(0, 40);
 }
 
 /** The whole name of a scope that somebody may have named from where he stands. */
 export function wholeName(scope: string, { path, instance }: Speaker): string {
-  if (scope === 'instance') return `instance/${path}/${instance}`;
+  if (scope === 'instance') return instanceScope({ path, instance });
   return scope === 'agent' ? `agent/${path}` : scope;
 }
 
@@ -88,7 +130,7 @@ export function isLocal(scope: string): boolean {
 export function mayRead(speaker: Speaker, scope: string, { members }: ScopeSettings): boolean {
   if (speaker.operator || wholeOf(scope) === 'universal') return true;
   if (members !== null) return members.some(({ agent, role }) => agent === speaker.name && READS.has(role));
-  return wholeOf(scope) === `agent/${speaker.path}` || scope === `instance/${speaker.path}/${speaker.instance}`;
+  return wholeOf(scope) === `agent/${speaker.path}` || scope === instanceScope(speaker);
 }
 
 export function mayWrite(speaker: Speaker, scope: string, settings: ScopeSettings): boolean {

@@ -5,7 +5,7 @@
 import { memory } from '../../../core/contracts/index.ts';
 import { mayWrite, wholeName } from './access.ts';
 import { LargeMap } from '../../../core/structures/index.ts';
-import { gistOf } from './engram.ts';
+import { gistOf, tagsOf } from './engram.ts';
 import type { Engrams } from './engrams.ts';
 import { CONSOLIDATED } from './erased-copies.ts';
 import { type Data, type Handling, type Heard, no, on, type Part, type Turn } from './part.ts';
@@ -72,7 +72,7 @@ export class Consolidation implements Part {
     const alike = new LargeMap<string, string[]>();
     const groups: string[][] = [];
     const note = (engram: memory.EngramRecord): void => {
-      const said = gistOf(engram);
+      const said = gistOf(engram) + tagsOf(engram); // tags may tell people or projects apart
       let ids = alike.get(said);
       if (ids === undefined || ids.length === SOURCES_MAX) alike.set(said, (ids = []));
       ids.push(engram.id);
@@ -110,7 +110,7 @@ export class Consolidation implements Part {
   /** The id of what follows from all of them; null where nothing can be written any more. */
   #join(name: string, all: readonly memory.EngramRecord[], heard: Heard): string | null {
     const { text, subject, relation, object, validFrom, validTo } = all[0]!;
-    const tags = [...new Set(all.flatMap((each) => each.tags))].slice(0, 16);
+    const tags = [...all[0]!.tags];
     const confidence = Math.max(...all.map((each) => each.confidence));
     const sources = all.map(({ id }) => id);
     const fact = { text, subject, relation, object, validFrom, validTo };

@@ -48,6 +48,7 @@ import type { Scope } from './scope.ts';
 import type { Value } from './value.ts';
 import { liveItems } from './view.ts';
 import { type Change, nextWriter, type ScopeWriter, type Written } from './writer.ts';
+import { endedBy, type Start, startsOf } from './succession.ts';
 
 export interface ScopeRules extends Reading {
   readonly conflicts: ConflictRules;
@@ -88,6 +89,8 @@ interface Group {
   readonly all: Map<LocalDot, string>;
   /** Those that are weighed: the same on every replica, the newest first. */
   newest: readonly LocalDot[];
+  /** The dated values among those. */
+  starts?: readonly Start[];
 }
 
 interface Member {
@@ -473,9 +476,10 @@ export class EngramScope {
   readonly #chooses = (type: memory.MemoryType, fact: boolean): Choice => this.#choice(kindOf(type, fact));
 
   /** With what it is among others. */
-  #dressed(record: LocalDot, engram: memory.EngramRecord): memory.EngramRecord {
+  #dressed(record: LocalDot, own: memory.EngramRecord): memory.EngramRecord {
     const group = this.#grouped.get(record);
-    if (group === undefined) return engram;
+    if (group === undefined) return own;
+    const engram = endedBy(this.#groups.get(group)?.starts ?? [], own);
     const conflict = this.#conflicts.get(group);
     const rule = conflict === undefined ? null : this.#choice(conflict.kind);
     const staysOpen = rule === 'fork' || typeof rule === 'object'; // a custom rule only merges revisions of one memory
@@ -484,7 +488,7 @@ export class EngramScope {
     }
     const chosen = this.#chosen.get(group);
     // A rule puts the others away; they stay to be read.
-    return chosen === undefined || chosen === record ? engram : { ...engram, archived: true };
+    return chosen === undefined || chosen === record || engram !== own ? engram : { ...engram, archived: true };
   }
 
   /** The least of all sources that are here, each with its own looked at: whoever stamped it may have lied. */
@@ -536,9 +540,15 @@ export class EngramScope {
   /** Several records that answer one question: what contradicts what, and which of them a rule shows. */
   #among(group: string, members: readonly Member[]): FoundConflict | null {
     const skill = group.startsWith('skill ');
+    const starts = skill ? [] : startsOf(members.map(({ engram }) => engram));
+    const known = this.#groups.get(group);
+    if (known !== undefined) known.starts = starts;
+    const periods = new Map(members.map((each) => [each, endedBy(starts, each.engram)]));
     const conflicting = skill
       ? members.filter(({ engram }) => !members.some(({ improves }) => improves === engram.id)) // versions that nobody improved
-      : members.filter((a) => members.some((b) => a !== b && a.answer.object !== b.answer.object && overlap(a.engram, b.engram)));
+      : members.filter((a) =>
+          members.some((b) => a !== b && a.answer.object !== b.answer.object && overlap(periods.get(a)!, periods.get(b)!)),
+        );
     const sides = conflicting.map(({ answer, engram }) => ({ ...answer, engram: engram.id })).toSorted(newestFirst);
     const { subject = '', relation = '' } = members[0]?.engram ?? {};
     const found = conflictOf(this.scope, skill ? 'skill' : 'belief', skill ? group.slice(6) : `${subject} ${relation}`, sides);

@@ -443,6 +443,11 @@ export function gistOf({ text, subject, relation, object, validFrom, validTo }: 
   return JSON.stringify([words, subject, relation, object, validFrom, validTo]);
 }
 
+/** Equal for memories with the same tags. */
+export function tagsOf({ tags }: Pick<memory.EngramRecord, 'tags'>): string {
+  return JSON.stringify(tags.toSorted());
+}
+
 /** What a check is about. */
 export function wordsOf({ text, subject, relation, object }: Said): string {
   return sha256Hex(canonicalJson([text, subject, relation, object]));

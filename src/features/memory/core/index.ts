@@ -1,6 +1,18 @@
 /** The room `memory`: what agents know, written by many, signed, and the same everywhere. */
 export { type MemoryOptions, type MemoryQuestion, type MemoryReply, MemoryRoom } from './room.ts';
-export { ALONE, mayRead, type ScopeSettings, speakerOf, wholeName, wholeOf } from './access.ts';
+export {
+  ALONE,
+  isHashedInstance,
+  isUserInstance,
+  isUserScope,
+  mayRead,
+  userInstance,
+  userScope,
+  type ScopeSettings,
+  speakerOf,
+  wholeName,
+  wholeOf,
+} from './access.ts';
 export { DEFAULTS, type MemoryConfig } from './config.ts';
 export { type Dot, type Held, type OpenedScope, openScope, Scope, type ScopeOptions, type Taken } from './scope.ts';
 export { type Change, type OpenedWriter, openWriter, ScopeWriter, type Written } from './writer.ts';

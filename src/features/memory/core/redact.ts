@@ -9,6 +9,7 @@ const PERSONAL = [
   /[\p{L}\p{N}._%+-]{1,64}@[\p{L}\p{N}.-]{1,255}/gu, // e-mail
   /\b(?:\d{1,3}\.){3}\d{1,3}\b/g, // addresses of machines
   /\b(?:[0-9a-f]{1,4}:){3,7}[0-9a-f]{1,4}\b/gi,
+  /(?<![\w:])(?:(?:[0-9a-f]{1,4}:){1,7}(?:(?::[0-9a-f]{1,4}){1,7}|:)|:(?::[0-9a-f]{1,4}){1,7})(?!\w)/gi, // IPv6 with `::`
   /(?:\+|\b)\d[\d ()./-]{6,22}\d\b/g, // telephone, cards, accounts
 ];
 const IGNORED = /[\p{M}\p{Default_Ignorable_Code_Point}]/gu;

@@ -3,7 +3,7 @@ import { memory } from '../../../core/contracts/index.ts';
 import { ClosedError } from '../../../core/kernel/index.ts';
 import { eachRecord } from '../../../core/ports/index.ts';
 import type { Contract } from '../../../core/protocol/index.ts';
-import { ALONE, mayRead, REPLACES, type ScopeSettings, speakerOf, wholeName, wholeOf } from '../core/index.ts';
+import { ALONE, isHashedInstance, mayRead, REPLACES, type ScopeSettings, speakerOf, wholeName, wholeOf } from '../core/index.ts';
 import { MemoryRefused } from '../errors.ts';
 import type { MemoryRecords } from '../records.ts';
 import { type CheckedEntry, contentKey, entryOf, type MemoryEntry } from './entries.ts';
@@ -229,5 +229,6 @@ function placeOf(scope: string, path: string): Pick<MemoryEntry, 'scope' | 'inst
   if (scope === `agent/${path}`) return { scope: 'agent' };
   if (!scope.startsWith(`instance/${path}/`)) return { scope };
   const instance = scope.slice(`instance/${path}/`.length);
+  if (isHashedInstance(instance)) return { scope };
   return { scope: 'instance', ...(instance === 'main' ? {} : { instance }) };
 }

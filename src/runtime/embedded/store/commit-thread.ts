@@ -58,7 +58,7 @@ function serve(data: CommitThreadData, port: MessagePort): void {
       if (message.kind === 'commit') commit(partition, message);
       else if (message.kind === 'read') read(message.call, () => partition.entries(message.index, message.max));
       else if (message.kind === 'records') readRecords(partition, message);
-      else if (message.kind === 'fold') read(message.call, () => partition.fold());
+      else if (message.kind === 'scrub') read(message.call, () => partition.scrub());
       else {
         isClosed = true;
         partition.close();

@@ -37,7 +37,7 @@ export type ToCommitThread =
   | { readonly kind: 'read'; readonly call: number; readonly index: number; readonly max: number }
   | { readonly kind: 'records'; readonly call: number; readonly queries: readonly StoreQuery[] }
   /** Answered as a read of nothing. */
-  | { readonly kind: 'fold'; readonly call: number }
+  | { readonly kind: 'scrub'; readonly call: number }
   | { readonly kind: 'close' };
 
 /** Some records of one table. */

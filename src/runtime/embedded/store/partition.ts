@@ -317,6 +317,12 @@ export class Partition {
     return [];
   }
 
+  /** `secure_delete` misses the copies that SQLite leaves in the unused part of a page when it moves rows, so the file is rebuilt. */
+  scrub(): readonly [] {
+    this.#database.exec('VACUUM');
+    return this.fold();
+  }
+
   /** Signs what there is, gives up ownership and leaves one file behind. */
   close(): void {
     const { realm, host, instance } = this.#data;

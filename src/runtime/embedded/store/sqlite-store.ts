@@ -233,7 +233,7 @@ export class SqliteStore implements Store, Ledger, Journal {
     if (this.#state !== 'open') return void setImmediate(done, this.#failure);
     const call = this.#nextRead++;
     this.#reads.set(call, done);
-    this.#say({ kind: 'fold', call });
+    this.#say({ kind: 'scrub', call });
   }
 
   close(done: () => void): void {

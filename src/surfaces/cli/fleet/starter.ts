@@ -9,7 +9,9 @@ import { emit, type ExitCode, type Surface, wantsJson } from '../../shared/surfa
 const STARTER = `import { agent, defineContract, fleet, Type } from 'skein/fleet';
 
 // A contract names a message and gives its schema. Zod, Valibot and ArkType schemas work too.
-const Ask = defineContract('ask', Type.Object({ question: Type.String({ minLength: 1, maxLength: 4096 }) }), {
+const schema = Type.Object({ user: Type.Optional(Type.String()), question: Type.String({ minLength: 1, maxLength: 4096 }) });
+const Ask = defineContract('ask', schema, {
+  user: 'user', // each user has a memory of their own
   result: Type.Object({ answer: Type.String(), remembered: Type.Array(Type.String()) }),
 });
 
@@ -25,7 +27,7 @@ const assistant = agent('assistant', { offers: [Ask] }, async ({ question }, ctx
   const remembered = (await ctx.recall(question)).map((memory) => memory.text);
   // The result of a step is stored: a retry or a restart does not run it again.
   const answer = await ctx.step('ask-model', () => askModel(question, remembered), retries);
-  ctx.learn(\`A user asked: \${question}\`);
+  ctx.learn(\`The user asked: \${question}\`);
   return { answer, remembered };
 });
 
@@ -52,7 +54,7 @@ export async function writeStarter(flags: Parsed, surface: Surface): Promise<Exi
     `wrote ${path}`,
     '',
     'Start it:             skein up --watch',
-    `In another terminal:  skein send ask '{"question":"What is a fleet?"}' --wait`,
+    `In another terminal:  skein send ask '{"user":"ada","question":"What is a fleet?"}' --wait`,
   ]);
   return 0;
 }

@@ -78,6 +78,7 @@ export const MEMORY_AND_FLOWS: Commands = {
         choices: ['instance', 'agent', 'universal'],
         help: '`instance`, `agent`, `universal`, `collective/ID`, or the name of an encrypted scope',
       },
+      user: { type: 'string', value: 'ID', help: 'forget: erase all memories of this end user' },
       limit: { type: 'string', value: 'N', help: 'recall: maximum number of results, 1 to 100', default: '10' },
       hops: { type: 'string', value: 'N', help: 'recall: number of links to follow, 0 to 3', default: '1' },
       days: {

@@ -30,7 +30,7 @@ import { inAttempt } from './in-attempt.ts';
 import { learn } from './learn.ts';
 import { recall } from './recall.ts';
 import { conflicts, settle } from './conflicts.ts';
-import { forget, forgetScope } from './forget.ts';
+import { forget, forgetScope, forgetUser } from './forget.ts';
 import { accept, share } from './share.ts';
 import { embed } from './embed.ts';
 import { gc } from './gc.ts';
@@ -115,6 +115,8 @@ async function run(
   const targets = selectMemories(home, named);
   const scope = flags.text('scope');
   const isWhole = action === 'forget' && words.length === 0;
+  const user = flags.text('user');
+  if (user !== null) return forgetUser(targets, user, say);
   if (isWhole && scope === null) {
     if (flags.on('all')) return done(await forgetAll(home, targets, ofRuns, say));
     return usage('skein memory forget requires a memory id or --all', 'skein memory recall WORDS');

@@ -54,6 +54,26 @@ export async function forget(
   return done(missing.length + kept.length === 0 ? 0 : 1);
 }
 
+/** Exits with 1 if anything is left. */
+export async function forgetUser(targets: readonly Target[], user: string, say: Say): Promise<Outcome<ExitCode>> {
+  const outcomes = await Promise.all(
+    targets.map((target) =>
+      tryWith<Erasure>(target, async (opened) => ({ ok: true, value: await opened.forgetUser(user, 'forgotten by a person') })),
+    ),
+  );
+  const failed = outcomes.find((outcome) => !outcome.ok);
+  if (failed !== undefined) return failed;
+  const results = outcomes.flatMap((outcome) => (outcome.ok ? [outcome.value] : []));
+  const [erased, sameText] = [results.flatMap((each) => each.erased), results.flatMap((each) => each.sameText)];
+  const kept = results.flatMap((each) => each.kept);
+  say({ schema: 'skein.memory-user-forgotten.v1', erased, kept, sameText }, () => [
+    `forgot ${plural(erased.length, 'memory', 'memories')} of this user; their messages, state and outputs are not erased`,
+    ...sameText.map((id) => `${id} is a common memory with the same text: skein memory forget ${id}`),
+    ...kept.map(keptLine),
+  ]);
+  return done(kept.length === 0 ? 0 : 1);
+}
+
 export function runLine(run: string): string {
   return `the transcripts and records of run ${run} may quote what was erased, and cannot be edited: skein runs drop ${run}`;
 }

@@ -37,6 +37,12 @@ export function documentOf(engram: Engram): Document {
   return { tokens, length: terms.length };
 }
 
+/** Equal for the memories of one conversation, and null for others: lines that name their speaker, episodes, or what has a tag for it. */
+export function conversationOf({ text, type, tags }: Engram): string | null {
+  const declared = tags.find((tag) => tag.startsWith('conversation:'));
+  return declared ?? (type === 'episodic' || LABEL.test(text) ? JSON.stringify(tags.toSorted()) : null);
+}
+
 /** Changes whenever the memory has to be indexed again. */
 export function fingerprintOf(engram: Engram): number {
   return crc32([searchableText(engram), engram.author, engram.changed, ...marksOf(engram)].join('\n')) | 0;

@@ -166,7 +166,7 @@ export class IndexFile {
   /** Rewrites the terms without those of removed memories. Returns false if another connection kept the old pages in the log. */
   scrub(): boolean {
     this.#longTerms = null;
-    this.#database.exec("INSERT INTO words (words) VALUES ('optimize')");
+    this.#database.exec("INSERT INTO words (words) VALUES ('optimize'); VACUUM");
     return this.#database.prepare('PRAGMA wal_checkpoint(TRUNCATE)').get()!['busy'] === 0;
   }
 

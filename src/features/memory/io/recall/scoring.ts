@@ -1,7 +1,9 @@
 /**
- * Orders the memories that match a query. Context (neighbouring memories, author and time) changes the order but never adds a
+ * Orders the memories that match a query. Context (neighbours in a conversation, author and time) changes the order but never adds a
  * memory that has none of the keywords, and never lifts one above a memory that has them all.
  */
+import type { memory } from '../../../../core/contracts/index.ts';
+import { conversationOf } from './document.ts';
 import { type Entry, type IndexFile, serialOf } from './index-file.ts';
 import { type Match, type Matches, placeOf } from './matches.ts';
 
@@ -41,8 +43,11 @@ export class Ranking {
   readonly #rows: number[] = [];
   readonly #required: number;
   readonly #entries = new Map<string, Entry | null>();
+  readonly #read: (id: string) => memory.EngramRecord | null;
+  readonly #conversations = new Map<string, string | null>();
 
-  constructor(file: IndexFile, matches: Matches) {
+  constructor(file: IndexFile, matches: Matches, read: (id: string) => memory.EngramRecord | null) {
+    this.#read = read;
     this.#file = file;
     this.#matches = matches;
     this.#rarest = matches.matches.toSorted((a, b) => b.rarity - a.rarity).slice(0, CONTEXT_KEYWORDS_MAX);
@@ -124,7 +129,7 @@ export class Ranking {
   }
 
   #context(entry: Entry): number {
-    const neighbours = this.#neighbours(entry).filter(([{ row }]) => this.#own[serialOf(row)]! > 0);
+    const neighbours = this.#neighbours(entry);
     if (neighbours.length === 0) return 0;
     let sum = 0;
     for (const { rows, scores } of this.#rarest) {
@@ -135,12 +140,23 @@ export class Ranking {
     return sum;
   }
 
+  /** Only those that have a keyword. */
   #neighbours(entry: Entry): readonly (readonly [Entry, number])[] {
     return NEIGHBOURS.flatMap(([distance, share]) => {
       const other = this.#entries.get(idAt(entry.id, distance)) ?? null;
       const isNear = other !== null && other.content !== entry.content && Math.abs(other.changed - entry.changed) <= NEIGHBOUR_MS;
-      return isNear ? [[other, share] as const] : [];
+      if (!isNear || !(this.#own[serialOf(other.row)]! > 0)) return [];
+      const conversation = this.#conversationOf(entry);
+      return conversation !== null && conversation === this.#conversationOf(other) ? [[other, share] as const] : [];
     });
+  }
+
+  #conversationOf({ id }: Entry): string | null {
+    if (!this.#conversations.has(id)) {
+      const engram = this.#read(id);
+      this.#conversations.set(id, engram && conversationOf(engram));
+    }
+    return this.#conversations.get(id)!;
   }
 
   #loadNeighbours(entries: readonly Entry[]): void {

@@ -28,8 +28,19 @@ interface WordResult extends Explained {
 
 export async function recall(index: MemoryIndex, search: memory.RecallSearch, similar?: Similar): Promise<memory.Recalled> {
   const { text = '', limit = 20 } = search.request;
-  const near = similar === undefined || text.trim() === '' ? null : await askSimilar(similar, text, search.scopes, limit);
+  const isSemantic = similar !== undefined && text.trim() !== '';
+  const near = isSemantic ? await askSimilar(similar, text, search.scopes, limit, await filterOf(index, search)) : null;
   return index.read((file) => new Search(index, file, search).run(near ?? { ids: [], gaps: [] }));
+}
+
+/** Whether a memory passes the request's filters. The index answers for tags, which exclude the most, without reading a record. */
+async function filterOf(index: MemoryIndex, search: memory.RecallSearch): Promise<(id: string) => boolean> {
+  const { tags } = search.request;
+  const withTags = (file: IndexFile): readonly Entry[] =>
+    file.entriesAt(file.rows(`${markedWith('tag', tags!)} AND ${markedWith('scope', search.scopes)}`));
+  const tagged = tags === undefined ? null : new Set((await index.read(withTags)).map(({ id }) => id));
+  const selection = new Selection(search);
+  return (id) => tagged?.has(id) !== false && selection.pick([index.engram(id)], false) !== null;
 }
 
 class Search {
@@ -50,7 +61,7 @@ class Search {
     const { request, scopes, now } = this.#search;
     const { text = '', limit = 20, hops = 0, tags } = request;
     const matches = findMatches(this.#file, { text, scopes, tags, now });
-    const ranking = matches === null ? null : new Ranking(this.#file, matches);
+    const ranking = matches === null ? null : new Ranking(this.#file, matches, (id) => this.#index.engram(id));
     const byWords = this.#select(ranking, near.ids.length === 0 ? limit : Math.max(limit, FUSED_MIN));
     const isCut = this.#read >= READ_MAX && byWords.length < limit;
     const coverage = byWords[0] === undefined ? 0 : (ranking?.coverageAt(byWords[0].row) ?? 0);
@@ -151,14 +162,14 @@ class Search {
   *#linksOf(engrams: readonly memory.EngramRecord[]): Generator<readonly [memory.EngramRecord, string], void> {
     for (const { text, links } of engrams) {
       for (const { kind, to } of links) {
-        const target = this.#index.engram(to);
+        const target = this.#tagged(to);
         if (target !== null) yield [target, `is pointed to by "${clipped(text, 60)}" (${kind})`];
       }
     }
     const texts = new Map(engrams.map(({ id, text }) => [id, text]));
     const rows = this.#file.rows(`${markedWith('link', [...texts.keys()])} AND ${markedWith('scope', this.#search.scopes)}`);
     for (const { id } of this.#file.entriesAt(rows.slice(-LINKED_MAX).toReversed())) {
-      const source = this.#index.engram(id);
+      const source = this.#tagged(id);
       const link = source?.links.find(({ to }) => texts.has(to));
       if (link !== undefined) yield [source!, `points to "${clipped(texts.get(link.to)!, 60)}" (${link.kind})`];
     }

@@ -6,9 +6,14 @@ import { clipped } from './explain.ts';
 export interface Similar {
   /**
    * Returns the ids of memories in these scopes, the most similar first, optionally with `gaps` to pass on to the caller. If it
-   * rejects, recall matches words only and says so.
+   * rejects, recall matches words only and says so. `accepts` tells whether a memory passes the request's filters.
    */
-  near(text: string, scopes: readonly string[], limit: number): Promise<readonly string[] | SimilarResult>;
+  near(
+    text: string,
+    scopes: readonly string[],
+    limit: number,
+    accepts: (id: string) => boolean,
+  ): Promise<readonly string[] | SimilarResult>;
 }
 
 /** The result of a semantic search that has something to report. */
@@ -27,9 +32,10 @@ export async function askSimilar(
   text: string,
   scopes: readonly string[],
   limit: number,
+  accepts: (id: string) => boolean = () => true,
 ): Promise<SimilarResult> {
   try {
-    const answer: unknown = await similar.near(text, scopes, limit);
+    const answer: unknown = await similar.near(text, scopes, limit, accepts);
     const { ids, gaps = [] } = (Array.isArray(answer) ? { ids: answer } : (answer ?? {})) as Partial<Record<string, unknown>>;
     if (!Array.isArray(ids) || !Array.isArray(gaps)) throw new TypeError('near() must return a list of ids');
     return { ids: ids.filter((id): id is string => typeof id === 'string').slice(0, IDS_MAX), gaps: gaps.map(String) };

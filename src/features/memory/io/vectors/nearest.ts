@@ -13,12 +13,13 @@ export interface Hit {
 
 const distances = new WeakMap<VectorFile, Promise<string>>();
 
-/** The `limit` most similar memories of `scopes`, best first. */
+/** The `limit` most similar memories of `scopes` that are accepted, best first. */
 export async function nearest(
   file: VectorFile,
   query: Vector,
   scopes: readonly string[],
   limit: number,
+  accepts: (id: string) => boolean = () => true,
 ): Promise<readonly Hit[]> {
   if (!distances.has(file)) distances.set(file, distanceExpression(file));
   const distance = await distances.get(file)!;
@@ -42,7 +43,10 @@ export async function nearest(
       const id = row['id'] as string;
       closest.set(id, Math.min(closest.get(id) ?? 1, row['distance'] as number));
     }
-    best = [...closest].toSorted((a, b) => a[1] - b[1]).slice(0, limit);
+    const accepted = new Set(best.map(([id]) => id));
+    best = [];
+    for (const hit of [...closest].toSorted((a, b) => a[1] - b[1]))
+      if ((accepted.has(hit[0]) || accepts(hit[0])) && best.push(hit) === limit) break;
     after = last;
     // oxlint-disable-next-line no-await-in-loop -- yields to the event loop
     await setImmediate();

@@ -8,7 +8,7 @@ import { EmbeddingError } from './providers.ts';
 import type { Tracker } from './tracker.ts';
 import type { Vector } from './vector.ts';
 
-const CANDIDATES = 200; // more than any limit, because filters and duplicates remove some
+const CANDIDATES = 200; // more than any limit, because duplicates are merged
 const SHARE_OF_BEST = 0.5; // a memory with less of the best similarity would only fill the result
 const PAUSE_TIMEOUTS = 2; // after a timeout, recalls do not wait for the provider for this many times as long
 const WARNING_EVERY_MS = 600_000;
@@ -53,7 +53,7 @@ export class SemanticIndex implements Similar {
   }
 
   /** The memories of `scopes` that are most similar to `text`, best first. It never rejects: a failure is a gap. */
-  async near(text: string, scopes: readonly string[]): Promise<SimilarResult> {
+  async near(text: string, scopes: readonly string[], _?: number, accepts?: (id: string) => boolean): Promise<SimilarResult> {
     if (this.#pause !== null && performance.now() < this.#pause.until) return keywordsOnly(this.#pause.error);
     const { timeoutMs } = this.#embedder.options;
     const deadline = performance.now() + timeoutMs;
@@ -61,7 +61,7 @@ export class SemanticIndex implements Similar {
       const query = await this.#embedder.within(timeoutMs, this.#closed, (signal) => this.#embedQuery(text, signal));
       await this.#catchUp(deadline - performance.now());
       const { file } = this.#tracker;
-      const hits = await nearest(file, query, scopes, CANDIDATES);
+      const hits = await nearest(file, query, scopes, CANDIDATES, accepts);
       const ids = hits.filter(({ similarity }) => similarity >= hits[0]!.similarity * SHARE_OF_BEST).map(({ id }) => id);
       return { ids, gaps: this.#gaps(file.count('pending', scopes), file.count('rejected', scopes)) };
     } catch (error) {

@@ -1,0 +1,27 @@
+/** The end user of a message: named by a field of its contract, or else inherited from the message that caused it. */
+import { canonicalJson, getField } from '../../../core/kernel/index.ts';
+import { type Contract, type Envelope, userKey } from '../../../core/protocol/index.ts';
+import type { FlowMessage } from './speech.ts';
+
+const SESSION_PREFIX = 'user:';
+
+/** A message that leaves its user's field empty gets a user of its own, so that it cannot write to the common memory by mistake. */
+export function withUser(message: FlowMessage, { user: field }: Pick<Contract, 'user'>): FlowMessage {
+  if (field === undefined) return message;
+  const given = getField(message.data, field) ?? '';
+  if (given === '') return { ...message, user: message.user ?? `anonymous-${message.correlation}` };
+  return { ...message, user: userKey(typeof given === 'string' ? given : canonicalJson(given)) };
+}
+
+export function userOf({ user }: { readonly user?: string | undefined }): Pick<FlowMessage, 'user'> {
+  return user === undefined ? {} : { user };
+}
+
+/** Where a message passes through the host, as a gated message or a dead letter, its user travels in the envelope's `session`. */
+export function userSession({ user }: { readonly user?: string | undefined }): string {
+  return user === undefined ? '' : SESSION_PREFIX + JSON.stringify(user);
+}
+
+export function userIn({ session }: Envelope): Pick<FlowMessage, 'user'> {
+  return session.startsWith(SESSION_PREFIX) ? { user: JSON.parse(session.slice(SESSION_PREFIX.length)) as string } : {};
+}

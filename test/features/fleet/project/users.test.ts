@@ -1,0 +1,83 @@
+import { readdirSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { describe, expect, it } from 'vitest';
+import { agent, defineContract, fleet, Type } from '../../../../src/fleet.ts';
+import { simulateFleet } from '../../../../src/testing.ts';
+import { embeddedPlace, runCli } from '../places.ts';
+import { CONTRACTS, desk, userTests } from '../users.ts';
+
+const { Say, Ask, Plain } = CONTRACTS;
+const logsWith = (home, text) =>
+  readdirSync(home, { recursive: true, withFileTypes: true })
+    .filter((one) => one.isFile() && !one.name.includes('.db'))
+    .filter((one) => readFileSync(join(one.parentPath, one.name)).includes(text))
+    .map(({ name }) => name);
+
+describe('the end users of an embedded fleet', () => {
+  userTests(embeddedPlace);
+
+  it('are kept apart in a simulation too', () =>
+    simulateFleet(desk(), {}, async (app) => {
+      await app.call(Say, { who: 'ann', text: 'a secret' });
+      await app.settled();
+      const ask = (who) => app.call(Ask, { who, text: 'secret' });
+      expect([await ask('ann'), await ask('bob')]).toEqual([['a secret'], []]);
+    }));
+
+  it('need a field that exists and is not encrypted', () => {
+    const schema = Type.Object({ who: Type.String() });
+    expect(() => defineContract('a', schema, { user: 'whom' })).toThrow('whom is not a field');
+    expect(() => defineContract('a', schema, { user: 'who', encrypted: ['who'] })).toThrow('identifies the user');
+  });
+});
+
+describe('the memory of a fleet without users', () => {
+  const open = async () => {
+    const reader = agent('reader', { offers: [Plain] }, ({ learn, recall }, ctx) =>
+      learn ? ctx.learn(learn) : ctx.recall(recall),
+    );
+    const app = await (await embeddedPlace()).open(fleet({ name: 'desk', agents: [reader] }));
+    const learn = (request) => app.call(Plain, { learn: request }).then(() => app.settled());
+    return { learn, recall: (request) => app.call(Plain, { recall: request }) };
+  };
+
+  it('keeps what is learned for an instance to that instance', async () => {
+    const { learn, recall } = await open();
+    await learn({ text: 'my diagnosis', instance: 'ann' });
+    expect([await recall({ text: 'diagnosis', instance: 'ann' }), await recall({ text: 'diagnosis' })]).toMatchObject([
+      { length: 1 },
+      [],
+    ]);
+  });
+
+  it('shows no rival value that a filter by tags excludes', async () => {
+    const { learn, recall } = await open();
+    const diet = (object, tag) => learn({ text: `diet is ${object}`, subject: 'diet', relation: 'is', object, tags: [tag] });
+    await diet('halal', 'ann');
+    await diet('vegan', 'bob');
+    expect(await recall({ text: 'diet', tags: ['bob'] })).toMatchObject([{ values: ['vegan: diet is vegan'] }]);
+    expect(await recall({ text: 'diet' })).toMatchObject([{ values: { length: 2 } }, { values: { length: 2 } }]);
+  });
+});
+
+describe('the policy log', () => {
+  const quiet = (options) => fleet({ name: 'desk', agents: [agent('a', { offers: [Plain] }, () => null)], ...options });
+
+  it('loses a message when that is pruned', async () => {
+    const app = await (await embeddedPlace()).open(quiet());
+    await app.call(Plain, { text: 'Quixobar' });
+    await expect.poll(() => logsWith(app.home, 'Quixobar')).toEqual(['decisions.jsonl']);
+    await app.close();
+    await runCli(['prune', '--older-than', '1h', '--home', app.home]);
+    expect(logsWith(app.home, 'Quixobar')).toEqual(['decisions.jsonl']);
+    const pruned = () => runCli(['prune', '--older-than', '1s', '--home', app.home]).then(() => logsWith(app.home, 'Quixobar'));
+    await expect.poll(pruned, { interval: 500 }).toEqual([]);
+  });
+
+  it('loses a message after the retention period', async () => {
+    const app = await (await embeddedPlace()).open(quiet({ retention: { maxAgeMs: 2000 } }));
+    await app.call(Plain, { text: 'Quixobar' });
+    await expect.poll(() => logsWith(app.home, 'Quixobar')).toEqual(['decisions.jsonl']);
+    await expect.poll(() => logsWith(app.home, 'Quixobar')).toEqual([]);
+  });
+});

@@ -1,0 +1,112 @@
+// End users, for any place of a fleet.
+import { expect, it } from 'vitest';
+import { agent, defineContract, fleet, NonRetryableError, Type } from '../../../src/fleet.ts';
+
+const loose = Type.Object(
+  { who: Type.Optional(Type.Unknown()), text: Type.Optional(Type.String()) },
+  { additionalProperties: true },
+);
+const Say = defineContract('say', loose, { user: 'who' });
+const Ask = defineContract('ask', loose, { user: 'who' });
+const Plain = defineContract('plain', loose);
+const Relay = defineContract('relay', loose, { user: 'who' });
+const [Called, Emitted, Started] = ['called', 'emitted', 'started'].map((name) => defineContract(name, loose));
+const Gated = defineContract('gated', loose, { risk: 'gated' });
+const Other = defineContract('other', loose, { user: 'who' });
+
+const LONG = 'x'.repeat(2000);
+export const USERS = [
+  'ann',
+  'Ann',
+  'auth0',
+  'auth0|123',
+  'josé@example.com',
+  '李 雷',
+  'a/b',
+  '\ud800',
+  '\ud801',
+  `${LONG}1`,
+  `${LONG}2`,
+];
+
+export function desk() {
+  const writer = agent('writer', { offers: [Say, Plain] }, ({ text, how }, ctx) => ctx.learn({ text, ...how }));
+  const reader = agent('reader', { offers: [Ask], maxAttempts: 1 }, async ({ text, how }, ctx) =>
+    (await ctx.recall({ text, ...how })).map((one) => one.text),
+  );
+  return fleet({ name: 'desk', agents: [writer, reader] });
+}
+
+/** `newPlace` resolves with a place from `places.ts`. */
+export function userTests(newPlace) {
+  it('each user recalls their own memories and the common ones, until they are forgotten', async () => {
+    const app = await (await newPlace()).open(desk());
+    await app.call(Plain, { text: 'the secret of the shop is no secret' });
+    await app.call(Say, { who: 'ann', text: 'a secret for everybody', how: { scope: 'universal' } });
+    await app.call(Say, { text: 'the secret of nobody' });
+    await Promise.all(USERS.map((who, i) => app.call(Say, { who, text: `secret ${i}`, padding: i % 2 ? '' : LONG.repeat(40) })));
+    await app.settled();
+    const common = ['a secret for everybody', 'the secret of the shop is no secret'];
+    const recalled = async (who) => new Set(await app.call(Ask, { who, text: 'secret', how: { hops: 2 } }));
+    for (const [i, who] of USERS.entries()) expect(await recalled(who)).toEqual(new Set([...common, `secret ${i}`]));
+    for (const who of [undefined, '', 'stranger']) expect(await recalled(who)).toEqual(new Set(common));
+
+    const memory = await app.memory();
+    for (const who of ['auth0', `${LONG}1`]) {
+      expect(await memory.forgetUser(who)).toMatchObject({ erased: { length: 1 }, kept: [] });
+      expect(await recalled(who)).toEqual(new Set(common));
+    }
+    expect(memory.engrams({ user: 'auth0|123' })).toMatchObject([{ text: 'secret 3' }]);
+    await expect(app.call(Ask, { who: 'ann', text: 'secret', how: { instance: 'a' } })).rejects.toThrow('end user');
+  });
+
+  it('the user follows calls, emits, gated emits and detached children, unless their contract names another', async () => {
+    const seen = [];
+    const relay = agent('relay', { offers: [Relay], outputs: [Emitted, Gated, Other] }, async ({ text }, ctx) => {
+      await ctx.callAll(Called, [{ text }, { text }]);
+      await ctx.start(Started, { text });
+      for (const contract of [Emitted, Gated, Other]) ctx.emit(contract, { text });
+      ctx.emit(Other, { text: `${text} for`, who: 7 });
+    });
+    const last = agent('last', { offers: [Called, Started], inputs: [Emitted, Gated, Other] }, ({ text }, ctx) => {
+      seen.push([text, ctx.message.user]);
+    });
+    const app = await (
+      await newPlace()
+    ).open(fleet({ name: 'relays', agents: [relay, last], rules: [{ kind: 'message', name: Gated.type }] }));
+    const users = ['ann', '李 "雷"', 'bob'];
+    await Promise.all(users.map((who) => app.call(Relay, { who, text: who })));
+    await expect.poll(() => seen).toHaveLength(users.length * 7);
+    expect(seen).toEqual(seen.map(([text]) => [text, text.endsWith(' for') ? '7' : text]));
+  });
+
+  it('a retried dead letter keeps its user', async () => {
+    const seen = [];
+    const relay = agent('relay', { offers: [Relay], outputs: [Emitted] }, (_, ctx) => ctx.emit(Emitted, {}));
+    const last = agent('last', { inputs: [Emitted] }, async (_, ctx) => {
+      await ctx.step('first', () => null);
+      if (seen.push(ctx.message.user) < 3) throw new NonRetryableError('not yet');
+    });
+    const app = await (await newPlace()).open(fleet({ name: 'letters', agents: [relay, last] }));
+    await app.call(Relay, { who: 'ann' });
+    for (const [i, how] of [{}, { restart: true }].entries()) {
+      await expect.poll(() => seen).toHaveLength(i + 1);
+      await app.settled();
+      await app.retry((await app.deadLetters())[0].key, how);
+    }
+    await expect.poll(() => seen).toEqual(['ann', 'ann', 'ann']);
+  });
+
+  it('perKey without a key limits each user', async () => {
+    const perKey = { rateLimit: { max: 1, perMs: 3_600_000 } };
+    const relay = agent('relay', { offers: [Relay] }, (_, ctx) => ctx.call(Called, {}));
+    const last = agent('last', { offers: [Called], perKey }, (_, ctx) => ctx.message.user);
+    const app = await (await newPlace()).open(fleet({ name: 'limits', agents: [relay, last] }));
+    expect(await app.call(Relay, { who: 'ann' })).toBe('ann');
+    const { id } = await app.send(Relay, { who: 'ann' });
+    expect(await app.call(Relay, { who: 'bob' })).toBe('bob');
+    await expect(app.result(id, { timeoutMs: 300 })).rejects.toThrow('300');
+  });
+}
+
+export const CONTRACTS = { Say, Ask, Plain };

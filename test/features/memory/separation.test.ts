@@ -1,0 +1,143 @@
+// What keeps the memories of different people apart, and what becomes of a fact that changes.
+import { readdirSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { describe, expect, it, onTestFinished } from 'vitest';
+import { openMemory } from '../../../src/memory.ts';
+import { newHome } from '../fleet/running-fleets.ts';
+
+async function open(options = {}) {
+  const home = options.home ?? newHome();
+  const memory = await openMemory({ home, ...options });
+  onTestFinished(() => memory.close());
+  const texts = async (request, caller?) => (await memory.recall(request, caller)).found.map(({ text }) => text);
+  return { home, memory, texts };
+}
+
+it('any instance id finds its own memory only, also after an export and an import', async () => {
+  const [first, second] = [await open(), await open()];
+  const ids = ['plain', 'auth0', 'auth0|123', 'josé@example.com', 'Ann Lee', '李'];
+  for (const instance of ids) await first.memory.learn({ text: `secret of ${instance}`, scope: 'instance', instance });
+  const path = join(newHome(), 'all.jsonl');
+  await first.memory.export(path);
+  await second.memory.import(path);
+  const hashed = first.memory.engrams().flatMap(({ scope }) => /~\w+$/.exec(scope) ?? []);
+  expect(hashed).toHaveLength(4);
+  for (const { texts } of [first, second]) {
+    for (const instance of ids) expect(await texts({ text: 'secret', instance })).toEqual([`secret of ${instance}`]);
+    for (const instance of hashed) expect(await texts({ text: 'secret', instance })).toEqual([]);
+  }
+});
+
+it('no link, conflict, context or export crosses users', async () => {
+  const { memory, texts } = await open();
+  const links = [{ kind: 'about', to: await memory.learn({ text: 'the kettle', scope: 'universal' }) }];
+  for (const [user, object] of Object.entries({ ann: 'halal', bob: 'vegan' }))
+    await memory.learn({ text: `kettle owner, ${object}`, subject: 'diet', relation: 'is', object, links }, { user });
+  expect(new Set(await texts({ text: 'kettle', hops: 3 }, { user: 'bob' }))).toEqual(
+    new Set(['the kettle', 'kettle owner, vegan']),
+  );
+  expect(await texts({ text: 'kettle', hops: 3 })).toEqual(['the kettle']);
+  expect(JSON.stringify(await memory.buildContext({ text: 'kettle', tokens: 500 }, { user: 'bob' }))).toMatch(
+    /^(?!.*halal).*vegan/,
+  );
+  expect(await memory.conflicts()).toEqual([]);
+  expect(await memory.export(join(newHome(), 'all.jsonl'))).toMatchObject({ exported: 1 });
+  const [{ scope }] = memory.engrams({ user: 'ann' });
+  await expect(memory.recall({ scopes: [scope] }, { agent: 'agent:memory/other', user: 'bob' })).rejects.toThrow('may not read');
+  await expect(memory.recall({ instance: `\u0001${scope.slice('instance/~'.length)}` })).rejects.toThrow('reserved');
+  expect(() => memory.engrams({ user: undefined })).toThrow('user');
+});
+
+it('a filter by tags also applies to linked memories, and consolidation keeps different tags apart', async () => {
+  const { memory, texts } = await open();
+  const links = [{ kind: 'about', to: await memory.learn({ text: 'model K2' }) }];
+  const ofAnn = await memory.learn({ text: 'allergic to peanuts', tags: ['ann'], links });
+  for (const tag of ['bob', 'bob']) await memory.learn({ text: 'allergic to peanuts', tags: [tag], links });
+  await memory.learn({ text: 'card 4242', tags: ['ann'], links });
+  expect(await texts({ text: 'allergic', tags: ['bob'], hops: 2 })).toEqual(['allergic to peanuts']);
+  await memory.consolidate();
+  await expect
+    .poll(() => memory.engrams().filter(({ archived }) => archived))
+    .toMatchObject([{ tags: ['bob'] }, { tags: ['bob'] }]);
+  await memory.forget([ofAnn]);
+  expect(await texts({ text: 'allergic', tags: ['bob'] })).toEqual(['allergic to peanuts']);
+});
+
+it('filters apply before the nearest vectors are chosen', async () => {
+  const doEmbed = async ({ values }) => ({ embeddings: values.map((text) => (text.includes('van') ? [0.8, 0.6] : [1, 0])) });
+  const { memory, texts } = await open({ embeddings: { provider: 'mock', modelId: 'two', doEmbed } });
+  await Promise.all(Array.from({ length: 250 }, (_, i) => memory.learn({ text: `car ${i}`, tags: [`user ${i}`] })));
+  await memory.learn({ text: 'a van', tags: ['ann'], type: 'procedural' });
+  await memory.embed();
+  for (const filter of [{ tags: ['ann'] }, { types: ['procedural'] }])
+    expect(await texts({ text: 'automobile', ...filter })).toEqual(['a van']);
+});
+
+it.each([
+  ['unrelated facts', {}, false],
+  ['a declared conversation', { tags: ['conversation:7'] }, true],
+])('neighbours lend their words only in a conversation: %s', async (_, how, isLent) => {
+  const { memory, texts } = await open();
+  const filler = Array.from({ length: 40 }, (__, i) => `room ${i} is booked on weekdays`);
+  const single = [
+    'an invoice is due within thirty days',
+    'the printer vendor sends a calendar',
+    'the jam in the kitchen is apricot',
+  ];
+  for (const text of ['the invoice printer is in the basement', ...filler, ...single]) await memory.learn({ text, ...how });
+  expect(single.includes((await texts({ text: 'invoice printer jam' }))[0])).toBe(isLent);
+});
+
+describe('a later value of a fact', () => {
+  const fact = (object, validFrom, more = {}) => ({
+    text: `works at ${object}`,
+    subject: 'cy',
+    relation: 'is',
+    object,
+    validFrom,
+    ...more,
+  });
+
+  it('ends the earlier one in any order of learning, until it is erased', async () => {
+    const { home, memory } = await open();
+    const last = await memory.learn(fact('Initech', 3000));
+    for (const one of [fact('Acme', 1000), fact('Globex', 2000)]) await memory.learn(one);
+    expect(await memory.conflicts()).toEqual([]);
+    await memory.close();
+    const again = await open({ home });
+    const at = (validAt) => again.texts({ text: 'works', validAt });
+    expect(await Promise.all([1999, 2000, 9000].map(at))).toEqual([['works at Acme'], ['works at Globex'], ['works at Initech']]);
+    await again.memory.erase(last);
+    expect(await at(9000)).toEqual(['works at Globex']);
+  });
+
+  it('is a conflict if it has another author or other tags', async () => {
+    for (const [more, caller] of [
+      [{}, { agent: 'agent:memory/other' }],
+      [{ tags: ['bob'] }, {}],
+    ]) {
+      const { memory } = await open();
+      await memory.learn(fact('Acme', 1000, { scope: 'universal' }));
+      await memory.learn(fact('Globex', 2000, { scope: 'universal', ...more }), caller);
+      expect(await memory.conflicts()).toHaveLength(1);
+    }
+  });
+});
+
+it('redaction removes every form of an IPv6 address, and leaves times and paths', async () => {
+  const { memory } = await open();
+  const id = await memory.learn({ text: 'from 2001:db8::8a2e:370:7334, fe80::1ff:fe23, ::1 and 2001:DB8:: at 9:30 in std::vec' });
+  const { text } = memory.get(await memory.promote(id, 'universal', { personal: true }));
+  expect(text).toBe('from [redacted], [redacted], [redacted] and [redacted] at 9:30 in std::vec');
+});
+
+it('no file keeps erased text, also after SQLite has moved rows between pages', async () => {
+  const { home, memory } = await open();
+  const textOf = (i) => `${i % 2 === 0 ? 'quixobar' : 'ordinary'}${i} ${'note '.repeat((i * 37) % 160)}`;
+  const ids = await Promise.all(Array.from({ length: 1200 }, (_, i) => memory.learn({ text: textOf(i) })));
+  await memory.forget(ids.filter((_, i) => i % 2 === 0));
+  await memory.close();
+  const files = readdirSync(home, { recursive: true, withFileTypes: true }).filter((one) => one.isFile());
+  const bytes = Buffer.concat(files.map(({ parentPath, name }) => readFileSync(join(parentPath, name))));
+  expect([bytes.includes('ordinary1 '), bytes.includes('quixobar')]).toEqual([true, false]);
+});
