@@ -140,7 +140,15 @@ export { threadFlags } from './thread-flags.ts';
 export { CheckpointCheck, type DueCheckpoint } from './store/checkpoint-check.ts';
 export { LedgerPruning } from './store/prune-ledger.ts';
 export { retryAfterMs } from './retry-after.ts';
-export { aRetention, type Retention, awaitPruning, ledgerLengthOf, LIVE_BLOB_AGE_MS_MIN, hostPruner, keepExpiring } from './store/retention.ts';
+export {
+  aRetention,
+  type Retention,
+  awaitPruning,
+  ledgerLengthOf,
+  LIVE_BLOB_AGE_MS_MIN,
+  hostPruner,
+  keepExpiring,
+} from './store/retention.ts';
 export { primitives } from './halt/register.ts';
 export { fromHistory, SqliteHistory, onPruneThread, commitsOf } from './store/history.ts';
 export { type SweptBlobs, blobNamesIn } from './store/prune-blobs.ts';

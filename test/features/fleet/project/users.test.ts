@@ -36,7 +36,7 @@ describe('the memory of a fleet without users', () => {
     const reader = agent('reader', { offers: [Plain] }, ({ learn, recall }, ctx) =>
       learn ? ctx.learn(learn) : ctx.recall(recall),
     );
-    const app = await (await embeddedPlace()).open(fleet({ name: 'desk', agents: [reader] }));
+    const app = await embeddedPlace().open(fleet({ name: 'desk', agents: [reader] }));
     const learn = (request) => app.call(Plain, { learn: request }).then(() => app.settled());
     return { learn, recall: (request) => app.call(Plain, { recall: request }) };
   };
@@ -64,7 +64,7 @@ describe('the policy log', () => {
   const quiet = (options) => fleet({ name: 'desk', agents: [agent('a', { offers: [Plain] }, () => null)], ...options });
 
   it('loses a message when that is pruned', async () => {
-    const app = await (await embeddedPlace()).open(quiet());
+    const app = await embeddedPlace().open(quiet());
     await app.call(Plain, { text: 'Quixobar' });
     await expect.poll(() => logsWith(app.home, 'Quixobar')).toEqual(['decisions.jsonl']);
     await app.close();
@@ -75,7 +75,7 @@ describe('the policy log', () => {
   });
 
   it('loses a message after the retention period', async () => {
-    const app = await (await embeddedPlace()).open(quiet({ retention: { maxAgeMs: 2000 } }));
+    const app = await embeddedPlace().open(quiet({ retention: { maxAgeMs: 2000 } }));
     await app.call(Plain, { text: 'Quixobar' });
     await expect.poll(() => logsWith(app.home, 'Quixobar')).toEqual(['decisions.jsonl']);
     await expect.poll(() => logsWith(app.home, 'Quixobar')).toEqual([]);
