@@ -108,7 +108,7 @@ async function moveToBlob(blobs: Blobs, { value, what, contract }: Payload): Pro
   const { kept, moved } = isFields(value) ? split(value, fields, { left: KEPT_CHARS_MAX }) : { kept: {}, moved: value };
   if (!fits(kept, INLINE_CHARS_MAX))
     throw new InvalidDataError(
-      `the ordering or idempotency key or the user of ${what} exceeds the limit of ${INLINE_CHARS_MAX} characters`,
+      `the user, ordering or idempotency key of ${what} exceeds the limit of ${INLINE_CHARS_MAX} characters`,
     );
   const { sha256, bytes } = await blobs.put(canonicalJson(moved));
   return { ...kept, [BLOB_FIELD]: { sha256, bytes } };

@@ -55,7 +55,8 @@ describe('context', () => {
   });
 
   it('ranks a reply by the entry before it, unless hours lie between them', async () => {
-    const log = sequence(['why is the importer slow', 'the fix was an index on orders', 'a', 'b', 'c', 'a fix for the logo']);
+    const lines = ['why is the importer slow', 'the fix was an index on orders', 'a', 'b', 'c', 'a fix for the logo'];
+    const log = sequence(lines.map((line) => `Ann: ${line}`));
     const rank = async (engrams) => texts(await searchIn(engrams)({ text: 'importer fix' })).filter((text) => /fix/.test(text));
     expect(await rank(log)).toEqual([log[1]!.text, log[5]!.text]);
     expect(await rank(log.with(0, { ...log[0]!, changed: NOW - 9 * HOUR }))).toEqual([log[5]!.text, log[1]!.text]);
