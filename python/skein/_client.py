@@ -163,7 +163,7 @@ class Client:
         """
         path = f"{self._message(id)}/signals/{_segment(name)}"
         try:
-            self._post_once(path, present(data=data), _key_for(None, key), {})
+            self._post_once(path, present(data=data), str(uuid.uuid4()) if key is None else key, {})
         except ApiError as error:
             if error.code != "not-open":
                 raise

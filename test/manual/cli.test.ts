@@ -77,7 +77,7 @@ test('a2a.md: a client sends a task and receives the patch', async () => {
 test('troubleshooting.md: doctor exits with 0 in a repository, and each quoted message is in the source', async () => {
   const { code, stdout } = await repository().run(blockOf(blocksOf('docs/troubleshooting.md'), { language: 'sh' }));
   expect([code, JSON.parse(stdout).fit]).toEqual([0, true]);
-  const sources = globSync('src/**/*.ts', { cwd: fileURLToPath(new URL('../..', import.meta.url)) });
+  const sources = globSync(['src/**/*.ts', 'tools/pack/*.cjs'], { cwd: fileURLToPath(new URL('../..', import.meta.url)) });
   const source = sources
     .filter((path) => !path.endsWith('.test.ts'))
     .map(textOf)

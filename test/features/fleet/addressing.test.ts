@@ -84,8 +84,15 @@ describe('under crashes and failed commits', () => {
       return id;
     });
     const perKey = { key: 'user', concurrency: 1, rateLimit: { max: 1, perMs: 60_000 } };
-    const child = agent('child', { offers: [Ask], perKey }, async (_, ctx) => (await ctx.currentTime(), ctx.now));
+    // After a crash before its first stored operation, an attempt runs again with a later `now`.
+    const firstRuns = new Map();
+    const child = agent('child', { offers: [Ask], perKey }, async ({ n }, ctx) => {
+      if (!firstRuns.has(n)) firstRuns.set(n, ctx.now);
+      await ctx.currentTime();
+      return firstRuns.get(n);
+    });
     await simulateFleet(shop([parent, child]), options, async (app) => {
+      firstRuns.clear();
       const from = app.now;
       const ids = await Promise.all(range(6).map((n) => app.call(Job, { n })));
       const times = await Promise.all(ids.map((id) => app.result(id)));
