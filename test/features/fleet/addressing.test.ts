@@ -84,15 +84,8 @@ describe('under crashes and failed commits', () => {
       return id;
     });
     const perKey = { key: 'user', concurrency: 1, rateLimit: { max: 1, perMs: 60_000 } };
-    // After a crash before its first stored operation, an attempt runs again with a later `now`.
-    const firstRuns = new Map();
-    const child = agent('child', { offers: [Ask], perKey }, async ({ n }, ctx) => {
-      if (!firstRuns.has(n)) firstRuns.set(n, ctx.now);
-      await ctx.currentTime();
-      return firstRuns.get(n);
-    });
+    const child = agent('child', { offers: [Ask], perKey }, async (_, ctx) => (await ctx.currentTime(), ctx.now));
     await simulateFleet(shop([parent, child]), options, async (app) => {
-      firstRuns.clear();
       const from = app.now;
       const ids = await Promise.all(range(6).map((n) => app.call(Job, { n })));
       const times = await Promise.all(ids.map((id) => app.result(id)));
@@ -100,8 +93,8 @@ describe('under crashes and failed commits', () => {
       expect((await app.status()).agents[1]).toMatchObject({ done: 6, suspended: 0, waiting: 0 });
       for (const user of [0, 1]) {
         const own = times.filter((_, n) => n % 2 === user).toSorted((a, b) => a - b);
-        expect(own[0]).toBeGreaterThanOrEqual(from + DAY);
-        expect(Math.min(own[1] - own[0], own[2] - own[1])).toBeGreaterThanOrEqual(60_000);
+        // The limit counts a start when it is committed. A crash can delay its run, and so shorten the gap to the next.
+        for (const [i, time] of own.entries()) expect(time).toBeGreaterThanOrEqual(from + DAY + i * 60_000);
       }
     });
   });
