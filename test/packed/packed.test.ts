@@ -177,12 +177,13 @@ describe('in the project of an application', () => {
   it('the types report mistakes with contracts, and accept valid uses', async ({ annotate }) => {
     await annotate('runs the compiler');
     const cwd = project('types');
+    writeFileSync(join(cwd, 'package.json'), '{ "type": "module" }');
     symlinkSync(join(MODULES, 'zod'), join(cwd, 'node_modules/zod'));
-    copyFileSync(new URL('../public-api/types/mistakes.ts', import.meta.url), join(cwd, 'mistakes.mts'));
+    copyFileSync(new URL('../public-api/types/mistakes.ts', import.meta.url), join(cwd, 'mistakes.ts'));
     const terms = ['--strict', '--noEmit', '--skipLibCheck', '--target', 'es2024', '--module', 'nodenext', '--typeRoots', TYPES];
-    const { stdout } = spawnSync(TSC, ['--ignoreConfig', ...terms, '--types', 'node', 'mistakes.mts'], { cwd });
-    const lines = readFileSync(join(cwd, 'mistakes.mts'), 'utf8').split('\n');
-    const marked = lines.flatMap((line, i) => (line.includes('// Mistake:') ? `mistakes.mts(${i + 2},` : []));
+    const { stdout } = spawnSync(TSC, ['--ignoreConfig', ...terms, '--types', 'node', 'mistakes.ts'], { cwd });
+    const lines = readFileSync(join(cwd, 'mistakes.ts'), 'utf8').split('\n');
+    const marked = lines.flatMap((line, i) => (line.includes('// Mistake:') ? `mistakes.ts(${i + 2},` : []));
     expect([...new Set(String(stdout).match(/^\S+\(\d+,/gm))], String(stdout)).toEqual(marked);
   });
 
