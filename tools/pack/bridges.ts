@@ -34,6 +34,9 @@ const bridging: Plugin = {
       const file = `./${relative('.', resolve(resolveDir, path))}`;
       return WITH_APPLICATION.test(file) ? null : { path: file, namespace: 'installed' };
     });
+    bundler.onLoad({ filter: /openai-agents.sdk\.js$/ }, () => ({
+      contents: "import * as loaded from '@openai/agents';\nexport const sdk = () => loaded;",
+    }));
     bundler.onLoad({ filter: /./, namespace: 'installed' }, async ({ path }) => {
       const names = Object.keys((await import(resolve(path))) as object);
       return { contents: `import load from './load.cjs';\nexport const { ${names.join(', ')} } = load('${path}');` };

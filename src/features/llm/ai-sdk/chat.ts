@@ -1,10 +1,11 @@
 /** A chat agent that runs the AI SDK's tool loop. */
-import { type ModelMessage, ToolLoopAgent, type ToolLoopAgentSettings, type ToolSet } from 'ai';
+import type { ModelMessage, ToolLoopAgentSettings, ToolSet } from 'ai';
 import { checkArgument, InvalidOptionError } from '../../../core/kernel/index.ts';
 import { asFinal } from '../../flow/failures.ts';
 import { type ChatAgent, type ChatLimits, defineChat, type PerTurn } from '../chat/turns.ts';
 import { DURABLE_RULES, type DurableOptions } from '../durable-calls.ts';
 import { durable, someSettings } from './durable.ts';
+import { sdk } from './sdk.ts';
 
 /**
  * Defines an agent that holds conversations, from the settings of a `ToolLoopAgent`. Each turn runs as with `durable`. The history is
@@ -20,6 +21,7 @@ export function chatAgent<Tools extends ToolSet = {}>(
   options: DurableOptions & ChatLimits = {},
 ): ChatAgent {
   if (typeof settings !== 'function') checkArgument('chatAgent', 'settings', settings, someSettings);
+  const { ToolLoopAgent } = sdk();
   return defineChat<ModelMessage, DurableOptions>(name, options, {
     rules: DURABLE_RULES,
     item: (role, content) => ({ role, content }),

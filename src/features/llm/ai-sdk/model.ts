@@ -1,7 +1,8 @@
 /** An AI SDK model whose calls are steps. A step streams from the provider, and stores the whole response without its request. */
-import { gateway, type LanguageModel, simulateStreamingMiddleware, wrapLanguageModel } from 'ai';
+import type { LanguageModel, wrapLanguageModel } from 'ai';
 import { messageOf } from '../../../core/kernel/index.ts';
 import type { DurableCalls, ModelAttempt } from '../durable-calls.ts';
+import { sdk } from './sdk.ts';
 
 type Model = ReturnType<typeof wrapLanguageModel>;
 type Params = Parameters<Model['doGenerate']>[0];
@@ -29,8 +30,8 @@ export function durableModel(calls: DurableCalls, given: LanguageModel): Languag
         };
       },
     });
-  const model = typeof given === 'string' ? (globalThis.AI_SDK_DEFAULT_PROVIDER ?? gateway).languageModel(given) : given;
-  return wrapLanguageModel({ model, middleware: [simulateStreamingMiddleware(), { wrapGenerate }] });
+  const model = typeof given === 'string' ? (globalThis.AI_SDK_DEFAULT_PROVIDER ?? sdk().gateway).languageModel(given) : given;
+  return sdk().wrapLanguageModel({ model, middleware: [sdk().simulateStreamingMiddleware(), { wrapGenerate }] });
 }
 
 async function readWhole(model: Model, params: Params, attempt: ModelAttempt): Promise<Output> {

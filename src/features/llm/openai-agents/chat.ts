@@ -1,8 +1,9 @@
 /** A chat agent that runs an agent of the OpenAI Agents SDK. */
-import { type AgentInputItem, assistant, user } from '@openai/agents';
+import type { AgentInputItem } from '@openai/agents';
 import { checkArgument } from '../../../core/kernel/index.ts';
 import { type ChatAgent, type ChatLimits, defineChat, type PerTurn } from '../chat/turns.ts';
 import { anSdkAgent, type AnyAgent, durableRun, type DurableRunOptions, RUN_RULES } from './durable-run.ts';
+import { sdk } from './sdk.ts';
 
 /**
  * Defines an agent that holds conversations, from an `Agent` of the SDK. Each turn starts at that agent and runs as with `durableRun`.
@@ -14,6 +15,7 @@ import { anSdkAgent, type AnyAgent, durableRun, type DurableRunOptions, RUN_RULE
  */
 export function chatAgent(name: string, agent: PerTurn<AnyAgent>, options: DurableRunOptions & ChatLimits = {}): ChatAgent {
   if (typeof agent !== 'function') checkArgument('chatAgent', 'agent', agent, anSdkAgent);
+  const { assistant, user } = sdk();
   return defineChat<AgentInputItem, DurableRunOptions>(name, options, {
     rules: RUN_RULES,
     item: (role, text) => (role === 'user' ? user(text) : assistant(text)),

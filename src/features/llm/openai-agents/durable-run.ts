@@ -2,21 +2,12 @@
  * Runs an agent of the OpenAI Agents SDK durably. Every tool call interrupts the SDK's run, is authorized, and continues as approved or
  * rejected. The application's agents are not changed: the run uses objects that inherit from them.
  */
-import {
-  type Agent,
-  type AgentInputItem,
-  type FunctionTool,
-  type Model,
-  type RunConfig,
-  Runner,
-  type RunResult,
-  type RunToolApprovalItem,
-  type Tool,
-} from '@openai/agents';
+import type { Agent, AgentInputItem, FunctionTool, Model, RunConfig, RunResult, RunToolApprovalItem, Tool } from '@openai/agents';
 import { checkArgument, checkOptions, InvalidOptionError, is, type OptionRule } from '../../../core/kernel/index.ts';
 import { asFinal } from '../../flow/failures.ts';
 import { DURABLE_RULES, DurableCalls, type DurableContext, type DurableOptions } from '../durable-calls.ts';
 import { durableModel } from './model.ts';
+import { sdk } from './sdk.ts';
 
 // oxlint-disable-next-line typescript/no-explicit-any -- the SDK's own bound for an agent with any context and output
 export type AnyAgent = Agent<any, any>;
@@ -104,6 +95,7 @@ export async function durableRun<A extends AnyAgent>(
     return wrapped;
   };
 
+  const { Runner } = sdk();
   const { modelProvider } = new Runner(config).config;
   const runner = new Runner({
     tracingDisabled: true,

@@ -1,6 +1,7 @@
 /** A model of the OpenAI Agents SDK whose calls are steps. A step streams from the provider, and stores the response's items. */
-import { type Model, type ModelRequest, type ModelResponse, Usage } from '@openai/agents';
+import type { Model, ModelRequest, ModelResponse } from '@openai/agents';
 import type { DurableCalls, ModelAttempt } from '../durable-calls.ts';
+import { sdk } from './sdk.ts';
 
 type Response = Pick<ModelResponse, 'output' | 'responseId'> & { readonly usage: object };
 
@@ -12,6 +13,7 @@ interface RawEvent {
 }
 
 export function durableModel(calls: DurableCalls, model: Model, name: string): Model {
+  const { Usage } = sdk();
   return {
     supportsPromptModelSelection: model.supportsPromptModelSelection === true,
     async getResponse(request) {
