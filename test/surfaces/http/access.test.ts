@@ -108,6 +108,8 @@ test('roles come from groups, verified addresses and subjects', () => {
     ['1', [{ 'realm.roles': 'ops' }], 'sub:1', ['operator']],
     ['1', [{ realm: null }, { realm: { roles: 'devops' } }], 'sub:1', []],
     ['1', [{ email, email_verified: 'false' }], 'sub:1', []],
+    ['1', [{ email, xms_edov: true, realm: { roles: ['ops'] } }], 'kim@example.com', ['operator', 'approver']],
+    ['1', [{ email, xms_edov: false }], 'sub:1', []],
     ['1', [{ email }, { email_verified: true }], 'sub:1', []],
     ['1', [{ email: '\u212Aim@example.com', email_verified: true }], '%e2%84%aaim@example.com', []],
     ['1', [{ email: 'token:ci@example.com', email_verified: true }], 'sub:1', []],

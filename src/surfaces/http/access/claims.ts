@@ -22,7 +22,9 @@ export function personOf(
   return { name: recordedName(email ?? `sub:${subject}`), roles, how: 'oidc' };
 }
 
-function verifiedEmail({ email, email_verified: verified }: Claims): string | null {
+/** Microsoft Entra ID sends `xms_edov` in place of the standard claim. */
+function verifiedEmail({ email, email_verified: standard, xms_edov: ofEntra }: Claims): string | null {
+  const verified = standard ?? (ofEntra === '1' || ofEntra);
   // Some providers send the flag as text. With a colon, an address could pass for `token:NAME`.
   if ((verified !== true && verified !== 'true') || typeof email !== 'string' || !/^[^:]+@[^:]+$/.test(email)) return null;
   return email.replaceAll(/[A-Z]/g, (letter) => letter.toLowerCase()); // Unicode's rules would turn the Kelvin sign into k
