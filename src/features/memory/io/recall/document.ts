@@ -6,9 +6,8 @@ import { termsOf } from './terms.ts';
 
 type Engram = memory.EngramRecord;
 
-/** Starts a term that occurs at least `FREQUENT_COUNT` times in one memory. The index stores no other frequencies. */
-export const FREQUENT = '=';
-export const FREQUENT_COUNT = 3;
+/** The index knows only which of these counts a term reaches in a memory. */
+export const FREQUENCIES: readonly number[] = [2, 3, 4, 6, 10];
 /** Starts a term that says whose memory it is or what it is about. */
 export const TOPIC = '^';
 /** The speaker of a transcript line or the heading of a note: `Ann: ...`, `postgres: ...`. */
@@ -30,11 +29,16 @@ export function documentOf(engram: Engram): Document {
   const counts = new Map<string, number>();
   for (const term of terms) counts.set(term, (counts.get(term) ?? 0) + 1);
   const tokens = new Set([...counts.keys(), ...marksOf(engram)]);
-  for (const [term, count] of counts) if (count >= FREQUENT_COUNT) tokens.add(FREQUENT + term);
+  for (const [term, count] of counts) for (const least of FREQUENCIES) if (count >= least) tokens.add(repeated(term, least));
   const author = engram.author.slice(engram.author.indexOf('/') + 1);
   for (const term of termsOf(`${author}\n${engram.subject ?? ''}\n${LABEL.exec(engram.text)?.[0] ?? ''}`))
     tokens.add(TOPIC + term);
   return { tokens, length: terms.length };
+}
+
+/** The token of the memories that have a term at least `count` times. */
+export function repeated(term: string, count: number): string {
+  return `=${count}=${term}`;
 }
 
 /** Equal for the memories of one conversation, and null for others: lines that name their speaker, episodes, or what has a tag for it. */

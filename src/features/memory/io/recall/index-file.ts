@@ -9,7 +9,7 @@ import { checkFileFormat, NewerFormatError } from '../../../../runtime/embedded/
 import { contentOf, documentOf, fingerprintOf } from './document.ts';
 import { LONG } from './terms.ts';
 
-const LAYOUT = 4; // an older file is rebuilt, a newer one refused
+const LAYOUT = 5; // an older file is rebuilt, a newer one refused
 export const LENGTH_CLASSES = 16;
 const CLASSES_PER_DOUBLING = 1.4;
 const ENTRY = 'SELECT entry.row, entry.id, content, changed FROM';

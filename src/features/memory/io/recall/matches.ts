@@ -1,13 +1,15 @@
 /** Looks up the keywords of a query and weighs each occurrence by BM25. */
 import { compoundsWith, splitCompound } from './compounds.ts';
-import { FREQUENT, FREQUENT_COUNT, hourMark, markOf, TOPIC } from './document.ts';
+import { FREQUENCIES, hourMark, markOf, repeated, TOPIC } from './document.ts';
 import { anyOf, type Corpus, type IndexFile, LENGTH_CLASSES, lengthOf } from './index-file.ts';
 import { isStopWord, type Keyword, keywordsOf, plainKeyword } from './keywords.ts';
 import { type Period, periodOf } from './periods.ts';
 import { termOf } from './terms.ts';
 
 const K1 = 1.2;
-const B = 0.4; // memories are short, and a longer one usually says more
+/** Among short memories a longer one usually says more. Among documents it is more often wordy, as BM25's usual value assumes. */
+const [B_SHORT, B_LONG] = [0.4, 0.75];
+const [SHORT_TERMS, LONG_TERMS] = [40, 120];
 const COMPOUND_WEIGHT = 0.4;
 const FALLBACK_WEIGHT = 0.7;
 /** Keywords for which compounds and topics are looked up too. A longer query has enough exact matches. */
@@ -110,8 +112,10 @@ class Lookup {
     const { text, word, forms, fallback = [], isPhrase = false } = keyword;
     const lists = forms.map((form) => ({ rows: this.#rows(form.match), weight: form.weight, count: 1 }));
     const exact = lists[0]!.rows;
-    if (word !== undefined && exact.length > 0) {
-      lists.push({ rows: this.#rows(anyOf([FREQUENT + termOf(word)])), weight: 1, count: FREQUENT_COUNT });
+    for (const count of word === undefined || exact.length === 0 ? [] : FREQUENCIES) {
+      const rows = this.#rows(anyOf([repeated(termOf(word!), count)]));
+      if (rows.length === 0) break;
+      lists.push({ rows, weight: 1, count });
     }
     const compounds = word !== undefined && isExpanded ? compoundsWith(word, this.#file.longTerms) : [];
     if (compounds.length > 0) lists.push({ rows: this.#rows(anyOf(compounds)), weight: COMPOUND_WEIGHT, count: 1 });
@@ -143,8 +147,10 @@ class Lookup {
   }
 
   #postings(rows: readonly number[], weight: number, count: number): Postings {
+    const { averageLength } = this.#corpus;
+    const b = B_SHORT + (B_LONG - B_SHORT) * Math.min(1, Math.max(0, (averageLength - SHORT_TERMS) / (LONG_TERMS - SHORT_TERMS)));
     const byLength = Array.from({ length: LENGTH_CLASSES }, (_, row) => {
-      const norm = 1 - B + (B * lengthOf(row)) / this.#corpus.averageLength;
+      const norm = 1 - b + (b * lengthOf(row)) / averageLength;
       return (weight * count * (K1 + 1)) / (count + K1 * norm);
     });
     return { rows, scores: rows.map((row) => byLength[row % LENGTH_CLASSES]!) };
