@@ -7,7 +7,7 @@ import { SOAK } from './test/seeds.ts';
 // For workers and for every process that a test starts; where Node itself keeps what `enableCompileCache` compiled.
 process.env.NODE_COMPILE_CACHE ??= join(tmpdir(), 'node-compile-cache');
 // A developer's own endpoint must not receive the tests' memories.
-for (const name of Object.keys(process.env)) if (name.startsWith('SKEIN_EMBEDDINGS_')) delete process.env[name];
+for (const name of Object.keys(process.env)) if (/^SKEIN_(?:EMBEDDINGS_|RERANKER)/.test(name)) delete process.env[name];
 
 /** Not in a plain `npm test`: mostly whole runs, many processes or real waits. CI runs them, and so does `npm test -- <path>`. */
 const SLOW = [

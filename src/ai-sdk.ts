@@ -3,6 +3,7 @@
 // # AI SDK
 export { durable, type ModelSettings } from './features/llm/ai-sdk/durable.ts';
 export { chatAgent } from './features/llm/ai-sdk/chat.ts';
+export { learnFacts, type LearnFactsOptions } from './features/llm/ai-sdk/facts.ts';
 
 // # Models and chats
 export {

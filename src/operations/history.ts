@@ -1,9 +1,10 @@
 /** The recorded history of a deployment: verifying, explaining, searching and pruning it. */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
-import { SkeinError } from '../core/kernel/index.ts';
+import { InvalidOptionError, SkeinError } from '../core/kernel/index.ts';
 import type { MessageHistory, MessagePosition } from '../features/fleet/index.ts';
 import type * as Fleets from '../features/fleet/index.ts';
+import type { MessageProof } from '../features/fleet/inspect/proof.ts';
 import { ProblemError } from '../platform/problem.ts';
 import type { Deployment, StoredFleet } from './deployment.ts';
 import { type Deployments, withDeployment } from './deployments.ts';
@@ -44,6 +45,8 @@ export async function verifyEverything(deployments: Deployments): Promise<Combin
         ledgers.push({ name, sound, entries, witnessed, finding });
       findings.push(...all.findings);
       unchecked.push(...unreached.map(({ problem }) => problem));
+      if (witnesses !== undefined && all.ledgers.some(({ sound, journal }) => sound && journal === undefined))
+        unchecked.push("the journal and the records were not checked without the fleet's key");
       if (uncheckedBlobs > 0) unchecked.push(`${uncheckedBlobs} encrypted blobs were not checked without the fleet's key`);
       if (witnesses?.every(({ problem }) => problem !== null) === true)
         unchecked.push('no witness was reached, so a ledger that was rewritten in the database is not detected');
@@ -102,4 +105,20 @@ export async function readTimeline(
   if (history !== null) return { history, encrypted: outline.encrypted ?? [] };
   const what = `${outline.name} has no record of a message with the id or idempotency key "${id}"; it may have been pruned`;
   throw new SkeinError('not-found', [what, ...source.unread].join('; '));
+}
+
+/** Without `fleet`, exactly one must have the message. */
+export async function proveHistory(deployment: Deployment, fleet: string | null, id: string): Promise<MessageProof> {
+  const { proveMessage } = await import('../features/fleet/inspect/proof.ts');
+  const names = fleet === null ? (await deployment.flows()).flows.map(({ name }) => name) : [fleet];
+  const proofs = await Promise.all(
+    names.map(async (name) => {
+      const { source, outline } = await requireFleet(deployment, name);
+      return (await proveMessage(source, outline, id)) ?? [];
+    }),
+  );
+  const [proof, another] = proofs.flat();
+  if (another !== undefined) throw new InvalidOptionError(`several fleets have a message "${id}": pass --fleet`);
+  if (proof !== undefined) return proof;
+  throw new SkeinError('not-found', `no message has the id or idempotency key "${id}"; it may have been erased or pruned`);
 }

@@ -18,7 +18,7 @@ export {
   planHalt,
   thaw,
 } from './halts.ts';
-export { type CombinedVerification, listLedgers, pruneHistory, readTimeline, requireFleet } from './history.ts';
+export { type CombinedVerification, listLedgers, pruneHistory, readTimeline, requireFleet, proveHistory } from './history.ts';
 export { searchMessages, verifyEverything } from './history.ts';
 export { FLOW_HOST, fleetOfHost } from './host-names.ts';
 export { type ClusterSettings, findCluster, type Location, namesRun, openDirectory } from './location.ts';
@@ -38,3 +38,5 @@ export type { Explained, StoredApprovals, Verification } from './types.ts';
 export type { TicketStatus } from './watch/messages.ts';
 export { removeTokens, sourcesOf } from './watch/sources.ts';
 export { WATCH_DEFAULTS, watchFleet, type WatchOptions, withinRateLimits } from './watch/watch-fleet.ts';
+export { isObjectUrl, uploading, downloading, getObject, putObject } from './object-storage.ts';
+export { withUsers } from './users.ts';

@@ -1,10 +1,14 @@
 /** Where a host keeps its data if not in its own directory. */
 import type { Journal, Ledger, Store } from '../core/ports/index.ts';
 import type { Blobs } from '../runtime/embedded/index.ts';
+import type { ErasableStore } from '../runtime/embedded/store/erasable.ts';
 import type { HostCommands } from './host-commands.ts';
 
 export interface HostBackend {
   readonly blobs: Blobs;
+  /** Its payloads must not be written to the state directory in plain text. */
+  readonly isEncrypted: boolean;
+  erasable(realm: string, host: string): Promise<ErasableStore>;
   store(host: {
     readonly realm: string;
     readonly host: string;

@@ -15,6 +15,7 @@ import type {
   StoredRecord,
 } from '../core/ports/index.ts';
 import type { Contract, Envelope, Spoken } from '../core/protocol/index.ts';
+import type { ErasableStore } from '../runtime/embedded/store/erasable.ts';
 import type { Member } from './membership.ts';
 
 /** A running host. */
@@ -48,6 +49,8 @@ export interface OpenHost {
   readonly alerts: readonly Alert[];
   /** @internal Passes requests of running activities to their actor, and resolves once they are durably handled. */
   readonly submit?: (room: string, requests: readonly LocalRequest[]) => Promise<unknown>;
+  /** @internal Its store, for erasing a user. */
+  readonly erasable?: () => Promise<ErasableStore>;
   /** @internal Raises the alert for a failing store. */
   readonly reportStorageFailure?: (error: Error) => void;
   /** This host's membership of the realm, or `null` for a host without peers. */

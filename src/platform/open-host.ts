@@ -30,6 +30,7 @@ import type {
   Telemetry,
 } from '../core/ports/index.ts';
 import { checking, type Contract, findUnsayable, isToken, subjectOf } from '../core/protocol/index.ts';
+import { makePrivate } from '../runtime/embedded/home.ts';
 import {
   committedAt,
   direct,
@@ -56,6 +57,8 @@ import {
   unsealed,
   witnessOf,
 } from '../runtime/embedded/index.ts';
+import { isEncrypted } from '../runtime/embedded/store/encryption.ts';
+import { sqliteErasable } from '../runtime/embedded/store/erasable.ts';
 import { hostPruner, keepExpiring } from '../runtime/embedded/store/retention.ts';
 import { hostId } from './host-address.ts';
 import { AutomaticHalts } from './halt/automatic-halts.ts';
@@ -167,7 +170,8 @@ export async function openHost(options: HostOptions): Promise<OpenHost> {
     const address = `host:${realm}/${id}`;
     const directory = plan.directory ?? join(home, 'hosts', id);
     if (plan.home !== undefined) makeHome(home);
-    mkdirSync(directory, { recursive: true });
+    mkdirSync(directory, { recursive: true, mode: 0o700 });
+    if (plan.directory === undefined) makePrivate(directory);
     const path = join(directory, 'store.db');
     const keys = keysOf(plan.passphrase, directory, id);
     const seal = plan.seal ?? ((file: SqliteStore): Store => (keys === null ? file : new SealedStore(file, keys, segmentOf)));
@@ -231,7 +235,8 @@ export async function openHost(options: HostOptions): Promise<OpenHost> {
     const hostHalts = new HostHalts();
     const places = member === null ? null : registerDirectory(member.register);
     halt.onRecord(() => void soon(() => rules.look()));
-    const gate = gateOf(plan, home, address, contracts, rules.observe);
+    const isSecret = keys !== null || (backend?.isEncrypted ?? isEncrypted(directory));
+    const gate = gateOf(plan, new PolicyFiles(home, !isSecret), address, contracts, rules.observe);
     let reportStorageFailure: (error: Error) => void = () => {}; // until there are alerts
     const host: Host = new Host({
       realm,
@@ -387,6 +392,7 @@ export async function openHost(options: HostOptions): Promise<OpenHost> {
         return alerts.firing;
       },
       submit: (room, requests) => calls.submit(room, requests),
+      erasable: async () => backend?.erasable(realm, id) ?? sqliteErasable(path, store as SqliteStore),
       reportStorageFailure: (error) => reportStorageFailure(new Error(messageOf(error))),
       member,
       close() {
@@ -443,15 +449,15 @@ function permitOf({ permit }: HostOptions): Permit {
 }
 
 function gateOf(
-  { rules = [], policy, passphrase }: HostOptions,
-  home: string,
+  { rules = [], policy }: HostOptions,
+  files: PolicyFiles,
   address: string,
   spoken: () => readonly Contract[],
   breached: (seen: Observed) => void,
 ): Gate {
   const own = ruleGate(rules.map((rule) => ({ principal: `${address}/*`, verdict: 'allow', reason: 'own-work', ...rule })));
   if (policy !== undefined) return policy === null ? own : policy(own);
-  const opened = gateInForce(new PolicyFiles(home, passphrase === undefined), own, spoken, breached);
+  const opened = gateInForce(files, own, spoken, breached);
   if (!opened.ok) throw new CannotStart(opened.problem);
   return opened.value;
 }

@@ -90,6 +90,8 @@ export const SECTIONS: readonly Section[] = [
       ['SKEIN_MEMORY_NEW_KEY', 'The new passphrase for `skein memory rekey`', 'unchanged'],
       ['SKEIN_EMBEDDINGS_URL', 'Base URL of an OpenAI-compatible embeddings API, which turns on semantic recall', 'off'],
       ['SKEIN_EMBEDDINGS_MODEL', 'The embedding model at that URL'],
+      ['SKEIN_EMBEDDINGS_LOCAL', 'A local embedding model instead: `true`, a name on the model hub, or a folder', 'off'],
+      ['SKEIN_RERANKER', 'A local reranking model, in the same forms', 'off'],
       ['SKEIN_EMBEDDINGS_KEY', 'Bearer token for that URL', 'none'],
       ['SKEIN_EMBEDDINGS_TIMEOUT_MS', 'How long a recall waits for the embedding of its query', '5000'],
       ['SKEIN_EMBEDDINGS_QUERY_PREFIX', 'Text that the model expects before a query', 'none'],

@@ -117,9 +117,9 @@ const doors: Rule = {
 /** Programs and threads that start often, and how many files of ours each may load before it begins. */
 const STARTS: Readonly<Record<string, number>> = {
   'src/surfaces/cli/process.ts': 18, // every call of skein
-  'src/operations/repo/open.ts': 146, // whatever asks about runs: status, verify, halt
+  'src/operations/repo/open.ts': 152, // whatever asks about runs: status, verify, halt
   'src/runtime/embedded/warden/main.ts': 53,
-  'src/runtime/embedded/store/commit-thread.ts': 52,
+  'src/runtime/embedded/store/commit-thread.ts': 58,
   'src/features/run/pure-functions.ts': 30,
 };
 

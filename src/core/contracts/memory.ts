@@ -143,6 +143,8 @@ const Revise = Type.Object(
   { id: EngramId, instance, text: Type.Optional(Text), document: Document, ...fact, ...assertion },
   closed,
 );
+/** The fields of a memory that a revision replaces. */
+export type Revision = Omit<Static<typeof Revise>, 'id'>;
 const Refine = Type.Object({ skill: EngramId, instance, text: Text, ...assertion }, closed);
 const Tried = Type.Object({ skill: EngramId, instance, succeeded: Type.Boolean() }, closed);
 const One = Type.Object({ id: EngramId, instance, reason: Type.Optional(Text) }, closed);

@@ -56,7 +56,7 @@ export {
   ledgerNodes,
   type LedgerPlace,
 } from './ledger.ts';
-export { type Crypto, type KeyPair } from './crypto.ts';
+export type { Crypto, KeyPair } from './crypto.ts';
 export {
   DEPTH_MAX,
   FRAME_BYTES_MAX,
@@ -212,4 +212,4 @@ export { metricHeader } from './metric-help.ts';
 export { type TaskReading, READINGS } from './task-readings.ts';
 export { abortsWork, HALT_MODES, haltedState, type HaltMode, type WorkPhase } from './halt-levels.ts';
 export { described } from './described.ts';
-export { userKey } from './user-key.ts';
+export { userKey, userHash, looksShortened, SHORTENED_ID } from './user-key.ts';

@@ -11,3 +11,15 @@ export function userKey(id: string): string {
     ? id
     : `${Array.from(id.slice(0, 64)).slice(0, 32).join('')}…${sha256Hex(json)}`;
 }
+
+export function looksShortened(id: string): boolean {
+  return SHORTENED.test(id);
+}
+
+/** Stands for a `userKey` in names and indexes. It hashes JSON, because UTF-8 would make all lone surrogates equal. */
+export function userHash(key: string): string {
+  return sha256Hex(JSON.stringify(key)).slice(0, 40);
+}
+
+/** The error for such an id if nothing is stored under it. */
+export const SHORTENED_ID = 'nothing is stored for this id, which looks like a shortened ctx.message.user: pass the whole id';

@@ -5,6 +5,7 @@ import type { FlagStore } from './flags/store.ts';
 import type { MeshService, MeshServiceOptions } from './mesh/service.ts';
 import type { OutputLog } from './subscriptions.ts';
 import type { FleetDefinition, FleetEvent, OpenFleetOptions, RunningFleet } from './types.ts';
+import type { UserMethods } from './users/types.ts';
 
 export interface BackendContext {
   readonly definition: FleetDefinition;
@@ -25,7 +26,8 @@ export interface FleetBackend {
 }
 
 export interface StartedFleet {
-  readonly methods: Omit<Flow, 'tell' | 'said' | 'drain' | 'close'> & Pick<RunningFleet, 'memory' | 'metrics' | 'readiness'>;
+  readonly methods: Omit<Flow, 'tell' | 'said' | 'drain' | 'close'> &
+    Pick<RunningFleet, 'memory' | 'metrics' | 'readiness' | keyof UserMethods>;
   readonly log: OutputLog;
   readonly flags: FlagStore;
   /** Aborts `stopping`. */

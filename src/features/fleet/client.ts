@@ -27,6 +27,8 @@ import type { FleetMesh } from './mesh/types.ts';
 import { aFleetName, stateDirectory } from './names.ts';
 import { remoteAccess } from './remote-access.ts';
 import { subscribe, type SubscribeOptions, type Subscriber } from './subscriptions.ts';
+import { remoteUsers } from './users/methods.ts';
+import type { UserMethods } from './users/types.ts';
 import type { FleetSummary, SendRequest } from './wire.ts';
 
 const RECONNECT_MS = 30_000;
@@ -44,7 +46,7 @@ export interface ConnectOptions extends Pick<ClusterOptions, 'store' | 'nats' | 
 }
 
 /** Talks to a running fleet. It holds no connection while it is idle, so it needs no closing and outlives a restart of the fleet. */
-export interface FleetClient extends FlagControl, MessageMethods {
+export interface FleetClient extends FlagControl, MessageMethods, UserMethods {
   /** The fleet's name. */
   readonly name: string;
   /** The fleet's members: coordinated actions and scatter-gather. */
@@ -140,6 +142,7 @@ export function clientOf(connection: FleetConnection, home: string | null = null
     mesh: meshOf(connection),
     ...flagControl((request) => connection.request(request)),
     ...messageMethods(access, async (file) => (await import('../flow/signer.ts')).openSigner(file, home)),
+    ...remoteUsers((request) => connection.request(request)),
     approvals: () => access.approvals(null),
     send: (contract, data, how) => send(contract, data, how, true) as never,
     call: async (contract, data, how) => client.result<never>((await send(contract, data, how, false)).id),

@@ -16,12 +16,14 @@ import { endedResults, ownId } from './results.ts';
 import { socketRequest } from './socket-request.ts';
 import type { OutputLog } from './subscriptions.ts';
 import type { FleetDefinition } from './types.ts';
+import { Jobs } from './users/jobs.ts';
+import type { ServedUsers } from './users/methods.ts';
 import { encodeError, type FleetAnswer, type FleetRequest, type FleetSummary, type SendRequest } from './wire.ts';
 
 const ANSWER_MS = 2_000; // well within the time for which a client waits
 const PAGE_CHARS = 1_000_000; // of outputs in one answer, beyond the first
 
-interface ServedFlow extends Pick<Flow, 'host' | 'status' | 'approvals' | 'send' | 'result'> {
+interface ServedFlow extends Pick<Flow, 'host' | 'status' | 'approvals' | 'send' | 'result'>, ServedUsers {
   signal(id: string, name: string, data: unknown, key: string, by: OnBehalf): Promise<boolean>;
   cancel(id: string, by: OnBehalf): Promise<boolean>;
   readonly access: MessageAccess;
@@ -36,6 +38,7 @@ export class CommandServer {
   readonly #log: OutputLog;
   readonly #mesh: MeshService;
   readonly #flags: FlagStore;
+  readonly #jobs = new Jobs();
   readonly #node: Pick<FleetSummary, 'node'>;
   /** Sends that wait for a full queue, by token. A repeat joins the first instead of queueing behind it. */
   readonly #sending = new Map<string, Promise<unknown>>();
@@ -104,6 +107,10 @@ export class CommandServer {
         return flow.host.ask(FLOW_ROOM, { ask: 'signals', id: await ownId(flow.access, request.id) });
       case 'cancel':
         return flow.cancel(request.id, request);
+      case 'forget-user':
+        return this.#jobs.answer(request, () => flow.forgetUser(request.user, request));
+      case 'export-user':
+        return this.#jobs.answer(request, () => flow.exportUser(request.user));
       case 'start':
         return log.start(request.name, request.from);
       case 'read':
@@ -137,7 +144,7 @@ export class CommandServer {
   }
 
   #sendNow(flow: ServedFlow, request: Omit<SendRequest, 'op' | 'token'>, token: string): Promise<unknown> {
-    const { type, data, key, id, attributes, delayMs, at, priority, person, traceparent = '', tracestate } = request; // the active span here is not the client's
+    const { type, data, key, id, attributes, delayMs, at, priority, person, user, traceparent = '', tracestate } = request; // the active span here is not the client's
     const { name, inputs, offers } = this.#definition;
     const contract = [...inputs, ...offers].find((one) => one.type === type);
     if (contract === undefined)
@@ -145,7 +152,7 @@ export class CommandServer {
         `${type} is not an input of the fleet ${name}, which accepts ${this.#summary().accepts.join(', ')}`,
       );
     const hasOwnKey = contract.idempotency !== 'id' && Object.hasOwn(Object(data) as object, contract.idempotency);
-    const options = { id, attributes, delayMs, at, priority, traceparent, tracestate, person };
+    const options = { id, attributes, delayMs, at, priority, traceparent, tracestate, person, user };
     const how = { ...options, key: key ?? (hasOwnKey || id !== undefined ? undefined : (request.defaultKey ?? token)) };
     return flow.send(contract, data, how);
   }

@@ -8,7 +8,7 @@ import { ClockReport, scheduleAgent } from './schedules.ts';
 import { toolAgent } from './tool-calls.ts';
 import type { ComposedFleet, FleetDefinition, FleetServices, SharedFlowOptions } from './types.ts';
 
-interface FleetParts extends Omit<FleetDefinition, 'compose' | 'open' | 'replay' | 'embeddings'> {
+interface FleetParts extends Omit<FleetDefinition, 'compose' | 'open' | 'replay' | 'memoryOptions'> {
   readonly shared: SharedFlowOptions;
 }
 

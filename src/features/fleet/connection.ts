@@ -73,7 +73,9 @@ export class FleetConnection {
   /** Rejects with the fleet's error, with the reason of `signal`, or with `ClosedError` if the fleet stays away. */
   async request<T>(request: FleetRequest, signal?: AbortSignal): Promise<T> {
     const waits =
-      'wait' in request ? request.wait : ['result', 'read', 'act'].includes('do' in request ? request.do : request.op);
+      'wait' in request
+        ? request.wait
+        : ['result', 'read', 'act', 'forget-user', 'export-user'].includes('do' in request ? request.do : request.op);
     const slots = 'poll' in request ? this.#slots.streams : waits ? this.#slots.waiting : this.#slots.quick;
     for (let lastSeen = Date.now(); ;) {
       signal?.throwIfAborted();

@@ -10,6 +10,7 @@ import { aFlag } from '../flow/flag.ts';
 import { anEmbeddings } from '../memory/embeddings.ts';
 import { FLEET_BRAND } from './brand.ts';
 import { composeFleet } from './compose.ts';
+import { aFleetMemory, memoryOptionsOf } from './memory-options.ts';
 import { aFleetName } from './names.ts';
 import { aSchedule, Timetable } from './schedules.ts';
 import type { FleetDefinition, FleetOptions } from './types.ts';
@@ -46,12 +47,13 @@ export function fleet(options: FleetOptions): FleetDefinition {
     keepResultsMs: DEFINITION_RULES.keepResultsMs,
     retention: aRetention,
     embeddings: anEmbeddings,
+    memory: aFleetMemory,
     rules: is.listOf(is.object),
     onOutput: is.function,
     onApproval: is.function,
     onAlert: is.function,
   });
-  const { name, agents, inputs = [], outputs = [], schedules = [], flags = [], policy, embeddings, ...shared } = options;
+  const { name, agents, inputs = [], outputs = [], schedules = [], flags = [], policy, embeddings, memory, ...shared } = options;
   const owner = `fleet ${name}`;
   const timetables = schedules.map((schedule) => new Timetable(owner, schedule));
   const plans = agents.map(({ plan }) => plan);
@@ -74,7 +76,7 @@ export function fleet(options: FleetOptions): FleetDefinition {
   const definition: FleetDefinition = {
     ...parts,
     [FLEET_BRAND]: true,
-    embeddings: () => embeddings, // a function, so that logging the definition prints no key
+    memoryOptions: () => memoryOptionsOf(memory, embeddings), // a function, so that logging the definition prints no key
     compose: (services) => composeFleet({ ...parts, shared }, services),
     open: async (how = {}) => (await import('./open.ts')).startFleet(definition, how),
     replay: async (how = {}) => (await import('./replay.ts')).replayFleet(definition, how),

@@ -1,8 +1,10 @@
 /** A fleet in one process: its host, its memory and shard if it uses them, and its schedules. */
-import { statSync } from 'node:fs';
-import { dirname } from 'node:path';
+import { existsSync, statSync } from 'node:fs';
+import { dirname, join, resolve } from 'node:path';
 import { InvalidOptionError } from '../../core/kernel/index.ts';
 import { StoreError } from '../../core/ports/store.ts';
+import { makeHome } from '../../runtime/embedded/home.ts';
+import { dataKeyOf, encryptDirectory, isEncrypted } from '../../runtime/embedded/store/encryption.ts';
 import type { Flow } from '../flow/index.ts';
 import { accessOf } from '../flow/open.ts';
 import type { BackendContext, FleetBackend } from './backend.ts';
@@ -11,6 +13,7 @@ import { serveBacklog } from './backlog/serve.ts';
 import { recordPath } from './cluster/home.ts';
 import { CLUSTER_RULES } from './cluster/options.ts';
 import { encryptedFields } from './cluster/security/fields.ts';
+import { isKeySource } from './cluster/security/options.ts';
 import { CommandServer } from './command-server.ts';
 import { findFleet } from './connection.ts';
 import { hostFlags } from './flags/store.ts';
@@ -20,40 +23,51 @@ import { FleetShard } from './fleet-shard.ts';
 import { metricsOf, readinessOf, storeFailures } from './monitoring.ts';
 import { partitionDirectory } from './names.ts';
 import { runTimetable } from './schedule-timer.ts';
-import type { OpenFleetOptions } from './types.ts';
+import type { FleetDefinition, OpenFleetOptions } from './types.ts';
+import { askOpenPartition, askOwnNode, finishErasures, userFields, userMethods } from './users/methods.ts';
+import type { Holders } from './users/types.ts';
 
 export async function embeddedBackend(context: BackendContext): Promise<FleetBackend> {
   const { definition, how, telemetry, stopping, onFailed } = context;
   const [{ name }, { home }] = [definition, how];
   refuseClusterUse(name, home, how);
-  const fields = encryptedFields(definition).join(', ');
-  if (fields !== '')
-    process.emitWarning(`the fleet ${name} stores ${fields} unencrypted: only a cluster encrypts fields`, 'SkeinWarning');
   // The flow's store would refuse too, but only after the memory has waited for its own.
   const other = await findFleet(home, name, 0).catch(() => null);
   if (other !== null) throw new StoreError('busy', `the fleet ${name} is running in process ${other.pid}`);
 
+  const directory = partitionDirectory(home, name, 0);
+  setUpEncryption(definition, home, how.security?.keySource);
   const host = new FleetHost(name, definition.outputs, stopping);
-  const memory = new FleetMemory(home, name, definition.embeddings());
+  const memory = new FleetMemory(home, name, definition.memoryOptions());
   const shard = new FleetShard(home, definition, host.client, stopping.signal);
   let opened: Flow | null = null;
   return {
     mesh: { calls: host.client, clock: how.clock },
     async start(mesh) {
       const flags = hostFlags(host.flow);
+      const queued = fileBacklog(home, name);
+      const warn = (detail: string): void => process.emitWarning(`the fleet ${name}: ${detail}`, 'SkeinWarning');
+      const holders = async (): Promise<Holders> => ({
+        partitions: [{ name: `the fleet ${name}`, ask: async (task) => askOpenPartition((await host.flow).host, task) }],
+        nodes: [{ name: `the memory of ${name}`, ask: (task) => askOwnNode({ home, directory, memories: [memory] }, task) }],
+        backlogs: [queued],
+        fields: userFields(definition),
+        isCluster: false,
+      });
+      const users = userMethods(holders);
       const backlog = Promise.all([host.flow, host.client]).then(([flow, client]) =>
         serveBacklog(definition, {
-          backlog: fileBacklog(home, name),
+          backlog: queued,
           flow,
           access: accessOf(client, () => flow.approvals()),
           submit: (input) => client.submit(input),
-          warn: (detail) => process.emitWarning(`the fleet ${name}: ${detail}`, 'SkeinWarning'),
+          warn,
           stopping: stopping.signal,
           isResponsible: () => true,
         }),
       );
-      const served = backlog.then(async (one) => ({ ...(await host.flow), ...one.served }));
-      const server = new CommandServer(definition, partitionDirectory(home, name, 0), served, host.log, mesh, flags);
+      const served = backlog.then(async (one) => ({ ...(await host.flow), ...one.served, ...users }));
+      const server = new CommandServer(definition, directory, served, host.log, mesh, flags);
       const { options, internals } = definition.compose({ memory, remote: shard, flags });
       await memory.openIfStored();
       const flow = await host.open(
@@ -63,6 +77,7 @@ export async function embeddedBackend(context: BackendContext): Promise<FleetBac
       );
       opened = flow;
       void memory.pending.sweep({ host: flow.host, stopping: stopping.signal });
+      await finishErasures(directory, holders, warn);
       await shard.serveOffers();
       for (const timetable of definition.timetables) void runTimetable(flow, timetable, stopping.signal);
       await (await backlog).start();
@@ -72,6 +87,7 @@ export async function embeddedBackend(context: BackendContext): Promise<FleetBac
         methods: {
           ...methods,
           ...(await backlog).methods,
+          ...users,
           memory: () => memory.open(),
           metrics: () => metricsOf(flow, telemetry, memory.metrics(), storeFailures(flow.host.alerts).length > 0),
           readiness: () => readinessOf(flow, home, name, stopping.signal.aborted),
@@ -89,9 +105,29 @@ export async function embeddedBackend(context: BackendContext): Promise<FleetBac
   };
 }
 
+function setUpEncryption(definition: FleetDefinition, home: string, keySource: string | undefined): void {
+  const { name } = definition;
+  const directory = partitionDirectory(home, name, 0);
+  const warn = (text: string): void => process.emitWarning(`the fleet ${name} ${text}`, 'SkeinWarning');
+  if (keySource === undefined) {
+    const fields = encryptedFields(definition).join(', ');
+    if (dataKeyOf(directory) === null && fields !== '')
+      warn(`stores ${fields} unencrypted: pass security.keySource, or set SKEIN_ENCRYPTION_KEY for skein up`);
+    return;
+  }
+  if (typeof keySource !== 'string' || !isKeySource(keySource) || keySource.startsWith('vault:'))
+    throw new InvalidOptionError(`fleet ${name}: open: the key source of an embedded fleet must be env:NAME or file:PATH`);
+  const isNew = !isEncrypted(directory) && existsSync(join(directory, 'store.db'));
+  makeHome(home);
+  encryptDirectory(directory, keySource.startsWith('file:') ? `file:${resolve(keySource.slice('file:'.length))}` : keySource);
+  if (isNew) warn('is encrypted from now on; what it has stored so far stays unencrypted');
+}
+
 /** A forgotten `store` must not start a second, empty fleet beside the cluster. */
 function refuseClusterUse(name: string, home: string, how: OpenFleetOptions): void {
-  const option = Object.keys(CLUSTER_RULES).find((key) => how[key as keyof OpenFleetOptions] !== undefined);
+  const { keySource: _, ...security } = how.security ?? {};
+  const given: Readonly<Record<string, unknown>> = { ...how, security: Object.keys(security)[0] };
+  const option = Object.keys(CLUSTER_RULES).find((key) => given[key] !== undefined);
   if (option !== undefined) throw new InvalidOptionError(`fleet ${name}: open: ${option} is for a cluster, and requires store`);
   const record = recordPath(home, name);
   if ((statSync(record, { throwIfNoEntry: false })?.size ?? 0) > 0)

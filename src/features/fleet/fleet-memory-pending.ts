@@ -4,39 +4,48 @@
  */
 import { mkdir, readFile, rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import type { memory } from '../../core/contracts/index.ts';
 import { messageOf, StorageError } from '../../core/kernel/index.ts';
 import { syncPath, writeAtomic } from '../../runtime/embedded/atomic-file.ts';
+import { dataKeyOf } from '../../runtime/embedded/store/encryption.ts';
 import { NonRetryableError } from '../flow/index.ts';
 import { pendingDirectory, pendingFiles } from '../memory/unlearned.ts';
+import { memoryHost, partitionDirectory } from './names.ts';
+import type { PendingLearn } from './recall.ts';
 import type { RequestStore, StoredRequest } from './uncommitted-learns.ts';
 
 export class PendingLearns implements RequestStore {
   readonly #directory: string;
+  readonly #fleetDirectory: string;
 
-  constructor(home: string, host: string) {
-    this.#directory = pendingDirectory(home, host);
+  constructor(home: string, fleet: string) {
+    this.#directory = pendingDirectory(home, memoryHost(fleet));
+    this.#fleetDirectory = partitionDirectory(home, fleet, 0);
   }
 
   /** Durable when it resolves. */
-  put(key: string, request: memory.LearnRequest): Promise<void> {
+  put(key: string, request: PendingLearn): Promise<void> {
     return this.#write(key, request).catch((cause: unknown) => {
       throw new StorageError(`cannot store the text to learn in ${this.#directory}: ${messageOf(cause)}`, { cause });
     });
   }
 
-  async #write(key: string, request: memory.LearnRequest): Promise<void> {
+  async #write(key: string, request: PendingLearn): Promise<void> {
     const created = await mkdir(this.#directory, { recursive: true, mode: 0o700 });
+    const json = JSON.stringify(request);
     // An earlier attempt may have committed the same key.
-    await writeAtomic(join(this.#directory, key), JSON.stringify(request), { mode: 0o600, flush: true });
+    await writeAtomic(join(this.#directory, key), dataKeyOf(this.#fleetDirectory)?.sealText(json) ?? json, {
+      mode: 0o600,
+      flush: true,
+    });
     const parent = dirname(this.#directory);
     await Promise.all([this.#directory, ...(created === undefined ? [] : [parent, dirname(parent)])].map(syncPath));
   }
 
-  async get(key: string): Promise<memory.LearnRequest> {
+  async get(key: string): Promise<PendingLearn> {
     const path = join(this.#directory, key);
     try {
-      return JSON.parse(await readFile(path, 'utf8')) as memory.LearnRequest;
+      const stored = await readFile(path, 'utf8');
+      return JSON.parse(dataKeyOf(this.#fleetDirectory)?.openText(stored) ?? stored) as PendingLearn;
     } catch (cause) {
       if ((cause as NodeJS.ErrnoException).code !== 'ENOENT') throw cause;
       throw new NonRetryableError(`the text to learn is gone: ${path} was deleted, for example with the memory`, { cause });
@@ -50,6 +59,14 @@ export class PendingLearns implements RequestStore {
   /** Includes the files that an interrupted `put` has left. */
   async list(): Promise<StoredRequest[]> {
     return (await pendingFiles(this.#directory)).map((name) => ({ key: name.split('.')[0]!, version: name }));
+  }
+
+  /** `user` is a hash. */
+  async discardOf(user: string): Promise<void> {
+    const discard = async ({ version }: StoredRequest): Promise<void> => {
+      if ((await this.get(version).catch(() => null))?.user === user) await this.remove(version);
+    };
+    await Promise.all((await this.list()).map(discard));
   }
 
   discard({ version }: StoredRequest): Promise<void> {

@@ -6,20 +6,25 @@ import { ClosedError } from '../../core/kernel/index.ts';
 import { hostId } from '../../platform/host-address.ts';
 import { NonRetryableError } from '../flow/index.ts';
 import { MemoryRefused } from '../memory/errors.ts';
-import type { Embeddings, Memory, MemoryOptions } from '../memory/index.ts';
+import type { Memory, MemoryOptions } from '../memory/index.ts';
 import { MEMORY_REALM } from '../memory/location.ts';
 import { PendingLearns } from './fleet-memory-pending.ts';
 import { memoryHost } from './names.ts';
 import type { Caller, RecallStore } from './recall.ts';
 import { SweptRequests } from './uncommitted-learns.ts';
 import { isUserScope, userScope } from '../memory/core/access.ts';
+import type { UserMemory } from './users/node-data.ts';
+
+/** For a process that opens the memory only to read or erase. */
+export const WITHOUT_MODELS = { embeddings: false, reranker: false } as const;
 
 const KEY_KEPT_MS = 12 * 3_600_000; // half of the time for which a memory deduplicates by key
 /** The memory belongs to one fleet, so `universal` means all of its agents. */
 const SHARED = { instant: 'instance', episodic: 'universal', semantic: 'universal', procedural: 'universal' } as const;
 
-export class FleetMemory implements RecallStore {
+export class FleetMemory implements RecallStore, UserMemory {
   readonly pending: SweptRequests;
+  readonly #files: PendingLearns;
   readonly #home: string;
   readonly #host: string;
   readonly #options: Partial<MemoryOptions>;
@@ -28,21 +33,36 @@ export class FleetMemory implements RecallStore {
   #memory: Memory | null = null;
   #isClosed = false;
 
-  constructor(home: string, fleet: string, embeddings?: Embeddings, options: Partial<MemoryOptions> = {}) {
-    this.#options = embeddings === undefined ? options : { ...options, embeddings };
+  constructor(home: string, fleet: string, options: Partial<MemoryOptions> = {}) {
+    this.#options = options;
     this.#home = home;
     this.#host = memoryHost(fleet);
-    this.pending = new SweptRequests(new PendingLearns(home, this.#host));
+    this.#files = new PendingLearns(home, fleet);
+    this.pending = new SweptRequests(this.#files);
   }
 
-  /** Call it before any handler runs: `read` needs an existing memory to be open. */
+  /** Call it before any handler runs: `read` needs an existing memory to be open, and a consensus group needs its votes. */
   async openIfStored(): Promise<void> {
-    if (existsSync(join(this.#home, 'hosts', hostId(MEMORY_REALM, this.#host), 'store.db'))) await this.open();
+    if (
+      this.#options.consensus !== undefined ||
+      existsSync(join(this.#home, 'hosts', hostId(MEMORY_REALM, this.#host), 'store.db'))
+    )
+      await this.open();
   }
 
   open(): Promise<Memory> {
     if (this.#isClosed) return Promise.reject(new ClosedError(`the memory ${this.#host} is closed`));
     return (this.#opening ??= this.#open());
+  }
+
+  async settled(): Promise<Memory | null> {
+    await Promise.allSettled(this.#learning);
+    await this.openIfStored();
+    return this.#opening;
+  }
+
+  discardPending(user: string): Promise<void> {
+    return this.#files.discardOf(user);
   }
 
   async search(request: memory.RecallRequest, caller: Caller): Promise<readonly string[]> {
@@ -69,7 +89,25 @@ export class FleetMemory implements RecallStore {
   learn(request: memory.LearnRequest | Promise<memory.LearnRequest>, caller: Caller, since: number): Promise<string> {
     const learning = this.#learn(request, caller, since).finally(() => this.#learning.delete(learning));
     this.#learning.add(learning);
-    return learning;
+    return this.#options.consensus === undefined ? learning : learning.then((id) => this.#agreed(id));
+  }
+
+  /** A proposal that has no quorum yet is waited for again, and one that has lost becomes a dead letter. */
+  async #agreed(id: string): Promise<string> {
+    const opened = await this.open();
+    if (opened.get(id)?.scope !== 'universal') return id;
+    const { status, detail } = await opened.agreement(id);
+    if (status === 'agreed') return id;
+    throw status === 'lost' ? new NonRetryableError(detail) : new Error(detail);
+  }
+
+  async change(id: string, revision: memory.Revision | null, { signal, ...caller }: Caller): Promise<boolean> {
+    const opened = await this.open();
+    signal.throwIfAborted();
+    return opened.change(id, revision, caller).then(
+      () => true,
+      (error: unknown) => (error instanceof MemoryRefused && error.reason === 'not-found' ? false : rethrow(error)),
+    );
   }
 
   async close(): Promise<void> {
@@ -80,7 +118,12 @@ export class FleetMemory implements RecallStore {
   async #open(): Promise<Memory> {
     try {
       const { openMemory } = await import('../memory/open.ts');
-      const options = { home: this.#home, host: this.#host, config: { defaultScopes: SHARED }, ...this.#options };
+      const options = {
+        home: this.#home,
+        host: this.#host,
+        ...this.#options,
+        config: { defaultScopes: SHARED, ...this.#options.config },
+      };
       return (this.#memory = await openMemory(options));
     } catch (error) {
       this.#opening = null;

@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { CancelledError, ClosedError, isId, messageOf } from '../../core/kernel/index.ts';
 import type { Contract } from '../../core/protocol/index.ts';
+import { userHash } from '../../core/protocol/user-key.ts';
 import { backoffMs } from '../../core/structures/retry.ts';
 import { hostId } from '../../platform/host-address.ts';
 import { InterruptedError } from '../../runtime/embedded/index.ts';
@@ -19,6 +20,7 @@ import { REMOTE_CALL_MS, type RemoteCalls } from './remote-calls.ts';
 import type { FleetDefinition } from './types.ts';
 
 const SERVED_MAX = 256; // requests of other shards in flight; each waits for a message of the flow
+const [USER_MARK, CALLER_CHARS_MAX] = ['#user=', 256];
 const [POLL_MS, RETRY_MS_MAX] = [200, 60_000];
 
 export class FleetShard implements RemoteCalls {
@@ -99,20 +101,29 @@ export class FleetShard implements RemoteCalls {
     });
   }
 
-  async #need(type: string, data: unknown, { agent, correlation, idempotencyKey, signal }: Caller): Promise<NeedAnswer> {
+  async #need(type: string, data: unknown, { agent, userKey, correlation, idempotencyKey, signal }: Caller): Promise<NeedAnswer> {
     const { capabilityOf } = await import('../shards/index.ts');
     this.#stopping.throwIfAborted();
     const shard = await this.open();
-    const options = { key: idempotencyKey, correlation, caller: agent, withinMs: REMOTE_CALL_MS };
+    const options = { key: idempotencyKey, correlation, caller: callerName(agent, userKey), withinMs: REMOTE_CALL_MS };
     return shard.need(capabilityOf({ type }), data, { ...options, signal: onlyCancellation(signal) });
   }
 
-  async #serve(contract: Contract, request: unknown, { idempotencyKey, correlation, signal }: ShardWork): Promise<unknown> {
+  async #serve(
+    contract: Contract,
+    request: unknown,
+    { idempotencyKey, correlation, caller, signal }: ShardWork,
+  ): Promise<unknown> {
     const flow = await this.#flow;
     let id: string | null = null;
     try {
       const cause = correlation !== null && isId(correlation) ? correlation : null; // `skein explain` follows it
-      ({ id } = await flow.send(contract, request, { key: `shard/${idempotencyKey}`, traceparent: '' }, cause));
+      ({ id } = await flow.send(
+        contract,
+        request,
+        { key: `shard/${idempotencyKey}`, traceparent: '', user: userOfCaller(caller) },
+        cause,
+      ));
       return await flow.result(id, signal);
     } catch (error) {
       if (id !== null && signal.reason instanceof CancelledError) await flow.cancel(id);
@@ -120,6 +131,22 @@ export class FleetShard implements RemoteCalls {
       if (error instanceof ClosedError && !signal.aborted) await once(signal, 'abort');
       throw error instanceof CancelledError ? new NonRetryableError(error.message) : error;
     }
+  }
+}
+
+/** A shard's request has no field for the user, so that follows the agent's address. An id that is too long for it is replaced by its hash. */
+function callerName(agent: string, user: string | undefined): string {
+  if (user === undefined) return agent;
+  const named = agent + USER_MARK + Buffer.from(JSON.stringify(user)).toString('base64url');
+  return named.length <= CALLER_CHARS_MAX ? named : callerName(agent, `user-${userHash(user)}`);
+}
+
+function userOfCaller(caller: string | null): string | undefined {
+  try {
+    const user: unknown = JSON.parse(Buffer.from(caller!.split(USER_MARK)[1]!, 'base64url').toString());
+    return typeof user === 'string' && user !== '' ? user : undefined;
+  } catch {
+    return undefined; // a caller without a user
   }
 }
 

@@ -7,7 +7,7 @@ export { checkCluster, type CheckClusterOptions, type ClusterCheck } from './clu
 export { checkCommit } from './cluster/commit-check.ts';
 export { type ClusterClient, connectCluster, type ConnectClusterOptions, openDatabase } from './cluster/client.ts';
 export { connectToNodes } from './cluster/fleet-connection.ts';
-export { readRecord, recordPaths } from './cluster/home.ts';
+export { readRecord, recordPaths, recordPath } from './cluster/home.ts';
 export type { ClusterLink, FleetSettings, NodeInfo } from './cluster/types.ts';
 export { connectInHome, type FleetConnection, findFleet } from './connection.ts';
 export type { ClusterEvent, ClusterOptions, Labels } from './cluster/options.ts';
@@ -18,7 +18,7 @@ export { aFleetName, partitionDirectory } from './names.ts';
 export { type Caller, fleetMemories, type RecallStore } from './recall.ts';
 export type { RemoteCalls } from './remote-calls.ts';
 export { ClockReport, type Schedule, type Timetable } from './schedules.ts';
-export { consume, type SubscribeOptions, type Subscriber } from './subscriptions.ts';
+export { consume, type SubscribeOptions, type Subscriber, type LoggedOutput } from './subscriptions.ts';
 export type { FleetDefinition, FleetEvent, FleetOptions, OpenFleetOptions, RunningFleet } from './types.ts';
 export { compareUnderFaults, type Comparison, generateInputs, type SimulatedInput } from './testing/compare.ts';
 export { readClusterApprovals, tellPartition } from './cluster/control/approvals.ts';
@@ -56,3 +56,7 @@ export { type ClientReceipt, connectQueueing, type QueueingConnection } from './
 export { remoteAccess } from './remote-access.ts';
 export { createClient, type HttpClient, type PendingApproval } from './http-client.ts';
 export type { ClientOptions } from './http-transport.ts';
+export { type MessageProof, proveMessage } from './inspect/proof.ts';
+export { remoteUsers, type ServedUsers } from './users/methods.ts';
+export { repeatStoppedErasures, withStoppedFleet } from './users/stopped.ts';
+export { checkMessageProof } from './inspect/proof-check.ts';

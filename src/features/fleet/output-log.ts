@@ -1,8 +1,8 @@
 /** The output log and the subscription cursors of a fleet in this process. */
 import { OverloadedError } from '../../core/kernel/index.ts';
-import type { Flow, FlowOutput } from '../flow/index.ts';
+import type { Flow } from '../flow/index.ts';
 import { CURSOR_ROOM, type CursorMove, MoveCursor } from './core/index.ts';
-import type { OutputLog, SubscribeOptions } from './subscriptions.ts';
+import type { LoggedOutput, OutputLog, SubscribeOptions } from './subscriptions.ts';
 
 const WAIT_MS = 1_000;
 
@@ -26,14 +26,19 @@ export class LocalOutputLog implements OutputLog {
     return after;
   }
 
-  async read(after: number, wait: boolean): Promise<readonly FlowOutput[]> {
+  async read(after: number, wait: boolean): Promise<readonly LoggedOutput[]> {
     const { promise: arrival, resolve } = Promise.withResolvers<void>();
     const timer = setTimeout(resolve, WAIT_MS);
     this.#waiting.add(resolve); // before the read, so that no output slips in between
     try {
       const page = await (await this.#flow).outputs(after);
       if (page.length === 0 && wait) await arrival;
-      return page;
+      if ((page.at(-1)?.number ?? after) === after + page.length) return page;
+      const { first } = (await (await this.#flow).status()).outputs;
+      return page.map((output, i) => ({
+        ...output,
+        follows: Math.max(page[i - 1]?.number ?? after, Math.min(first, output.number) - 1),
+      }));
     } finally {
       clearTimeout(timer);
       this.#waiting.delete(resolve);

@@ -1,9 +1,11 @@
-/** `ctx.recall` and `ctx.learn`, on top of any store of memories. */
+/** `ctx.recall`, `ctx.learn`, `ctx.revise` and `ctx.forget`, on top of any store of memories. */
 import { memory } from '../../core/contracts/index.ts';
 import { canonicalJson, sha256Hex } from '../../core/kernel/index.ts';
 import { type Contract, defineContract, Type } from '../../core/protocol/index.ts';
-import { type Agent, agent, type AgentContext, asStorageFailure } from '../flow/index.ts';
+import { userHash } from '../../core/protocol/user-key.ts';
+import { type Agent, agent, type AgentContext, asStorageFailure, NonRetryableError } from '../flow/index.ts';
 import { acceptPayload } from '../flow/payloads.ts';
+import { isUserScope } from '../memory/core/access.ts';
 
 /** On whose behalf a fleet uses its memory or another shard. */
 export interface Caller {
@@ -17,6 +19,9 @@ export interface Caller {
   readonly signal: AbortSignal;
 }
 
+/** `user` is the hash of the message's user, by which an erasure finds the request. */
+export type PendingLearn = memory.LearnRequest & { readonly user?: string };
+
 /** A fleet's memory. An error is retried unless it is a `NonRetryableError`. */
 export interface RecallStore {
   /** The ids of the best matches, best first. */
@@ -27,13 +32,15 @@ export interface RecallStore {
   catchUp?(signal: AbortSignal): Promise<void>;
   /** Stores a memory once per idempotency key and returns its id. `since` is when the agent committed it. */
   learn(request: memory.LearnRequest | Promise<memory.LearnRequest>, caller: Caller, since: number): Promise<string>;
+  /** Revises a memory, or erases it if `revision` is null. False if the caller cannot see such a memory. */
+  change(id: string, revision: memory.Revision | null, caller: Caller): Promise<boolean>;
   /** The store of one agent, if that is not this one. */
   of?(agent: string): RecallStore;
   /** Holds requests until they are learned, so that their text is not in the fleet's history. */
   readonly pending: {
     /** `item` is the key of the flow's item whose handler is about to commit it. */
-    put(key: string, request: memory.LearnRequest, item: string): Promise<void>;
-    get(key: string): Promise<memory.LearnRequest>;
+    put(key: string, request: PendingLearn, item: string): Promise<void>;
+    get(key: string): Promise<PendingLearn>;
     remove(key: string): Promise<void>;
   };
 }
@@ -59,9 +66,32 @@ export function memoryMethods(
   ctx: AgentContext,
   address: string,
   beforeCommit: (task: () => Promise<void>) => void,
-): Pick<AgentContext, 'recall' | 'learn'> {
+): Pick<AgentContext, 'recall' | 'learn' | 'revise' | 'forget'> {
   let learned = 0;
+  const change = (name: string, id: string, revision: memory.Revision | null): Promise<boolean> =>
+    ctx.step(
+      name,
+      async ({ idempotencyKey, signal }) => {
+        const store = all.of?.(address) ?? all;
+        if (store.read(id) === null) await store.catchUp?.(signal);
+        const scope = store.read(id)?.scope;
+        if (ctx.message.user !== undefined && scope !== undefined && !isUserScope(scope))
+          throw new NonRetryableError(`the memory ${id} is common to all users, so a user's message cannot ${name} it`);
+        const isChanged = await store
+          .change(id, revision, { ...callerOf(ctx, address), idempotencyKey, signal })
+          .catch(markStorage);
+        if (isChanged || revision === null) return isChanged;
+        throw new NonRetryableError(`there is no memory ${id} to revise`);
+      },
+      { ledger: true },
+    );
   return {
+    async revise(id, given) {
+      const fields = typeof given === 'string' ? { text: given } : given;
+      const { id: _, ...revision } = accepted(memory.ReviseIntent, { ...fields, id }, 'the arguments of revise()');
+      await change('revise', id, revision);
+    },
+    forget: async (id) => change('forget', accepted(memory.EraseIntent, { id }, 'the id of forget()').id, null),
     async recall(query) {
       const store = all.of?.(address) ?? all;
       const request = accepted(memory.RecallIntent, query, 'the query of recall()');
@@ -80,7 +110,10 @@ export function memoryMethods(
       const key = sha256Hex(canonicalJson([ctx.idempotencyKey, learned++, request]));
       ctx.emit(Learn, { author: address, key });
       const item = `${address.slice(address.indexOf('/') + 1)}/${ctx.message.id}`;
-      beforeCommit(() => (all.of?.(address) ?? all).pending.put(key, request, item));
+      const { user } = ctx.message;
+      beforeCommit(() =>
+        (all.of?.(address) ?? all).pending.put(key, user === undefined ? request : { ...request, user: userHash(user) }, item),
+      );
     },
   };
 }
@@ -96,11 +129,16 @@ export function memoryAgent(all: RecallStore): Agent {
     const store = all.of?.(author) ?? all;
     await ctx.step(
       'learn',
-      () => store.learn(store.pending.get(key), callerOf(ctx, author), ctx.message.time).catch(markStorage),
+      () => store.learn(store.pending.get(key).then(withoutUser), callerOf(ctx, author), ctx.message.time).catch(markStorage),
       { ledger: true },
     );
     await ctx.busy(store.pending.remove(key));
   });
+}
+
+function withoutUser(pending: PendingLearn): memory.LearnRequest {
+  const { user: _, ...request } = pending;
+  return request;
 }
 
 export function callerOf(

@@ -3,6 +3,7 @@
  * as a stored record like any other caller, while that agent asks the other shards.
  */
 import { type Contract, type DataOf, defineContract, isContract, Type } from '../../core/protocol/index.ts';
+import { CALL_AGENT } from '../flow/core/plan.ts';
 import { type Agent, agent, type AgentContext } from '../flow/index.ts';
 import { type Caller, callerOf } from './recall.ts';
 
@@ -52,7 +53,7 @@ export function callMethods(
 export function callAgent(remote: RemoteCalls): Agent {
   // Each restart of the fleet during a call costs an attempt.
   const options = { offers: [RemoteCall], concurrency: 64, timeoutMs: REMOTE_CALL_MS + 60_000, maxAttempts: 100 } as const;
-  return agent('skein-call', options, async ({ caller, type, data }, ctx) => {
+  return agent(CALL_AGENT, options, async ({ caller, type, data }, ctx) => {
     const { result, by } = await remote.call(type, data, callerOf(ctx, caller));
     await ctx.step(`call ${type}`, () => ({ by }), { ledger: true });
     return result;

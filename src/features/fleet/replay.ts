@@ -9,7 +9,7 @@ import {
   type OpenMessageStore,
 } from '../flow/open-messages.ts';
 import { type FlowReplayed, replayWith } from '../flow/replay.ts';
-import { FleetMemory } from './fleet-memory.ts';
+import { FleetMemory, WITHOUT_MODELS } from './fleet-memory.ts';
 import { stateDirectory } from './names.ts';
 import type { RecallStore } from './recall.ts';
 import type { FleetDefinition } from './types.ts';
@@ -25,7 +25,7 @@ export async function replayFleet(definition: FleetDefinition, how: ReplayOption
     canary: is.boolean,
   });
   const home = stateDirectory(`fleet ${name}`, how.home);
-  const memory = new FleetMemory(home, name, false);
+  const memory = new FleetMemory(home, name, WITHOUT_MODELS);
   const { options, internals } = definition.compose({ memory, remote: NO_SHARDS });
   const { extendContext, systemOutputs = [] } = internals;
   try {
@@ -71,5 +71,6 @@ const NO_MEMORY: RecallStore = {
   search: unavailable,
   read: () => null,
   learn: unavailable,
+  change: unavailable,
   pending: { put: unavailable, get: unavailable, remove: unavailable },
 };

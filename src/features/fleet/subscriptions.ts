@@ -23,6 +23,9 @@ export interface SubscribeOptions<C extends Contract = Contract> {
 /** Receives the data of one output, and the output with its number and headers. */
 export type Subscriber<C extends Contract = Contract> = (data: DataOf<C>, output: FlowOutput) => unknown;
 
+/** `follows` is present where outputs were erased: the number before this one, or the last that retention has deleted. */
+export type LoggedOutput = FlowOutput & { readonly follows?: number };
+
 /** A fleet's output log and cursors. */
 export interface OutputLog {
   /** The types of the contracts that the log receives. */
@@ -30,7 +33,7 @@ export interface OutputLog {
   /** Creates or moves the cursor as `SubscribeOptions.from` describes, and returns it. */
   start(name: string, from: SubscribeOptions['from']): Promise<number>;
   /** The next outputs. With `wait`, an empty answer takes a moment, or ends when an output arrives. */
-  read(after: number, wait: boolean, signal?: AbortSignal): Promise<readonly FlowOutput[]>;
+  read(after: number, wait: boolean, signal?: AbortSignal): Promise<readonly LoggedOutput[]>;
   acknowledge(name: string, number: number): Promise<void>;
 }
 
@@ -72,9 +75,10 @@ export async function consume(
     if (page.length === 0 && !follow) return;
     const stored = cursor;
     try {
-      for (const output of page) {
+      for (const { follows, ...output } of page) {
         if (isEnded()) break;
-        if (output.number !== cursor + 1) throw gap(name, cursor + 1, output.number - 1);
+        const before = follows ?? output.number - 1;
+        if (before !== cursor) throw gap(name, cursor + 1, before);
         if (types?.includes(output.message.type) ?? true) await receive(output);
         cursor = output.number;
       }

@@ -7,7 +7,7 @@ import type { Agent, ApprovalRequest, FeatureFlag, Flow, FlowOptions, FlowReplay
 import type { FlowInternals } from '../flow/describe.ts';
 import type { FlowEvent } from '../flow/core/index.ts';
 import type { ReplayFlowOptions } from '../flow/replay.ts';
-import type { Embeddings, Memory } from '../memory/index.ts';
+import type { Embeddings, Memory, MemoryOptions } from '../memory/index.ts';
 import type { ClusterEvent, ClusterOptions } from './cluster/options.ts';
 import type { FlagControl } from './flags/control.ts';
 import type { FlagStore } from './flags/store.ts';
@@ -17,6 +17,7 @@ import type { RecallStore } from './recall.ts';
 import type { RemoteCalls } from './remote-calls.ts';
 import type { Schedule, Timetable } from './schedules.ts';
 import type { SubscribeOptions, Subscriber } from './subscriptions.ts';
+import type { UserMethods } from './users/types.ts';
 
 /** The options that a fleet shares with `openFlow`. */
 export type SharedFlowOptions = Pick<
@@ -44,10 +45,20 @@ export interface FleetOptions<
   readonly retention?: Retention;
   /** Turns on semantic recall for `ctx.recall`, as in `openMemory`. Default: the `SKEIN_EMBEDDINGS_*` variables, else off. */
   readonly embeddings?: Embeddings;
+  /** The reranker, conflict rules and consensus group of the fleet's memory. */
+  readonly memory?: FleetMemoryOptions;
   /** The feature flags that handlers read with `ctx.flag`, each from `defineFlag()`. At most 256. */
   readonly flags?: readonly FeatureFlag[];
   /** Messages that the fleet sends to itself at fixed times. */
   readonly schedules?: { readonly [K in keyof S]: Schedule<S[K]> };
+}
+
+/** Options of `openMemory` that a fleet's memory takes. `consensus` and `nats` are for embedded fleets. */
+export interface FleetMemoryOptions extends Pick<MemoryOptions, 'reranker' | 'onConflict' | 'consensus' | 'nats'> {
+  /** By kind of conflict: the rule that resolves it. */
+  readonly conflicts?: NonNullable<MemoryOptions['config']>['conflicts'];
+  /** The relations that have one value at a time. Default: `['is']`. */
+  readonly functional?: readonly string[];
 }
 
 /** The result of `fleet`, which accepts the contracts `C`. Export it as the default of a file for `skein up`, or call `open`. */
@@ -69,7 +80,7 @@ export interface FleetDefinition<C extends Contract = Contract> {
   /** @internal */
   readonly policy: FleetOptions['policy'];
   /** @internal */
-  readonly embeddings: () => Embeddings | undefined;
+  readonly memoryOptions: () => Partial<MemoryOptions>;
   /** @internal */
   readonly timetables: readonly Timetable[];
   /** @internal The fleet as a flow, on any implementation of its services. Does no I/O. */
@@ -112,7 +123,8 @@ export type FleetEvent =
   | { readonly kind: 'crashed'; readonly detail: string };
 
 /** A fleet that runs in this process, and accepts contracts of the types `Types`. */
-export interface RunningFleet<Types extends string = string> extends Omit<Flow<Contract, Types>, 'tell' | 'said'>, FlagControl {
+export interface RunningFleet<Types extends string = string>
+  extends Omit<Flow<Contract, Types>, 'tell' | 'said'>, FlagControl, UserMethods {
   /** The fleet's name. */
   readonly name: string;
   /** The absolute path of the state directory. */

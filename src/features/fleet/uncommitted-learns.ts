@@ -4,10 +4,9 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { DEAD_TABLE, HOST_ROOM } from '../../core/contracts/host.ts';
-import type { memory } from '../../core/contracts/index.ts';
 import type { OpenHost } from '../../platform/open-host.ts';
 import { FLOW_ROOM, ITEM_TABLE, PAYLOAD_TABLE } from '../flow/core/index.ts';
-import { MEMORY_AGENT, type RecallStore } from './recall.ts';
+import { MEMORY_AGENT, type PendingLearn, type RecallStore } from './recall.ts';
 
 const SOON_MS = 1000; // while requests of this process have neither committed nor been deleted
 const FULL_MS = 60_000;
@@ -26,7 +25,7 @@ export interface StoredRequest {
 
 /** The requests of one partition. */
 export interface RequestStore extends Omit<RecallStore['pending'], 'put'> {
-  put(key: string, request: memory.LearnRequest): Promise<void>;
+  put(key: string, request: PendingLearn): Promise<void>;
   list(): Promise<readonly StoredRequest[]>;
   /** Does nothing if another process has stored the request again since it was listed. */
   discard(listed: StoredRequest): Promise<void>;
@@ -55,7 +54,7 @@ export class SweptRequests {
     this.#store = store;
   }
 
-  async put(key: string, request: memory.LearnRequest, item: string): Promise<void> {
+  async put(key: string, request: PendingLearn, item: string): Promise<void> {
     const origin = { item, isStored: false };
     this.#origins.set(key, origin);
     await this.#discarding;
@@ -67,7 +66,7 @@ export class SweptRequests {
     }
   }
 
-  get(key: string): Promise<memory.LearnRequest> {
+  get(key: string): Promise<PendingLearn> {
     return this.#store.get(key);
   }
 

@@ -17,6 +17,7 @@ import type { OnBehalf, SendOptions } from '../flow/send-options.ts';
 import type { FlagRequest } from './flags/control.ts';
 import type { MeshRequest } from './mesh/api.ts';
 import type { GatherWireRequest } from './mesh/gather-wire.ts';
+import type { UserRequest } from './users/methods.ts';
 
 export type { SignalState } from '../flow/core/steps.ts';
 
@@ -27,6 +28,7 @@ export const REQUEST_FOLDER = 'requests';
 /** Every request may be repeated: `token` makes a repeat the same request where no key of the caller does. */
 export type FleetRequest =
   | AccessRequest
+  | UserRequest
   | MeshRequest
   | FlagRequest
   | GatherWireRequest

@@ -107,7 +107,7 @@ export class FlowActivities {
       now: () => port.now(),
       after: (ms, callback) => port.after(ms, callback),
       onStorageFailure: (error) => port.onStorageFailure?.(error),
-      hasBudget: (hooks.budget ?? plan.budget) !== undefined && !isSystemAgent(plan.name),
+      hasBudget: (hooks.budget ?? plan.budget ?? plan.perKey?.budget) !== undefined && !isSystemAgent(plan.name),
       confirmReservation: hooks.confirmReservation?.bind(null, plan),
       reservationOf: (id) =>
         port.ask(FLOW_ROOM, { ask: 'reservation', key: `${plan.name}/${id}` }) as Promise<Reservation | null>,

@@ -217,7 +217,7 @@ const RULES = {
   backoff: somePauses,
   breaker: (value: unknown, name: string): string | null => (value === false ? null : someBreakerOptions(value, name)),
   rateLimit: aRateLimit,
-  perKey: is.shape<KeyLimit>({ key: is.text, concurrency: is.integer(1), rateLimit: aRateLimit }),
+  perKey: is.shape<KeyLimit>({ key: is.text, concurrency: is.integer(1), rateLimit: aRateLimit, budget: is.object }),
   debounce: is.shape<Debounce>({ ms: is.required(is.integer(1, PERIOD_MS_MAX)), maxWaitMs: is.integer(1, PERIOD_MS_MAX) }),
   budget: aBudget,
   slo: is.shape({ p95: is.required(is.number(0)) }),
@@ -354,13 +354,16 @@ function handlingAgent(name: string, options: AnyOptions, handler: AnyHandler, r
 }
 
 /** Why the agent's `perKey` or `debounce` does not fit its contracts, or null. */
-function findMisfitKey({ takes, order, perKey, debounce }: FlowAgent): string | null {
+function findMisfitKey({ takes, order, kind, perKey, debounce }: FlowAgent): string | null {
   const unordered = debounce === undefined || order === 'all' ? undefined : takes.find(({ orderingKey }) => orderingKey === null);
   if (unordered !== undefined) return `"debounce" needs a key: give ${unordered.type} an orderingKey, or the agent order: 'all'`;
   if (perKey === undefined) return null;
-  if (perKey.concurrency === undefined && perKey.rateLimit === undefined)
-    return '"perKey" needs "concurrency", "rateLimit" or both';
-  const { key } = perKey;
+  const { key, concurrency, rateLimit, budget } = perKey;
+  if ((concurrency ?? rateLimit ?? budget) === undefined) return '"perKey" needs "concurrency", "rateLimit" or "budget"';
+  const invalid = budget === undefined ? null : findInvalidBudget(budget);
+  if (invalid !== null) return `perKey.${invalid}`;
+  if (budget !== undefined && kind === 'once')
+    return '"perKey.budget" needs a handler that can be suspended, which an at-most-once one cannot';
   if (key === undefined) return null;
   const keyless = takes.find(({ schema }) => {
     const { properties } = schema as { readonly properties?: object };

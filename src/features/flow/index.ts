@@ -112,7 +112,7 @@ export {
   toSendOptions,
 } from './send-options.ts';
 export { type Meter, metered, meters, type NodeUpkeep } from './meter.ts';
-export { PARTS_MAX, readState } from './state-text.ts';
+export { readState } from './state-text.ts';
 export type { Reservation } from './core/index.ts';
 export { CALLBACK_STEP, parseCallbackToken } from './callbacks.ts';
 export type { AttributeChanges } from './attributes.ts';

@@ -70,11 +70,17 @@ export async function runHandler(agent: Definition, payload: AgentPayload, io: R
 }
 
 export function runtimeOf(
-  { name, says, offers = [], budget }: FlowAgent,
+  { name, says, offers = [], budget, perKey }: FlowAgent,
   onClose: AgentRuntime['onClose'],
   ofFlow?: Budget,
 ): AgentRuntime {
-  return { name, outputs: says, offers, hasDollarBudget: (budget?.usd ?? ofFlow?.usd) !== undefined, onClose };
+  return {
+    name,
+    outputs: says,
+    offers,
+    hasDollarBudget: (budget?.usd ?? perKey?.budget?.usd ?? ofFlow?.usd) !== undefined,
+    onClose,
+  };
 }
 
 /** A step that has used up its own attempts is not given more by the handler's. */
@@ -299,6 +305,8 @@ class HandlerRun implements SuspendedRun {
       spend: (spend) => this.#spend(spend),
       recall: () => needsFleet('recall'),
       learn: () => needsFleet('learn'),
+      revise: () => needsFleet('revise'),
+      forget: () => needsFleet('forget'),
       flag: (flag) => (dry === true && typeof flag === 'object' ? Promise.resolve(flag.default) : needsFleet('flag', 'flags')),
       random: () => Number.parseInt(this.#draw().slice(0, 13), 16) / 2 ** 52,
       uuid: () => uuidOf(this.#draw()),

@@ -45,6 +45,8 @@ export interface SendOptions extends DeliveryOptions {
   readonly tracestate?: string | undefined;
   /** @internal Who sends it, for the ledger. */
   readonly person?: string | undefined;
+  /** @internal The `user` of the calling message in another fleet. */
+  readonly user?: string | undefined;
 }
 
 /** The last argument of `signal` and `cancel`, for the command socket. An object, so that `ids.map(flow.cancel)` names nobody. */
@@ -74,6 +76,7 @@ const RULES = {
   traceparent: is.string,
   tracestate: is.string,
   person: is.string,
+  user: is.text,
 };
 
 export interface AcceptedSendOptions {
@@ -110,7 +113,7 @@ export function idOfName(name: string, partition = 0): Id {
   return (sha256Hex(`message ${name}`).slice(0, 30) + partition.toString(16).padStart(2, '0')) as Id;
 }
 
-function inputOptions(owner: string, { id, attributes, delayMs, at, priority }: SendOptions): InputOptions | undefined {
+function inputOptions(owner: string, { id, attributes, delayMs, at, priority, user }: SendOptions): InputOptions | undefined {
   if (delayMs !== undefined && at !== undefined) throw new InvalidOptionError(`${owner}: pass either "delayMs" or "at"`);
   const fields = Object.entries({
     name: id,
@@ -118,6 +121,7 @@ function inputOptions(owner: string, { id, attributes, delayMs, at, priority }: 
     delayMs: delayMs && Math.ceil(delayMs),
     at: at === undefined ? at : Math.ceil(Number(at)),
     priority: priority === 0 ? undefined : priority,
+    user,
   }).filter(([, value]) => value !== undefined);
   if (fields.length === 0) return undefined;
   const options: InputOptions = Object.fromEntries(fields);

@@ -2,10 +2,10 @@
 import type { Json } from '../../core/kernel/index.ts';
 import type { Blobs } from '../../runtime/embedded/index.ts';
 import type { StateChange, StatePart } from './core/index.ts';
+import { PARTS_MAX } from './core/state.ts';
 import { loadPayload, storePayload } from './payloads.ts';
 
 const SNAPSHOT_CHARS_MAX = 512; // up to here a patch saves nothing
-export const PARTS_MAX = 64; // all are read for each message
 const PROBE_CHARS = 64;
 const NO_MIDDLE = { from: 0, to: 0, at: 0 };
 

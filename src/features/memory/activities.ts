@@ -4,7 +4,7 @@ import { memory } from '../../core/contracts/index.ts';
 import { CONFLICT_ACTIVITY, DISCOVER_ACTIVITY, REGISTER_ACTIVITY, type RegisterRequest } from './core/index.ts';
 import type { Register, Registered, RegisterError, Swapped } from '../../core/ports/index.ts';
 import { ActivityError, type ActivityTable } from '../../runtime/embedded/index.ts';
-import { type MemoryIndex, recall, type Similar } from './io/index.ts';
+import { type MemoryIndex, recall, type Rerank, type Similar } from './io/index.ts';
 import type { MergeFunction } from './merge-functions.ts';
 
 /** Of a domain one line for each host where federations are led: `skein-host=host:<realm>/<id>`. */
@@ -13,14 +13,15 @@ const DNS_RECORD = /^skein-host=(host:[!-~]{1,250})$/;
 export interface MemoryNeeds {
   readonly index: () => MemoryIndex;
   readonly similar?: Similar | undefined;
+  readonly rerank?: Rerank | undefined;
   readonly onConflict?: MergeFunction | undefined;
   /** Of the hosts of this home, once this one is among them; null: it is alone. */
   readonly register: () => Promise<Register | null>;
 }
 
-export function memoryTable({ index, similar, onConflict, register }: MemoryNeeds): ActivityTable {
+export function memoryTable({ index, similar, rerank, onConflict, register }: MemoryNeeds): ActivityTable {
   return {
-    [memory.RECALL_ACTIVITY]: (search: memory.RecallSearch) => recall(index(), search, similar),
+    [memory.RECALL_ACTIVITY]: (search: memory.RecallSearch) => recall(index(), search, similar, rerank),
     [CONFLICT_ACTIVITY]: async (conflict: memory.ConflictToMerge) => (await onConflict?.(conflict)) ?? null,
     [DISCOVER_ACTIVITY]: async ({ domain }: { readonly domain: string }) => {
       const records = await dns.resolveTxt(domain).catch((cause: Error) => {

@@ -1,7 +1,7 @@
 /** The client API of an open memory. Each method sends an intent or a query to the `memory` actor. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { memory, memorySync } from '../../core/contracts/index.ts';
-import { base64, checkArgument, checkOptions, ClosedError, fromBase64, hex, is } from '../../core/kernel/index.ts';
+import { base64, checkArgument, checkOptions, ClosedError, fromBase64, hex, is, messageOf } from '../../core/kernel/index.ts';
 import {
   type FederationView,
   type Group,
@@ -19,11 +19,13 @@ import {
 } from './core/index.ts';
 import { LoadIntent } from './core/lazy-load.ts';
 import { type Contract, userKey } from '../../core/protocol/index.ts';
+import { looksShortened, SHORTENED_ID, userHash } from '../../core/protocol/user-key.ts';
 import type { Metrics } from '../../runtime/embedded/index.ts';
 import { notAgreed, Proposals } from './agreement.ts';
 import type { Agreement, ConsensusOptions } from './consensus-options.ts';
 import { type Card, cardText } from './card.ts';
 import { type Consistency, consistentRecall } from './consistency.ts';
+import { scopeOfUserHash } from './core/access.ts';
 import type { MemoryHost, StoreLink } from './shared/link.ts';
 import type { CheckedOptions } from './options.ts';
 import { MemoryRefused } from './errors.ts';
@@ -182,6 +184,13 @@ export class Memory {
     await this.#requests.request(memory.ReviseIntent, { id, ...said });
   }
 
+  /** @internal Revises a memory for a caller, or erases it if `said` is null. */
+  async change(id: string, said: memory.Revision | null, caller: MemoryCaller): Promise<void> {
+    if (said !== null) return void (await this.#requests.requestFor(caller, memory.ReviseIntent, { ...said, id }));
+    await this.#requests.requestFor(caller, memory.EraseIntent, { id });
+    await this.settled().then(this.#scrubbed);
+  }
+
   /** The memory's shared document as a Yjs V2 update, or null if it has none. */
   document(id: string): Uint8Array | null {
     checkArgument('document', 'id', id, is.string);
@@ -259,14 +268,24 @@ export class Memory {
   /** Erases all memories of an end user, as `forget` does. It does not erase their messages. `sameText` has only common memories. */
   async forgetUser(user: string, reason?: string): Promise<Erasure> {
     checkArgument('forgetUser', 'user', user, is.text);
+    const erasure = await this.forgetUserHash(userHash(userKey(user)), reason);
+    if (erasure.erased.length === 0 && looksShortened(user)) throw new MemoryRefused('invalid', SHORTENED_ID);
+    return erasure;
+  }
+
+  /** @internal */
+  async forgetUserHash(hash: string, reason?: string): Promise<Erasure> {
+    const erasure = await this.forget(await this.unerasedOfUser(hash), reason);
+    await this.flushStore();
+    const sameText = erasure.sameText.filter((id) => !isUserScope(this.get(id)?.scope ?? ''));
+    return { ...erasure, missing: [], sameText };
+  }
+
+  /** @internal The ids of a user's memories on all replicas, with those that were retracted. */
+  async unerasedOfUser(hash: string): Promise<readonly string[]> {
     await this.syncStore();
     await this.settled();
-    const erasure = await this.forget(
-      this.engrams({ user }).map(({ id }) => id),
-      reason,
-    );
-    await this.flushStore();
-    return { ...erasure, sameText: erasure.sameText.filter((id) => !isUserScope(this.get(id)?.scope ?? '')) };
+    return (await this.#host.ask(memory.MEMORY_ROOM, { ask: 'unerased', scope: scopeOfUserHash(hash) })) as readonly string[];
   }
 
   /** Resolves an open conflict on every replica. The ledger names `person`, if given, beside this memory's agent. */
@@ -417,7 +436,8 @@ export class Memory {
   }
 
   /**
-   * Imports JSON Lines, Markdown notes, a folder of notes, or entries. What the memory already has is skipped. Files are checked
+   * Imports JSON Lines, Markdown notes, a folder of notes, or entries. What the memory already has is skipped, and notes
+   * replace what they said in an earlier import. Files are checked
    * completely before anything is stored.
    *
    * @throws MemoryImportError with the file and line of each problem, and the number of entries that were stored before it.
@@ -446,6 +466,8 @@ export class Memory {
 
   /** @internal */
   importBatch: TransferStore['importBatch'] = (...args) => this.#transfers.importBatch(...args);
+  /** @internal */
+  importedNotes: TransferStore['importedNotes'] = (...args) => this.#transfers.importedNotes(...args);
   /** @internal */
   exportScopes: TransferStore['exportScopes'] = (...args) => this.#transfers.exportScopes(...args);
   /** @internal */
@@ -629,7 +651,9 @@ export class Memory {
       await sleep(0); // their answers are written
     }
     this.#transfers.close();
-    await this.#scrubNow().catch(() => {}); // `erase` has reported the error
+    await this.#scrubNow().catch((error: unknown) =>
+      process.emitWarning(`erased text may remain in the files of the memory: ${messageOf(error)}`, 'SkeinWarning'),
+    );
     await this.#host.close();
     this.#index.close();
     await this.#settled();

@@ -1,7 +1,9 @@
-/** The `embeddings` option: its types, its validation, and its default from the environment. */
+/** The options `embeddings` and `reranker`: their types, their validation, and their defaults from the environment. */
 import { InvalidOptionError, is, type OptionRule, type OptionRules } from '../../core/kernel/index.ts';
+import { localProvider, localReranker } from './io/models/local-models.ts';
+import type { Rerank } from './io/recall/rerank.ts';
 import type { EmbedderOptions } from './io/vectors/embedder.ts';
-import { type EmbeddingModel, endpointProvider, sdkProvider } from './io/vectors/providers.ts';
+import { type EmbeddingModel, endpointProvider, type Provider, sdkProvider } from './io/vectors/providers.ts';
 
 const TIMEOUT_MS = 5000;
 const TIMEOUT_MS_MAX = 20_000; // a recall fails after 30 seconds
@@ -22,8 +24,20 @@ export interface EmbeddingsOptions {
   readonly documentPrefix?: string;
 }
 
+/** An embedding model that runs on this machine. It needs the package `@huggingface/transformers`. */
+export interface LocalEmbeddings extends Pick<EmbeddingsOptions, 'timeoutMs' | 'queryPrefix' | 'documentPrefix'> {
+  /** The name of an ONNX model on the Hugging Face Hub, or its folder. `true` downloads `Xenova/all-MiniLM-L6-v2`. */
+  readonly local: true | string;
+}
+
+/**
+ * A local cross-encoder by its name on the Hugging Face Hub or its folder, or your own function that scores each text. `true`
+ * downloads `Xenova/ms-marco-MiniLM-L-6-v2`. A local model needs the package `@huggingface/transformers`.
+ */
+export type Reranker = boolean | string | ((query: string, texts: readonly string[]) => Promise<readonly number[]>);
+
 /** The source of embeddings for semantic recall. `false` turns it off, whatever the environment says. */
-export type Embeddings = EmbeddingsOptions | EmbeddingModel | false;
+export type Embeddings = EmbeddingsOptions | LocalEmbeddings | EmbeddingModel | false;
 
 /** A rule whose message does not quote the value, which may be or contain a secret. */
 function secret(expected: string, test: (value: unknown) => boolean): OptionRule {
@@ -41,10 +55,27 @@ const RULES = {
   documentPrefix: is.string,
 } satisfies OptionRules<EmbeddingsOptions>;
 
+const { url: _url, model: _model, apiKey: _apiKey, ...TUNING } = RULES;
+const isLocalModel = (value: unknown): boolean => value === true || is.text(value, '') === null;
+const aLocal = is.shape<LocalEmbeddings>({
+  ...TUNING,
+  local: is.required(is.rule('true, the name of a model or a folder', isLocalModel)),
+});
+
+export const aReranker: OptionRule = is.rule(
+  'true, false, the name of a model, a folder or a function',
+  (value) => value === false || typeof value === 'function' || isLocalModel(value),
+);
+
+export function rerankerOf(reranker: Reranker = modelIn(process.env['SKEIN_RERANKER'])): Rerank | undefined {
+  return reranker === false ? undefined : typeof reranker === 'function' ? reranker : localReranker(reranker);
+}
+
 export const anEmbeddings: OptionRule = (value, name) => {
   if (value === false || isModel(value)) return null;
   if (typeof value !== 'object' || value === null || value instanceof URL || 'doGenerate' in value)
-    return `"${name}" must be { url, model }, an AI SDK embedding model or false`;
+    return `"${name}" must be { local }, { url, model }, an AI SDK embedding model or false`;
+  if ('local' in value) return aLocal(value, name);
   const problem = is.shape<EmbeddingsOptions>(RULES)(value, name);
   if (problem !== null) return problem;
   const { url, model, apiKey } = value as EmbeddingsOptions;
@@ -57,10 +88,22 @@ export const anEmbeddings: OptionRule = (value, name) => {
 /** Resolves a checked option. Null if semantic recall is off. @throws InvalidOptionError for an invalid environment variable. */
 export function embedderOptions(embeddings: Embeddings = fromEnvironment(process.env)): EmbedderOptions | null {
   if (embeddings === false) return null;
-  const options: EmbeddingsOptions = isModel(embeddings) ? { model: embeddings } : embeddings;
-  const { url, model, apiKey = '', timeoutMs = TIMEOUT_MS, queryPrefix = '', documentPrefix = '' } = options;
-  const provider = typeof model === 'string' ? endpointProvider(String(url), model, apiKey.trim()) : sdkProvider(model);
-  return { provider, timeoutMs, queryPrefix, documentPrefix };
+  const options: EmbeddingsOptions | LocalEmbeddings = isModel(embeddings) ? { model: embeddings } : embeddings;
+  const { timeoutMs = TIMEOUT_MS, queryPrefix = '', documentPrefix = '' } = options;
+  return {
+    provider: 'local' in options ? localProvider(options.local) : providerOf(options),
+    timeoutMs,
+    queryPrefix,
+    documentPrefix,
+  };
+}
+
+function providerOf({ url, model, apiKey = '' }: EmbeddingsOptions): Provider {
+  return typeof model === 'string' ? endpointProvider(String(url), model, apiKey.trim()) : sdkProvider(model);
+}
+
+function modelIn(variable = ''): boolean | string {
+  return /^(?:|0|false|off|no)$/i.test(variable) ? false : /^(?:1|true|on|yes)$/i.test(variable) || variable;
 }
 
 function fromEnvironment(env: NodeJS.ProcessEnv): Embeddings {
@@ -73,8 +116,11 @@ function fromEnvironment(env: NodeJS.ProcessEnv): Embeddings {
     ['documentPrefix', 'SKEIN_EMBEDDINGS_DOCUMENT_PREFIX'],
   ] as const;
   const [url = '', model = ''] = variables.map(([, variable]) => env[variable]);
-  if (url === '' && model === '') return false;
-  if (url === '' || model === '')
+  const local = modelIn(env['SKEIN_EMBEDDINGS_LOCAL']);
+  if (url + model === '' && local === false) return false;
+  if (url + model !== '' && local !== false)
+    throw new InvalidOptionError('SKEIN_EMBEDDINGS_LOCAL cannot be combined with SKEIN_EMBEDDINGS_URL or SKEIN_EMBEDDINGS_MODEL');
+  if (local === false && (url === '' || model === ''))
     throw new InvalidOptionError(
       'semantic recall needs both SKEIN_EMBEDDINGS_URL and SKEIN_EMBEDDINGS_MODEL: set both or neither',
     );
@@ -86,7 +132,7 @@ function fromEnvironment(env: NodeJS.ProcessEnv): Embeddings {
     if (problem !== null) throw new InvalidOptionError(`the environment variable ${problem}`);
     return [[option, value] as const];
   });
-  return { ...Object.fromEntries(given), model };
+  return { ...Object.fromEntries(given), ...(local === false ? { model } : { local }) };
 }
 
 function isModel(value: unknown): value is EmbeddingModel {

@@ -12,7 +12,7 @@ export { openMemory } from './open.ts';
 export { type Sharing, sharing } from './sharing.ts';
 export { dropScope, forgetMemory, rekeyMemory, committedRecords } from './maintenance.ts';
 export { isOfAnother, personAgent } from './names.ts';
-export type { Embeddings, EmbeddingsOptions } from './embeddings.ts';
+export { type Embeddings, type EmbeddingsOptions, aReranker } from './embeddings.ts';
 export type { EmbeddingModel, EmbeddingStatus } from './io/index.ts';
 export { MemoryRefused } from './errors.ts';
 export type { MemoryOptions, MemoryPlan } from './options.ts';

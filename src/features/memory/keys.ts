@@ -9,7 +9,7 @@ import type { KeyPair } from '../../core/protocol/index.ts';
 import { masterOf, openCrypto, openSeed, SegmentKeys, type SegmentOf } from '../../runtime/embedded/index.ts';
 import type { MemoryOptions } from './options.ts';
 import { MemoryRefused } from './errors.ts';
-import { nameOf, addressOf, readOrCreate } from './names.ts';
+import { addressOf, nameOf, passphraseOf, readOrCreate } from './names.ts';
 /** The name of the signing seed in an encrypted memory's key file. */
 export const AUTHOR = 'author';
 
@@ -53,7 +53,7 @@ export function shareSecret(home: string, secret: string): void {
 
 /** The at-rest keys of an encrypted memory, or null if it is not encrypted. */
 export function encryptionKeys(options: MemoryOptions): SegmentKeys | null {
-  const { home, passphrase = process.env.SKEIN_MEMORY_KEY ?? '' } = options;
+  const [{ home }, passphrase] = [options, passphraseOf(options)];
   const name = nameOf(options);
   const path = join(home, 'memory', `${name}.keys`);
   if (passphrase !== '') return new SegmentKeys({ path, master: masterOf(passphrase, `memory ${name}`) });

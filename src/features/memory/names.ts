@@ -6,13 +6,20 @@ import { join } from 'node:path';
 import { wholeOf } from './core/index.ts';
 import { makeHome } from '../../runtime/embedded/index.ts';
 import { MEMORY_REALM } from './location.ts';
-import { hostAddress } from '../../platform/host-address.ts';
+import { hostAddress, hostId } from '../../platform/host-address.ts';
+import { dataKeyOf } from '../../runtime/embedded/store/encryption.ts';
 import type { MemoryOptions } from './options.ts';
 
 /** The host name of a memory within its state directory. */
 export function nameOf({ home, host }: MemoryOptions): string {
   makeHome(home);
   return host ?? readOrCreate(join(home, 'memory', 'host'), () => randomBytes(6).toString('hex'));
+}
+
+/** Empty if the memory is not encrypted. That of an encrypted fleet has a passphrase without being given one. */
+export function passphraseOf({ home, host = '', passphrase }: MemoryOptions): string {
+  const fleet = host.startsWith('fleet-') ? join(home, 'hosts', hostId('flow', host.slice('fleet-'.length))) : null;
+  return passphrase ?? (process.env.SKEIN_MEMORY_KEY || (fleet && dataKeyOf(fleet)?.derive('memory')) || '');
 }
 
 export function addressOf(options: MemoryOptions): string {

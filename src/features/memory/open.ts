@@ -20,12 +20,13 @@ import { CannotStart, openHost, type OpenHost } from '../../platform/open-host.t
 import { gateInForce } from '../../platform/policy/policy.ts';
 import { checkedMemoryOptions, type MemoryOptions } from './options.ts';
 import { memoryCommands } from './remote.ts';
-import { agentOf, idOf } from './names.ts';
+import { agentOf, idOf, passphraseOf } from './names.ts';
 import { memoryIdentity, encryptionKeys } from './keys.ts';
 import { renew, removeIndex } from './maintenance.ts';
 import { whenAvailable } from './waiting.ts';
 import { Memory } from './client.ts';
 import { Vectors } from './embeddings-vectors.ts';
+import { rerankerOf } from './embeddings.ts';
 import { connectGroup, withGroup } from './group-member.ts';
 import { MemoryMetrics } from './health.ts';
 import { followInstances } from './instances.ts';
@@ -71,7 +72,7 @@ export async function openMemory(given: MemoryOptions): Promise<Memory> {
   const { peers = 'none' } = options;
   const { crypto } = await openCrypto();
   const keys = encryptionKeys(options);
-  const passphrase = options.passphrase ?? process.env.SKEIN_MEMORY_KEY ?? '';
+  const passphrase = passphraseOf(options);
   // The index contains plain text, so an encrypted memory keeps it in RAM only.
   const path = join(home, 'memory', `${identity.name}.index`);
   if (keys !== null) removeIndex(path);
@@ -156,6 +157,7 @@ export async function openMemory(given: MemoryOptions): Promise<Memory> {
         table: memoryTable({
           ...options,
           similar: vectors.similar,
+          rerank: rerankerOf(options.reranker),
           index: () => index,
           register: async () => (await opened.promise).register,
         }),

@@ -6,7 +6,7 @@ import type { ConflictRules, MemoryConfig } from './core/index.ts';
 import type { Bus, Membership, NatsPlace } from '../../core/ports/index.ts';
 import type { Envelope, Refusal } from '../../core/protocol/index.ts';
 import type { Consistency } from './consistency.ts';
-import { anEmbeddings, type Embeddings } from './embeddings.ts';
+import { anEmbeddings, aReranker, type Embeddings, type Reranker } from './embeddings.ts';
 import type { Similar } from './io/index.ts';
 import { checkedRules, guardedMerge, type MergeFunction } from './merge-functions.ts';
 import type { Sharing } from './shared/link.ts';
@@ -46,8 +46,10 @@ export interface MemoryOptions {
   /** @internal The requests of a fleet that are not learned yet. Default: those in the state directory. */
   readonly unlearned?: () => Promise<readonly Unlearned[]>;
   readonly bus?: Bus & Membership & { verify(envelope: Envelope, again: boolean): Refusal | null };
-  /** Turns on semantic recall: an OpenAI-compatible endpoint or an AI SDK model. Default: the `SKEIN_EMBEDDINGS_*` variables, else off. */
+  /** Turns on semantic recall: a local model, an OpenAI-compatible endpoint or an AI SDK model. Default: the `SKEIN_EMBEDDINGS_*` variables, else off. */
   readonly embeddings?: Embeddings;
+  /** Orders the best 30 results of a recall again. Default: the variable `SKEIN_RERANKER`, else off. */
+  readonly reranker?: Reranker;
   /** A semantic search of your own, such as an embedding index. Its results are merged with the keyword results. */
   readonly similar?: Similar;
   /** The `yjs` module, which merges concurrent edits of a document. Without it, documents are only replicated. */
@@ -123,6 +125,7 @@ const RULES: OptionRules<MemoryOptions> = {
   unlearned: is.function,
   bus: is.object,
   embeddings: anEmbeddings,
+  reranker: aReranker,
   similar: is.rule('an object with a method near()', (value) => typeof (value as Partial<Similar>).near === 'function'),
   yjs: is.rule('the yjs module', (value) => typeof (value as MemoryOptions['yjs'])?.mergeUpdatesV2 === 'function'),
   passphrase: is.string,

@@ -10,7 +10,7 @@ import { askHost, type HostCommands } from '../../platform/host-commands.ts';
 import type { Contract } from '../../core/protocol/index.ts';
 import type { Memory } from './client.ts';
 import { MemoryRefused } from './errors.ts';
-import { addressOf, idOf } from './names.ts';
+import { addressOf, idOf, passphraseOf } from './names.ts';
 import type { MemoryOptions } from './options.ts';
 
 const IDENTIFY_MS = 30_000; // a large memory answers once it has opened
@@ -25,6 +25,7 @@ export const METHODS = [
   'buildContext',
   'erase',
   'importBatch',
+  'importedNotes',
   'exportScopes',
   'exportPage',
   'scopes',
@@ -191,8 +192,8 @@ function resultOf(answer: Awaited<ReturnType<typeof askHost>>): Answered {
   return answer['answered'] as Answered;
 }
 
-function proofFor({ passphrase }: MemoryOptions): string {
-  return proofOf(passphrase ?? process.env.SKEIN_MEMORY_KEY ?? '');
+function proofFor(options: MemoryOptions): string {
+  return proofOf(passphraseOf(options));
 }
 
 function proofOf(passphrase: string): string {

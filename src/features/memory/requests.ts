@@ -59,11 +59,17 @@ export class MemoryRequests {
 
   async learn(said: memory.LearnRequest, caller: MemoryCaller): Promise<string> {
     checkArgument('learn', 'caller', caller, aCaller);
-    const request = forUser(
-      (caller.user ?? caller.userKey) === undefined ? said : { ...said, scope: said?.scope ?? 'instance' },
-      caller,
-    );
-    const answer = (await this.#host.say(memory.LearnIntent, request, this.#headersOf(caller))) as unknown as memory.MemoryAnswer;
+    const request = (caller.user ?? caller.userKey) === undefined ? said : { ...said, scope: said?.scope ?? 'instance' };
+    return this.requestFor(caller, memory.LearnIntent, request);
+  }
+
+  /** Returns the id of the memory that was written. */
+  async requestFor<T>(caller: MemoryCaller, contract: Contract<T>, data: T): Promise<string> {
+    const answer = (await this.#host.say(
+      contract,
+      forUser(data, caller),
+      this.#headersOf(caller),
+    )) as unknown as memory.MemoryAnswer;
     if (!answer.ok) throw new MemoryRefused(answer.reason, answer.message);
     await awaitWrite(this.#consistency, answer, (...args) => this.held(...args));
     return answer.id!;

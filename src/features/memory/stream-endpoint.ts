@@ -13,7 +13,7 @@ import { privateDirectory } from '../../runtime/embedded/control/server.ts';
 import { socketHome } from '../../runtime/embedded/index.ts';
 import type { Memory } from './client.ts';
 import { MemoryRefused } from './errors.ts';
-import { addressOf, idOf } from './names.ts';
+import { addressOf, idOf, passphraseOf } from './names.ts';
 import type { MemoryOptions } from './options.ts';
 import type { FrameSink, Route, StreamBus } from './stream-bus.ts';
 import { Line } from './stream-line.ts';
@@ -124,7 +124,7 @@ async function serveFrames(opened: Memory, path: string, route: Route): Promise<
 /** Null if no program serves this memory. */
 export async function findServed(options: MemoryOptions): Promise<ServedMemory | null> {
   const store = storeOf(options);
-  const proof = proofOf(options.passphrase ?? process.env.SKEIN_MEMORY_KEY ?? '');
+  const proof = proofOf(passphraseOf(options));
   const first = await askHost(store, { verb: VERB, method: 'region', proof }, DETECT_MS);
   if (typeof first === 'string' || !first.ok) return null;
   const call = async (method: string, ...args: readonly unknown[]): Promise<unknown> =>

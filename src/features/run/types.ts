@@ -6,6 +6,7 @@ import type { memory, work } from '../../core/contracts/index.ts';
 import type { RunCaller } from './caller.ts';
 import type { GoalPack } from './goal-types.ts';
 import type { Allowances, Problem } from '../../platform/types.ts';
+import type { JournalVerdict } from '../../runtime/embedded/store/journal-check.ts';
 
 /** The committed state of a run. */
 export interface RunView {
@@ -496,6 +497,8 @@ export interface LedgerReport {
   readonly erasures: readonly string[];
   /** The number of entries of which only the hash is kept, after `skein prune`. */
   readonly pruned?: number;
+  /** Of a fleet or flow: how much of its journal and records the ledger covers. */
+  readonly journal?: JournalVerdict;
   /** Merkle root of all entries, 64 hexadecimal digits. */
   readonly root: string;
   /** The number of entries that the host's signature covers. */

@@ -26,6 +26,7 @@ import { refuse } from '../../platform/problem.ts';
 import { viewOf } from '../../features/run/projection.ts';
 import type { FleetLedgers } from '../ledger/types.ts';
 import type { Outcome } from '../../platform/types.ts';
+import { KEY_FILE } from '../../runtime/embedded/store/encryption.ts';
 import { type BackupSite, siteOf } from './site.ts';
 import { judged, storesOf } from '../ledger/verify-all.ts';
 
@@ -251,8 +252,10 @@ class Backup {
     const to = join(this.#staged.home, path);
     mkdirSync(dirname(to), { recursive: true, mode: 0o700 });
     copyDatabase(join(this.#places.home, path), to);
-    const keys = join(dirname(join(this.#places.home, path)), 'host.pub');
-    if (existsSync(keys)) copyFileSync(keys, join(dirname(to), 'host.pub'));
+    for (const name of ['host.pub', KEY_FILE]) {
+      const keys = join(dirname(join(this.#places.home, path)), name);
+      if (existsSync(keys)) copyFileSync(keys, join(dirname(to), name));
+    }
     return to;
   }
 
@@ -271,8 +274,9 @@ class Backup {
     if (staged === null) return null;
     // A restore finds each ledger by its name. There is none where a host never finished opening its store.
     if (name === undefined) return lookAtStore(staged) === null ? null : this.#leave(path, 'the store has no known ledger');
-    // A run is verified together with its blobs, which are not staged: they never change.
-    if (name.startsWith('run/')) symlinkSync(join(this.#places.home, blobsBeside(path)), join(dirname(staged), 'blobs'));
+    // A run or a fleet is verified together with its blobs, which are not staged: they never change.
+    if (/^(?:run|host\/flow)\//.test(name))
+      symlinkSync(join(this.#places.home, blobsBeside(path)), join(dirname(staged), 'blobs'));
     const { sound, entries, finding } = judged(this.#staged, name, staged);
     this.#ledgers.push({ name, sound, entries, finding });
     if (!sound && !this.#witnessed.includes(name)) {

@@ -4,7 +4,18 @@
  * under incarnations that the original never reaches, and with keys of its own unless it takes the place of the original
  * (design/decisions/130-restored-homes.md).
  */
-import { existsSync, lstatSync, mkdirSync, readFileSync, renameSync, rmSync, statfsSync, statSync, writeFileSync } from 'node:fs';
+import {
+  appendFileSync,
+  existsSync,
+  lstatSync,
+  mkdirSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  statfsSync,
+  statSync,
+  writeFileSync,
+} from 'node:fs';
 import { dirname, join } from 'node:path';
 import { fromUtf8, utf8 } from '../../core/kernel/index.ts';
 import { KeysError, StoreError } from '../../core/ports/index.ts';
@@ -64,6 +75,8 @@ export interface RestoreReport extends Pick<BackupSays, 'at' | 'repository' | 'l
   readonly keys: 'taken over' | 'new';
   /** Where what was here is now; null: there was nothing. */
   readonly before: string | null;
+  /** What the repeated erasures of users did not reach. Each fleet tries again when it starts. */
+  readonly unerased?: readonly string[];
 }
 
 /** What is left to do once a restore counts. */
@@ -373,6 +386,7 @@ class Restore {
     for (const { path, kind } of partsIn(this.#home))
       if (kind === 'store' || kind === 'database') beginNewLife(join(this.#home, path), life);
     this.#keepHalts();
+    this.#keepErasures();
     const id = `${sha256}/${life}/${process.pid}`;
     await flushed(this.#home);
     writeFileSync(join(this.#home, MARK), id, { flush: true });
@@ -437,6 +451,13 @@ class Restore {
       mkdirSync(dirname(join(this.#home, path)), { recursive: true, mode: 0o700 });
       writeFileSync(join(this.#home, path), Buffer.from(text, 'base64'), { mode: 0o600 });
     }
+  }
+
+  /** A user who was erased since the backup is erased again. */
+  #keepErasures(): void {
+    for (const { path } of existsSync(this.#target) ? partsIn(this.#target) : [])
+      if (path.endsWith('/erasures.jsonl') && existsSync(dirname(join(this.#home, path))))
+        appendFileSync(join(this.#home, path), readFileSync(join(this.#target, path)), { mode: 0o600 });
   }
 
   /**

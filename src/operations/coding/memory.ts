@@ -8,9 +8,10 @@ export function fleetMemory(ctx: Pick<AgentContext, 'message'>, signal: AbortSig
   const found = fleetMemories.get(ctx);
   if (found === undefined) return null;
   const { store, fleet } = found;
-  const { correlation, id, time } = ctx.message;
+  const { correlation, id, time, user } = ctx.message;
   const callerOf = (path: string, idempotencyKey: string): Caller => ({
     agent: `agent:${fleet}/${path}`,
+    userKey: user,
     correlation,
     idempotencyKey,
     signal,
@@ -20,6 +21,8 @@ export function fleetMemory(ctx: Pick<AgentContext, 'message'>, signal: AbortSig
       const ids = await store.search(request, callerOf(reader, id));
       return { found: ids.flatMap((one) => store.read(one) ?? []).map((record) => ({ ...record, why: '' })), gaps: [] };
     },
-    learn: (request, author, key) => store.learn(request, callerOf(author, key), time),
+    // What an agent learns from a user's task may quote it.
+    learn: (request, author, key) =>
+      store.learn(user === undefined ? request : { ...request, scope: 'instance' }, callerOf(author, key), time),
   };
 }

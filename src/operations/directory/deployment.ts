@@ -54,7 +54,10 @@ export function directoryDeployment(
       if (existing?.ok === false)
         throw new ProblemError({ ...existing.problem, next: 'name a directory that is empty or does not exist yet' });
       const { restore } = await import('../backup/restore.ts');
-      return unwrap(await restore(dirname(home), { ...options, home }));
+      const restored = unwrap(await restore(dirname(home), { ...options, home }));
+      const fleets = restored.ledgers.flatMap(({ name }) => /^host\/flow\/(.+)$/.exec(name)?.[1] ?? []);
+      const unerased = fleets.length === 0 ? [] : await (await import('../users.ts')).repeatErasuresIn(home, fleets);
+      return unerased.length === 0 ? restored : { ...restored, unerased };
     },
   };
 }

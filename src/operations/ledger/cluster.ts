@@ -76,7 +76,22 @@ export async function pruneCluster(
     pruned.push(...(await pruneDatabase(cluster, database, own, { before, dryRun })));
   for (const region of host === null || host === cluster.fleet.name ? (await cluster.stores()).unreached : [])
     for (const name of unreachedLedgers([region])) pruned.push({ name, live: false, ...NOTHING_PRUNED, error: region.problem });
+  const missed = dryRun || pruned.length === 0 ? [] : await expireDecisions(cluster, before);
+  if (missed.length > 0) {
+    const note = `old messages stay in the policy log of ${missed.join(', ')}: prune again while the node runs`;
+    pruned[0] = { ...pruned[0]!, note: pruned[0]!.note === null ? note : `${pruned[0]!.note}; ${note}` };
+  }
   return { ok: true, value: pruned };
+}
+
+/** Each node has a policy log of its own. Returns the nodes that did not answer. */
+async function expireDecisions(cluster: Cluster, before: number): Promise<string[]> {
+  const answers = (await cluster.nodes()).map(async ({ name, state }) => {
+    const answer =
+      state === 'dead' ? null : await cluster.ask({ node: name }, { verb: 'expire-decisions', before }).catch(() => null);
+    return answer?.ok === true ? [] : [name];
+  });
+  return (await Promise.all(answers)).flat();
 }
 
 async function pruneDatabase(

@@ -1,4 +1,5 @@
 /** Results of verifying and forking ledgers. */
+import type { LedgerReport } from '../../features/run/types.ts';
 
 /** All runs and other hosts of a repository, against their witness. */
 export interface FleetLedgers {
@@ -14,6 +15,8 @@ export interface FleetLedgers {
     readonly witnessed: number;
     /** The first thing that is wrong with it. */
     readonly finding: string | null;
+    /** Of a fleet or flow whose journal and records were compared with it. */
+    readonly journal?: NonNullable<LedgerReport['journal']>;
   }[];
   /** What concerns no ledger that is there. */
   readonly findings: readonly string[];

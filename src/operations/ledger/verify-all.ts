@@ -20,6 +20,7 @@ import { storePath as meshStore } from '../../platform/mesh-store-path.ts';
 import { POLICY_LEDGER, policyStore } from '../../platform/policy/ledger.ts';
 import { refuse } from '../../platform/problem.ts';
 import { verifyRun } from '../../features/run/evidence/receipts.ts';
+import type { LedgerReport } from '../../features/run/types.ts';
 import type { FleetLedgers } from './types.ts';
 import type { Outcome } from '../../platform/types.ts';
 
@@ -69,8 +70,19 @@ export function verifyFleet(places: Places, runs: readonly string[], against: st
 export function judged(places: Places, name: string, store: string, kept: VerifyOptions = {}): FleetLedgers['ledgers'][number] {
   try {
     const verify = name.startsWith('run/') ? verifyRun : verifyLedger;
-    const { sound, entries, witnessed, findings } = verify(store, { witness: places.witness, name, ...kept });
-    return { name, sound, entries, witnessed: witnessed?.size ?? 0, finding: findings[0]?.detail ?? null };
+    const { sound, entries, witnessed, findings, journal }: LedgerReport = verify(store, {
+      witness: places.witness,
+      name,
+      ...kept,
+    });
+    return {
+      name,
+      sound,
+      entries,
+      witnessed: witnessed?.size ?? 0,
+      finding: findings[0]?.detail ?? null,
+      ...(journal && { journal }),
+    };
   } catch (error) {
     if (!(error instanceof StoreError)) throw error;
     return { name, sound: false, entries: 0, witnessed: 0, finding: error.message };

@@ -53,6 +53,10 @@ export async function verifyCluster(cluster: Cluster, options: VerifyClusterOpti
   const witnesses = await witnessesOf(cluster, options.home);
   const heads = await partitionsOf(cluster, options.partition);
   if (!heads.ok) return heads;
+  const cipher = await cluster.cipher().catch((error: unknown) => {
+    if (error instanceof SkeinError && error.code === 'key-missing') return 'no-key' as const;
+    throw error;
+  });
   const keys = options.keys === null ? undefined : readKeys(options.keys);
   const ledgers: ClusterLedgers['ledgers'][number][] = [];
   const notes: string[] = [];
@@ -64,18 +68,23 @@ export async function verifyCluster(cluster: Cluster, options: VerifyClusterOpti
         .map(({ note }) => ({ note, what: `the checkpoint that ${who} countersigned` })),
     );
     const own = saved.filter((note) => note.startsWith(`${origin}\n`)).map((note) => ({ note, what: 'the saved checkpoint' }));
-    const { sound, entries, signed, pruned, checkpoint, findings } = await inSnapshot(host.database, async (snapshot) =>
-      verifyLedger(snapshot, (await headOf(snapshot, host)) ?? host, { kept: [...seen, ...own], keys }),
+    const { sound, entries, signed, pruned, checkpoint, findings, journal } = await inSnapshot(host.database, async (snapshot) =>
+      verifyLedger(snapshot, (await headOf(snapshot, host)) ?? host, { kept: [...seen, ...own], keys, cipher }),
     );
     const witnessed = Math.max(0, ...seen.map(({ note }) => parseNote(note)?.checkpoint.size ?? 0));
-    ledgers.push({ name, sound, entries, signed, pruned, witnessed, finding: findings[0]?.detail ?? null });
+    ledgers.push({
+      name,
+      sound,
+      entries,
+      signed,
+      pruned,
+      witnessed,
+      finding: findings[0]?.detail ?? null,
+      ...(journal && { journal }),
+    });
     if (checkpoint !== null) notes.push(checkpoint);
   }
   const isWhole = options.partition === null || options.partition === fleet.name;
-  const cipher = await cluster.cipher().catch((error: unknown) => {
-    if (error instanceof SkeinError && error.code === 'key-missing') return 'no-key' as const;
-    throw error;
-  });
   const { databases, unreached } = isWhole ? await cluster.stores() : { databases: [], unreached: [] };
   const stored = await Promise.all(
     databases.map((one) => inSnapshot(one, (snapshot) => verifyBlobs(snapshot, fleet.name, cipher))),

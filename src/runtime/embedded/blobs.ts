@@ -6,6 +6,7 @@ import { dirname, join } from 'node:path';
 import { messageOf, StorageError } from '../../core/kernel/errors.ts';
 import type { BlobRef } from '../../core/ports/index.ts';
 import { syncPath, writeAtomic } from './atomic-file.ts';
+import { DataKey, dataKeyOf } from './store/encryption.ts';
 
 /** Content-addressed storage for values that are too large for a record. */
 export interface Blobs {
@@ -27,7 +28,7 @@ export function fileBlobs(directory: string): Blobs {
       const bytes = typeof content === 'string' ? Buffer.from(content, 'utf8') : content;
       const sha256 = hashOf(bytes);
       try {
-        await write(blobPath(directory, sha256), bytes);
+        await write(blobPath(directory, sha256), bytes, dataKeyOf(dirname(directory)));
       } catch (error) {
         throw new StorageError(`cannot store ${bytes.length} bytes in ${directory}: ${messageOf(error)}`, { cause: error });
       }
@@ -36,7 +37,7 @@ export function fileBlobs(directory: string): Blobs {
     async get(ref) {
       if (ref.bytes <= SYNC_BYTES_MAX) return readBlobSync(directory, ref);
       const path = blobPath(directory, ref.sha256);
-      return verified(path, ref, await readFile(path).catch((error: unknown) => unreadable(path, error)));
+      return verified(directory, ref, await readFile(path).catch((error: unknown) => unreadable(path, error)));
     },
   };
 }
@@ -50,15 +51,19 @@ export function readBlobSync(directory: string, ref: BlobRef): Buffer {
   } catch (error) {
     unreadable(path, error);
   }
-  return verified(path, ref, bytes);
+  return verified(directory, ref, bytes);
 }
 
-function verified(path: string, ref: BlobRef, bytes: Buffer): Buffer {
+function verified(directory: string, ref: BlobRef, stored: Buffer): Buffer {
+  const bytes = dataKeyOf(dirname(directory))?.open(stored) ?? stored;
   const found = hashOf(bytes);
   if (found === ref.sha256) return bytes;
-  throw new StorageError(`blob ${path} is corrupt: its bytes hash to ${found}; restore it from a backup`, {
-    code: 'blob-damaged',
-  });
+  throw new StorageError(
+    `blob ${blobPath(directory, ref.sha256)} is corrupt: its bytes hash to ${found}; restore it from a backup`,
+    {
+      code: 'blob-damaged',
+    },
+  );
 }
 
 function unreadable(path: string, cause: unknown): never {
@@ -68,14 +73,14 @@ function unreadable(path: string, cause: unknown): never {
 }
 
 /** Replaces a damaged file. An intact one is touched, so that a sweep for unused blobs sees that it was just used. */
-async function write(target: string, bytes: Uint8Array): Promise<void> {
+async function write(target: string, bytes: Uint8Array, key: DataKey | null): Promise<void> {
   const folder = dirname(target);
   const existing = await utimes(target, new Date(), new Date())
     .then(() => readFile(target))
     .catch(() => null);
-  if (existing?.equals(bytes) !== true) {
+  if (existing === null || !(key?.open(existing) ?? existing).equals(bytes)) {
     await mkdir(folder, { recursive: true, mode: 0o700 });
-    await writeAtomic(target, bytes, { flush: true, mode: 0o600 });
+    await writeAtomic(target, key?.seal(bytes) ?? bytes, { flush: true, mode: 0o600 });
   }
   if (process.platform === 'win32') return; // directories cannot be opened there
   // Also for an existing file: whoever wrote it, or created its directories, may not have flushed their names yet.

@@ -86,12 +86,12 @@ export {
 } from './policy/files.ts';
 export { connectWarden, type WardenClient, type WardenOptions } from './warden/client.ts';
 export { cleanUp as cleanWardenRecord } from './warden/record.ts';
-export { type Cleaned, type ProcessStatus, type WardenStatus } from './warden/wire.ts';
+export type { Cleaned, ProcessStatus, WardenStatus } from './warden/wire.ts';
 export { detectSandbox, type SandboxFound } from './warden/sandbox.ts';
 export { namespaceRemedy, readRestrictions } from './warden/remedy.ts';
 export { type CommandStream, commandStream, type TwoWay } from './command-stream.ts';
 export { exposition, type Measured, Metrics } from './metrics.ts';
-export { makeHome } from './home.ts';
+export { makeHome, makePrivate } from './home.ts';
 export { type Readiness, serveHealth, type HealthServer, answerHealth, listen } from './health-server.ts';
 export { createGuardedServer, type GuardOptions, isLoopback, refuseInJson } from './http-guard.ts';
 export { PureThread } from './pure.ts';
@@ -100,11 +100,11 @@ export { SqliteQuery } from './query.ts';
 export { MachineBus, type MachineBusOptions } from './bus/machine-bus.ts';
 export { Members, type MembersOptions, type SharedRegister } from './members.ts';
 export { type Lines, PeerBus, type PeerBusOptions } from './bus/peer-bus.ts';
-export { type Line } from './bus/socket-frames.ts';
-export { type SocketBusOptions } from './bus/socket-bus.ts';
+export type { Line } from './bus/socket-frames.ts';
+export type { SocketBusOptions } from './bus/socket-bus.ts';
 export { SocketHub } from './bus/socket-hub.ts';
 export { SocketSpoke, type SocketSpokeOptions } from './bus/socket-spoke.ts';
-export { type SocketIdentity } from './bus/socket-link.ts';
+export type { SocketIdentity } from './bus/socket-link.ts';
 export { type KeysOptions, openKeys, openSeed } from './keys.ts';
 export {
   type Answers,
@@ -152,7 +152,7 @@ export {
 export { primitives } from './halt/register.ts';
 export { fromHistory, SqliteHistory, onPruneThread, commitsOf } from './store/history.ts';
 export { type SweptBlobs, blobNamesIn } from './store/prune-blobs.ts';
-export { canShrink, pruneClosed, rebuildStore } from './store/prune-closed.ts';
+export { canShrink, pruneClosed, rebuildStore, type ClosedStore, withClosedStore } from './store/prune-closed.ts';
 export { readLedgerName } from './store/ledger-name.ts';
 export { readEntryRange } from './store/entries.ts';
 export { NewerFormatError, checkFileFormat } from './format-version.ts';
@@ -175,16 +175,30 @@ export { addEntryKeys, addInputKeys, hashOf } from './store/history-index.ts';
 export { WINDOW_BYTES_MAX } from './store/history-keeper.ts';
 export { type JournalRow, parseInputs, journalRows } from './store/journal-rows.ts';
 export { type StoredEntry, storedEntries } from './store/segment.ts';
-export { inputsIn, matchingEntries, type MentionsOptions, writesOf } from './store/history-mentions.ts';
+export { inputsIn, matchingEntries, type MentionsOptions, writesOf, journalRowOf } from './store/history-mentions.ts';
 export { prunedBefore } from './store/history-blocks.ts';
-export { wrongBytes, EntryCheck } from './store/ledger-check.ts';
+export { wrongBytes, EntryCheck, withJournal } from './store/ledger-check.ts';
 export { CHECKPOINT_EVERY, ledgerOrigin } from './store/partition.ts';
 export { PrunedEntryError } from './store/proof.ts';
-export { keptRows, Ranges, timeOf, addOpenKeys, OPEN_TABLES, parsePruneRecord } from './store/prune-record.ts';
-export { PendingInputs } from './store/journal.ts';
-export { type CacheLayer } from './exec.ts';
+export { keptRows, Ranges, timeOf, addOpenKeys, OPEN_TABLES, parsePruneRecord, addKeptCommits } from './store/prune-record.ts';
+export { PendingInputs, DIGESTED_REALM } from './store/journal.ts';
+export type { CacheLayer } from './exec.ts';
 export { dueTokens, holdsLogin, parseEntries } from './login-file.ts';
 export { removeAbandoned } from './paths.ts';
 export { recordCopies, saveTokens } from './warden/login-copies.ts';
 export { hasLayers, layersOnDisk, viewStore } from './warden/sandbox.ts';
 export { attempt, entriesOf } from './warden/state-view.ts';
+export { dataKeyOf, encryptDirectory, isEncrypted, KEY_FILE } from './store/encryption.ts';
+export { keyMissing, localMasterKey } from './crypto/master-key.ts';
+export { blobsOfRecord, type JournalVerdict, JournalCheck } from './store/journal-check.ts';
+export {
+  digestOfLeaves,
+  leafOf,
+  type Content,
+  digestId,
+  partsOf,
+  type ErasedParts,
+  contentsOf,
+  withoutParts,
+} from './store/journal-parts.ts';
+export { type ErasableStore, sqliteErasable } from './store/erasable.ts';

@@ -1,6 +1,8 @@
 /** Puts a host's data in PostgreSQL instead of its directory. */
 import type { Blobs } from '../embedded/index.ts';
+import type { ErasableStore } from '../embedded/store/erasable.ts';
 import { postgresBlobs } from './blobs.ts';
+import { postgresErasable } from './erasable.ts';
 import { PostgresStore } from './store.ts';
 import { migrateStore } from './store-tables.ts';
 import type { LogicalHost } from './tenure.ts';
@@ -14,6 +16,8 @@ export interface PostgresBackendOptions extends Pick<LogicalHost, 'database' | '
 
 export interface PostgresBackend {
   readonly blobs: Blobs;
+  readonly isEncrypted: boolean;
+  erasable(realm: string, host: string): Promise<ErasableStore>;
   store(host: Omit<LogicalHost, 'database' | 'mayOpen'>): PostgresStore;
   /** The time of the host's last commit, on the clock of the process that made it; 0 if it is new. */
   committedAt(realm: string, host: string): Promise<number>;
@@ -24,6 +28,8 @@ export function postgresBackend({ owner, lost, ...shared }: PostgresBackendOptio
   const { database } = shared;
   return {
     blobs: postgresBlobs(database, owner, lost, shared.cipher),
+    isEncrypted: shared.cipher != null,
+    erasable: (realm, host) => postgresErasable(database, { realm, host, owner, cipher: shared.cipher ?? null }),
     store(host) {
       const store = new PostgresStore({ ...host, ...shared });
       lost.addEventListener('abort', () => store.abandon(), { once: true });

@@ -6,6 +6,7 @@ import { DatabaseSync } from 'node:sqlite';
 import { hex } from '../../core/kernel/index.ts';
 import { StoreError } from '../../core/ports/index.ts';
 import { type HostRow, layoutOf, storeError } from '../embedded/store/database.ts';
+import { isEncrypted } from '../embedded/store/encryption.ts';
 import { prunedBefore } from '../embedded/store/history-blocks.ts';
 import { keyFile } from '../embedded/store/host-key.ts';
 import { journalRows } from '../embedded/store/journal-rows.ts';
@@ -39,6 +40,8 @@ export function sourceOf({ incarnation, commit_sequence: sequence, ledger_root: 
 
 /** No process may write to the store at `path` meanwhile. Fails if the host exists. `name` is also the owner of the blobs. */
 export async function importStore(database: Database, path: string, name: string): Promise<ImportedStore> {
+  if (isEncrypted(dirname(path)))
+    throw new StoreError('failed', `${path} is encrypted, and its copy would not be: it cannot be moved to a cluster`);
   const source = new DatabaseSync(path, { readOnly: true, timeout: 5000 });
   try {
     return await database.transaction(async (transaction) => {

@@ -30,5 +30,5 @@ export { nodeWitnessPath, witnessLedgers } from './witness.ts';
 export { type ImportedStore, importStore, sourceOf } from './import.ts';
 export { byteaArray } from './array-parameter.ts';
 export { PostgresHistory } from './history.ts';
-export { originOf, proveEntry } from './ledger-proofs.ts';
+export { originOf, proveEntry, recordedKeys } from './ledger-proofs.ts';
 export { type KeptNote, verifyBlobs, verifyLedger } from './ledger-verify.ts';

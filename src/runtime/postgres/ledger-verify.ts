@@ -1,12 +1,16 @@
 /** Recomputes a ledger in PostgreSQL from its rows and compares it with its checkpoints; and checks the blobs of a fleet. */
 import { hash } from 'node:crypto';
+import type { StoredWrite } from '../../core/ports/index.ts';
 import type { NoteKey } from '../../core/protocol/index.ts';
 import { BLOB_FIELD } from '../../core/protocol/stored-payload.ts';
 import type { StoreCipher } from '../embedded/crypto/store-cipher.ts';
+import { bufferOf } from '../embedded/crypto/stream-key.ts';
 import { CheckpointCheck, type DueCheckpoint } from '../embedded/store/checkpoint-check.ts';
-import { EntryCheck, type LedgerVerdict } from '../embedded/store/ledger-check.ts';
+import { JournalCheck } from '../embedded/store/journal-check.ts';
+import { DIGESTED_REALM } from '../embedded/store/journal.ts';
+import { EntryCheck, type LedgerVerdict, withJournal } from '../embedded/store/ledger-check.ts';
 import type { Queryable } from './database.ts';
-import { entriesIn, FLEET_REALM, type LedgerHead, OF_FLEET, rowsOf, WHOLE_LOG } from './history-rows.ts';
+import { entriesIn, FLEET_REALM, journalIn, type LedgerHead, OF_FLEET, rowsOf, WHOLE_LOG } from './history-rows.ts';
 import { openCheckpoint, recordedKeys } from './ledger-proofs.ts';
 
 const FINDINGS_MAX = 100;
@@ -24,6 +28,8 @@ export interface LedgerEvidence {
   readonly kept: readonly KeptNote[];
   /** Default: the keys in the database. */
   readonly keys?: readonly NoteKey[] | undefined;
+  /** `no-key`: the journal and the records are encrypted, and cannot be compared with the ledger. */
+  readonly cipher?: StoreCipher | 'no-key' | null;
 }
 
 /** `head` must come from the same snapshot. */
@@ -48,7 +54,43 @@ export async function verifyLedger(
   }
   check.endsAt({ length: head.length, root: head.root, chain: null });
   checkpoints.finish(check.range.size);
-  return { ...check.finish(), checkpoint: checkpoints.checkpoint, signed: checkpoints.signed };
+  const verdict = { ...check.finish(), checkpoint: checkpoints.checkpoint, signed: checkpoints.signed };
+  const { cipher = null } = evidence;
+  if (!verdict.sound || head.realm !== DIGESTED_REALM || cipher === 'no-key') return verdict;
+  return withJournal(verdict, await checkJournal(snapshot, head, cipher));
+}
+
+async function checkJournal(snapshot: Queryable, head: LedgerHead, cipher: StoreCipher | null): Promise<JournalCheck> {
+  const check = new JournalCheck(cipher);
+  // What was changed cannot be decrypted, and then differs from its digest.
+  const decrypt = (text: string): string => {
+    try {
+      return cipher?.decrypt(text) ?? text;
+    } catch {
+      return text;
+    }
+  };
+  const rows = journalIn(snapshot, { ...head, cipher: null }, WHOLE_LOG);
+  let row = await rows.next();
+  const takeDue = async (): Promise<void> => {
+    for (; row.done !== true && check.isDue(row.value); row = await rows.next())
+      check.row(
+        cipher === null ? row.value : { ...row.value, inputs: Buffer.from(decrypt(bufferOf(row.value.inputs).toString())) },
+      );
+  };
+  for await (const entry of entriesIn(snapshot, head, WHOLE_LOG)) if (check.entry(entry)) await takeDue();
+  check.endLedger();
+  await takeDue();
+  const records = 'SELECT room, "table", key, version, value FROM skein.record WHERE host = $1';
+  for await (const { key, value, ...record } of rowsOf<Omit<StoredWrite, 'key'> & { key: Buffer }>(snapshot, records, [head.id]))
+    check.record({ ...record, key: key.toString(), value: decrypt(value) });
+  const absent = `SELECT named FROM unnest($2::text[]) AS named
+    WHERE NOT EXISTS (SELECT 1 FROM skein.blob WHERE owner = $1 AND sha256 = named) LIMIT ${FINDINGS_MAX}`;
+  for (const { named } of await snapshot.query<{ named: string }>(absent, [head.name.split('/')[0], [...check.blobs.keys()]])) {
+    const { index } = check.blobs.get(named)!;
+    check.findings.push({ index, problem: 'blob', detail: `entry ${index}: blob ${named} is missing` });
+  }
+  return check;
 }
 
 export interface BlobVerdict {

@@ -21,12 +21,15 @@ import { openKeys } from './prune.ts';
 
 const STATEMENT_ROWS = 200;
 /** Storing a blob again renews `used_at`. */
-const IS_OLD = `used_at < least(to_timestamp($2::float8 / 1000), now() - interval '${LIVE_BLOB_AGE_MS_MIN} milliseconds')`;
+const IS_OLD = `used_at < CASE WHEN sha256 = ANY($3) THEN now() - $4 * interval '1 millisecond'
+  ELSE least(to_timestamp($2::float8 / 1000), now() - interval '${LIVE_BLOB_AGE_MS_MIN} milliseconds') END`;
 
 export interface FleetSweep {
   readonly fleet: string;
   /** Blobs that were stored since then, or in the last hour, stay. */
   readonly before: number;
+  /** These go even if they are newer, unless they were stored again since `erased.since`. */
+  readonly erased?: { readonly names: readonly string[]; readonly since: number };
   /** References are looked for in the decrypted text. */
   readonly keys: CipherSource | null;
   /** For a dry run: nothing is deleted, and these prunings, by the id of their host, are taken as done. */
@@ -37,26 +40,28 @@ export interface FleetSweep {
 export async function sweepBlobs(database: Database, sweep: FleetSweep): Promise<SweptBlobs> {
   const unused = await inSnapshot(database, (snapshot) => unusedBlobs(snapshot, sweep));
   const swept = { blobs: 0, bytes: 0 };
-  const chosen = `FROM skein.blob WHERE owner = $1 AND ${IS_OLD} AND sha256 = ANY($3)`;
+  const chosen = `FROM skein.blob WHERE owner = $1 AND ${IS_OLD} AND sha256 = ANY($5)`;
   const size = 'octet_length(content) AS bytes';
   const statement = sweep.assume === undefined ? `DELETE ${chosen} RETURNING ${size}` : `SELECT ${size} ${chosen}`;
   for (let at = 0; at < unused.length; at += STATEMENT_ROWS) {
-    const rows = await database.query<{ bytes: number }>(statement, [
-      sweep.fleet,
-      sweep.before,
-      unused.slice(at, at + STATEMENT_ROWS),
-    ]);
+    const rows = await database.query<{ bytes: number }>(statement, [...ageValues(sweep), unused.slice(at, at + STATEMENT_ROWS)]);
     swept.blobs += rows.length;
     for (const { bytes } of rows) swept.bytes += bytes;
   }
   return swept;
 }
 
-async function unusedBlobs(snapshot: Queryable, { fleet, before, keys, assume, signal }: FleetSweep): Promise<readonly string[]> {
+/** The parameters of `IS_OLD`. The time of an erasure is passed as an age, because the database has a clock of its own. */
+function ageValues({ fleet, before, erased }: FleetSweep): unknown[] {
+  return [fleet, before, erased?.names ?? [], Date.now() - (erased?.since ?? 0)];
+}
+
+async function unusedBlobs(snapshot: Queryable, sweep: FleetSweep): Promise<readonly string[]> {
+  const { fleet, keys, assume, signal } = sweep;
   const unused = new Set<string>();
   const kept: string[] = [];
   const all = `SELECT sha256, ${IS_OLD} AS "isOld" FROM skein.blob WHERE owner = $1`;
-  for await (const { sha256, isOld } of rowsOf<{ sha256: string; isOld: boolean }>(snapshot, all, [fleet, before]))
+  for await (const { sha256, isOld } of rowsOf<{ sha256: string; isOld: boolean }>(snapshot, all, ageValues(sweep)))
     if (isOld) unused.add(sha256);
     else kept.push(sha256);
   const mark = (text: string): void => {

@@ -4,7 +4,7 @@ import { LEDGER_KINDS } from '../../core/protocol/ledger.ts';
 import type { JournalRow } from '../embedded/store/journal-rows.ts';
 import { wrongBytes } from '../embedded/store/ledger-check.ts';
 import { LedgerPruning } from '../embedded/store/prune-ledger.ts';
-import { addOpenKeys, keptRows, OPEN_TABLES, parsePruneRecord, timeOf } from '../embedded/store/prune-record.ts';
+import { addKeptCommits, addOpenKeys, keptRows, OPEN_TABLES, parsePruneRecord, timeOf } from '../embedded/store/prune-record.ts';
 import type { Database, Queryable } from './database.ts';
 import { bytesOf, JOURNAL, LEDGER } from './history-index.ts';
 import {
@@ -40,17 +40,19 @@ export async function pruningOf(from: Queryable, { id }: StoredHost): Promise<Pr
 export async function planPrune(snapshot: Queryable, host: StoredHost, before: number): Promise<PrunePlan> {
   const open = await openKeys(snapshot, host);
   const { settled } = await pruningOf(snapshot, host);
-  const pruning = new LedgerPruning(before, open, {
+  const kept = new Set(open);
+  const onKept = (row: JournalRow): void => addKeptCommits([row], host.host, before, kept);
+  const journal = { commits: 0, bytes: 0 };
+  for await (const row of expiredRows(snapshot, host, before, open, onKept)) {
+    journal.commits += 1;
+    journal.bytes += bytesOf(row);
+  }
+  const pruning = new LedgerPruning(before, kept, {
     bytesOf: ({ header, bodyHash, body }) => header.length + bodyHash.length + body!.length,
     decrypt: (entry) => readableEntry(host, entry),
   });
   for await (const entry of entriesIn(snapshot, host, { ...WHOLE_LOG, after: [0, settled - 1] }))
     if (!entry.pruned && !pruning.next(entry, wrongBytes(entry) !== null)) break;
-  const journal = { commits: 0, bytes: 0 };
-  for await (const row of expiredRows(snapshot, host, before, open)) {
-    journal.commits += 1;
-    journal.bytes += bytesOf(row);
-  }
   return pruning.finish(journal);
 }
 
@@ -93,6 +95,7 @@ export async function* expiredRows(
   host: StoredHost,
   before: number,
   open: ReadonlySet<string>,
+  onKept?: (row: JournalRow) => void,
 ): AsyncGenerator<JournalRow> {
   const waiting: JournalRow[] = [];
   let time: number | undefined;
@@ -101,7 +104,9 @@ export async function* expiredRows(
     waiting.push(row);
     if (time === undefined) continue;
     if (time >= before) return;
-    for (const one of waiting.splice(0)) if (keptRows([one], time, before, open).removed > 0) yield one;
+    for (const one of waiting.splice(0))
+      if (keptRows([one], time, before, open).removed > 0) yield one;
+      else onKept?.(one);
   }
 }
 

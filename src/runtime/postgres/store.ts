@@ -19,7 +19,7 @@ import {
   type TableName,
 } from '../../core/ports/index.ts';
 import { decryptRecords, encryptCommit, encryptJournal } from '../embedded/crypto/store-cipher.ts';
-import { PendingInputs } from '../embedded/store/journal.ts';
+import { DIGESTED_REALM, PendingInputs } from '../embedded/store/journal.ts';
 import { CommitGroup, type Tenure } from './commit-group.ts';
 import { writeGroup } from './commit-statement.ts';
 import { databaseError } from './errors.ts';
@@ -93,11 +93,15 @@ export class PostgresStore implements Store, Ledger, Journal {
     session.nextSequence += 1;
     if (waiting.at(-1)?.group.isFull !== false) waiting.push({ group: new CommitGroup(tenure, commit.sequence), dones: [] });
     const { group, dones } = waiting.at(-1)!;
-    const { cipher, journal } = this.#options;
-    group.add(
-      encryptCommit(cipher, commit),
-      journal === undefined ? undefined : encryptJournal(cipher, inputs.take(commit.writes)),
-    );
+    const { cipher, journal, realm, host } = this.#options;
+    const encrypted = encryptCommit(cipher, commit);
+    if (journal === undefined) group.add(encrypted, undefined);
+    else if (realm !== DIGESTED_REALM) group.add(encrypted, encryptJournal(cipher, inputs.take(commit.writes)));
+    else {
+      // The digest is of the plain text and is not encrypted, so that an auditor needs no key.
+      const { texts, digest } = inputs.takeDigested(commit, host, tenure.incarnation);
+      group.add({ ...encrypted, entries: [...encrypted.entries, digest] }, encryptJournal(cipher, texts));
+    }
     dones.push(done);
     session.writing ??= this.#writeAll(session);
   }

@@ -1,5 +1,6 @@
 import { expect, onTestFinished, test } from 'vitest';
 import { agent, defineContract, fleet, NonRetryableError, Type } from '../../../src/fleet.ts';
+import { shop, visit } from '../../features/fleet/erasure.ts';
 import { startApi } from './fixture.ts';
 import { take } from './shop.ts';
 
@@ -45,4 +46,15 @@ test('no route gives an encrypted field to a viewer', async () => {
     expect(JSON.stringify(await route('approver')), `route ${i}`).toContain(CARD);
     expect(JSON.stringify(await route('viewer')), `route ${i}`).toMatch(new RegExp(`^(?!.*${CARD}).*"card":"\\[encrypted]"`));
   }
+});
+
+test('only an operator exports and erases a user', async () => {
+  const api = await startApi({ fleets: [shop()] });
+  onTestFinished(() => api.close());
+  await visit(api.fleets[0], 'a/b', 'Quixobar');
+  const post = (action, as) => api.post(`/fleets/shop/users/${action}`, { user: 'a/b' }, { as });
+  for (const action of ['export', 'forget']) expect((await post(action, 'viewer')).status).toBe(403);
+  expect(JSON.stringify((await post('export', 'operator')).body)).toContain('step Quixobar');
+  expect((await post('forget', 'operator')).body).toMatchObject({ memories: 2, unreached: [] });
+  expect(JSON.stringify((await post('export', 'operator')).body)).not.toContain('Quixobar');
 });

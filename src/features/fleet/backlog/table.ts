@@ -26,6 +26,7 @@ export interface BacklogRow {
 
 export interface BacklogDatabase {
   readonly table: string;
+  readonly isFile?: true;
   /** False while nothing has ever been queued, if that is known without a query. */
   exists(): boolean;
   /** Commits durably. `$1` is the first value. */
@@ -96,6 +97,27 @@ export class Backlog {
     );
   }
 
+  /** In any state. */
+  async filter(isChosen: (message: QueuedMessage) => boolean): Promise<BacklogRow[]> {
+    const found: BacklogRow[] = [];
+    const page = `SELECT * FROM ${this.#table} WHERE fleet = $1 AND position > $2 ORDER BY position LIMIT ${BATCH_MAX}`;
+    /* oxlint-disable no-await-in-loop -- page by page */
+    for (
+      let rows = this.exists ? await this.#rows(page, 0) : [];
+      rows.length > 0;
+      rows = await this.#rows(page, rows.at(-1)!.position)
+    )
+      for (const row of rows) if (isChosen(await row.message())) found.push(row);
+    /* oxlint-enable no-await-in-loop */
+    return found;
+  }
+
+  /** Also removes from its file what was deleted earlier. */
+  async erase(rows: readonly BacklogRow[]): Promise<void> {
+    await this.remove(rows);
+    if (this.exists && this.#database.isFile === true) await this.#database.query('VACUUM', []);
+  }
+
   async remove(rows: readonly BacklogRow[]): Promise<void> {
     const positions = rows.map(({ position }) => position).join();
     if (rows.length > 0) await this.#query(`DELETE FROM ${this.#table} WHERE fleet = $1 AND position IN (${positions})`);
@@ -115,7 +137,7 @@ export class Backlog {
     if (this.exists) await this.#query(`UPDATE ${this.#table} SET state = 'pending' WHERE fleet = $1 AND state = 'refused'`);
   }
 
-  async #rows(text: string, ...values: readonly string[]): Promise<BacklogRow[]> {
+  async #rows(text: string, ...values: readonly (string | number)[]): Promise<BacklogRow[]> {
     const open = async <T>(stored: string): Promise<T> => JSON.parse(await this.#database.open(stored)) as T;
     return (await this.#query<StoredRow>(text, ...values)).map(({ position, state, body, error }) => ({
       position: Number(position),

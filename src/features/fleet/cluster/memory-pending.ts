@@ -1,12 +1,11 @@
 /** Holds the request of a `ctx.learn` in PostgreSQL until the memory has it, so that any node can store it. */
 import { randomUUID } from 'node:crypto';
-import type { memory } from '../../../core/contracts/index.ts';
 import { type Database, despiteOutage } from '../../../runtime/postgres/index.ts';
 import { NonRetryableError } from '../../flow/index.ts';
 import { type Cipher, openValue, sealValue } from '../../memory/shared/cipher.ts';
 import type { Unlearned } from '../../memory/unlearned.ts';
 import { PendingLearns } from '../fleet-memory-pending.ts';
-import { memoryHost } from '../names.ts';
+import type { PendingLearn } from '../recall.ts';
 import type { RequestStore, StoredRequest } from '../uncommitted-learns.ts';
 
 const PUT = `INSERT INTO skein.memory_pending VALUES ($1, $2, $3, $4, $5)
@@ -33,12 +32,12 @@ export class PendingRows implements RequestStore {
     return new PendingRows(this.#database, this.#fleet, this.#cipher, this.#giveUp, partition);
   }
 
-  async put(key: string, request: memory.LearnRequest): Promise<void> {
+  async put(key: string, request: PendingLearn): Promise<void> {
     const bytes = await sealValue(this.#cipher, Buffer.from(JSON.stringify(request)), key);
     await this.#query(PUT, key, bytes, this.#partition, randomUUID());
   }
 
-  async get(key: string): Promise<memory.LearnRequest> {
+  async get(key: string): Promise<PendingLearn> {
     const [row] = await this.#query('SELECT request FROM skein.memory_pending WHERE fleet = $1 AND key = $2', key);
     if (row === undefined) throw new NonRetryableError(`the text to learn is gone: ${key} was deleted from skein.memory_pending`);
     return this.#open(key, row.request);
@@ -63,18 +62,24 @@ export class PendingRows implements RequestStore {
     return Promise.all(rows.map(async ({ key, request }) => ({ place, text: (await this.#open(key, request)).text })));
   }
 
+  /** Of all partitions. `user` is a hash. */
+  async discardOf(user: string): Promise<void> {
+    for (const { key, request } of await this.#query('SELECT key, request FROM skein.memory_pending WHERE fleet = $1'))
+      if ((await this.#open(key, request)).user === user) await this.remove(key);
+  }
+
   /** Moves the requests that an embedded fleet left in `home` into the database. */
   async adopt(home: string): Promise<void> {
-    const files = new PendingLearns(home, memoryHost(this.#fleet));
+    const files = new PendingLearns(home, this.#fleet);
     for (const file of await files.list()) {
       if (file.version === file.key && /^[0-9a-f]{64}$/.test(file.key)) await this.put(file.key, await files.get(file.key));
       await files.discard(file);
     }
   }
 
-  async #open(key: string, sealed: Buffer): Promise<memory.LearnRequest> {
+  async #open(key: string, sealed: Buffer): Promise<PendingLearn> {
     const bytes = await openValue(this.#cipher, sealed, key, `PostgreSQL at ${this.#database.name}`);
-    return JSON.parse(new TextDecoder().decode(bytes)) as memory.LearnRequest;
+    return JSON.parse(new TextDecoder().decode(bytes)) as PendingLearn;
   }
 
   #query(text: string, ...values: readonly unknown[]): Promise<Row[]> {

@@ -2,13 +2,14 @@
 import { checkOptions, InvalidOptionError, is } from '../../../core/kernel/index.ts';
 import type { StoreCipher } from '../../../runtime/embedded/crypto/store-cipher.ts';
 import { type Database, despiteOutage } from '../../../runtime/postgres/index.ts';
-import type { Embeddings, Memory } from '../../memory/index.ts';
+import type { Memory, MemoryOptions } from '../../memory/index.ts';
 import { type Cipher, passphraseCipher } from '../../memory/shared/cipher.ts';
-import { FleetMemory } from '../fleet-memory.ts';
+import { FleetMemory, WITHOUT_MODELS } from '../fleet-memory.ts';
 import { agentAddress } from '../names.ts';
 import type { RecallStore } from '../recall.ts';
 import type { FleetDefinition } from '../types.ts';
 import { type PartitionMemory, SweptRequests } from '../uncommitted-learns.ts';
+import type { UserMemory } from '../users/node-data.ts';
 import { PendingRows } from './memory-pending.ts';
 import { PostgresRows } from './memory-tables.ts';
 import { regionalMemory } from './regions/memory.ts';
@@ -20,21 +21,28 @@ export interface ClusterMemory extends RecallStore, NodePlugin {
   open(options?: { readonly region?: string }): Promise<Memory>;
   metrics(): Readonly<Record<string, number>>;
   ofPartition(name: string): PartitionMemory;
+  /** The fleet's, and that of the node's region. */
+  readonly replicas: readonly UserMemory[];
 }
 
-type Replica = Omit<ClusterMemory, 'ofPartition'> & { readonly pending: PendingRows };
+type Replica = Omit<ClusterMemory, 'ofPartition' | 'replicas'> & UserMemory & { readonly pending: PendingRows };
 
 /** Resolves once the replicas have everything that the databases hold. `stopping` ends the waits for an unavailable database. */
 export async function startMemory(
   node: ClusterNode,
-  definition: Pick<FleetDefinition, 'embeddings' | 'agents'>,
+  definition: Pick<FleetDefinition, 'memoryOptions' | 'agents'>,
   stopping: AbortSignal,
   region: OwnRegion | null = null,
 ): Promise<ClusterMemory> {
-  const shared = await startReplica(node, definition.embeddings(), stopping, null);
+  const given = definition.memoryOptions();
+  if (given.consensus !== undefined || given.nats !== undefined)
+    throw new InvalidOptionError(
+      '"memory.consensus" and "memory.nats" are for embedded fleets: the nodes of a cluster share one memory through PostgreSQL',
+    );
+  const shared = await startReplica(node, given, stopping, null);
   const own =
     region &&
-    (await startReplica(node, definition.embeddings(), stopping, region).catch(async (error: unknown) => {
+    (await startReplica(node, given, stopping, region).catch(async (error: unknown) => {
       await shared.close();
       throw error;
     }));
@@ -51,6 +59,7 @@ export async function startMemory(
   return {
     ...shared,
     open,
+    replicas: own === null ? [shared] : [shared, own],
     ofPartition(name) {
       const swept = (replica: Replica) => ({ ...replica, pending: new SweptRequests(replica.pending.of(name)) });
       const [common, local] = [swept(shared), own && swept(own)];
@@ -67,7 +76,7 @@ export async function startMemory(
 
 async function startReplica(
   node: ClusterNode,
-  embeddings: Embeddings | undefined,
+  given: Partial<MemoryOptions>,
   stopping: AbortSignal,
   region: OwnRegion | null,
 ): Promise<Replica> {
@@ -79,13 +88,15 @@ async function startReplica(
   const { fleet, home } = node;
   const { database } = region ?? node;
   const cipher = await node.cipher();
-  const parts = { database, fleet, home, cipher, embeddings, stopping, onProblem, region: region?.name };
+  const parts = { database, fleet, home, cipher, given, stopping, onProblem, region: region?.name };
   const { replica, pending } = await replicaOf(parts);
   const opened = await replica.open();
   node.monitor({ degraded: () => (problem === null ? [] : [problem]) });
   return {
     pending,
     open: () => replica.open(),
+    settled: () => replica.settled(),
+    discardPending: (user) => pending.discardOf(user),
     metrics: () => replica.metrics(),
     close: () => replica.close(),
     read: (id) => replica.read(id),
@@ -96,6 +107,7 @@ async function startReplica(
         await opened.flushStore(); // the node that takes the handler over must find them
         return ids;
       }, caller.signal),
+    change: (id, revision, caller) => despiteOutage(() => replica.change(id, revision, caller), caller.signal),
     learn: (request, caller, since) => despiteOutage(() => replica.learn(request, caller, since), caller.signal),
   };
 }
@@ -107,7 +119,15 @@ export async function importMemory(
   home: string,
   cipher: StoreCipher | null = null,
 ): Promise<void> {
-  const parts = { database, fleet, home, cipher, embeddings: false, stopping: AbortSignal.abort(), onProblem: () => {} } as const;
+  const parts = {
+    database,
+    fleet,
+    home,
+    cipher,
+    given: WITHOUT_MODELS,
+    stopping: AbortSignal.abort(),
+    onProblem: () => {},
+  } as const;
   const { replica } = await replicaOf(parts);
   // oxlint-disable-next-line typescript/no-misused-promises -- `finally` awaits it
   await replica.openIfStored().finally(() => replica.close());
@@ -119,7 +139,7 @@ async function replicaOf(parts: {
   readonly region?: string | undefined;
   readonly home: string;
   readonly cipher: StoreCipher | null;
-  readonly embeddings: Embeddings | undefined;
+  readonly given: Partial<MemoryOptions>;
   readonly stopping: AbortSignal;
   readonly onProblem: (problem: string | null) => void;
 }): Promise<{ readonly replica: FleetMemory; readonly pending: PendingRows }> {
@@ -131,7 +151,7 @@ async function replicaOf(parts: {
   const stores = [{ rows, cipher, selects: (scope: string) => !/^(control|collective)\//.test(scope) }];
   const options = { shared: { stores, isAuthoritative: true, onProblem }, unlearned: () => pending.unlearned() };
   const name = region === undefined ? fleet.name : `${fleet.name}_${region}`; // no fleet's name has an underscore
-  return { replica: new FleetMemory(home, name, parts.embeddings, options), pending };
+  return { replica: new FleetMemory(home, name, { ...parts.given, ...options }), pending };
 }
 
 function cipherOf(cipher: StoreCipher | null): Cipher | null {

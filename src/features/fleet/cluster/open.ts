@@ -11,6 +11,7 @@ import { systemClock } from '../mesh/alarm.ts';
 import { metricsOf, storeFailures } from '../monitoring.ts';
 import { partitionHost } from '../names.ts';
 import { type Partitions, startPartitions } from '../partition/start.ts';
+import { userFields } from '../users/methods.ts';
 import { connectCluster } from './client.ts';
 import { startControl } from './control/start.ts';
 import { refuseEmbeddedFleet } from './embedded-fleet.ts';
@@ -25,6 +26,7 @@ import { startRegions } from './regions/start.ts';
 import { encryptedFields } from './security/fields.ts';
 import type { ClusterLink, NodePlugin } from './types.ts';
 import { startUpkeep } from './upkeep.ts';
+import { startUsers } from './users.ts';
 
 export async function clusterBackend(context: BackendContext, store: string): Promise<FleetBackend> {
   const { definition, telemetry, stopping } = context;
@@ -69,12 +71,14 @@ export async function clusterBackend(context: BackendContext, store: string): Pr
           stopping: stopping.signal,
           isResponsible,
         });
-      const backlog = serve(await postgresBacklog(node), () => node.holds(partitionHost(name, 0)));
-      const served = Promise.resolve({ ...flow, ...backlog.served });
+      const [queued, embedded] = [await postgresBacklog(node), fileBacklog(home, name)]; // the file is from before the fleet moved to the cluster
+      const backlog = serve(queued, () => node.holds(partitionHost(name, 0)));
+      const users = plug(startUsers(node, definition, partitions, { memories: memory.replicas, backlogs: [queued, embedded] }));
+      const served = Promise.resolve({ ...flow, ...backlog.served, ...users.methods });
       const server = new CommandServer(definition, directory, served, log, mesh, flags, node.name);
       plug({ close: node.serve({ fleet: (request) => server.answer(request) }) });
       await node.hold(hosts.map(control.govern).map(regions.place));
-      const embedded = fileBacklog(home, name); // from before the fleet moved to the cluster
+      if (Object.keys(userFields(definition)).length > 0) void users.catchUp();
       if (embedded.exists) await serve(embedded, () => true).start();
       await backlog.start();
       plug(startUpkeep(node, definition.agents, partitions, stopping.signal));
@@ -85,7 +89,7 @@ export async function clusterBackend(context: BackendContext, store: string): Pr
         readiness: async () => nodeReadiness(node, local.host.alerts),
       });
       return {
-        methods: { ...flow, ...backlog.methods, ...health, memory: (options) => memory.open(options) },
+        methods: { ...flow, ...backlog.methods, ...users.methods, ...health, memory: (options) => memory.open(options) },
         log,
         flags,
         async drain(timeoutMs) {

@@ -5,11 +5,17 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { Json } from '../../../core/kernel/index.ts';
 import type { History } from '../../../core/ports/history.ts';
 import type { LedgerEntry, StoreQuery } from '../../../core/ports/index.ts';
+import { noteKey } from '../../../core/protocol/checkpoint.ts';
 import { type Blobs, fileBlobs } from '../../../runtime/embedded/blobs.ts';
+import { sha256 } from '../../../runtime/embedded/crypto/sha256.ts';
+import type { StoreCipher } from '../../../runtime/embedded/crypto/store-cipher.ts';
 import { readEntryRange } from '../../../runtime/embedded/store/entries.ts';
 import { SqliteHistory } from '../../../runtime/embedded/store/history.ts';
+import { keyFile } from '../../../runtime/embedded/store/host-key.ts';
+import { type EntryProof, proveEntry } from '../../../runtime/embedded/store/proof.ts';
 import { queryStore, readStore } from '../../../runtime/embedded/store/reading.ts';
 import * as postgres from '../../../runtime/postgres/index.ts';
+import { proveEntry as proveStoredEntry, recordedKeys } from '../../../runtime/postgres/ledger-proofs.ts';
 import { FLOW_ROOM } from '../../flow/core/index.ts';
 import type { ClusterClient } from '../cluster/client.ts';
 import { partitionDirectory } from '../names.ts';
@@ -28,6 +34,10 @@ export interface PartitionReader {
   entries(from: number, count: number): Promise<readonly LedgerEntry[]>;
   /** The value of a journaled write. */
   decrypt(text: string): string;
+  readonly cipher: StoreCipher | null;
+  prove(index: number): Promise<EntryProof | null>;
+  /** The public keys that have signed its checkpoints, as lines of `host.pub`. */
+  keys(): Promise<readonly string[]>;
 }
 
 export interface FleetSource {
@@ -43,6 +53,8 @@ export interface StoredOutline {
   readonly inputs?: readonly string[];
   readonly outputs?: readonly string[];
   readonly encrypted?: readonly string[];
+  /** By contract type: the field that names the user. */
+  readonly users?: Readonly<Record<string, string>>;
   readonly isFleet?: boolean;
 }
 
@@ -61,6 +73,9 @@ export function embeddedSource(home: string, name: string): FleetSource | null {
     ledgerLength: () => nextTurn().then(() => readStore(path, []).ledgerLength),
     entries: (from, count) => nextTurn().then(() => readEntryRange(path, from, count).entries),
     decrypt: (text) => text,
+    cipher: null,
+    prove: (index) => nextTurn().then(() => proveEntry(path, index)),
+    keys: async () => keyFile(path).split('\n').filter(Boolean),
   };
   return { partitions: [partition], unread: [] };
 }
@@ -88,6 +103,9 @@ export async function clusterSource(link: ClusterClient): Promise<FleetSource> {
           .filter(({ header }) => header.length > 0)
           .map((entry) => ({ ...entry, body: entry.body && postgres.decrypted(head, entry.body) })),
       decrypt,
+      cipher: cipher ?? null,
+      prove: async (index) => proveStoredEntry(database, (await postgres.headOf(database, head)) ?? head, index),
+      keys: async () => (await recordedKeys(database, head)).map((key) => noteKey(key, sha256)),
     };
   });
   return { partitions, unread: unreached.map(({ problem }) => problem) };

@@ -5,6 +5,8 @@ import type { TransferBatch } from '../../flow/core/index.ts';
 import type { OnBehalf, RetryOptions } from '../../flow/index.ts';
 import type { AccessRequest } from '../../flow/message-access.ts';
 import type { FlagChange } from '../core/index.ts';
+import type { JobRequest } from '../users/jobs.ts';
+import type { PartitionTask } from '../users/types.ts';
 import type { WireError } from '../wire.ts';
 
 /** Of the variable part of a request or an answer. One value that is larger goes alone. */
@@ -25,6 +27,7 @@ export type PartitionRequest =
   | ({ readonly op: 'cancel'; readonly id: string; readonly key: string } & OnBehalf)
   | { readonly op: 'retry'; readonly letter: string; readonly key: string; readonly options?: RetryOptions | undefined }
   | { readonly op: 'ask'; readonly room: string; readonly question: unknown }
+  | (JobRequest & { readonly op: 'user'; readonly task: PartitionTask })
   | { readonly op: 'state'; readonly owner: string }
   | { readonly op: 'status' | 'settled' | 'approvals' | 'dead-letters' | 'flush-outputs' }
   | ({ readonly op: 'transfer'; readonly from: number } & TransferBatch)

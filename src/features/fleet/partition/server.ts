@@ -13,13 +13,16 @@ import {
   statePrefix,
   type StreamTotals,
 } from '../../flow/core/index.ts';
+import { PARTS_MAX } from '../../flow/core/state.ts';
 import type { Flow, Receipt } from '../../flow/index.ts';
-import { PARTS_MAX, readState } from '../../flow/state-text.ts';
+import { readState } from '../../flow/state-text.ts';
 import { decodeValue } from '../../flow/values.ts';
 import { accessOf } from '../../flow/open.ts';
 import { hostFlags } from '../flags/store.ts';
 import { AccessServer } from '../remote-access.ts';
 import type { OutputLog } from '../subscriptions.ts';
+import { Jobs } from '../users/jobs.ts';
+import { askOpenPartition } from '../users/methods.ts';
 import { decodeError, encodeError } from '../wire.ts';
 import { receiveBlob } from './blob-transfer.ts';
 import { fitting, isPassing, type Outcome, type PartitionAnswer, type PartitionRequest } from './requests.ts';
@@ -40,6 +43,7 @@ export class PartitionServer {
   readonly #served: ServedPartition;
   readonly #results: ResultWatch;
   readonly #messages: AccessServer;
+  readonly #jobs = new Jobs();
   /** By token. A repeat joins the request that is still running. */
   readonly #running = new Map<unknown, Promise<PartitionAnswer>>();
 
@@ -109,6 +113,8 @@ export class PartitionServer {
         return client.guard(() => flow.host.ask(request.room, request.question));
       case 'state':
         return client.guard(() => this.#state(request.owner));
+      case 'user':
+        return client.guard(() => this.#jobs.answer(request, () => askOpenPartition(flow.host, request.task)));
       case 'status':
         return this.status();
       case 'settled':

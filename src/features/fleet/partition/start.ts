@@ -18,6 +18,8 @@ import type { OutputLog } from '../subscriptions.ts';
 import type { ComposedFleet, FleetDefinition, FleetEvent } from '../types.ts';
 import type { PartitionMemory } from '../uncommitted-learns.ts';
 import type { FlowInternals } from '../../flow/describe.ts';
+import { runJob } from '../users/jobs.ts';
+import type { Holders } from '../users/types.ts';
 import { FleetCalls } from './fleet-calls.ts';
 import { PartitionLink } from './link.ts';
 import { NodeLimits } from './node-limits.ts';
@@ -59,6 +61,7 @@ export interface Partitions {
   readonly local: Pick<Flow, 'host' | 'status'>;
   readonly log: OutputLog;
   readonly flags: FlagStore;
+  readonly users: () => Holders['partitions'];
   /** Call it once the hosts are closed. */
   close(): Promise<void>;
 }
@@ -167,6 +170,11 @@ export async function startPartitions(
     local: { host, status },
     log: router.log,
     flags,
+    users: () =>
+      link.all.map((number) => ({
+        name: `the partition ${partitionHost(fleet, number)}`,
+        ask: (task) => runJob((job) => link.request(number, { op: 'user', task, ...job })),
+      })),
     close() {
       link.close();
       closed.abort(link.closed.reason);

@@ -8,6 +8,7 @@ const LIMIT = 10;
 export class SimulatedMemories implements RecallStore {
   readonly #records = new Map<string, memory.EngramRecord>();
   readonly #idsByKey = new Map<string, string>();
+  readonly #changes = new Set<string>();
   readonly #pending = new Map<string, memory.LearnRequest>();
   readonly pending: RecallStore['pending'] = {
     put: async (key, request) => void this.#pending.set(key, request),
@@ -18,7 +19,7 @@ export class SimulatedMemories implements RecallStore {
   async search({ text = '', limit = LIMIT }: memory.RecallRequest, { userKey }: Caller): Promise<readonly string[]> {
     const wanted = wordsIn(text);
     return [...this.#records.values()]
-      .filter(({ scope }) => !isUserScope(scope) || (userKey !== undefined && scope === userScope(userKey)))
+      .filter((record) => isVisible(record, userKey))
       .map(({ id, text: known }) => ({ id, shared: wordsIn(known).filter((word) => wanted.includes(word)).length }))
       .filter(({ shared }) => shared > 0 || wanted.length === 0)
       .toSorted((a, b) => b.shared - a.shared)
@@ -30,12 +31,22 @@ export class SimulatedMemories implements RecallStore {
     return structuredClone(this.#records.get(id) ?? null);
   }
 
+  async change(id: string, revision: memory.Revision | null, { userKey, idempotencyKey }: Caller): Promise<boolean> {
+    if (this.#changes.has(idempotencyKey)) return true;
+    const record = this.#records.get(id);
+    if (record === undefined || !isVisible(record, userKey)) return false;
+    this.#changes.add(idempotencyKey);
+    if (revision === null) this.#records.delete(id);
+    else this.#records.set(id, { ...record, ...revision });
+    return true;
+  }
+
   async learn(given: memory.LearnRequest | Promise<memory.LearnRequest>, caller: Caller, since: number): Promise<string> {
     const { agent, userKey, idempotencyKey } = caller;
     const request = await given;
     const known = this.#idsByKey.get(idempotencyKey);
     if (known !== undefined) return known;
-    const id = `${(this.#records.size + 1).toString(16).padStart(16, '0')}.0`;
+    const id = `${(this.#idsByKey.size + 1).toString(16).padStart(16, '0')}.0`;
     const { text, type = 'semantic', scope = 'collective', subject = null, relation = null, object = null, tags = [] } = request;
     this.#idsByKey.set(idempotencyKey, id);
     this.#records.set(id, {
@@ -75,6 +86,10 @@ const UNSET = {
   archived: false,
   proposed: false,
 } as const;
+
+function isVisible({ scope }: memory.EngramRecord, userKey: string | undefined): boolean {
+  return !isUserScope(scope) || (userKey !== undefined && scope === userScope(userKey));
+}
 
 function wordsIn(text: string): readonly string[] {
   return [...new Set(text.toLowerCase().match(/[\p{L}\p{N}]+/gu))];

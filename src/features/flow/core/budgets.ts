@@ -79,7 +79,7 @@ export interface SharedBudgets {
   total(who: string, limit: Budget, now: Millis): BudgetStatus;
 }
 
-const ZERO: Amount = { tokens: 0, nanoUsd: 0 };
+export const ZERO: Amount = { tokens: 0, nanoUsd: 0 };
 const EMPTY: Account = { limit: null, total: ZERO, window: ZERO, at: 0, exhausted: false, resumesAt: null };
 
 export class Budgets {
@@ -198,6 +198,10 @@ export class Budgets {
     return this.#mayHaveRoom;
   }
 
+  checkAgain(): void {
+    this.#mayHaveRoom = true;
+  }
+
   takeChange(): boolean {
     const hasChanged = this.#mayHaveRoom;
     this.#mayHaveRoom = false;
@@ -278,7 +282,7 @@ function roomIn({ limit, used, reserved }: BudgetStatus): Amount {
   return { tokens: most.tokens - taken.tokens, nanoUsd: most.nanoUsd - taken.nanoUsd };
 }
 
-function amountOf({ tokens = 0, usd = 0 }: Spend): Amount {
+export function amountOf({ tokens = 0, usd = 0 }: Spend): Amount {
   return { tokens, nanoUsd: Math.round(usd * NANO) };
 }
 
@@ -350,7 +354,7 @@ function usedOf({ limit, total, window }: Account): Amount {
   return limit?.perMs === undefined ? total : window;
 }
 
-function sum(a: Amount, b: Amount): Amount {
+export function sum(a: Amount, b: Amount): Amount {
   return { tokens: a.tokens + b.tokens, nanoUsd: a.nanoUsd + b.nanoUsd };
 }
 

@@ -25,10 +25,11 @@ import { type Reservation, BUDGET_TABLE } from './budgets.ts';
 import type { Release } from './canary.ts';
 import { COMPENSATING_TABLE } from './cancellation.ts';
 import { RELEASE_TABLE } from './editions.ts';
+import { Erasure, ERASURE_READ } from './erasure.ts';
 import { EVENT_TABLE } from './events.ts';
 import { optionsIn } from './input-options.ts';
 import { type Item, ITEM_TABLE, messageFrom, PAYLOAD_TABLE } from './items.ts';
-import { KEY_RATE_TABLE, KEY_TIMER, PERMIT_TABLE } from './key-limits.ts';
+import { KEY_TABLES, KEY_TIMER } from './key-limits.ts';
 import { type OpenPart, openParts } from './open-parts.ts';
 import { ADDRESSED_PREFIX, findAmbiguity, FLOW_ROOM, misfits } from './plan.ts';
 import { Rate, RATE_TABLE } from './rate.ts';
@@ -41,10 +42,11 @@ import { STATE_TABLE, STATEFUL_TABLE } from './state.ts';
 import { type FlowStatus, type Outline, outlineOf, placesLeft, statusOf } from './status.ts';
 import { type Report, type SignalState, STEP_TABLE } from './steps.ts';
 import { OUTBOUND_TABLE, STREAM_TABLE, type StreamTotals, type Transfer, type TransferBatch } from './streams.ts';
+import { link, USER_TABLE } from './user-index.ts';
 import { ATTRIBUTE_TABLE, CHUNK_TABLE, VIEW_TABLE } from './views.ts';
 import { CALLBACK_PREFIX, SIGNAL_TABLE, WAIT_TABLE } from './waits.ts';
 import { type FlowRoomOptions, Workload } from './workload.ts';
-import { userIn } from './users.ts';
+import { userIn, userOf, withUser } from './users.ts';
 
 /** Has a record from `StopIntent` until the next load. */
 const STOPPED_TABLE = 'stopped';
@@ -60,6 +62,7 @@ const COLD_TABLES = [
   VIEW_TABLE,
   CHUNK_TABLE,
   ATTRIBUTE_TABLE,
+  USER_TABLE,
 ];
 /** Only the flow's own process may send these. */
 const COMMANDS: readonly Contract[] = [
@@ -108,6 +111,7 @@ export class FlowRoom implements ColdRoom<FlowQuestion, FlowAnswer> {
   readonly #outline: Outline;
   readonly #work: Workload;
   readonly #runs: Runs;
+  readonly #erasure: Erasure;
 
   constructor(options: FlowRoomOptions) {
     const problems = misfits(options);
@@ -116,6 +120,7 @@ export class FlowRoom implements ColdRoom<FlowQuestion, FlowAnswer> {
     this.#outline = outlineOf(options.title ?? options.address, options, options.slo ?? null);
     this.#work = new Workload(options);
     this.#runs = new Runs(this.#work);
+    this.#erasure = new Erasure(this.#work, this.#runs.breakers);
     const open = [flow.TakeIntent, flow.TakeAnyIntent, flow.LookIntent, flow.ApproveIntent];
     const commands = options.partition === undefined ? COMMANDS : [...COMMANDS, ...PARTITION_COMMANDS];
     this.contracts = [...open, ...commands, ...this.#work.contracts.values()];
@@ -142,7 +147,7 @@ export class FlowRoom implements ColdRoom<FlowQuestion, FlowAnswer> {
       else if (table === RETAINED_TABLE) work.recovery.retained.load(key, value);
       else if (table === COMPENSATING_TABLE) work.cancellation.load(key);
       else if (table === BREAKER_TABLE) out.put(table, key, null);
-      else if (table === PERMIT_TABLE || table === KEY_RATE_TABLE) work.keyLimits.load(table, key, value, now, out);
+      else if (KEY_TABLES.has(table)) work.keyLimits.load(table, key, value, now, out);
       else if (table === STOPPED_TABLE) wasClosed = true;
       else if (table === OUTBOUND_TABLE || table === STREAM_TABLE) this.#loadStream(table, key, value);
       else if (table === SPAN_TABLE) work.partition!.spans.loadSpan(key, value, now, out);
@@ -168,7 +173,7 @@ export class FlowRoom implements ColdRoom<FlowQuestion, FlowAnswer> {
   handle(input: ColdRoomInput | LocalInput, context: Context, out: ColdEffects): void {
     this.#work.waits.followClock(context.now, out);
     if (input.kind === 'message') this.#receive(input.envelope, context, out);
-    else if (input.kind === 'local') for (const report of input.requests) this.#runs.report(report as Report, context, out);
+    else if (input.kind === 'local') for (const report of input.requests) this.#report(report as Report, context, out);
     else if (input.kind === 'activity') this.#runs.ended(input.key, input.outcome, context, out);
     else if (input.kind === 'records') this.#read(input, context, out);
     else this.#fire(input.key, context, out);
@@ -218,6 +223,11 @@ export class FlowRoom implements ColdRoom<FlowQuestion, FlowAnswer> {
     }
   }
 
+  #report(report: Report, context: Context, out: ColdEffects): void {
+    if (report.do === 'erase') this.#erasure.handle(report, context, out);
+    else this.#runs.report(report, context, out);
+  }
+
   #loadStream(table: string, key: string, value: Json): void {
     const transfer = value as unknown as Transfer;
     // Code that has dropped the agent would hold up the stream for good.
@@ -254,8 +264,9 @@ export class FlowRoom implements ColdRoom<FlowQuestion, FlowAnswer> {
     if (input !== undefined) Object.assign(input, { looped: 0, since: now });
   }
 
-  #read({ key, records }: RecordsInput, context: Context, out: ColdEffects): void {
-    const work = this.#work;
+  #read(input: RecordsInput, context: Context, out: ColdEffects): void {
+    const [work, { key, records }] = [this.#work, input];
+    if (key.startsWith(ERASURE_READ)) return this.#erasure.read(input, out);
     if (key === EXPIRY) return work.archive.swept(records, context.now, out);
     const item = work.items.get(key);
     if (item === undefined) return; // cancelled meanwhile
@@ -330,6 +341,9 @@ export class FlowRoom implements ColdRoom<FlowQuestion, FlowAnswer> {
     const { type, data } = isWrapped ? (envelope.data as flow.Take) : envelope;
     const isOwn = envelope.source.startsWith(`${address}/${FLOW_ROOM}`);
     const contract = takes.some((one) => one.type === type) || work.offerers.has(type) ? work.contracts.get(type) : undefined;
+    // The journal keeps an input even if it is refused below.
+    const { user } = withUser({ data: data as Json, correlation }, contract ?? {});
+    if (user !== undefined && !isOwn) link(user, 'message', id, out);
     // A gated message has to come under its own contract, and what agents send each other cannot come from outside.
     if (isWrapped ? contract === undefined || contract.risk === 'gated' : contract === undefined && !isOwn)
       return out.answer({
@@ -355,7 +369,7 @@ export class FlowRoom implements ColdRoom<FlowQuestion, FlowAnswer> {
     const from = envelope.source === `${address}/${FLOW_ROOM}` && work.lines.has(subject) ? subject : undefined;
     const [, only] = envelope.audience.split(`/${FLOW_ROOM}/`);
     const source = from !== undefined && only === undefined && namesSenders === true ? work.sourceOf(from) : envelope.source;
-    const inherited = { ...unpackTrace(envelope.traceparent), ...(isOwn && userIn(envelope)) };
+    const inherited = { ...unpackTrace(envelope.traceparent), ...(isOwn ? userIn(envelope) : userOf(options ?? {})) };
     const message: FlowMessage = { id, type, data: data as Json, source, time, correlation, causation, approvals, ...inherited };
     if (only === undefined) {
       const receipt = digest === null ? id : receiptOf(id, type, data as Json);

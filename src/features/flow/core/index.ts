@@ -39,6 +39,7 @@ export { EVENT_TABLE, type FlowEvent } from './events.ts';
 export { type FlowQuestion, FlowRoom } from './flow-room.ts';
 export { ITEM_TABLE, type ItemRecord, messageFrom, PAYLOAD_TABLE } from './items.ts';
 export {
+  CALL_AGENT,
   FLOW_ROOM,
   type BreakerOptions,
   type Debounce,
@@ -67,7 +68,11 @@ export {
   type Said,
   type Suspended,
 } from './speech.ts';
-export { STATE_TABLE, type StateChange, stateOwner, type StatePart, statePrefix } from './state.ts';
+export { isKeyedByUser } from './erasure.ts';
+export type { ErasureRequest } from './erasure-request.ts';
+export { hashOfOwner, type LinkKind, USER_TABLE, userPrefix, writersPrefix } from './user-index.ts';
+export { userIn, userSession, withUser } from './users.ts';
+export { PARTS_MAX, STATE_TABLE, type StateChange, stateOwner, type StatePart, statePrefix, stateKey } from './state.ts';
 export { type AgentStatus, type Counts, type FlowStatus, readStatus, STATUS_TABLES } from './status.ts';
 export {
   COMPENSATIONS,
@@ -88,7 +93,7 @@ export {
   type StoredError,
   type StreamWrite,
 } from './steps.ts';
-export { type FlowRoomOptions } from './workload.ts';
+export type { FlowRoomOptions } from './workload.ts';
 export { CALLBACK_PREFIX, type MessageWait, namesSignal } from './waits.ts';
 export { answerIn, isReceiptForOther, receiptOf } from './receipt.ts';
 export type { SignalState } from './steps.ts';

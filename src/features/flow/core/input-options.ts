@@ -11,6 +11,8 @@ export interface InputOptions {
   /** A time on the wall clock. */
   readonly at?: number;
   readonly priority?: number;
+  /** Of the message in another fleet that has called this one. */
+  readonly user?: string;
 }
 
 /** The options travel in the envelope's subject, so that they are committed with the message and share its idempotency key. */

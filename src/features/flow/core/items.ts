@@ -5,6 +5,7 @@
 import { type Id, type Json, type Millis, PassingMap } from '../../../core/kernel/index.ts';
 import { type Effects, NO_TRACE, type TraceContext, traceOf, type Tried, unpackTrace } from '../../../core/ports/index.ts';
 import { blobOf, type Contract, type Refusal } from '../../../core/protocol/index.ts';
+import type { Amount } from './budgets.ts';
 import type { Attributes } from './input-options.ts';
 import { orderingKeyOf } from './layout.ts';
 import type { FlowMessage } from './speech.ts';
@@ -134,6 +135,9 @@ export class ItemRecord {
   /** The hash of its key under its agent's `perKey` limits. */
   declare limitKey?: string | undefined;
   declare permit?: 'asked' | 'granted' | undefined;
+  /** Under a `perKey` budget: what its permit still lets it spend, and what a step needs for which that was too little. */
+  declare allowance?: Amount | undefined;
+  declare wanted?: Amount | undefined;
 }
 
 export class Item {
@@ -146,6 +150,8 @@ export class Item {
   endedAt = 0;
   /** Lists that the current run has staged, by position. */
   staged: Map<number, Json[]> | null = null;
+  /** What its running steps have set aside of its allowance, by position. */
+  declare reserved?: Map<number, Amount> | undefined;
 
   constructor(id: Id, record: ItemRecord, key = `${record.agent}/${id}`) {
     this.key = key;

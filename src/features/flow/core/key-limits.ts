@@ -1,10 +1,12 @@
 /**
- * The concurrency and rate limits for each key of an agent. A key belongs to one partition, which grants a permit for each run. An
+ * The concurrency, rate and budget limits for each key of an agent. A key belongs to one partition, which grants a permit for each run. An
  * item in another partition asks with a transfer, so the limits are exact in a cluster and need no rerouting of messages.
  */
 import { canonicalJson, getField, type Json, type Millis, sha256Hex } from '../../../core/kernel/index.ts';
 import type { Effects } from '../../../core/ports/index.ts';
+import { type Amount, amountOf, type Spend, sum, ZERO } from './budgets.ts';
 import type { Item } from './items.ts';
+import { allowanceOf, covers, KEY_BUDGET_TABLE, type KeyAccount, minus, renewsAt } from './key-budget.ts';
 import type { Lifecycle } from './lifecycle.ts';
 import { spread } from './layout.ts';
 import type { KeyLimit } from './plan.ts';
@@ -16,6 +18,7 @@ import type { PermitTransfer } from './streams.ts';
 export const PERMIT_TABLE = 'permit';
 /** By group: the theoretical arrival time of the generic cell rate algorithm, while that is in the future. */
 export const KEY_RATE_TABLE = 'key-rate';
+export const KEY_TABLES: ReadonlySet<string> = new Set([PERMIT_TABLE, KEY_RATE_TABLE, KEY_BUDGET_TABLE]);
 export const KEY_TIMER = '#key ';
 
 interface Permit {
@@ -29,20 +32,29 @@ interface Permit {
   /** It starts an attempt, which counts against the rate limit once it has started. */
   needsRate: boolean;
   isGranted: boolean;
+  readonly wanted?: Amount;
+  /** What its run may still spend. */
+  allowance?: Amount;
 }
 
 interface Group {
   /** In the order in which they are granted. */
   readonly waiting: Permit[];
-  granted: number;
+  readonly granted: Set<Permit>;
   /** Granted permits that have not used their unit of the rate yet. */
   unstarted: number;
   arrivalAt: Millis;
+  account: KeyAccount | null;
 }
 
 /** Messages without the field share one key. */
 export function limitKeyOf({ key }: KeyLimit, { data, user }: FlowMessage): string {
   return sha256Hex(canonicalJson((key === undefined ? user : getField(data, key)) ?? null)).slice(0, 24);
+}
+
+/** Its run has too little allowance for a step, and gets more only with its next permit. */
+export function awaitsAllowance({ record }: Item): boolean {
+  return record.wanted !== undefined && record.running;
 }
 
 export class KeyLimits {
@@ -59,8 +71,9 @@ export class KeyLimits {
 
   load(table: string, key: string, value: Json, now: Millis, out: Effects): void {
     const permit = table === PERMIT_TABLE ? { ...(value as unknown as Permit) } : null;
-    if (permit === null) this.#groupOf(key).arrivalAt = value as number;
-    else this.#add(permit);
+    if (permit !== null) this.#add(permit);
+    else if (table === KEY_RATE_TABLE) this.#groupOf(key).arrivalAt = value as number;
+    else this.#groupOf(key).account = value as unknown as KeyAccount;
     out.timer(KEY_TIMER + (permit?.group ?? key), now); // the limits may have changed
   }
 
@@ -72,7 +85,17 @@ export class KeyLimits {
     this.#work.items.save(item);
     this.#work.lineOf(item).suspended += 1;
     this.#asking = item;
-    this.#tell(item, { do: 'ask', priority: record.priority ?? 0, needsRate: record.wait !== 'resumed' }, now, out);
+    this.#tell(
+      item,
+      {
+        do: 'ask',
+        priority: record.priority ?? 0,
+        needsRate: record.wait !== 'resumed',
+        ...(record.wanted && { wanted: { ...record.wanted } }),
+      },
+      now,
+      out,
+    );
     this.#asking = null;
     if (record.permit === 'asked') item.message = null;
     return record.permit !== 'asked';
@@ -82,12 +105,35 @@ export class KeyLimits {
     if (item.record.permit === 'granted' && item.record.wait !== 'resumed') this.#tell(item, { do: 'start' }, now, out);
   }
 
+  /** Whether an operation of a running item fits into its allowance. If so, `reserve` is set aside. */
+  admit(item: Item, at: number, reserve: Spend | undefined): boolean {
+    const { record } = item;
+    if (record.allowance === undefined) return true;
+    item.reserved?.delete(at);
+    const wanted = amountOf(reserve ?? {});
+    if (covers([...(item.reserved?.values() ?? [])].reduce(minus, record.allowance), wanted)) {
+      if (reserve !== undefined) (item.reserved ??= new Map()).set(at, wanted);
+      return true;
+    }
+    record.wanted = wanted;
+    this.#work.items.save(item);
+    return false;
+  }
+
+  spend(item: Item, spend: Spend, now: Millis, out: Effects): void {
+    const { record } = item;
+    if (record.limitKey === undefined || this.#work.lineOf(item).agent.perKey?.budget === undefined) return;
+    if (record.allowance !== undefined) record.allowance = minus(record.allowance, amountOf(spend));
+    this.#tell(item, { do: 'spend', amount: { ...amountOf(spend) } }, now, out);
+  }
+
   /** Returns the item's permit, or withdraws its request. */
   release(item: Item, now: Millis, out: Effects): void {
     const { record } = item;
     if (record.permit === undefined) return;
     if (record.permit === 'asked') this.#work.lineOf(item).suspended -= 1;
     record.permit = undefined;
+    if (record.allowance !== undefined) record.allowance = item.reserved = undefined;
     this.#work.items.save(item);
     this.#tell(item, { do: 'release' }, now, out);
   }
@@ -95,13 +141,14 @@ export class KeyLimits {
   /** `from`: the partition that has sent it, or undefined for this one. */
   receive(transfer: PermitTransfer, from: number | undefined, now: Millis, out: Effects): void {
     const { item, group } = transfer;
-    if (transfer.do === 'grant') return this.#granted(item);
+    if (transfer.do === 'grant') return this.#granted(item, transfer.allowance);
     const permit = this.#permits.get(item);
     if (transfer.do === 'ask') {
-      const { priority, needsRate } = transfer;
-      const place = from === undefined ? {} : { from };
+      const { priority, needsRate, wanted } = transfer;
+      const place = { ...(from !== undefined && { from }), ...(wanted && { wanted }) };
       this.#save(this.#add({ item, group, ...place, priority, order: this.#order + 1, needsRate, isGranted: false }), out);
-    } else if (permit === undefined) return;
+    } else if (transfer.do === 'spend') this.#useBudget(group, permit, transfer.amount, now, out);
+    else if (permit === undefined) return;
     else if (transfer.do === 'release') this.#remove(permit, out);
     else if (permit.isGranted && permit.needsRate) this.#useRate(permit, now, out);
     this.grant(group, now, out);
@@ -110,9 +157,10 @@ export class KeyLimits {
   /** Grants what the group's limits allow now. */
   grant(name: string, now: Millis, out: Effects): void {
     const group = this.#groupOf(name);
-    const { concurrency = Infinity, rateLimit } = this.#limitOf(name) ?? {};
+    const { budget, concurrency = budget === undefined ? Infinity : 1, rateLimit } = this.#limitOf(name) ?? {};
+    const renewal = this.#renew(name, now, out);
     let wakesAt = group.arrivalAt;
-    while (group.granted < concurrency && group.waiting.length > 0) {
+    while (group.granted.size < concurrency && group.waiting.length > 0) {
       const permit = group.waiting[0]!;
       if (permit.needsRate && rateLimit !== undefined) {
         // Permits that have not started count in full, or they would all start together when the agent has room again.
@@ -121,15 +169,28 @@ export class KeyLimits {
         if (spare >= 0) wakesAt = from > now ? from : wakesAt;
         if (spare < 0 || from > now) break;
       }
+      if (budget !== undefined) {
+        const held = [...group.granted].flatMap(({ allowance }) => allowance ?? []);
+        const allowance = allowanceOf(budget, group.account?.used ?? ZERO, held, concurrency - group.granted.size, permit.wanted);
+        if (allowance === null) break;
+        permit.allowance = allowance;
+      }
       group.waiting.shift();
       permit.isGranted = true;
       this.#count(permit, 1);
       this.#save(permit, out);
-      if (permit.from === undefined) this.#granted(permit.item);
-      else this.#work.partition!.streams.send(permit.from, { is: 'permit', do: 'grant', item: permit.item, group: name }, out);
+      const { item, from, allowance } = permit;
+      if (from === undefined) this.#granted(item, allowance);
+      else
+        this.#work.partition!.streams.send(
+          from,
+          { is: 'permit', do: 'grant', item, group: name, ...(allowance && { allowance }) },
+          out,
+        );
     }
-    if (wakesAt > now) return out.timer(KEY_TIMER + name, Math.ceil(wakesAt));
-    if (group.granted + group.waiting.length > 0) return;
+    wakesAt = Math.min(wakesAt > now ? wakesAt : Infinity, renewal);
+    if (wakesAt !== Infinity) return out.timer(KEY_TIMER + name, Math.ceil(wakesAt));
+    if (group.granted.size + group.waiting.length > 0 || group.account !== null) return;
     if (group.arrivalAt > 0) out.put(KEY_RATE_TABLE, name, null);
     this.#groups.delete(name);
   }
@@ -143,10 +204,32 @@ export class KeyLimits {
     else partition!.streams.send(to!, transfer, out);
   }
 
-  #granted(key: string): void {
+  /** Forgets what was spent in an earlier window, or under a budget that is gone. Returns when to do so next. */
+  #renew(name: string, now: Millis, out: Effects): Millis {
+    const [group, budget] = [this.#groupOf(name), this.#limitOf(name)?.budget];
+    if (group.account === null) return Infinity;
+    const renewal = budget === undefined ? now : renewsAt(group.account, budget);
+    if (renewal > now) return renewal;
+    group.account = null;
+    out.put(KEY_BUDGET_TABLE, name, null);
+    return Infinity;
+  }
+
+  #useBudget(name: string, permit: Permit | undefined, amount: Amount, now: Millis, out: Effects): void {
+    this.#renew(name, now, out);
+    const group = this.#groupOf(name);
+    group.account = { used: sum(group.account?.used ?? ZERO, amount), at: now };
+    out.put(KEY_BUDGET_TABLE, name, group.account as unknown as Json);
+    if (permit?.allowance === undefined) return;
+    permit.allowance = minus(permit.allowance, amount);
+    this.#save(permit, out);
+  }
+
+  #granted(key: string, allowance: Amount | undefined): void {
     const item = this.#work.items.get(key);
     if (item?.record.permit !== 'asked') return; // cancelled meanwhile, and its release is on its way
     item.record.permit = 'granted';
+    if (allowance !== undefined) Object.assign(item.record, { allowance, wanted: undefined });
     this.#work.items.save(item);
     this.#work.lineOf(item).suspended -= 1;
     if (item !== this.#asking) this.#work.requeue(item);
@@ -182,16 +265,18 @@ export class KeyLimits {
 
   #count(permit: Permit, by: number): void {
     const group = this.#groupOf(permit.group);
-    group.granted += by;
+    if (by > 0) group.granted.add(permit);
+    else group.granted.delete(permit);
     if (permit.needsRate) group.unstarted += by;
   }
 
   #save(permit: Permit, out: Effects): void {
-    out.put(PERMIT_TABLE, permit.item, { ...permit });
+    out.put(PERMIT_TABLE, permit.item, { ...permit } as unknown as Json);
   }
 
   #groupOf(name: string): Group {
-    if (!this.#groups.has(name)) this.#groups.set(name, { waiting: [], granted: 0, unstarted: 0, arrivalAt: 0 });
+    if (!this.#groups.has(name))
+      this.#groups.set(name, { waiting: [], granted: new Set(), unstarted: 0, arrivalAt: 0, account: null });
     return this.#groups.get(name)!;
   }
 

@@ -69,6 +69,10 @@ export class Line {
     return this.#permits.has(key);
   }
 
+  lanes(): string[] {
+    return [...this.#lanes.keys()];
+  }
+
   first(lane: string): string | undefined {
     return this.#lanes.get(lane)?.[0];
   }

@@ -6,6 +6,9 @@ import type { Contract } from '../../../core/protocol/index.ts';
 import type { RetryPolicy } from '../../../core/structures/index.ts';
 import type { RateLimit } from './rate.ts';
 
+/** The system agent through which a fleet calls other fleets and shards. */
+export const CALL_AGENT = 'skein-call';
+
 export interface FlowAgent {
   /** `signal`: a word in lower case. */
   readonly name: string;
@@ -54,6 +57,11 @@ export interface KeyLimit<K extends string = string> {
   readonly concurrency?: number;
   /** How often an attempt starts for one key. Default: no limit. */
   readonly rateLimit?: RateLimit;
+  /**
+   * What the agent may spend for one key. Once that is used, the key's messages and steps wait, and other keys go on. With it,
+   * `concurrency` is 1 by default. Default: no limit.
+   */
+  readonly budget?: Budget;
 }
 
 /** Handles only the last of a burst of messages with one ordering key, and cancels the others. */

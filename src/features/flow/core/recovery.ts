@@ -8,6 +8,7 @@ import type { Lifecycle } from './lifecycle.ts';
 import { messageIdIn, progressOf, type Retained, RetainedItems } from './retained.ts';
 import type { FlowMessage } from './speech.ts';
 import type { Ending, StoredError } from './steps.ts';
+import { link } from './user-index.ts';
 import { discardStream } from './views.ts';
 import { userOf, userSession } from './users.ts';
 
@@ -63,6 +64,7 @@ export class Recovery {
     const work = this.#work;
     const { id, type, data, source, time, correlation, approvals } = message;
     const letter = context.nextId();
+    if (message.user !== undefined) link(message.user, 'message', letter, out);
     out.put('count', agent, work.counters.add(agent, 'given_up') as unknown as Json);
     const spoken = { id: letter, source, time, subject: agent, audience: work.sourceOf(agent), session: userSession(message) };
     const idempotencyKey = `again ${letter}${item?.record.resultId === undefined ? '' : ` ${item.record.resultId}`}`;
@@ -142,7 +144,7 @@ export class Recovery {
     const key = this.retained.keyOfLetter(letter);
     if (key === undefined) return;
     const { letter: _, ...rest } = this.retained.get(key)!;
-    if (rest.owner === undefined) this.#discard(key, now, out);
+    if (rest.owner === undefined) this.discard(key, now, out);
     else this.retained.put(key, rest, out);
     for (const id of [messageIdIn(key), rest.correlation]) this.#work.waits.expire(id, now, out);
   }
@@ -155,15 +157,16 @@ export class Recovery {
       for (const to of partitions) this.#work.partition!.streams.send(to, { is: 'release-callees', owner }, out);
       for (const key of this.retained.ownedBy(owner)) {
         const { owner: _, ...rest } = this.retained.get(key)!;
-        if (rest.letter === undefined) this.#discard(key, now, out);
+        if (rest.letter === undefined) this.discard(key, now, out);
         else this.retained.put(key, rest, out);
       }
     }
     this.#released.length = 0;
   }
 
-  #discard(key: string, now: Millis, out: ColdEffects): void {
-    const { log, leftIn, view } = this.retained.get(key)!.progress ?? {};
+  /** Deletes what is kept of an item, with its steps. */
+  discard(key: string, now: Millis, out: ColdEffects): void {
+    const { log, leftIn, view } = this.retained.get(key)?.progress ?? {};
     this.#work.archive.expireView(key, view, now, out);
     deleteLog(key, log, out);
     if (leftIn !== undefined) this.releaseOwner(key, leftIn);

@@ -16,16 +16,18 @@ import { BREAKER_TABLE, type BreakerStatus } from './breaker.ts';
 import { Budgets, type Spend } from './budgets.ts';
 import { Editions } from './editions.ts';
 import type { Item } from './items.ts';
+import { awaitsAllowance } from './key-limits.ts';
 import type { Line } from './line.ts';
 import { isSystemAgent, WHOLE } from './plan.ts';
 import { RATE_TABLE } from './rate.ts';
 import { type AgentPayload, type Emitted, findUndeclared, type RunOutcome, type Said, type Suspended } from './speech.ts';
-import { stateOwner, States } from './state.ts';
+import { type StateChange, stateOwner, States } from './state.ts';
 import { EMITTED, errorInfo, type Failure, operationOf, type Report } from './steps.ts';
 import { countCrash, needsIsolation } from './suspects.ts';
+import { link, linkState } from './user-index.ts';
 import { applyWrite, discardStream } from './views.ts';
 import { inheritedBy, type Workload } from './workload.ts';
-import { userOf, userSession } from './users.ts';
+import { userOf, userSession, withUser } from './users.ts';
 
 /** What speaks against whoever was called; a halt or a policy does not. */
 const FAULTS: ReadonlySet<string> = new Set(['unavailable', 'timed-out', 'invalid']);
@@ -176,7 +178,7 @@ export class Runs {
     const { now } = context;
     const item = work.items.get(report.key);
     if (report.do === 'spend') {
-      if (item !== undefined) this.#addUsage(item, report.spend);
+      if (item !== undefined) this.#addUsage(item, report.spend, now, out);
       return this.budgets.spend(report.key.slice(0, report.key.indexOf('/')), report.spend, now, out);
     }
     if (report.do === 'discard') return work.recovery.discardLetter(report.letter, now, out);
@@ -189,11 +191,12 @@ export class Runs {
     if (isStopping(item) && !isWanted) return;
     item.record.trace = report.trace ?? item.record.trace;
     switch (report.do) {
+      case 'erase':
       case 'trace':
         return;
       case 'store': {
         const { value, error } = report;
-        this.budgets.release(item.key, report.at, out);
+        this.#release(item, report.at, out);
         return work.endOperation(item, report, error === undefined ? (value === undefined ? {} : { value }) : { error }, out);
       }
       case 'checkpoint':
@@ -201,13 +204,17 @@ export class Runs {
       case 'wait':
         return work.waits.begin(item, report, now, out);
       case 'admit':
-        if (this.budgets.admit(item.record.agent, item.key, report.at, report.reserve, now, out)) return;
-        this.budgets.release(item.key, report.at, out);
+        if (
+          work.keyLimits.admit(item, report.at, report.reserve) &&
+          this.budgets.admit(item.record.agent, item.key, report.at, report.reserve, now, out)
+        )
+          return;
+        this.#release(item, report.at, out);
         work.event(item, 'paused', { detail: 'it waits for room in its budget', step: report.name }, out);
         return work.waits.awaitBudget(item, report, report.reserve, out);
       case 'pause': {
         const { error, name: step, attempt } = report;
-        this.budgets.release(item.key, report.at, out);
+        this.#release(item, report.at, out);
         if (error !== undefined) {
           out.put('count', item.record.agent, work.counters.add(item.record.agent, 'failed') as unknown as Json);
           work.event(item, 'failed', { detail: error.message, error: errorInfo(error), step, attempt }, out);
@@ -254,11 +261,12 @@ export class Runs {
     this.#ended(item, outcome, context, out);
     // A suspect starts again outside its queue, so it keeps its permit.
     if (item.record.crashes === undefined) work.keyLimits.release(item, context.now, out);
+    if (item.record.wanted !== undefined) this.budgets.checkAgain();
     if (breaker.isOpen === wasOpen) return;
     if (wasOpen) return work.event(item, 'breaker-closed', { attempt }, out);
     const error = ('detail' in outcome ? outcome.detail : 'it emitted an invalid message').slice(0, BREAKER_ERROR_CHARS_MAX);
     this.breakers.set(agent.name, { since: context.now, error });
-    out.put(BREAKER_TABLE, agent.name, { since: context.now, error });
+    out.put(BREAKER_TABLE, agent.name, { since: context.now, error, message: item.id });
     work.event(item, 'breaker-opened', { detail: error, attempt }, out);
   }
 
@@ -338,13 +346,22 @@ export class Runs {
     }
   }
 
+  #release(item: Item, at: number, out: ColdEffects): void {
+    this.budgets.release(item.key, at, out);
+    item.reserved?.delete(at);
+  }
+
   /** Wakes the handlers whose operations fit into their budgets now. */
   #admitWaiting(now: Millis, out: ColdEffects): void {
-    const { lines, waits } = this.#work;
+    const { lines, waits, items } = this.#work;
     if (!this.budgets.takeChange()) return;
     for (const agent of lines.keys()) {
       if (this.budgets.isPaused(agent, now, out)) continue;
-      waits.admitWaiting(agent, (key, at, reserve) => this.budgets.admit(agent, key, at, reserve, now, out), out);
+      waits.admitWaiting(
+        agent,
+        (key, at, reserve) => !awaitsAllowance(items.get(key)!) && this.budgets.admit(agent, key, at, reserve, now, out),
+        out,
+      );
     }
   }
 
@@ -370,16 +387,25 @@ export class Runs {
   #checkpoint(item: Item, report: Extract<Report, { do: 'checkpoint' }>, now: Millis, out: ColdEffects): void {
     const { record, id } = item;
     const { agent } = record;
-    this.states.change(stateOwner(agent, this.#work.laneOf(item)).owner, report.state, report.parts, out);
+    this.#changeState(item, report.state, report.parts, out);
     for (const note of report.notes) out.audit({ kind: 'decision', body: { ...note, agent, message: id } });
     // It has made progress, so other handlers need not wait until its long step has ended.
     record.crashes = undefined;
     this.#work.suspects.remove(item);
-    this.#addUsage(item, report.spend);
+    this.#addUsage(item, report.spend, now, out);
     this.budgets.spend(agent, report.spend, now, out);
   }
 
-  #addUsage(item: Item, { tokens = 0, usd = 0 }: Spend): void {
+  #changeState(item: Item, change: StateChange, parts: number, out: ColdEffects): void {
+    const { agent, user } = item.record;
+    const { owner } = stateOwner(agent, this.#work.laneOf(item));
+    this.states.change(owner, change, parts, out);
+    if (this.#work.hasUsers || user !== undefined) linkState(owner, user, out);
+  }
+
+  #addUsage(item: Item, spend: Spend, now: Millis, out: ColdEffects): void {
+    const { tokens = 0, usd = 0 } = spend;
+    this.#work.keyLimits.spend(item, spend, now, out);
     const before = item.record.usage ?? { tokens: 0, usd: 0 };
     item.record.usage = { tokens: before.tokens + tokens, usd: Math.round((before.usd + usd) * 1e9) / 1e9 };
     this.#work.items.save(item);
@@ -468,9 +494,8 @@ export class Runs {
     const { agent, correlation, edition, type: took, from, at } = item.record;
     this.editions.judge(item, now - from, true, now, out);
     if (done.state !== undefined) {
-      const { owner, former } = stateOwner(agent, work.laneOf(item));
-      if (done.isFormerState === true) this.states.delete(former!, done.stateParts!, out);
-      this.states.change(owner, done.state, done.isFormerState === true ? 0 : (done.stateParts ?? 0), out);
+      if (done.isFormerState === true) this.states.delete(stateOwner(agent, work.laneOf(item)).former!, done.stateParts!, out);
+      this.#changeState(item, done.state, done.isFormerState === true ? 0 : (done.stateParts ?? 0), out);
     }
     const said = emitted.slice(0, AUDITED_TYPES_MAX).map(({ type }) => type);
     const { trace } = item;
@@ -491,6 +516,8 @@ export class Runs {
       // It passes the host's gate, which allows it, trims it or makes it a dead letter, and comes back.
       if (contract.risk === 'gated') {
         this.gatedSent += 1;
+        const { user } = withUser({ data, correlation, ...userOf(item.record) }, contract);
+        if (user !== undefined && user !== item.record.user) link(user, 'cause', item.id, out);
         work.partition?.spans.linger(correlation, now, out);
         const traceparent = packTrace(trace);
         const about = { correlation, causation: correlation, traceparent, session: userSession(item.record) };

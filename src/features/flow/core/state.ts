@@ -9,6 +9,9 @@ export const STATE_TABLE = 'state';
 /** The agents that have ever stored state. The others save a read for each message. */
 export const STATEFUL_TABLE = 'stateful';
 
+/** The most parts of one state. All are read for each message. */
+export const PARTS_MAX = 64;
+
 export type StatePart =
   /** A snapshot that was migrated from record version 1. */
   | { readonly value: Json }

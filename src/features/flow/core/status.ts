@@ -89,6 +89,7 @@ export function outlineOf(title: string, { agents, takes, says }: FlowPlan, slo:
     inputs: types(takes),
     outputs: types(says),
     encrypted: [...new Set(contracts.flatMap(({ encrypted }) => encrypted ?? []))],
+    users: Object.fromEntries(contracts.flatMap(({ type, user }) => (user === undefined ? [] : [[type, user]]))),
     isFleet: agents.some(({ name }) => name === 'skein-memory'),
   };
   return outline;
@@ -186,11 +187,17 @@ export function readStatus(records: Iterable<StoredRecord>): { readonly name: st
     else if (table === BUDGET_TABLE) budgets.set(key, budgetStatus(value));
     else if (table === APPROVAL_TABLE) requests.push(value as unknown as ApprovalRecord);
     else if (table === RANGE_TABLE) outputs = value as unknown as OutputRange;
-    else if (table === BREAKER_TABLE) breakers.set(key, value as unknown as BreakerStatus);
+    else if (table === BREAKER_TABLE) breakers.set(key, breakerStatus(value));
     else if (table === 'item' && (value as unknown as ItemRecord).remote === undefined) add(value as unknown as ItemRecord);
   if (outline === null) return null;
   const approvals = countWaiting(requests);
   return { name: outline.name, status: statusOf(outline, { queues, counts, releases, approvals, budgets, breakers, outputs }) };
+}
+
+/** The record also names the message, for an erasure. */
+function breakerStatus(record: Json): BreakerStatus {
+  const { since, error } = record as unknown as BreakerStatus;
+  return { since, error };
 }
 
 /** Counts for the room; each change is the record to keep. */

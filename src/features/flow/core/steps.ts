@@ -4,6 +4,7 @@
  */
 import type { ErrorInfo, Id, Json, Millis } from '../../../core/kernel/index.ts';
 import type { Spend } from './budgets.ts';
+import type { ErasureRequest } from './erasure-request.ts';
 import type { Attributes, InputOptions } from './input-options.ts';
 import type { StateChange } from './state.ts';
 
@@ -105,6 +106,8 @@ export interface StreamWrite {
 
 export type StepRequest =
   | StreamWrite
+  /** Not from a run. */
+  | ErasureRequest
   /** Sends an input that does not depend on the handler's message. The operation ends with its id. */
   | (Operation & { readonly do: 'start'; readonly type: string; readonly data: Json; readonly options: InputOptions })
   | (Operation & Ending & { readonly do: 'store' })

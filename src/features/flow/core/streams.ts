@@ -4,6 +4,7 @@
  */
 import type { Id, Json, Millis } from '../../../core/kernel/index.ts';
 import type { Effects } from '../../../core/ports/index.ts';
+import type { Amount } from './budgets.ts';
 import type { InputOptions } from './input-options.ts';
 import type { Ending } from './steps.ts';
 
@@ -41,8 +42,9 @@ export interface MessageTransfer {
 
 /** See `key-limits.ts`. */
 export type PermitTransfer = { readonly is: 'permit'; readonly item: string; readonly group: string } & (
-  | { readonly do: 'ask'; readonly priority: number; readonly needsRate: boolean }
-  | { readonly do: 'grant' }
+  | { readonly do: 'ask'; readonly priority: number; readonly needsRate: boolean; readonly wanted?: Amount }
+  | { readonly do: 'grant'; readonly allowance?: Amount }
+  | { readonly do: 'spend'; readonly amount: Amount }
   | { readonly do: 'start' | 'release' }
 );
 

@@ -6,7 +6,10 @@ import type { FlowMessage } from './speech.ts';
 const SESSION_PREFIX = 'user:';
 
 /** A message that leaves its user's field empty gets a user of its own, so that it cannot write to the common memory by mistake. */
-export function withUser(message: FlowMessage, { user: field }: Pick<Contract, 'user'>): FlowMessage {
+export function withUser<M extends Pick<FlowMessage, 'data' | 'correlation' | 'user'>>(
+  message: M,
+  { user: field }: Pick<Contract, 'user'>,
+): M & Pick<FlowMessage, 'user'> {
   if (field === undefined) return message;
   const given = getField(message.data, field) ?? '';
   if (given === '') return { ...message, user: message.user ?? `anonymous-${message.correlation}` };
@@ -22,6 +25,6 @@ export function userSession({ user }: { readonly user?: string | undefined }): s
   return user === undefined ? '' : SESSION_PREFIX + JSON.stringify(user);
 }
 
-export function userIn({ session }: Envelope): Pick<FlowMessage, 'user'> {
+export function userIn({ session }: Pick<Envelope, 'session'>): Pick<FlowMessage, 'user'> {
   return session.startsWith(SESSION_PREFIX) ? { user: JSON.parse(session.slice(SESSION_PREFIX.length)) as string } : {};
 }

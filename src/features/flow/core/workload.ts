@@ -23,7 +23,7 @@ import { destinationOf, orderingKeyOf } from './layout.ts';
 import type { Lifecycle, Route } from './lifecycle.ts';
 import { Line } from './line.ts';
 import { Partition, type PartitionOptions } from './partition.ts';
-import { consumersOf, FLOW_ROOM, type FlowPlan, offerersOf } from './plan.ts';
+import { CALL_AGENT, consumersOf, FLOW_ROOM, type FlowPlan, offerersOf } from './plan.ts';
 import { failureOf, Recovery } from './recovery.ts';
 import type { FlowMessage } from './speech.ts';
 import { Counters } from './status.ts';
@@ -38,6 +38,7 @@ import {
 } from './steps.ts';
 import type { Followed } from './streams.ts';
 import { Suspects } from './suspects.ts';
+import { link, linkMessage } from './user-index.ts';
 import { userOf, withUser } from './users.ts';
 import { setAttributes, storeEndedView } from './views.ts';
 import { Waits } from './waits.ts';
@@ -91,6 +92,8 @@ export class Workload implements Lifecycle {
   readonly followed: PassingMap<Id, Followed> = new PassingMap();
   /** By type. */
   readonly offerers: ReturnType<typeof offerersOf>;
+  /** Whether a contract names a user. */
+  readonly hasUsers: boolean;
   readonly #takers = new Map<string, string[]>();
   #events = 0;
   /** Called when an item is taken out of its queue without running. */
@@ -101,6 +104,7 @@ export class Workload implements Lifecycle {
     this.options = options;
     const used = agents.flatMap(({ takes, says }) => [...takes, ...says]);
     this.contracts = new Map(used.map((one) => [one.type, carryingBlobs(one)]));
+    this.hasUsers = used.some(({ user }) => user !== undefined);
     this.lines = new Map(agents.map((agent) => [agent.name, new Line(agent, options.partition?.limits)]));
     this.partition = options.partition === undefined ? undefined : new Partition(options.partition, options.address);
     this.consumers = consumersOf(agents);
@@ -190,6 +194,7 @@ export class Workload implements Lifecycle {
   /** Gives a message to each agent that receives it, and publishes it if it is an output of the flow. */
   route(given: FlowMessage, route: Route, context: Context, out: ColdEffects): void {
     const message = withUser(given, this.contracts.get(given.type) ?? {});
+    linkMessage(given, message, out);
     const { from, only, resultId, inputKey, options } = route;
     for (const agent of only === undefined ? (this.#takers.get(message.type) ?? []) : [only]) {
       if (this.items.get(`${agent}/${message.id}`) !== undefined) continue; // an ephemeral message that arrived twice
@@ -563,7 +568,9 @@ export class Workload implements Lifecycle {
     const contract = this.contracts.get(given.type)!;
     const message = withUser(given, contract);
     const item = this.items.add(agent, message, contract, now, out);
-    const { perKey } = this.lineOf(item).agent;
+    const { perKey, isMetered } = this.lineOf(item).agent;
+    linkMessage(given, message, out);
+    if (message.user !== undefined && (isMetered === true || agent === CALL_AGENT)) link(message.user, 'agent', agent, out);
     if (perKey !== undefined) item.record.limitKey = limitKeyOf(perKey, message);
     return item;
   }

@@ -91,7 +91,7 @@ export function defineChat<Item, O extends DurableOptions>(
   checkArgument('chatAgent', 'name', name, is.matching(/^[a-z][a-z0-9-]*$/, 'lower-case letters, digits and hyphens'));
   const owner = `chat agent ${name}`;
   checkOptions(owner, options, { ...sdk.rules, ...Object.fromEntries(AGENT_OPTIONS.map((key) => [key, is.anything])) });
-  if (options.budget?.usd !== undefined && options.price === undefined)
+  if ((options.budget?.usd ?? options.perKey?.budget?.usd) !== undefined && options.price === undefined)
     throw new InvalidOptionError(
       `${owner}: a budget in dollars needs "price", such as { inputPerMillion: 3, outputPerMillion: 15 }`,
     );

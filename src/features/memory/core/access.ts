@@ -12,6 +12,7 @@
  */
 import type { memory } from '../../../core/contracts/index.ts';
 import { sha256Hex } from '../../../core/kernel/index.ts';
+import { userHash } from '../../../core/protocol/user-key.ts';
 
 /** Records of the table `scope`: who holds it beside this host, and who is in it. */
 export interface ScopeSettings {
@@ -87,7 +88,7 @@ export function isHashedInstance(name: string): boolean {
 }
 
 export function userInstance(user: string): string {
-  return USER_MARK + digestOf(user);
+  return USER_MARK + userHash(user);
 }
 
 export function isUserInstance(instance: string): boolean {
@@ -95,7 +96,11 @@ export function isUserInstance(instance: string): boolean {
 }
 
 export function userScope(user: string): string {
-  return instanceScope({ path: '', instance: userInstance(user) });
+  return scopeOfUserHash(userHash(user));
+}
+
+export function scopeOfUserHash(hash: string): string {
+  return instanceScope({ path: '', instance: USER_MARK + hash });
 }
 
 export function isUserScope(scope: string): boolean {

@@ -6,7 +6,7 @@ import { memory } from '../../../core/contracts/index.ts';
 import { fromBase64, type Millis } from '../../../core/kernel/index.ts';
 import type { Effects, StoredRecord } from '../../../core/ports/index.ts';
 import { authorityOf } from '../trust/index.ts';
-import { isLocal, mayRead, mayWrite, owns, type Speaker, wholeName, wholeOf } from './access.ts';
+import { isLocal, isUserScope, mayRead, mayWrite, owns, type Speaker, wholeName, wholeOf } from './access.ts';
 import type { MemoryConfig } from './config.ts';
 import { REPLACES } from './consensus/group.ts';
 import { type EngramDraft, wordsOf, YJS } from './engram.ts';
@@ -248,7 +248,8 @@ export class Engrams implements Part {
       return no('not-found', `there is no memory ${id} that ${speaker.name} may read`);
     }
     const author = engram?.author ?? (scope.wasSaidBy(id, speaker.name) ? speaker.name : 'another agent');
-    if (!owns(speaker, author, this.#scopes.settings(scope.name))) {
+    // An end user's memories belong to all agents that act for them.
+    if (!isUserScope(scope.name) && !owns(speaker, author, this.#scopes.settings(scope.name))) {
       return no('denied', `${id} belongs to ${author}: ask its author or a federation leader to erase it`);
     }
     const refused = this.#refuse(speaker, scope.name, heard);

@@ -28,6 +28,12 @@ export function tombstoneOf({ scope }: EngramScope, id: string): 'withdrawn' | '
   return found;
 }
 
+/** The ids of the records that are live, or only withdrawn. */
+export function unerasedIds(scope: EngramScope): string[] {
+  const ids = Array.from(scope.scope.fold.records(), (record) => scope.idOf(record));
+  return ids.filter((id) => tombstoneOf(scope, id) !== 'erased');
+}
+
 /** Whether an operation of the record has a payload that no known erasure covers. */
 export function holdsText({ scope }: EngramScope, id: string): boolean {
   const record = dotOfId(scope, id);

@@ -8,6 +8,7 @@ export {
   mayRead,
   userInstance,
   userScope,
+  scopeOfUserHash,
   type ScopeSettings,
   speakerOf,
   wholeName,

@@ -24,6 +24,7 @@ import { type Group, proposalOf } from './consensus/group.ts';
 import { Consolidation } from './consolidation.ts';
 import { Disputes } from './disputes.ts';
 import { Engrams, isVerdict } from './engrams.ts';
+import { unerasedIds } from './erased-records.ts';
 import { Federations, type FederationView } from './federations.ts';
 import { KeyBoxes } from './group-keys.ts';
 import { Imports } from './imports.ts';
@@ -75,6 +76,8 @@ export type MemoryQuestion =
   /** Who cannot be believed, or takes too much: at most a hundred. */
   | { readonly ask: 'troubles' }
   | { readonly ask: 'federations' }
+  /** The ids of a scope's memories that are not erased, withdrawn ones too. */
+  | { readonly ask: 'unerased'; readonly scope: string }
   /** In a consensus group: where a proposal stands, and which memories were decided about a question. */
   | { readonly ask: 'standing'; readonly id: string }
   | { readonly ask: 'chain'; readonly question: string }
@@ -263,6 +266,8 @@ export class MemoryRoom implements Room<RoomInput, MemoryQuestion, MemoryReply> 
 
   query(question: MemoryQuestion): MemoryReply {
     if (question.ask === 'engram') return this.#scopes.of(question.id)?.read(question.id) ?? null;
+    if (question.ask === 'unerased')
+      return [this.#scopes.get(question.scope)].flatMap((one) => (one === null ? [] : unerasedIds(one)));
     if (question.ask === 'troubles') return this.#replicas.troubles().slice(0, PAGE);
     if (question.ask === 'transfers') return this.#replicas.transfers().slice(0, PAGE);
     if (question.ask === 'checkpoint') return this.#checkpoint(question.scope, question.of);

@@ -1,11 +1,13 @@
 /** Recall: searching the index and ranking the results. */
 export { MemoryIndex } from './recall/memory-index.ts';
+export type { Rerank } from './recall/rerank.ts';
 export { recall } from './recall/search.ts';
 export type { Similar, SimilarResult } from './recall/similar.ts';
 export { Embedder, type EmbedderOptions } from './vectors/embedder.ts';
-export { type EmbeddingModel, endpointProvider, sdkProvider } from './vectors/providers.ts';
+export { type EmbeddingModel, endpointProvider, sdkProvider, type Provider } from './vectors/providers.ts';
 export { type EmbeddingStatus, SemanticIndex } from './vectors/semantic-index.ts';
 export { Tracker, type TrackerOptions } from './vectors/tracker.ts';
 export { purgeVectors, removeVectors, VECTOR_SEGMENT } from './vectors/vector-file.ts';
 export { withShortText } from './recall/long-query.ts';
 export { checkIndexFormat } from './recall/index-file.ts';
+export { localProvider, localReranker } from './models/local-models.ts';

@@ -4,8 +4,9 @@ import { Readable } from 'node:stream';
 import { checkArgument, checkOptions, is, messageOf, SkeinError } from '../../../core/kernel/index.ts';
 import { aScope, aTag, type CheckedEntry, checkEntry, type MemoryEntry } from './entries.ts';
 import type { TransferFormat } from './formats.ts';
+import { noteKey, sourceOf, sourcesIn } from './note-keys.ts';
 import { isRereadable, type Located, readPath, readStream } from './sources.ts';
-import type { Stored, TransferAccess } from './store.ts';
+import type { NotesPage, Stored, TransferAccess } from './store.ts';
 
 const BATCH_ENTRIES = 128;
 const BATCH_CHARS = 500_000;
@@ -24,6 +25,8 @@ export interface ImportOptions {
   readonly defaultScope?: string;
   /** Added to every new memory. */
   readonly tags?: readonly string[];
+  /** Keeps the paragraphs that an earlier import found in the same notes, although they are gone now. Default: false. */
+  readonly append?: boolean;
 }
 
 /** What `import` did. */
@@ -32,6 +35,8 @@ export interface ImportResult {
   readonly imported: number;
   /** The number of entries that the memory already had. */
   readonly skipped: number;
+  /** The number of paragraphs that ended because their note was edited or deleted. Absent if none did. */
+  readonly replaced?: number;
   /** What was not stored as given, each kind with the place of its first occurrence. */
   readonly warnings: readonly string[];
 }
@@ -67,14 +72,20 @@ export async function importMemories(
   options: ImportOptions = {},
 ): Promise<ImportResult> {
   checkArgument('import', 'source', source, aSource);
-  const rules = { format: is.oneOf('jsonl', 'markdown'), scope: aScope, defaultScope: aScope, tags: is.listOf(aTag, 0, 24) };
+  const rules = {
+    format: is.oneOf('jsonl', 'markdown'),
+    scope: aScope,
+    defaultScope: aScope,
+    tags: is.listOf(aTag, 0, 24),
+    append: is.boolean,
+  };
   checkOptions<ImportOptions>('import', options, rules);
   const paths = pathsOf(source);
   if (paths === null ? Array.isArray(source) : paths.every(isRereadable)) await checkAll(read(source, options.format));
   const run = new Import(access, agent, options);
   try {
     for await (const each of read(source, options.format)) await run.add(each);
-    return await run.finish();
+    return await run.finish(options.append === true || options.format === 'jsonl' ? [] : (paths ?? []).filter(isRereadable));
   } catch (cause) {
     if (cause instanceof MemoryImportError) throw cause;
     throw new MemoryImportError([`the import was interrupted: ${messageOf(cause)}`], 1, run.imported, { cause });
@@ -86,11 +97,10 @@ function pathsOf(source: ImportSource): readonly string[] | null {
   return Array.isArray(source) && source.every((each) => typeof each === 'string') ? source : null;
 }
 
-/** `where` is the place as an error names it. */
-async function* read(
-  source: ImportSource,
-  format: TransferFormat | undefined,
-): AsyncGenerator<Located & { where: string }, void> {
+/** `where` is the place as an error names it, and `root` the path that was given. */
+type Found = Located & { readonly where: string; readonly root?: string | null };
+
+async function* read(source: ImportSource, format: TransferFormat | undefined): AsyncGenerator<Found, void> {
   const paths = pathsOf(source);
   if (paths === null && !(source instanceof Readable && !source.readableObjectMode)) {
     let line = 0;
@@ -102,12 +112,12 @@ async function* read(
     // oxlint-disable-next-line no-await-in-loop -- one file at a time
     for await (const each of values) {
       const { file, line } = each;
-      yield { ...each, where: file === null ? `line ${Math.max(line, 1)}` : line === 0 ? file : `${file}:${line}` };
+      yield { ...each, root: path, where: file === null ? `line ${Math.max(line, 1)}` : line === 0 ? file : `${file}:${line}` };
     }
   }
 }
 
-async function checkAll(values: AsyncIterable<Located & { where: string }>): Promise<void> {
+async function checkAll(values: AsyncIterable<Found>): Promise<void> {
   const problems: string[] = [];
   let count = 0;
   for await (const each of values) {
@@ -131,6 +141,10 @@ class Import {
   #chars = 0;
   /** The ids here, by the ids in the source. */
   readonly #ids = new Map<string, string>();
+  /** By file. */
+  readonly #sources = new Map<string, string>();
+  /** The memories that the source still has. */
+  readonly #current = new Set<string>();
   readonly #references: (References & { readonly id: string; readonly where: string })[] = [];
   readonly #warnings = new Map<string, { readonly where: string; count: number }>();
 
@@ -140,7 +154,7 @@ class Import {
     this.#options = options;
   }
 
-  async add(each: Located & { readonly where: string }): Promise<void> {
+  async add(each: Found): Promise<void> {
     const { where } = each;
     if ('warning' in each) return this.#warn(where, each.warning);
     const checked = 'value' in each ? checkEntry(each.value, (message) => this.#warn(where, message)) : each.problem;
@@ -151,14 +165,19 @@ class Import {
     const { scope, defaultScope = 'agent', tags = [] } = this.#options;
     for (const { id, request } of checked) {
       const placed = { scope: scope ?? request.scope ?? defaultScope, tags: [...new Set([...(request.tags ?? []), ...tags])] };
-      this.#batch.push({ id, where, request: { ...request, ...placed } });
+      const isParagraph =
+        each.isNote === true && id === null && request.scope === undefined && sourcesIn(request.key).length === 0;
+      const key = isParagraph ? noteKey(request.key, this.#sourceOf(each.root!), this.#sourceOf(each.file!)) : request.key;
+      this.#batch.push({ id, where, request: { ...request, ...placed, key } });
       this.#chars += request.text.length + (request.document?.length ?? 0);
     }
     if (this.#batch.length >= BATCH_ENTRIES || this.#chars >= BATCH_CHARS) await this.#flush();
   }
 
-  async finish(): Promise<ImportResult> {
+  /** `roots`: the paths whose notes replace what they said before. */
+  async finish(roots: readonly string[]): Promise<ImportResult> {
     await this.#flush();
+    const replaced = roots.length === 0 ? 0 : await this.#endRemoved(roots);
     const here = (id: string): string => this.#ids.get(id) ?? id;
     for (let i = 0; i < this.#references.length; i += BATCH_ENTRIES) {
       const batch = this.#references.slice(i, i + BATCH_ENTRIES).map(({ id, where, links = [], sources = [], origin = '' }) => {
@@ -176,7 +195,31 @@ class Import {
     const warnings = [...this.#warnings].map(
       ([message, { where, count }]) => `${where}: ${message}${count > 1 ? ` (${count} times)` : ''}`,
     );
-    return { imported: this.imported, skipped: this.#skipped, warnings };
+    return { imported: this.imported, skipped: this.#skipped, ...(replaced > 0 && { replaced }), warnings };
+  }
+
+  async #endRemoved(roots: readonly string[]): Promise<number> {
+    const { scope, defaultScope = 'agent' } = this.#options;
+    const sources = new Set([...roots.map((root) => this.#sourceOf(root)), ...this.#sources.values()]);
+    const validTo = Date.now() - 1;
+    let replaced = 0;
+    /* oxlint-disable no-await-in-loop -- page by page */
+    for (let after: string | null = ''; after !== null;) {
+      const { notes, next }: NotesPage = await this.#access.importedNotes(this.#agent, scope ?? defaultScope, after);
+      const batch = notes
+        .filter(({ id, key }) => !this.#current.has(id) && sourcesIn(key).some((source) => sources.has(source)))
+        .map(({ id }) => ({ id: null, where: `the memory ${id}`, request: { into: id, key: id, text: id, validTo } }));
+      if (batch.length > 0) this.#throwIfRefused(batch, await this.#send(batch));
+      replaced += batch.length;
+      after = next;
+    }
+    /* oxlint-enable no-await-in-loop */
+    return replaced;
+  }
+
+  #sourceOf(path: string): string {
+    if (!this.#sources.has(path)) this.#sources.set(path, sourceOf(path, this.#options.tags ?? []));
+    return this.#sources.get(path)!;
   }
 
   async #flush(): Promise<void> {
@@ -192,6 +235,7 @@ class Import {
       if (result.state === 'new') this.imported += 1;
       else this.#skipped += 1;
       if (result.state === 'differs') this.#warn(where, 'the memory has another version of this entry, which is kept');
+      this.#current.add(result.id);
       if (id !== null) this.#ids.set(id, result.id);
       const { links = [], sources = [], origin = '' } = request;
       if (links.length + sources.length > 0 || originalOf(origin) !== '')

@@ -6,7 +6,7 @@ import { formatOfName, type Read, type TransferFormat } from './formats.ts';
 import { linesOf, UnreadableText } from './lines.ts';
 
 /** `file` is null for a stream. */
-export type Located = Read & { readonly file: string | null };
+export type Located = Read & { readonly file: string | null; readonly isNote?: boolean };
 
 /** Whether the path can be read twice. A pipe cannot. */
 export function isRereadable(path: string): boolean {
@@ -64,7 +64,7 @@ export async function* readStream(
   }
   if (format !== 'markdown') return;
   const { readNote } = await import('./markdown.ts');
-  for (const read of readNote(note, name)) yield { file, ...read };
+  for (const read of readNote(note, name)) yield { file, isNote: name !== null, ...read };
 }
 
 function parsed(line: string): { readonly value: unknown } | { readonly problem: string } {

@@ -7,6 +7,7 @@ import { ALONE, isHashedInstance, mayRead, REPLACES, type ScopeSettings, speaker
 import { MemoryRefused } from '../errors.ts';
 import type { MemoryRecords } from '../records.ts';
 import { type CheckedEntry, contentKey, entryOf, type MemoryEntry } from './entries.ts';
+import { duplicateKey } from './note-keys.ts';
 
 const PAGE_RECORDS = 256;
 const PAGE_CHARS = 1_000_000;
@@ -16,6 +17,11 @@ const NO_OPERATORS: ReadonlySet<string> = new Set();
 /** `differs`: the memory has the entry, with other content. */
 export type Stored = { readonly id: string; readonly state: 'new' | 'known' | 'differs' } | { readonly refused: string };
 
+export interface NotesPage {
+  readonly notes: readonly { readonly id: string; readonly key: string }[];
+  readonly next: string | null;
+}
+
 export interface ExportScopes {
   /** Full names. */
   readonly scopes: readonly string[];
@@ -23,7 +29,7 @@ export interface ExportScopes {
 }
 
 /** What `import` and `export` need from an open memory or a connection. */
-export type TransferAccess = Pick<TransferStore, 'importBatch' | 'exportScopes' | 'exportPage'>;
+export type TransferAccess = Pick<TransferStore, 'importBatch' | 'importedNotes' | 'exportScopes' | 'exportPage'>;
 
 interface Client {
   say<T>(contract: Contract<T>, data: T, agent: string): Promise<memory.MemoryAnswer>;
@@ -68,6 +74,20 @@ export class TransferStore {
     });
     this.#queue = batch.catch(() => {});
     return batch;
+  }
+
+  /** The paragraphs that `agent` has imported into a scope and that have not ended, with their import keys. */
+  async importedNotes(agent: string, scope: string, after: string): Promise<NotesPage> {
+    this.#checkOpen();
+    const name = wholeName(scope, speakerOf(agent, undefined, NO_OPERATORS));
+    const page = this.#records.scan(memory.ENGRAM_TABLE, { limit: PAGE_RECORDS, ...(after === '' ? {} : { after }) });
+    const notes = page.flatMap(({ value }) => {
+      const { id, author, scope: holder, imported, validTo } = value as unknown as memory.EngramRecord;
+      return imported !== undefined && validTo === null && author === agent && wholeOf(holder) === name
+        ? { id, key: imported.key }
+        : [];
+    });
+    return { notes, next: page.length < PAGE_RECORDS ? null : page.at(-1)!.key };
   }
 
   /** The scopes that `agent` exports: those that it names, or else the ones that it may read and that may leave this host. */
@@ -142,7 +162,8 @@ export class TransferStore {
     for (const record of this.#records.engrams()) {
       const scope = wholeOf(record.scope);
       this.#known.set(`${scope} ${contentKey(record)}`, record.id);
-      if (record.imported !== undefined) this.#known.set(`${scope} ${record.imported.key}`, record.id);
+      if (record.imported !== undefined)
+        this.#known.set(`${scope} ${duplicateKey(record.imported.key, record.validTo)}`, record.id);
     }
     this.#imports.add(importId);
   }
@@ -150,11 +171,13 @@ export class TransferStore {
   async #store(agent: string, entries: readonly CheckedEntry[]): Promise<readonly Stored[]> {
     const pending = new Map<string, Promise<Stored>>();
     const stored = entries.map(async ({ id, request }): Promise<Stored> => {
+      if (request.into !== undefined && request.validTo != null) return this.#end(agent, request.into, request.validTo);
       if (request.into !== undefined) return this.#link(agent, request.into, request);
       const scope = wholeName(request.scope ?? 'agent', speakerOf(agent, request.instance, NO_OPERATORS));
-      const known = this.#find(scope, [request.key, ...(id === null ? [] : [id])]);
+      const own = duplicateKey(request.key, request.validTo);
+      const known = this.#find(scope, [own, ...(id === null ? [] : [id])]);
       if (known !== null) return { id: known.id, state: contentKey(known) === contentKey(request) ? 'known' : 'differs' };
-      const key = `${scope} ${request.key}`;
+      const key = `${scope} ${own}`;
       const twin = pending.get(key);
       if (twin !== undefined) return twin.then((first) => ('id' in first ? { ...first, state: 'known' } : first));
       const creating = this.#say(agent, request);
@@ -191,6 +214,12 @@ export class TransferStore {
     };
     if (missing.links.length + missing.sources.length === 0 && missing.origin === undefined) return { id, state: 'known' };
     return this.#say(agent, { into: id, key: record.imported.key, text: record.text, ...missing });
+  }
+
+  async #end(agent: string, id: string, validTo: number): Promise<Stored> {
+    const answer = await this.#client.say(memory.ReviseIntent, { id, validTo }, agent);
+    this.#imports.clear(); // its keys have changed
+    return answer.ok ? { id, state: 'known' } : { refused: answer.message };
   }
 
   async #say(agent: string, request: memory.ImportRequest): Promise<Stored> {

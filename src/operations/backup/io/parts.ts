@@ -17,7 +17,10 @@ const PARTS: readonly (readonly [PartKind, RegExp])[] = [
   ['blob', /^(?:runs\/[1-9]\d{0,8}|hosts\/[0-9a-f]{12}|mesh)\/blobs\/[0-9a-f]{2}\/[0-9a-f]{62}$/],
   ['secret', /^(?:operator|realm)\.seed$|^memory\/(?:[^/]+\/)?(?:author\.seed|shared\.secret)$/],
   ['secret', /^(?:(?:runs|hosts|mesh)\/[0-9a-f]{1,12}|witness)\/(?:host\.key|identity\.seed)$/],
-  ['file', /^(?:(?:runs|hosts|mesh)\/[0-9a-f]{1,12}|witness)\/(?:host\.pub|report\.html|notified|store\.keys|agents\.json)$/],
+  [
+    'file',
+    /^(?:(?:runs|hosts|mesh)\/[0-9a-f]{1,12}|witness)\/(?:host\.pub|report\.html|notified|store\.keys?|erasures\.jsonl|agents\.json)$/,
+  ],
   ['file', /^runs\/[1-9]\d{0,8}\/caller\.json$/],
   ['file', /^runs\/[1-9]\d{0,8}\/transcripts\/[a-z0-9_-]+\.\d+(?:\.reviewer)?\.jsonl$/],
   ['file', /^memory\/(?:host|runs-forgotten|[^/]+\.(?:keys|group)|[^/]+\.pending\/[0-9a-f]{64})$/],

@@ -241,7 +241,7 @@ export class PolicyFiles {
     const line = versioned(decision);
     if (line.length > DECISION_CHARS_MAX) return;
     if (lines !== undefined) return void lines.push(line);
-    mkdirSync(this.#folder, { recursive: true });
+    mkdirSync(this.#folder, { recursive: true, mode: 0o700 });
     waiting.set(this.#decisions, [line]);
     setTimeout(() => {
       try {
@@ -254,17 +254,20 @@ export class PolicyFiles {
 
   /** Removes the recorded decisions about a run's work, whose inputs hold its tasks and replies. */
   forgetDecisions(run: string): void {
-    const lines = this.#lines('decisions.jsonl');
     const own = `"run":${JSON.stringify(run)}`; // inside a JSON string, the quotes would be escaped
-    const kept = lines.filter((line) => !line.includes('"name":"work.') || !line.includes(own));
+    this.removeDecisions((line) => line.includes('"name":"work.') && line.includes(own));
+  }
+
+  /** `isChosen` gets each decision as JSON text. */
+  removeDecisions(isChosen: (line: string) => boolean): void {
+    const lines = this.#lines('decisions.jsonl');
+    const kept = lines.filter((line) => !isChosen(line));
     if (kept.length < lines.length) this.#write('decisions.jsonl', kept.map((line) => `${line}\n`).join(''));
   }
 
   /** Removes the decisions from before a time, whose inputs hold messages. Those about a run's work go with their run. */
   expireDecisions(before: number): void {
-    const lines = this.#lines('decisions.jsonl');
-    const kept = lines.filter((line) => (line.includes('"name":"work.') && line.includes('"run":')) || decidedAt(line) >= before);
-    if (kept.length < lines.length) this.#write('decisions.jsonl', kept.map((line) => `${line}\n`).join(''));
+    this.removeDecisions((line) => !(line.includes('"name":"work.') && line.includes('"run":')) && decidedAt(line) < before);
   }
 
   #writeDecisions(): void {
@@ -276,7 +279,7 @@ export class PolicyFiles {
       const lines = this.#lines('decisions.jsonl');
       this.#write('decisions.jsonl', `${lines.slice(lines.length >> 1).join('\n')}\n`);
     }
-    appendFileSync(path, `${added.join('\n')}\n`);
+    appendFileSync(path, `${added.join('\n')}\n`, { mode: 0o600 });
   }
 
   get #decisions(): string {
@@ -298,7 +301,7 @@ export class PolicyFiles {
     const path = join(this.#folder, name);
     makeHome(this.home);
     mkdirSync(dirname(path), { recursive: true });
-    writeAtomicSync(path, text, { flush: true, temporary: `${path}.${process.pid}.part` });
+    writeAtomicSync(path, text, { flush: true, mode: 0o600, temporary: `${path}.${process.pid}.part` });
   }
 }
 

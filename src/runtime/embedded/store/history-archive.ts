@@ -1,6 +1,7 @@
 /** Moves the oldest rows of `segment` and `journal` into indexed blocks, and bounds the journal's window. All inside a transaction. */
 import type { DatabaseSync } from 'node:sqlite';
 import { LEDGER_HEADER_BYTES } from '../../../core/protocol/ledger.ts';
+import { sealedFor } from './encryption.ts';
 import { bufferOf, JOURNAL_BLOCK, LEDGER_BLOCK, type PackedBlock, WINDOW_BLOCK } from './history-blocks.ts';
 import { addEntryKeys, addInputKeys, indexBlock } from './history-index.ts';
 import {
@@ -53,7 +54,9 @@ export function archiveRows(database: DatabaseSync, { realm, host }: Owner, byte
   const more = journalBytes >= JOURNAL_BYTES_MAX || ledgerBytes >= LEDGER_BYTES_MAX;
   if (segments.length > 0) {
     addLedgerBlock(database, segments);
-    database.prepare('DELETE FROM segment WHERE realm = ? AND host = ? AND first <= ?').run(realm, host, segments.at(-1)!.first);
+    database
+      .prepare('DELETE FROM main.segment WHERE realm = ? AND host = ? AND first <= ?')
+      .run(realm, host, segments.at(-1)!.first);
   }
   const last = journal.at(-1);
   if (last === undefined) return { bytes, windowBytes: 0, more };
@@ -71,7 +74,7 @@ export function archiveRows(database: DatabaseSync, { realm, host }: Owner, byte
     journal.filter((row) => row.class !== 0),
   );
   database
-    .prepare('DELETE FROM journal WHERE realm = ? AND host = ? AND (incarnation, sequence) <= (?, ?)')
+    .prepare('DELETE FROM main.journal WHERE realm = ? AND host = ? AND (incarnation, sequence) <= (?, ?)')
     .run(realm, host, last.incarnation, last.sequence);
   return { bytes, windowBytes, more };
 }
@@ -100,7 +103,9 @@ export function dropOldestWindow(database: DatabaseSync): number {
     if (row.sequence > 0 || !notes.has(row.incarnation)) notes.set(row.incarnation, isNote ? row : note);
   }
   const { data, bytes } = packJournalBlock([...notes.values()]);
-  database.prepare('UPDATE archive SET live = 0, bytes = ?, data = ? WHERE id = ?').run(bytes, data, oldest['id']!);
+  database
+    .prepare('UPDATE archive SET live = 0, bytes = ?, data = ? WHERE id = ?')
+    .run(bytes, sealedFor(database, data), oldest['id']!);
   return Number(oldest['bytes']);
 }
 
@@ -123,7 +128,9 @@ function addJournalBlock(database: DatabaseSync, kind: number, first: number, ro
   const times = new Times();
   for (const row of rows) {
     try {
-      for (const input of parseInputs(row).inputs) {
+      const { inputs, at } = parseInputs(row);
+      if (at !== undefined) times.add(at);
+      for (const input of inputs) {
         addInputKeys(input, keys);
         times.add(input.at);
       }
@@ -148,7 +155,7 @@ function addBlock(database: DatabaseSync, { kind, first, count, times, keys }: B
   const [from, to] = times.first <= times.last ? [times.first, times.last] : [Date.now(), Date.now()];
   const { lastInsertRowid } = database
     .prepare('INSERT INTO archive VALUES (NULL, ?, ?, ?, ?, ?, ?, ?, ?)')
-    .run(kind, first, count, count, from, to, bytes, data);
+    .run(kind, first, count, count, from, to, bytes, sealedFor(database, data));
   indexBlock(database, Number(lastInsertRowid), keys);
 }
 

@@ -7,6 +7,7 @@
 import type { DatabaseSync } from 'node:sqlite';
 import { constants, zstdCompressSync, zstdDecompressSync } from 'node:zlib';
 import { StoreError } from '../../../core/ports/store.ts';
+import { openedFor } from './encryption.ts';
 
 /** Values of `archive.kind`. */
 export const LEDGER_BLOCK = 0;
@@ -51,7 +52,7 @@ export function readBlock(database: DatabaseSync, id: number): readonly BlockRow
   const found = database.prepare('SELECT data FROM archive WHERE id = ?').get(id);
   if (found === undefined) return [];
   try {
-    return unpack(zstdDecompressSync(found['data'] as Uint8Array, { chunkSize: CHUNK_BYTES }));
+    return unpack(zstdDecompressSync(openedFor(database, found['data'] as Uint8Array), { chunkSize: CHUNK_BYTES }));
   } catch (cause) {
     throw new DamagedBlockError(id, cause);
   }

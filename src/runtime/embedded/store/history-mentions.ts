@@ -71,7 +71,7 @@ export function inputsIn(
   const found: PlacedInput[] = [];
   for (const row of rows) {
     if (ids?.some((id) => bufferOf(row.inputs).includes(id)) === false) continue;
-    const writes = options.withWrites === true ? { writes: row.writes } : {};
+    const source = options.withWrites === true ? { row } : {};
     let unpacked: readonly RecordWrite[] | undefined;
     const valueOfWrite = (index: number): string | null | undefined => {
       const value = (unpacked ??= unpackWrites(row.writes))[index]?.value;
@@ -84,7 +84,7 @@ export function inputsIn(
           incarnation: row.incarnation,
           commit: row.sequence,
           ...(input.input.kind === 'local' ? { place: n } : {}),
-          ...writes,
+          ...source,
         });
   }
   return found;
@@ -92,7 +92,12 @@ export function inputsIn(
 
 /** All that the commit of an input wrote, if it was found `withWrites`. A cluster's values may be encrypted. */
 export function writesOf(input: PlacedInput): readonly RecordWrite[] {
-  return 'writes' in input ? unpackWrites(input.writes as Uint8Array) : [];
+  return 'row' in input ? unpackWrites(journalRowOf(input).writes) : [];
+}
+
+/** Of an input that was found `withWrites`. */
+export function journalRowOf(input: PlacedInput): JournalRow {
+  return (input as PlacedInput & { readonly row: JournalRow }).row;
 }
 
 function entriesIn(rows: Iterable<SegmentRow>, keys: ReadonlySet<string>): LedgerEntry[] {

@@ -18,7 +18,7 @@ import { withSnapshot } from './reading.ts';
 const PAGE_BYTES = 2 * 1024 * 1024;
 
 /** `group` is the last pair of journal blocks that was read. */
-type Cursor = Position & { readonly group: number };
+export type Cursor = Position & { readonly group: number };
 
 export class SqliteHistory implements History {
   readonly #path: string;
@@ -38,7 +38,12 @@ export class SqliteHistory implements History {
   commits(range: { readonly from: number; readonly to: number }, cursor: string | null, done: HistoryDone<CommitsPage>): void {
     this.#read(done, (database) => {
       if (layoutOf(database, this.#path) < 2) return { commits: [], cursor: null };
-      return commitsAfter(database, range, cursor === null ? { ...START, group: 0 } : (JSON.parse(cursor) as Cursor));
+      const { rows, next } = rowsAfter(
+        database,
+        range,
+        cursor === null ? { ...START, group: 0 } : (JSON.parse(cursor) as Cursor),
+      );
+      return { commits: commitsOf(rows), cursor: next && JSON.stringify(next) };
     });
   }
 
@@ -100,11 +105,11 @@ export function onPruneThread<T>(request: PruneRequest, signal?: AbortSignal): P
 }
 
 /** Rows move into blocks between two pages, so a page always goes on after the position of the last one. */
-function commitsAfter(
+export function rowsAfter(
   database: DatabaseSync,
   { from, to }: { readonly from: number; readonly to: number },
   cursor: Cursor,
-): CommitsPage {
+): { readonly rows: readonly JournalRow[]; readonly next: Cursor | null } {
   const next = `
     SELECT min(first) AS first FROM (
       SELECT * FROM (SELECT first FROM archive WHERE kind = 1 AND first > :group AND last_at >= :from AND first_at <= :to ORDER BY first LIMIT 1)
@@ -122,7 +127,7 @@ function commitsAfter(
   }
   const { incarnation, sequence } = rows.at(-1) ?? cursor;
   const after: Cursor = { incarnation, sequence, group: Number(group ?? cursor.group) };
-  return { commits: commitsOf(rows), cursor: group === null && bytes < PAGE_BYTES ? null : JSON.stringify(after) };
+  return { rows, next: group === null && bytes < PAGE_BYTES ? null : after };
 }
 
 export function commitsOf(rows: readonly JournalRow[], cipher?: StoreCipher | null): CommitsPage['commits'] {

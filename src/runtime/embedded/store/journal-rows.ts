@@ -18,7 +18,13 @@ export interface JournalRow {
 export interface Inputs {
   readonly inputs: readonly (JournalInput & { readonly n: number })[];
   /** How many inputs of a kind were not kept since the commit before. */
-  readonly skipped?: Readonly<Record<string, number>>;
+  readonly skipped?: Readonly<Record<string, number>> | undefined;
+  /** Of a row whose digest is in the ledger: the time of that entry, and the source of its parts' salts. */
+  readonly at?: number;
+  readonly seed?: string;
+  /** After an erasure: the salts of the remaining parts, and the positions and hashes of the others. */
+  readonly salts?: readonly string[];
+  readonly erased?: readonly (readonly [position: number, leaf: string])[];
 }
 
 export type Position = Pick<JournalRow, 'incarnation' | 'sequence'>;

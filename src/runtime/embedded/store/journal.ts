@@ -3,17 +3,21 @@
  * What is missing, because it left the window or was pruned, is named when it is read.
  */
 import type { DatabaseSync } from 'node:sqlite';
-import { assert } from '../../../core/kernel/index.ts';
+import { assert, type Id } from '../../../core/kernel/index.ts';
 import type {
+  Commit,
   JournalClass,
   JournaledCommit,
   JournaledLife,
   JournalInput,
+  LedgerDraft,
   RecordWrite,
   StoredWrite,
 } from '../../../core/ports/index.ts';
 import { type HostRow, layoutOf } from './database.ts';
+import { sealedTextFor } from './encryption.ts';
 import { prunedBefore } from './history-blocks.ts';
+import { digestedRow, digestId } from './journal-parts.ts';
 import { type Inputs, type JournalRow, journalRows, parseInputs } from './journal-rows.ts';
 import { withValueReferences, withValues } from './journal-values.ts';
 import { type JournalTexts, unpackWrites } from './packing.ts';
@@ -31,6 +35,9 @@ interface Opening {
   readonly tooMany?: number;
   readonly droppedTo?: number;
 }
+
+/** The realm of fleets and flows. Their ledgers cover their journals, while a run's covers its records in a way of its own. */
+export const DIGESTED_REALM = 'flow';
 
 /** Inputs that were handled and whose commit has not been handed in. */
 export class PendingInputs {
@@ -59,11 +66,37 @@ export class PendingInputs {
           full: JSON.stringify({ inputs: withValueReferences(this.#full, writes), skipped }),
           window: this.#window.length === 0 ? null : JSON.stringify({ inputs: this.#window }),
         };
+    this.#clear();
+    return texts;
+  }
+
+  /** Like `take`, and adds a ledger entry with the digests of the rows, which `skein verify` compares them with. */
+  takeDigested(
+    commit: Commit,
+    host: string,
+    incarnation: number,
+  ): { readonly texts: JournalTexts; readonly digest: LedgerDraft } {
+    const { writes, entries, sequence } = commit;
+    const at =
+      Math.floor(Math.max(...[this.#full.at(-1)?.at, this.#window.at(-1)?.at, entries.at(-1)?.time].map((one) => one ?? 0))) ||
+      Date.now();
+    const skipped = Object.keys(this.#skipped).length === 0 ? undefined : this.#skipped;
+    const full = digestedRow({ inputs: withValueReferences(this.#full, writes), skipped, at }, writes);
+    const window = this.#window.length === 0 ? null : digestedRow({ inputs: this.#window, at }, []);
+    this.#clear();
+    const id = digestId(host, incarnation, sequence) as Id;
+    const body = `{"journal":"${full.digest}"${window === null ? '' : `,"window":"${window.digest}"`}}`;
+    return {
+      texts: { full: full.text, window: window?.text ?? null },
+      digest: { kind: 'checkpoint', id, causation: id, time: at, body },
+    };
+  }
+
+  #clear(): void {
     this.#full = [];
     this.#window = [];
     this.#skipped = {};
     this.#n = 0;
-    return texts;
   }
 }
 
@@ -78,8 +111,8 @@ export function noteOpening(database: DatabaseSync, before: HostRow): void {
       ? copyRecords(database)
       : { follows: [before.incarnation, before.commit_sequence] };
   database
-    .prepare(`INSERT INTO journal VALUES (?, ?, ?, 0, 0, ?, x'')`)
-    .run(before.realm, before.host, before.incarnation + 1, JSON.stringify(opening));
+    .prepare(`INSERT INTO main.journal VALUES (?, ?, ?, 0, 0, ?, x'')`)
+    .run(before.realm, before.host, before.incarnation + 1, sealedTextFor(database, JSON.stringify(opening)));
 }
 
 function copyRecords(database: DatabaseSync): Opening {

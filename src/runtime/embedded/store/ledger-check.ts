@@ -4,8 +4,10 @@
  * keys. What it cannot find alone: a history that was rewritten as a whole by somebody who has the host's seed, and a tail that was
  * cut together with its checkpoints. The witness of this machine shows both, and so does a checkpoint that was kept elsewhere.
  */
+import { dirname, join } from 'node:path';
 import type { DatabaseSync } from 'node:sqlite';
-import { concat, equalBytes, hex, type Millis } from '../../../core/kernel/index.ts';
+import { concat, equalBytes, hex, messageOf, type Millis } from '../../../core/kernel/index.ts';
+import type { StoredWrite } from '../../../core/ports/index.ts';
 import type { KeyRow, NoteKey, OpenedNote } from '../../../core/protocol/index.ts';
 import { noteKey, openNote, parseNote, splitNotes } from '../../../core/protocol/checkpoint.ts';
 import { KeyHistory } from '../../../core/protocol/key-history.ts';
@@ -18,8 +20,9 @@ import {
   ledgerLeafOfHash,
 } from '../../../core/protocol/ledger.ts';
 import { MerkleRange } from '../../../core/structures/merkle.ts';
+import { readBlobSync } from '../blobs.ts';
 import { CheckpointCheck, type DueCheckpoint } from './checkpoint-check.ts';
-import { type HostRow, layoutOf } from './database.ts';
+import { type HostRow, LAYOUT, layoutOf } from './database.ts';
 import { nodeCrypto } from '../crypto/node-crypto.ts';
 import { keyFile, keysBeside, readKeys, verifySignature } from './host-key.ts';
 import { CHECKPOINT_EVERY, ledgerOrigin } from './partition.ts';
@@ -27,6 +30,10 @@ import { parsePruneRecord, Ranges } from './prune-record.ts';
 import { withSnapshot } from './reading.ts';
 import { type StoredEntry, storedEntries } from './segment.ts';
 import { sha256 } from '../crypto/sha256.ts';
+import { DamagedBlockError } from './history-blocks.ts';
+import { JournalCheck, type JournalVerdict } from './journal-check.ts';
+import { journalRows } from './journal-rows.ts';
+import { DIGESTED_REALM } from './journal.ts';
 import { readWitness, WITNESS_NAME, type WitnessReading } from './witness.ts';
 
 export interface LedgerFinding {
@@ -34,7 +41,17 @@ export interface LedgerFinding {
   readonly index: number;
   /** `checkpoint`: a signed statement about the log was changed, or signs another log. `membership`: a key that nobody let in.
    *  `unnamed`: the saved checkpoint does not cover this ledger, which says nothing about the log itself. */
-  readonly problem: 'changed' | 'dropped' | 'reordered' | 'truncated' | 'foreign' | 'checkpoint' | 'membership' | 'unnamed';
+  readonly problem:
+    | 'changed'
+    | 'dropped'
+    | 'reordered'
+    | 'truncated'
+    | 'foreign'
+    | 'checkpoint'
+    | 'membership'
+    | 'unnamed'
+    | 'record'
+    | 'blob';
   readonly detail: string;
 }
 
@@ -57,6 +74,8 @@ export interface LedgerVerdict {
   readonly witnessed: { readonly by: string; readonly size: number; readonly at: Millis } | null;
   /** Which key spoke for whom and when, as entries of kind `membership` prove it. */
   readonly keys: readonly KeyRow[];
+  /** Of a fleet or flow. */
+  readonly journal?: JournalVerdict;
   /** The first 100. */
   readonly findings: readonly LedgerFinding[];
 }
@@ -166,8 +185,49 @@ export function verifyLedger(path: string, options: VerifyOptions = {}): LedgerV
     );
     checkpoints.finish(check.range.size);
     notes.finish(check.range.size, owner);
-    return { ...check.finish(), checkpoint: checkpoints.checkpoint, signed: checkpoints.signed, witnessed: notes.witnessed };
+    const verdict = {
+      ...check.finish(),
+      checkpoint: checkpoints.checkpoint,
+      signed: checkpoints.signed,
+      witnessed: notes.witnessed,
+    };
+    const hasDigests = owner?.realm === DIGESTED_REALM && layoutOf(database, path) >= 4;
+    return verdict.sound && hasDigests ? withJournal(verdict, checkJournal(database, path)) : verdict;
   });
+}
+
+/** Adds what the check of the journal has found. It means something only if the ledger is sound. */
+export function withJournal<V extends Pick<LedgerVerdict, 'sound' | 'findings' | 'journal'>>(verdict: V, check: JournalCheck): V {
+  const journal = check.finish();
+  return { ...verdict, journal, sound: check.findings.length === 0, findings: check.findings.slice(0, FINDINGS_MAX) };
+}
+
+function checkJournal(database: DatabaseSync, path: string): JournalCheck {
+  const check = new JournalCheck();
+  const rows = journalRows(database);
+  try {
+    let row = rows.next();
+    const takeDue = (): void => {
+      for (; row.done !== true && check.isDue(row.value); row = rows.next()) check.row(row.value);
+    };
+    for (const entry of storedEntries(database, LAYOUT, { onDamage: () => {} })) if (check.entry(entry)) takeDue();
+    check.endLedger();
+    takeDue();
+  } catch (error) {
+    if (!(error instanceof DamagedBlockError)) throw error;
+    const damaged = new JournalCheck();
+    damaged.findings.push({ index: 0, problem: 'record', detail: error.message });
+    return damaged;
+  }
+  for (const record of database.prepare('SELECT room, "table", key, version, value FROM record').iterate())
+    check.record(record as unknown as StoredWrite);
+  for (const { index, ...blob } of check.blobs.values())
+    try {
+      readBlobSync(join(dirname(path), 'blobs'), blob);
+    } catch (error) {
+      check.findings.push({ index, problem: 'blob', detail: `entry ${index}: ${messageOf(error)}` });
+    }
+  return check;
 }
 
 /** What the bytes of one entry contradict among themselves, or null. */

@@ -214,6 +214,18 @@ export function unpackWrites(packed: Uint8Array, cipher?: { decrypt(text: string
   return writes;
 }
 
+export function packWrites(writes: readonly RecordWrite[]): Uint8Array {
+  return Buffer.concat(
+    writes.flatMap(({ version, room, table, key, value }) => {
+      const texts = [room, table, key, value ?? ''].map((text) => Buffer.from(text));
+      const head = Buffer.alloc(WRITE_BYTES);
+      const numbers = [version, ...texts.map(({ length }, i) => (i === 3 && value === null ? DELETE : length))];
+      for (const [i, number] of numbers.entries()) head.writeUInt32LE(number, i * 4);
+      return [head, ...texts];
+    }),
+  );
+}
+
 function writeAt(bytes: Buffer, from: number): readonly [PackedWrite, end: number] {
   let at = from + WRITE_BYTES;
   const { buffer, byteOffset } = bytes;

@@ -24,6 +24,7 @@ import { ledgerWriter, unpack } from './packing.ts';
 import { RecordReader } from './record-reader.ts';
 import { bodyOf, type EntryBlock, Segments, SegmentWriter } from './segment.ts';
 import { sha256 } from '../crypto/sha256.ts';
+import { decryptReads, sealedFor, sealedTextFor } from './encryption.ts';
 import { refuseNewerWitness, WitnessFile } from './witness.ts';
 import { syncLeftovers, WriteAheadLog } from './write-ahead-log.ts';
 
@@ -60,7 +61,7 @@ export class Partition {
     let database: DatabaseSync | null = null;
     try {
       if (data.witness !== null) refuseNewerWitness(data.witness.path);
-      mkdirSync(dirname(data.path), { recursive: true });
+      mkdirSync(dirname(data.path), { recursive: true, mode: 0o700 });
       syncLeftovers(data.path);
       database = openForWriting(data.path);
       this.#database = database;
@@ -69,6 +70,7 @@ export class Partition {
       const unsigned: { readonly size: number; readonly root: Uint8Array }[] = [];
       const reached = (range: MerkleRange): void => void unsigned.push({ size: range.size, root: range.root() });
       prepareTables(database, data.path, (older) => migrateLedger(older, data.path, { every: CHECKPOINT_EVERY, reached }));
+      decryptReads(database, data.path);
       this.#statements = prepare(database);
       this.#reader = new RecordReader(database, data);
       this.#segments = new Segments(database, data);
@@ -202,6 +204,7 @@ export class Partition {
   commit(buffer: ArrayBuffer, length: number, first: number, last: number): void {
     const { path, realm, host, instance } = this.#data;
     const { begin, end, put, remove, advance, journal } = this.#statements;
+    const database = this.#database;
     try {
       begin.run();
       let records = 0;
@@ -209,14 +212,31 @@ export class Partition {
         onWrite: (write) => {
           records += 1;
           if (write.value === null) remove.run(realm, host, write.room, write.table, write.key);
-          else put.run(realm, host, write.room, write.table, write.key, write.version, write.value);
+          else put.run(realm, host, write.room, write.table, write.key, write.version, sealedTextFor(database, write.value));
         },
         onEntries: (entries) => this.#append(entries),
         onJournal: (commit, full, window, writes) => {
-          if (full !== null) journal.run(realm, host, this.incarnation, first + commit, 0, full, writes);
+          if (full !== null)
+            journal.run(
+              realm,
+              host,
+              this.incarnation,
+              first + commit,
+              0,
+              sealedTextFor(database, full),
+              sealedFor(database, writes),
+            );
           if (window === null) return;
           const own = full === null ? writes : NOTHING; // once
-          journal.run(realm, host, this.incarnation, first + commit, 1, window, own);
+          journal.run(
+            realm,
+            host,
+            this.incarnation,
+            first + commit,
+            1,
+            sealedTextFor(database, window),
+            sealedFor(database, own),
+          );
         },
       });
       this.#segment.flush();
@@ -353,15 +373,15 @@ function prepare(database: DatabaseSync) {
     end: database.prepare('COMMIT'),
     // The packet holds UTF-8 bytes: SQLite takes them as text without a detour through JavaScript strings.
     put: database.prepare(
-      'INSERT INTO record VALUES (?, ?, CAST(? AS TEXT), CAST(? AS TEXT), CAST(? AS TEXT), ?, CAST(? AS TEXT)) ' +
+      'INSERT INTO main.record VALUES (?, ?, CAST(? AS TEXT), CAST(? AS TEXT), CAST(? AS TEXT), ?, CAST(? AS TEXT)) ' +
         'ON CONFLICT DO UPDATE SET version = excluded.version, value = excluded.value',
     ),
     remove: database.prepare(
-      `DELETE FROM record WHERE ${where} AND room = CAST(? AS TEXT) AND "table" = CAST(? AS TEXT) AND key = CAST(? AS TEXT)`,
+      `DELETE FROM main.record WHERE ${where} AND room = CAST(? AS TEXT) AND "table" = CAST(? AS TEXT) AND key = CAST(? AS TEXT)`,
     ),
     checkpoint: database.prepare('INSERT OR REPLACE INTO checkpoint VALUES (?, ?, ?, ?)'),
     forget: database.prepare(`DELETE FROM checkpoint WHERE ${where} AND size = ?`),
-    journal: database.prepare('INSERT INTO journal VALUES (?, ?, ?, ?, ?, CAST(? AS TEXT), ?)'),
+    journal: database.prepare('INSERT INTO main.journal VALUES (?, ?, ?, ?, ?, CAST(? AS TEXT), ?)'),
     advance: database.prepare(
       'UPDATE host SET commit_sequence = ?, committed_at = max(committed_at, ?), ledger_length = ?, ledger_root = ? ' +
         `WHERE ${where} AND incarnation = ? AND instance = ?`,

@@ -4,6 +4,7 @@
  */
 import type { DatabaseSync } from 'node:sqlite';
 import type { PruneRecord } from '../../../core/ports/history.ts';
+import { sealedFor } from './encryption.ts';
 import type { Owner } from './history-archive.ts';
 import { DamagedBlockError, LEDGER_BLOCK, type PackedBlock } from './history-blocks.ts';
 import { dropDeadPairs } from './history-index.ts';
@@ -117,7 +118,9 @@ export class Pruning {
   }
 
   #replace(id: number, live: number, { data, bytes }: PackedBlock): number {
-    this.#database.prepare('UPDATE archive SET live = ?, bytes = ?, data = ? WHERE id = ?').run(live, bytes, data, id);
+    this.#database
+      .prepare('UPDATE archive SET live = ?, bytes = ?, data = ? WHERE id = ?')
+      .run(live, bytes, sealedFor(this.#database, data), id);
     return data.length;
   }
 }

@@ -22,6 +22,8 @@ export interface BlobSweep {
   readonly path: string;
   /** Blobs that were written or written again since then stay. */
   readonly before: number;
+  /** These go even if they are newer, unless they were stored again since `erased.since`. */
+  readonly erased?: { readonly names: readonly string[]; readonly since: number };
   /** For a dry run: nothing is removed, and this pruning is taken as done. */
   readonly assume: PruneRecord | null;
 }
@@ -31,13 +33,16 @@ export interface SweptBlobs {
   readonly bytes: number;
 }
 
-export function sweepBlobs({ path, before, assume }: BlobSweep): SweptBlobs {
+export function sweepBlobs({ path, before, assume, erased }: BlobSweep): SweptBlobs {
   const directory = join(dirname(path), 'blobs');
   const swept = { blobs: 0, bytes: 0 };
   if (!existsSync(directory)) return swept;
   const all = listBlobs(directory, assume === null);
-  const isOld = (file: string): boolean => (statSync(file, { throwIfNoEntry: false })?.mtimeMs ?? Infinity) < before;
-  const unused = new Set(all.filter((name) => isOld(blobPath(directory, name))));
+  const chosen = new Set(erased?.names);
+  const isOld = (name: string, file: string): boolean =>
+    (statSync(file, { throwIfNoEntry: false })?.mtimeMs ?? Infinity) <
+    (chosen.has(name) ? Math.max(erased!.since, before) : before);
+  const unused = new Set(all.filter((name) => isOld(name, blobPath(directory, name))));
   const kept = all.filter((name) => !unused.has(name));
   const mark = (text: string): void => {
     for (const name of blobNamesIn(text)) if (unused.delete(name)) kept.push(name);
@@ -53,12 +58,12 @@ export function sweepBlobs({ path, before, assume }: BlobSweep): SweptBlobs {
   for (const name of kept) if (unused.size > 0) mark(readFileSync(blobPath(directory, name), 'latin1'));
   for (const name of unused) {
     const file = blobPath(directory, name);
-    if (!isOld(file)) continue;
+    if (!isOld(name, file)) continue;
     const { size } = statSync(file);
     if (assume === null) {
       // A host that stores the same bytes again either refreshed the time before the rename, or finds no file and writes one.
       renameSync(file, file + ASIDE);
-      if (!isOld(file + ASIDE)) {
+      if (!isOld(name, file + ASIDE)) {
         renameSync(file + ASIDE, file);
         continue;
       }

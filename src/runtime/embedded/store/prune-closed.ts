@@ -1,17 +1,37 @@
-/** Prunes a store that no host has open, by opening it as its host would. */
+/** Prunes or changes a store that no host has open, by opening it as its host would. */
 import { DatabaseSync } from 'node:sqlite';
-import { canonicalJson, idSource } from '../../../core/kernel/index.ts';
+import { canonicalJson, idSource, type Json } from '../../../core/kernel/index.ts';
 import type { PruneRecord } from '../../../core/ports/history.ts';
-import type { Opened, TableName } from '../../../core/ports/index.ts';
+import type { AuditEntry, Opened, RecordWrite, TableName } from '../../../core/ports/index.ts';
 import type { HostRow } from './database.ts';
 import { hasArchive } from './history-blocks.ts';
 import type { WitnessPlace } from './messages.ts';
 import { withSnapshot } from './reading.ts';
-import { awaitPruning } from './retention.ts';
+import { awaitPruning, ledgerLengthOf } from './retention.ts';
 import { SqliteStore } from './sqlite-store.ts';
 
+/** A store that a command has opened in place of its host. */
+export interface ClosedStore {
+  readonly store: SqliteStore;
+  /** Resolves once it is durable. */
+  readonly commit: (writes: readonly RecordWrite[], entries: readonly AuditEntry[]) => Promise<void>;
+}
+
 /** Rejects with `StoreError`, `busy` if a process has the store open. */
-export async function pruneClosed(path: string, witness: WitnessPlace, record: PruneRecord): Promise<void> {
+export function pruneClosed(path: string, witness: WitnessPlace, record: PruneRecord): Promise<void> {
+  const entry = ledgerLengthOf(path);
+  return withClosedStore(path, witness, async (closed) => {
+    await closed.commit([], [{ kind: 'erasure', body: record as unknown as Json }]);
+    await awaitPruning(path, entry);
+  });
+}
+
+/** Loads no record. Rejects like `pruneClosed`. */
+export async function withClosedStore<T>(
+  path: string,
+  witness: WitnessPlace,
+  use: (closed: ClosedStore) => Promise<T>,
+): Promise<T> {
   const { row, tables, isJournaled } = withSnapshot(path, (database) => ({
     row: database.prepare('SELECT * FROM host').get() as unknown as HostRow,
     tables: database.prepare('SELECT DISTINCT room, "table" FROM record').all(),
@@ -26,13 +46,17 @@ export async function pruneClosed(path: string, witness: WitnessPlace, record: P
   const { incarnation } = await new Promise<Opened>((resolve, reject) =>
     store.open((error, opened) => (opened === null ? reject(error!) : resolve(opened)), unread),
   );
-  try {
-    const [id, time] = [idSource(host, incarnation).next(), Math.max(Date.now(), row.committed_at)];
-    const entries = [{ kind: 'erasure', id, causation: null, time, body: canonicalJson(record) }] as const;
-    await new Promise<void>((resolve, reject) =>
-      store.commit({ sequence: 1, writes: [], entries }, (error) => (error === null ? resolve() : reject(error))),
+  const ids = idSource(host, incarnation);
+  let sequence = 0;
+  const commit: ClosedStore['commit'] = (writes, audited) => {
+    const time = Math.max(Date.now(), row.committed_at);
+    const entries = audited.map(({ kind, body }) => ({ kind, id: ids.next(), causation: null, time, body: canonicalJson(body) }));
+    return new Promise((resolve, reject) =>
+      store.commit({ sequence: (sequence += 1), writes, entries }, (error) => (error === null ? resolve() : reject(error))),
     );
-    await awaitPruning(path, row.ledger_length);
+  };
+  try {
+    return await use({ store, commit });
   } finally {
     await new Promise<void>((resolve) => store.close(resolve));
   }

@@ -9,7 +9,7 @@ import { hasArchive } from './history-blocks.ts';
 import { type JournalRow, readJournalBlock, recentRows, START } from './journal-rows.ts';
 import { wrongBytes } from './ledger-check.ts';
 import { LedgerPruning } from './prune-ledger.ts';
-import { keptRows, openKeys, timeOf } from './prune-record.ts';
+import { addKeptCommits, keptRows, openKeys, timeOf } from './prune-record.ts';
 import { withSnapshot } from './reading.ts';
 import { entriesOf, Segments } from './segment.ts';
 
@@ -20,7 +20,9 @@ export function planPrune(path: string, before: number): PrunePlan {
     if (owner === undefined || layoutOf(database, path) < 2)
       throw new StoreError('failed', `${path} must be opened by its host once before it can be pruned`);
     const open = openKeys(database, owner);
-    return planLedger(database, owner, before, open).finish(planJournal(database, before, open));
+    const kept = new Set(open);
+    const journal = planJournal(database, before, open, (rows) => addKeptCommits(rows, owner.host, before, kept));
+    return planLedger(database, owner, before, kept).finish(journal);
   });
 }
 
@@ -43,10 +45,16 @@ function planLedger(database: DatabaseSync, owner: HostRow, before: number, open
 
 const LEDGER_SIZE = `SELECT max(first + count) AS entries, sum(live) AS live, sum(length(data) - count * ${LEDGER_HASH_BYTES}) AS bytes FROM archive WHERE kind = 0`;
 
-function planJournal(database: DatabaseSync, before: number, open: ReadonlySet<string>): Pick<PrunePlan, 'commits' | 'bytes'> {
+function planJournal(
+  database: DatabaseSync,
+  before: number,
+  open: ReadonlySet<string>,
+  onKept: (rows: readonly JournalRow[]) => void,
+): Pick<PrunePlan, 'commits' | 'bytes'> {
   const plan = { commits: 0, bytes: 0 };
   const count = (rows: readonly JournalRow[], since: number, ratio: number): void => {
-    const { removed, removedBytes } = keptRows(rows, since, before, open);
+    const { kept, removed, removedBytes } = keptRows(rows, since, before, open);
+    if (open.size > 0) onKept(kept);
     plan.commits += removed;
     plan.bytes += removedBytes * ratio;
   };

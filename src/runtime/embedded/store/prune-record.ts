@@ -3,6 +3,7 @@ import type { DatabaseSync } from 'node:sqlite';
 import type { PruneRecord } from '../../../core/ports/history.ts';
 import { bufferOf } from './history-blocks.ts';
 import { addIds, letterKey } from './history-index.ts';
+import { digestId } from './journal-parts.ts';
 import { type JournalRow, parseInputs } from './journal-rows.ts';
 
 type Range = PruneRecord['pruned'][number];
@@ -104,10 +105,16 @@ export function keptRows(
   return { kept, removed, removedBytes };
 }
 
-/** Of its last input. */
+/** Adds the commits among these kept rows that are older than `before`, by the ids of their digests, which have to stay too. */
+export function addKeptCommits(kept: readonly JournalRow[], host: string, before: number, ids: Set<string>): void {
+  for (const row of kept) if ((timeOf(row) ?? before) < before) ids.add(digestId(host, row.incarnation, row.sequence));
+}
+
+/** Of its digest, or else of its last input. */
 export function timeOf(row: JournalRow): number | undefined {
   try {
-    return parseInputs(row).inputs.at(-1)?.at;
+    const { at, inputs } = parseInputs(row);
+    return at ?? inputs.at(-1)?.at;
   } catch {
     return undefined;
   }

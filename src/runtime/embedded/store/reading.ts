@@ -11,6 +11,7 @@ import type { StoredWrite, StoreQuery } from '../../../core/ports/index.ts';
 import { StoreError } from '../../../core/ports/store.ts';
 import { isAlive } from '../process-identity.ts';
 import { type HostRow, layoutOf, readRecords, storeError, type Tables } from './database.ts';
+import { decryptReads } from './encryption.ts';
 import { RecordReader } from './record-reader.ts';
 
 export interface StoreReading {
@@ -95,6 +96,7 @@ export function withSnapshot<T>(path: string, look: (database: DatabaseSync) => 
   if (!existsSync(path)) throw new StoreError('failed', `there is no store at ${path}: nothing was run here, or it was dropped`);
   return readFrom(path, (database) => {
     if (layoutOf(database, path) === 0) throw new EmptyStoreError(path);
+    decryptReads(database, path);
     return look(database);
   });
 }

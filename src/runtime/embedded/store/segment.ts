@@ -14,6 +14,7 @@ import type { LedgerPlace } from '../../../core/protocol/index.ts';
 import { LEDGER_HASH_BYTES, LEDGER_HEADER_BYTES, LEDGER_LEAF_BYTES, ledgerLeafInputs } from '../../../core/protocol/ledger.ts';
 import { merkleNodesIn, type MerkleRange } from '../../../core/structures/merkle.ts';
 import { sha256Each, sha256Pieces } from '../crypto/sha256-many.ts';
+import { sealedFor } from './encryption.ts';
 import { DamagedBlockError, hasArchive } from './history-blocks.ts';
 import { blockAt, ledgerBlocks, packSegments, readSegments, type SegmentRow } from './segment-blocks.ts';
 
@@ -58,6 +59,7 @@ export function bodyOf({ lengths, bodies }: EntryBlock, i: number): Uint8Array {
 
 /** Entries as they are appended: hashed, added to the log and written as a row when it is full, and the rest when it is flushed. */
 export class SegmentWriter {
+  readonly #database: DatabaseSync;
   readonly #insert: StatementSync;
   readonly #owner: Owner;
   readonly #range: MerkleRange;
@@ -77,7 +79,8 @@ export class SegmentWriter {
     owner: Owner,
     log: { readonly range: MerkleRange; readonly every: number; readonly reached: (range: MerkleRange) => void },
   ) {
-    this.#insert = database.prepare('INSERT INTO segment VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?)');
+    this.#database = database;
+    this.#insert = database.prepare('INSERT INTO main.segment VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?)');
     this.#owner = owner;
     this.#range = log.range;
     this.#every = log.every;
@@ -155,7 +158,7 @@ export class SegmentWriter {
     const nodes = this.#range.appendAll(leaves, LEDGER_HASH_BYTES, sha256Each);
     const { realm, host } = this.#owner;
     const ends = this.#ends.subarray(0, count * END_BYTES);
-    this.#insert.run(realm, host, first, count, leaves, nodes, headers, bodyHashes, ends, bodies);
+    this.#insert.run(realm, host, first, count, leaves, nodes, headers, bodyHashes, ends, sealedFor(this.#database, bodies));
     this.#erased.clear();
     this.#count = 0;
     if (this.#range.size % this.#every === 0) this.#reached(this.#range);
@@ -331,7 +334,7 @@ export class Segments {
     this.#one = database.prepare(`SELECT * FROM segment ${where}`);
     this.#places = database.prepare(`SELECT first, count, leaves, nodes FROM segment ${where}`);
     this.#from = database.prepare('SELECT * FROM segment WHERE realm = ? AND host = ? AND first > ? ORDER BY first');
-    this.#change = database.prepare('UPDATE segment SET ends = ?, bodies = ? WHERE realm = ? AND host = ? AND first = ?');
+    this.#change = database.prepare('UPDATE main.segment SET ends = ?, bodies = ? WHERE realm = ? AND host = ? AND first = ?');
   }
 
   /** Where the log ends. */
@@ -388,13 +391,15 @@ export class Segments {
       const row = this.#find(this.#one, index) as SegmentRow | undefined;
       if (row !== undefined) {
         const { ends, bodies } = erased(row);
-        this.#change.run(ends, bodies, this.#owner.realm, this.#owner.host, row.first);
+        this.#change.run(ends, sealedFor(this.#database, bodies), this.#owner.realm, this.#owner.host, row.first);
         continue;
       }
       const block = this.#hasArchive ? blockAt(this.#database, index) : null;
       if (block === null) continue;
       const { data, bytes } = packSegments(readSegments(this.#database, block).map(erased));
-      this.#database.prepare('UPDATE archive SET bytes = ?, data = ? WHERE id = ?').run(bytes, data, block);
+      this.#database
+        .prepare('UPDATE archive SET bytes = ?, data = ? WHERE id = ?')
+        .run(bytes, sealedFor(this.#database, data), block);
     }
   }
 

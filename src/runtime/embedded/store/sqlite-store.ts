@@ -29,7 +29,7 @@ import { ownIdentity } from '../process-identity.ts';
 import { type CommitThread, startCommitThread } from './commit-threads.ts';
 import { compareRecords } from './database.ts';
 import type { CommitThreadData, FromCommitThread, ToCommitThread, WitnessPlace } from './messages.ts';
-import { PendingInputs } from './journal.ts';
+import { DIGESTED_REALM, PendingInputs } from './journal.ts';
 import { type LedgerEnd, ledgerWriter, Packet } from './packing.ts';
 
 const GROUP_COMMITS_MAX = 512; // with the bytes: what one fsync carries without making the first commit wait long
@@ -85,11 +85,14 @@ const filesOpen = new Set<string>();
 
 export class SqliteStore implements Store, Ledger, Journal {
   readonly survives: Survives = 'os-crash';
+  /** No earlier holder of the file was at work after this time. */
+  readonly openedAt: number = Date.now();
   readonly #options: SqliteStoreOptions;
   #state: 'closed' | 'opening' | 'open' | 'closing' | 'failed' = 'closed';
   #failure: StoreError | null = null;
   #thread: CommitThread | null = null;
   #nextSequence = 1;
+  #incarnation = 0;
   /** Given to the commit thread, oldest first. */
   #inFlight: Group[] = [];
   #waiting: Group[] = [];
@@ -194,7 +197,11 @@ export class SqliteStore implements Store, Ledger, Journal {
     }
     const before = group.packet.length;
     if (this.#options.journal === undefined) group.packet.add(commit);
-    else group.packet.add(commit, this.#inputs.take(commit.writes));
+    else if (this.#options.realm !== DIGESTED_REALM) group.packet.add(commit, this.#inputs.take(commit.writes));
+    else {
+      const { texts, digest } = this.#inputs.takeDigested(commit, this.#options.host, this.#incarnation);
+      group.packet.add({ ...commit, entries: [...commit.entries, digest] }, texts);
+    }
     this.#waitingBytes += group.packet.length - before;
     group.dones.push(done);
     this.#send();
@@ -228,9 +235,14 @@ export class SqliteStore implements Store, Ledger, Journal {
     this.#say({ kind: 'records', call, queries });
   }
 
-  /** Calls back when no file holds what was deleted before, where the store `erases`. */
+  /** Calls back when no file holds what was deleted before. Commits wait meanwhile. */
   scrub(done: (error: StoreError | null) => void): void {
-    if (this.#state !== 'open') return void setImmediate(done, this.#failure);
+    if (this.#state !== 'open')
+      return void setImmediate(
+        done,
+        this.#failure ??
+          (this.#options.erases === true ? null : new StoreError('busy', `the store ${this.#options.path} is ${this.#state}`)),
+      );
     const call = this.#nextRead++;
     this.#reads.set(call, done);
     this.#say({ kind: 'scrub', call });
@@ -291,6 +303,7 @@ export class SqliteStore implements Store, Ledger, Journal {
       case 'opened': {
         this.#state = 'open';
         const { incarnation, ledgerLength } = message;
+        this.#incarnation = incarnation;
         const records = this.#loaded.toSorted(compareRecords);
         this.#ledger = { writer: ledgerWriter(this.#options, incarnation), length: ledgerLength };
         this.#settleOpen(null, { incarnation, records });

@@ -50,7 +50,8 @@ export function nodeOptions(flags: Parsed, surface: Surface): Outcome<ClusterOpt
     const list = ['label', 'region-store'].find((name) => flags.all(name).length > 0);
     const set = ['SKEIN_NATS', 'SKEIN_REGION_STORES'].find((name) => variable(surface, name) !== null);
     const stray = (flag ?? list) !== undefined ? `--${flag ?? list}` : (securityVariable(surface) ?? set);
-    if (stray === undefined) return { ok: true, value: {} };
+    const { keySource } = securityOf(surface) ?? {};
+    if (stray === undefined) return { ok: true, value: keySource === undefined ? {} : { security: { keySource } } };
     return usage(`${stray} is for a cluster, and requires --store`, 'pass --store postgres://..., or set SKEIN_STORE');
   }
   const labels = new Map<string, string>();

@@ -9,7 +9,7 @@ export function securityOf({ env }: Surface): SecurityOptions | null {
   return given.length === 0 ? null : Object.fromEntries(given);
 }
 
-/** The name of one that is set, or null. */
+/** The name of one that is set and that only a cluster has a use for, or null. */
 export function securityVariable({ env }: Surface): string | null {
-  return ['SKEIN_ENCRYPTION_KEY', ...Object.values(SECURITY_VARIABLES)].find((name) => env[name]) ?? null;
+  return Object.values(SECURITY_VARIABLES).find((name) => env[name] && name !== SECURITY_VARIABLES.keySource) ?? null;
 }

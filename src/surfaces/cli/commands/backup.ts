@@ -1,5 +1,7 @@
 /** `skein backup`: everything that is somebody's work or proof here in one file. */
 import { resolve } from 'node:path';
+import type { BackupReport } from '../../../operations/backup/backup.ts';
+import { isObjectUrl, uploading } from '../../../operations/object-storage.ts';
 import { failure } from '../../../platform/problem.ts';
 import type { Parsed } from '../../shared/flags.ts';
 import { operate } from '../deployment.ts';
@@ -18,9 +20,11 @@ export async function verb(flags: Parsed, surface: Surface): Promise<Reply> {
       'set SKEIN_BACKUP_KEY to a long passphrase',
     );
   const steps = stepsOn(surface, 'backup');
-  const options = { file: resolve(surface.cwd, name), passphrase, version: surface.versions.skein, onStep: steps.onStep };
+  const options = { passphrase, version: surface.versions.skein, onStep: steps.onStep };
   const target = { reach: 'database', subject: null } as const;
-  const written = await operate(flags, surface, target, (deployment) => deployment.backUp(options)).finally(() => steps.end());
+  const write = (file: string): Promise<BackupReport> =>
+    operate(flags, surface, target, (deployment) => deployment.backUp({ ...options, file })).finally(() => steps.end());
+  const written = isObjectUrl(name) ? { ...(await uploading(name, write)), file: name } : await write(resolve(surface.cwd, name));
   const { file, bytes: size, sha256, ledgers, refs, keys, left } = written;
   const unsound = ledgers.filter(({ sound }) => !sound);
   return {

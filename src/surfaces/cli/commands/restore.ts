@@ -1,5 +1,7 @@
 /** `skein restore`: a backup back in its place, all of it or nothing. */
 import { resolve } from 'node:path';
+import type { RestoreReport } from '../../../operations/backup/restore.ts';
+import { downloading, isObjectUrl } from '../../../operations/object-storage.ts';
 import { failure } from '../../../platform/problem.ts';
 import type { Parsed } from '../../shared/flags.ts';
 import { operate } from '../deployment.ts';
@@ -18,18 +20,21 @@ export async function verb(flags: Parsed, surface: Surface): Promise<Reply> {
       'set SKEIN_BACKUP_KEY to the passphrase of the backup',
     );
   const steps = stepsOn(surface, 'restore');
-  const options = { file: resolve(surface.cwd, name), replace: flags.on('replace'), passphrase, onStep: steps.onStep };
+  const options = { replace: flags.on('replace'), passphrase, onStep: steps.onStep };
   const target = { reach: 'database', subject: null, withoutRuns: true, create: true } as const;
-  const restored = await operate(flags, surface, target, (deployment) => deployment.restore(options)).finally(() => steps.end());
-  const { at, repository, ledgers, left, keys, before } = restored;
+  const read = (file: string): Promise<RestoreReport> =>
+    operate(flags, surface, target, (deployment) => deployment.restore({ ...options, file })).finally(() => steps.end());
+  const restored = await (isObjectUrl(name) ? downloading(name, read) : read(resolve(surface.cwd, name)));
+  const { at, repository, ledgers, left, keys, before, unerased = [] } = restored;
   const text: Reply['text'] = (style) => [
     `${style.paint('strong', plural(ledgers.length, 'ledger'))} restored as of ${at.slice(0, 16).replace('T', ' ')}, from ${clean(repository)}`,
     ...left.map(({ path, why }) => style.paint('alarm', `  not in the backup: ${clean(path)}: ${clean(why)}`)),
+    ...unerased.map((detail) => style.paint('alarm', `  an erased user is not fully erased again: ${clean(detail)}`)),
     ...(before === null ? [] : [`  the previous state was moved to ${clean(before)}`]),
     keys === 'new'
       ? style.paint('dim', '  this copy uses new keys, so the original can keep running')
       : '  this copy uses the keys of the original, which must never run again',
     style.paint('dim', '  next: skein verify --all; skein status'),
   ];
-  return { document: { schema: 'skein.restored.v1', ...restored }, text };
+  return { document: { schema: 'skein.restored.v1', ...restored }, text, exit: unerased.length === 0 ? 0 : 1 };
 }

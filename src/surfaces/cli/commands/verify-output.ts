@@ -1,9 +1,11 @@
 /** The files that `skein verify` reads, and the documents that it prints for others. */
 import { readFile } from 'node:fs/promises';
 import { resolve } from 'node:path';
+import { text as readText } from 'node:stream/consumers';
 import type { LedgerReport } from '../../../features/run/index.ts';
 import type { Verification } from '../../../operations/index.ts';
 import type { EntryProofReport } from '../../../operations/ledger/index.ts';
+import { getObject, isObjectUrl, putObject } from '../../../operations/object-storage.ts';
 import { failure } from '../../../platform/problem.ts';
 import type { Parsed } from '../../shared/flags.ts';
 import type { ExitCode, Surface } from '../../shared/surface.ts';
@@ -14,7 +16,7 @@ export function isLedgerSound({ findings }: LedgerReport): boolean {
 }
 
 /** The note itself is what somebody else keeps, so it stands alone on stdout. */
-export function printCheckpoint(verified: Verification, flags: Parsed, surface: Surface): ExitCode {
+export async function printCheckpoint(verified: Verification, flags: Parsed, surface: Surface): Promise<ExitCode> {
   const [away] = verified.of === 'cluster' ? verified.report.unreached : [];
   if (away !== undefined) throw failure('missing', away.problem, 'skein doctor');
   const [run, sound] = 'name' in verified ? [verified.name, isLedgerSound(verified.report)] : ['--all', verified.report.sound];
@@ -25,6 +27,8 @@ export function printCheckpoint(verified: Verification, flags: Parsed, surface: 
       : `${run === '--all' ? 'a ledger' : `the ledger of run ${run}`} failed verification, so no checkpoint is printed`;
     throw failure(sound ? 'missing' : 'refused', what, `skein verify ${run}`);
   }
+  const url = flags.text('to');
+  if (url !== null) await putObject(url, checkpoint);
   const json = flags.on('json') && surface.stdout.isTTY;
   surface.stdout.write(json ? `${JSON.stringify({ schema: 'skein.checkpoint.v1', run, checkpoint })}\n` : checkpoint);
   return 0;
@@ -44,6 +48,7 @@ export async function printProof(
 }
 
 export async function textOf(surface: Surface, file: string | null): Promise<string | null> {
+  if (file !== null && isObjectUrl(file)) return getObject(file, readText);
   try {
     return file === null ? null : await readFile(resolve(surface.cwd, file), 'utf8');
   } catch (error) {

@@ -3,6 +3,7 @@ import type { LedgerReport } from '../../../features/run/index.ts';
 import type { ClusterLedgers, FleetLedgers } from '../../../operations/ledger/index.ts';
 import { ledgerTarget } from '../../../operations/targets.ts';
 import { displayName } from '../../../platform/host-address.ts';
+import { failure } from '../../../platform/problem.ts';
 import { verificationDocument } from '../../shared/documents.ts';
 import type { Parsed } from '../../shared/flags.ts';
 import type { ExitCode, Surface, Reply } from '../../shared/surface.ts';
@@ -12,6 +13,8 @@ import { printCheckpoint, printProof, textOf, isLedgerSound } from './verify-out
 
 export function verb(flags: Parsed, surface: Surface): Promise<ExitCode | Reply> {
   const [ledger, all, entry] = [flags.words[0] ?? null, flags.on('all'), flags.text('proof')];
+  if (flags.text('to') !== null && !flags.on('checkpoint'))
+    throw failure('usage', '--to needs --checkpoint', 'skein verify --all --checkpoint --to s3://BUCKET/KEY');
   return operateOnHistory(flags, surface, ledgerTarget(ledger), async (deployment) => {
     if (entry !== null && !(all && deployment.kind === 'directory'))
       return printProof(ledger, entry, (index) => deployment.prove(all ? null : ledger, index), surface);
@@ -29,7 +32,7 @@ export function verb(flags: Parsed, surface: Surface): Promise<ExitCode | Reply>
 }
 
 function ledgerText(name: string, report: LedgerReport, style: Style): string[] {
-  const { sound, entries, erased, erasures, pruned = 0, root, signed, witnessed, keys, findings } = report;
+  const { sound, entries, erased, erasures, pruned = 0, root, signed, witnessed, keys, findings, journal } = report;
   const wrong = findings.some(({ problem }) => problem === 'record')
     ? 'the stored records do not match the ledger'
     : 'stored files were changed or are missing';
@@ -52,6 +55,7 @@ function ledgerText(name: string, report: LedgerReport, style: Style): string[] 
       ? [`${plural(erased, 'body', 'bodies')} erased; their hashes are kept`, ...erasures.map((one) => `  ${one}`)]
       : []),
     ...(pruned > 0 ? [`${plural(pruned, 'entry', 'entries')} pruned, as the ledger records; their hashes are kept`] : []),
+    ...(sound ? journalText(journal, '') : []),
     style.paint(
       'dim',
       'Verification detects changes made after an entry was written; it does not prove that the entry was true.',
@@ -66,9 +70,12 @@ function directoryText({ sound, root, ledgers, findings }: FleetLedgers, style: 
       : sound
         ? `${style.paint('strong', plural(ledgers.length, 'ledger'))}, none changed, truncated or missing`
         : style.paint('alarm', 'verification failed: at least one ledger was changed or is missing'),
-    ...ledgers.map(({ name, entries, witnessed, finding }) => {
+    ...ledgers.flatMap(({ name, entries, witnessed, finding, journal }) => {
       const seen = witnessed === 0 ? 'not countersigned' : `countersigned up to entry ${witnessed - 1}`;
-      return `  ${clean(displayName(name))}  ${plural(entries, 'entry', 'entries')}, ${finding === null ? seen : style.paint('alarm', clean(finding))}`;
+      return [
+        `  ${clean(displayName(name))}  ${plural(entries, 'entry', 'entries')}, ${finding === null ? seen : style.paint('alarm', clean(finding))}`,
+        ...(finding === null ? journalText(journal, '    ') : []),
+      ];
     }),
     ...findings.map((finding) => `  ${style.paint('alarm', clean(finding))}`),
     ...(root === null ? [] : [`combined root  ${style.paint('dim', root)}`]),
@@ -81,19 +88,25 @@ function clusterText(
   style: Style,
 ): readonly string[] {
   const compared = witnesses.filter(({ problem }) => problem === null).map(({ name }) => clean(name));
-  const failure =
+  const verdict =
     findings.length === 0 && ledgers.every((one) => one.sound)
       ? 'is incomplete'
       : 'failed: a ledger or blob was changed or is missing';
   return [
     sound
       ? `${style.paint('strong', `fleet ${fleet}`)}  ${plural(ledgers.length, 'ledger')} and ${plural(blobs, 'blob')}, none changed, truncated or missing`
-      : style.paint('alarm', `verification of the fleet ${fleet} ${failure}`),
-    ...ledgers.map(({ name, entries, signed, witnessed, pruned, finding }) => {
+      : style.paint('alarm', `verification of the fleet ${fleet} ${verdict}`),
+    ...ledgers.flatMap(({ name, entries, signed, witnessed, pruned, finding, journal }) => {
       const state = `${signed} signed, ${witnessed} countersigned${pruned > 0 ? `, ${pruned} pruned` : ''}`;
-      return `  ${clean(displayName(name))}  ${plural(entries, 'entry', 'entries')}, ${finding === null ? state : style.paint('alarm', clean(finding))}`;
+      return [
+        `  ${clean(displayName(name))}  ${plural(entries, 'entry', 'entries')}, ${finding === null ? state : style.paint('alarm', clean(finding))}`,
+        ...(finding === null ? journalText(journal, '    ') : []),
+      ];
     }),
     ...[...findings, ...unreached.map(({ problem }) => problem)].map((finding) => `  ${style.paint('alarm', clean(finding))}`),
+    ...(ledgers.some((one) => one.sound && one.journal === undefined)
+      ? ["not checked without the fleet's key: the journal and the records"]
+      : []),
     ...(uncheckedBlobs > 0 ? [`not checked without the fleet's key: ${plural(uncheckedBlobs, 'encrypted blob')}`] : []),
     ...witnesses.flatMap(({ name, problem }) =>
       problem === null ? [] : [`not compared with ${clean(name)}: ${clean(problem)}`],
@@ -102,6 +115,21 @@ function clusterText(
       ? `compared with the witnesses of ${compared.join(', ')}`
       : 'no witness was reached: without --against, a ledger that was rewritten in the database is not detected',
   ];
+}
+
+function journalText(journal: LedgerReport['journal'], indent: string): string[] {
+  if (journal === undefined) return [];
+  const { commits, records, erasedParts, uncoveredRecords, prunedBefore } = journal;
+  return [
+    `${plural(commits, 'journaled commit')} and ${plural(records, 'record')} match the ledger`,
+    ...(erasedParts > 0
+      ? [`${plural(erasedParts, 'input or write', 'inputs and writes')} erased with their users, as the ledger records`]
+      : []),
+    ...(prunedBefore > 0 ? [`history before ${day(prunedBefore)} was pruned`] : []),
+    ...(uncoveredRecords > 0
+      ? [`not covered: ${plural(uncoveredRecords, 'record')} from pruned history or an earlier release`]
+      : []),
+  ].map((line) => indent + line);
 }
 
 function day(ms: number): string {

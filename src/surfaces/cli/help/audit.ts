@@ -16,7 +16,7 @@ export const AUDIT: Commands = {
       against: {
         type: 'string',
         value: 'FILE',
-        help: 'Compare with a checkpoint that you stored elsewhere; also detects a truncated or rewritten ledger',
+        help: 'Compare with a checkpoint in a file or at s3://BUCKET/KEY; also detects a truncated or rewritten ledger',
       },
       all: { type: 'boolean', help: 'Verify every ledger against the witness, and detect missing ledgers' },
       keys: {
@@ -26,6 +26,7 @@ export const AUDIT: Commands = {
         default: 'the keys stored with the ledger',
       },
       checkpoint: { type: 'boolean', help: 'Print the newest signed checkpoint; with --all, one that covers every ledger' },
+      to: { type: 'string', value: 'URL', help: 'With --checkpoint: also store it as a new object at s3://BUCKET/KEY' },
       proof: { type: 'string', value: 'N', help: 'Print an inclusion proof for entry N' },
       ...ON_CLUSTER_FLEET,
       ...HOME,
@@ -37,6 +38,32 @@ export const AUDIT: Commands = {
     ],
     guide: 'guides/audit.md',
     load: () => import('../commands/verify.ts'),
+  },
+  proof: {
+    usage: '<id> | --check <file>',
+    argumentsMax: 1,
+    summary: "Export one message's history for an auditor, or check such a proof",
+    description: [
+      "Prints a JSON document with the inputs, step results, outputs, approvals and spending of a message and of all that its input caused, with the hashes that connect them to a signed checkpoint. It has no other message's data. Name the message by its id or idempotency key.",
+      '`--check` needs only that file, and exits with 1 if it was changed.',
+    ],
+    flags: {
+      check: { type: 'string', value: 'FILE', help: 'Check a proof, and print what it proves' },
+      keys: {
+        type: 'string',
+        value: 'FILE',
+        help: 'With --check: trusted public keys, one per line',
+        default: 'those in the proof',
+      },
+      ...ON_CLUSTER_FLEET,
+      ...HOME,
+    },
+    examples: [
+      ['skein proof order-1042 > proof.json', 'Export a proof'],
+      ['skein proof --check proof.json --keys host.pub', 'Check it on another machine'],
+    ],
+    guide: 'guides/audit.md#prove-one-message',
+    load: () => import('../commands/proof.ts'),
   },
   postmortem: {
     usage: '[run | fleet]',
@@ -160,7 +187,7 @@ export const AUDIT: Commands = {
     argumentsMax: 1,
     summary: "Back up Skein's state and branches to one file",
     description: [
-      'Saves the runs, flows, ledgers, memory, policies and halts of the state directory, and the `skein/*` branches of its repository. They may be active meanwhile. The file is not encrypted. Exits with 1 if something could not be included.',
+      'Saves the runs, flows, ledgers, memory, policies and halts of the state directory, and the `skein/*` branches of its repository. They may be active meanwhile. The file is not encrypted, and may be a new object at s3://BUCKET/KEY. Exits with 1 if something could not be included.',
     ],
     flags: {
       keys: { type: 'boolean', help: 'Include the private keys, encrypted with the passphrase in SKEIN_BACKUP_KEY' },
@@ -176,7 +203,7 @@ export const AUDIT: Commands = {
     argumentsMax: 1,
     summary: 'Restore a backup',
     description: [
-      'Verifies a backup and restores it into the state directory, which may be new. A backup with runs needs a clone of their repository. Restores all of it or nothing.',
+      'Verifies a backup and restores it into the state directory, which may be new. A backup with runs needs a clone of their repository. Restores all of it or nothing. The file may be s3://BUCKET/KEY. Users who were erased from the state that it replaces are erased again.',
     ],
     flags: {
       replace: { type: 'boolean', help: 'Replace existing state, which is kept in `.skein.before-TIME`' },

@@ -9,6 +9,12 @@ const RUNNING_FLEET: Flags = {
   ...HOME,
 };
 
+const OF_USER: Flags = {
+  user: { type: 'string', value: 'ID', help: "The user's id, as in their messages (required)" },
+  ...RUNNING_FLEET,
+  fleet: { type: 'string', value: 'NAME', help: 'Fleet to address', default: 'all in the state directory' },
+};
+
 const ENV_FILE: Flags = {
   'env-file': {
     type: 'string',
@@ -140,6 +146,30 @@ export const FLEET: Commands = {
     examples: [['skein cancel 4f1c09d2a7b34e6f8a5d0c1b2e3f4a5b', 'Cancel a message by the id that skein send printed']],
     guide: 'guides/fleets.md',
     load: () => import('../fleet/commands/cancel.ts'),
+  },
+  forget: {
+    usage: '--user <id>',
+    argumentsMax: 0,
+    summary: 'Erase an end user',
+    description: [
+      'Cancels their open messages, and erases their memories, messages, steps, state, streams, outputs and dead letters, also from the history. The ledger still verifies. A cluster must be running. Exits with 1 and names what it could not reach.',
+    ],
+    flags: OF_USER,
+    examples: [["skein forget --user 'auth0|123'", 'Erase a user from every fleet of the state directory']],
+    guide: 'guides/users.md#erase-a-user',
+    load: () => import('../fleet/commands/forget.ts'),
+  },
+  export: {
+    usage: '--user <id>',
+    argumentsMax: 0,
+    summary: 'Print everything that is held about an end user',
+    description: [
+      'Prints one JSON document. A cluster must be running. Exits with 1 if something is left out, which `unreached` names.',
+    ],
+    flags: OF_USER,
+    examples: [['skein export --user ann > ann.json', "Save a user's data"]],
+    guide: 'guides/users.md#export-a-user',
+    load: () => import('../fleet/commands/export.ts'),
   },
   subscribe: {
     usage: '<name> [contract...]',

@@ -101,6 +101,7 @@ export const MEMORY_AND_FLOWS: Commands = {
         help: 'sync: command that reads a conflict as JSON and prints a choice, as for `resolve`',
       },
       text: { type: 'string', value: 'TEXT', help: 'resolve: the corrected text, even if it looks like a choice' },
+      append: { type: 'boolean', help: 'import: keep what the same notes said before' },
       format: {
         type: 'string',
         value: 'FORMAT',

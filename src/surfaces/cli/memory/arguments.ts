@@ -48,6 +48,7 @@ const FLAG_USERS: Readonly<Record<string, readonly string[]>> = {
   user: ['forget'],
   text: ['resolve'],
   format: ['import', 'export'],
+  append: ['import'],
   force: ['export'],
 };
 

@@ -67,7 +67,7 @@ export async function forgetUser(targets: readonly Target[], user: string, say: 
   const [erased, sameText] = [results.flatMap((each) => each.erased), results.flatMap((each) => each.sameText)];
   const kept = results.flatMap((each) => each.kept);
   say({ schema: 'skein.memory-user-forgotten.v1', erased, kept, sameText }, () => [
-    `forgot ${plural(erased.length, 'memory', 'memories')} of this user; their messages, state and outputs are not erased`,
+    `forgot ${plural(erased.length, 'memory', 'memories')} of this user; skein forget --user also erases their messages, state and outputs`,
     ...sameText.map((id) => `${id} is a common memory with the same text: skein memory forget ${id}`),
     ...kept.map(keptLine),
   ]);

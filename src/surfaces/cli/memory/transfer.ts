@@ -47,15 +47,15 @@ async function importFiles(opened: MemoryAccess, given: Transfer, format: Format
     return usage('skein memory import requires files or folders, or - alone for standard input', 'skein memory import CLAUDE.md');
   const scope = flags.text('scope');
   const source = words[0] === '-' ? process.stdin : words.map((word) => pathOf(surface, word));
-  const options = { ...format, defaultScope, tags: flags.all('tag') };
+  const options = { ...format, defaultScope, tags: flags.all('tag'), append: flags.on('append') };
   const result = await importMemories(opened, agent, source, {
     ...options,
     ...(scope === null ? {} : { scope: await wholeScope(opened, scope) }),
   });
-  const { imported, skipped, warnings } = result;
+  const { imported, skipped, replaced = 0, warnings } = result;
   return done(
     say({ schema: 'skein.memory-imported.v1', ...result }, (style) => [
-      `${symbol(style, 'landed')} imported ${plural(imported, 'memory', 'memories')}${skipped === 0 ? '' : `; ${skipped} already known`}`,
+      `${symbol(style, 'landed')} imported ${plural(imported, 'memory', 'memories')}${skipped === 0 ? '' : `; ${skipped} already known`}${replaced === 0 ? '' : `; ${replaced} replaced or deleted`}`,
       ...warnings.map((warning) => style.paint('dim', clean(warning))),
     ]),
   );

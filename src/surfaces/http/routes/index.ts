@@ -15,6 +15,7 @@ import { OUTPUT_ROUTES } from './outputs.ts';
 import { RECORD_ROUTES } from './records.ts';
 import { RUN_ROUTES } from './runs.ts';
 import { SERVER_ROUTES } from './server.ts';
+import { USER_ROUTES } from './users.ts';
 
 export const ROUTES: readonly Route[] = [
   // One area on each line.
@@ -27,6 +28,7 @@ export const ROUTES: readonly Route[] = [
   ...CALLBACK_ROUTES,
   ...EVENT_ROUTES,
   ...OUTPUT_ROUTES,
+  ...USER_ROUTES,
   ...MEMBER_ROUTES,
   ...RECORD_ROUTES,
   ...ME_ROUTES,

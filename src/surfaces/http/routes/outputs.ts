@@ -1,14 +1,14 @@
 /** A fleet's output log as server-sent events. The client keeps the cursor. */
 import type { FleetConnection } from '../../../features/fleet/connection.ts';
 import type { FleetClient } from '../../../features/fleet/index.ts';
-import type { FlowOutput } from '../../../features/flow/index.ts';
 import { SkeinError } from '../../../core/kernel/index.ts';
 import { Type } from '../../../core/protocol/index.ts';
+import type { LoggedOutput } from '../../../features/fleet/subscriptions.ts';
 import { ask, ContractName, InFleet, typeIn } from '../fleet-requests.ts';
 import { type Route, streamRoute } from '../route.ts';
 
 type FlowStatus = Awaited<ReturnType<FleetClient['status']>>;
-type Outputs = readonly FlowOutput[];
+type Outputs = readonly LoggedOutput[];
 
 export const OUTPUT_ROUTES: readonly Route[] = [
   streamRoute({
@@ -59,7 +59,7 @@ export const OUTPUT_ROUTES: readonly Route[] = [
 ];
 
 function refuseGap(page: Outputs, cursor: number): Outputs {
-  const first = page[0]?.number ?? cursor + 1;
+  const first = (page[0]?.follows ?? (page[0]?.number ?? cursor + 1) - 1) + 1;
   if (first === cursor + 1) return page;
   throw new SkeinError(
     'outputs-expired',

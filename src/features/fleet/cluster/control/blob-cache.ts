@@ -63,6 +63,15 @@ export function withBlobCache(backend: HostBackend, directory: string, closed: A
         return ref;
       },
     },
+    async erasable(realm, host) {
+      const erasable = await backend.erasable(realm, host);
+      const sweepBlobs: typeof erasable.sweepBlobs = (erased, since) => {
+        const copies = erased.filter((sha256) => cached.delete(sha256));
+        sweeping = Promise.all([sweeping, ...copies.map((sha256) => rm(blobPath(directory, sha256), { force: true }))]);
+        return sweeping.then(() => erasable.sweepBlobs(erased, since));
+      };
+      return { ...erasable, sweepBlobs };
+    },
     store(host) {
       const store = backend.store(host);
       const [open, commit, close] = [store.open.bind(store), store.commit.bind(store), store.close.bind(store)];

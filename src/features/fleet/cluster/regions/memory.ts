@@ -7,6 +7,7 @@ export function regionalMemory(own: RecallStore, fleet: RecallStore): RecallStor
   return {
     pending: own.pending,
     learn: (...asked) => own.learn(...asked),
+    change: (id, ...asked) => (own.read(id) === null && fleet.read(id) !== null ? fleet : own).change(id, ...asked),
     read: (id) => own.read(id) ?? fleet.read(id),
     catchUp: async (signal) => void (await Promise.all([own.catchUp?.(signal), fleet.catchUp?.(signal)])),
     async search(request, caller) {

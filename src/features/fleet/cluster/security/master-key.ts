@@ -1,11 +1,9 @@
 /** The master key, which wraps a fleet's data keys: 32 bytes in a variable or a file, or a key of Vault's transit engine. */
-import { readFileSync } from 'node:fs';
 import { InvalidOptionError, messageOf, SkeinError } from '../../../../core/kernel/index.ts';
-import { StreamKey } from '../../../../runtime/embedded/crypto/stream-key.ts';
+import { keyMissing, localMasterKey } from '../../../../runtime/embedded/crypto/master-key.ts';
 import { isKeySource } from './options.ts';
 
 const VAULT_MS = 10_000;
-const PURPOSE = Buffer.from('skein data key');
 
 export interface MasterKey {
   /** Such as `file:/etc/skein/key`. It holds no secret. */
@@ -21,28 +19,8 @@ export function masterKey(source: string): MasterKey {
     throw new InvalidOptionError('the key source must be env:NAME, file:PATH or vault:MOUNT/NAME, such as vault:transit/skein');
   const place = source.slice(source.indexOf(':') + 1);
   if (source.startsWith('vault:')) return vaultKey(source, place);
-  const key = (): StreamKey => new StreamKey(parseKey(source, readKey(source, place)));
-  return {
-    source,
-    wrap: async (plain) => key().seal(plain, PURPOSE).toString('base64'),
-    unwrap: async (wrapped) => key().open(Buffer.from(wrapped, 'base64'), PURPOSE)?.plain ?? null,
-  };
-}
-
-function readKey(source: string, place: string): string {
-  try {
-    const text = source.startsWith('env:') ? process.env[place] : readFileSync(place, 'utf8');
-    if (text === undefined) throw new Error('the variable is not set');
-    return text.trim();
-  } catch (error) {
-    throw missing(source, messageOf(error));
-  }
-}
-
-function parseKey(source: string, text: string): Buffer {
-  if (/^[0-9a-f]{64}$/i.test(text)) return Buffer.from(text, 'hex');
-  if (/^[\w+/-]{43}=?$/.test(text)) return Buffer.from(text, 'base64');
-  throw missing(source, 'it is not 32 bytes in base64 or hexadecimal; make one with: openssl rand -base64 32');
+  const key = localMasterKey(source);
+  return { source, wrap: async (plain) => key.wrap(plain), unwrap: async (wrapped) => key.unwrap(wrapped) };
 }
 
 function vaultKey(source: string, path: string): MasterKey {
@@ -50,7 +28,7 @@ function vaultKey(source: string, path: string): MasterKey {
   const call = (operation: string, body: object): Promise<VaultAnswer> =>
     askVault(source, `${path.slice(0, at)}/${operation}${path.slice(at)}`, body);
   const refused = ({ status, errors }: VaultAnswer): SkeinError =>
-    missing(source, `Vault answered ${status} (${(errors ?? []).join('; ').replaceAll(/\s+/g, ' ').trim()})`);
+    keyMissing(source, `Vault answered ${status} (${(errors ?? []).join('; ').replaceAll(/\s+/g, ' ').trim()})`);
   return {
     source,
     async wrap(key) {
@@ -78,9 +56,9 @@ async function askVault(source: string, path: string, body: object): Promise<Vau
   const { VAULT_ADDR: address = '', VAULT_TOKEN: given = '', VAULT_NAMESPACE: namespace = '' } = process.env;
   const [url, token] = [URL.parse(`${address.replace(/\/+$/, '')}/v1/${path}`), given.trim()];
   if (url === null || !/^https?:$/.test(url.protocol) || url.username !== '' || url.password !== '')
-    throw missing(source, 'set VAULT_ADDR to the URL of Vault, without credentials');
+    throw keyMissing(source, 'set VAULT_ADDR to the URL of Vault, without credentials');
   // The error of `fetch` for an invalid header would quote the token.
-  if (!/^[!-~]*$/.test(token)) throw missing(source, 'VAULT_TOKEN is not a valid token');
+  if (!/^[!-~]*$/.test(token)) throw keyMissing(source, 'VAULT_TOKEN is not a valid token');
   try {
     const response = await fetch(url, {
       method: 'POST',
@@ -95,10 +73,6 @@ async function askVault(source: string, path: string, body: object): Promise<Vau
     });
     return { ...((await response.json().catch(() => null)) as object | null), status: response.status };
   } catch (error) {
-    throw missing(source, `Vault at ${url.origin} cannot be reached (${messageOf((error as Error).cause ?? error)})`);
+    throw keyMissing(source, `Vault at ${url.origin} cannot be reached (${messageOf((error as Error).cause ?? error)})`);
   }
-}
-
-function missing(source: string, why: string): SkeinError {
-  return new SkeinError('key-missing', `cannot use the master key ${source}: ${why}`);
 }

@@ -9,6 +9,7 @@ import { fuse } from './fusion.ts';
 import type { Entry, IndexFile } from './index-file.ts';
 import { findMatches, markedWith } from './matches.ts';
 import type { MemoryIndex } from './memory-index.ts';
+import { type Ranked, type Rerank, RERANKED, reranked } from './rerank.ts';
 import { type Candidate, Ranking } from './scoring.ts';
 import { Selection } from './selection.ts';
 import { askSimilar, type Similar, type SimilarResult } from './similar.ts';
@@ -26,11 +27,22 @@ interface WordResult extends Explained {
   readonly row: number;
 }
 
-export async function recall(index: MemoryIndex, search: memory.RecallSearch, similar?: Similar): Promise<memory.Recalled> {
+export async function recall(
+  index: MemoryIndex,
+  search: memory.RecallSearch,
+  similar?: Similar,
+  rerank?: Rerank,
+): Promise<memory.Recalled> {
   const { text = '', limit = 20 } = search.request;
   const isSemantic = similar !== undefined && text.trim() !== '';
-  const near = isSemantic ? await askSimilar(similar, text, search.scopes, limit, await filterOf(index, search)) : null;
-  return index.read((file) => new Search(index, file, search).run(near ?? { ids: [], gaps: [] }));
+  const near = isSemantic
+    ? await askSimilar(similar, text, search.scopes, limit, await filterOf(index, search))
+    : { ids: [], gaps: [] };
+  const read = <T>(use: (search: Search) => T): Promise<T> => index.read((file) => use(new Search(index, file, search)));
+  if (rerank === undefined || text.trim() === '') return read((one) => one.answer(one.rank(near, limit)));
+  const { results, gaps } = await reranked(rerank, text, await read((one) => one.rank(near, Math.max(limit, RERANKED))));
+  // One may have been erased while the model ran.
+  return read((one) => one.answer({ results: results.filter(({ engram }) => index.engram(engram.id) !== null), gaps }));
 }
 
 /** Whether a memory passes the request's filters. The index answers for tags, which exclude the most, without reading a record. */
@@ -57,18 +69,15 @@ class Search {
     this.#selection = new Selection(search);
   }
 
-  run(near: SimilarResult): memory.Recalled {
+  rank(near: SimilarResult, limit: number): Ranked {
     const { request, scopes, now } = this.#search;
-    const { text = '', limit = 20, hops = 0, tags } = request;
+    const { text = '', tags } = request;
     const matches = findMatches(this.#file, { text, scopes, tags, now });
     const ranking = matches === null ? null : new Ranking(this.#file, matches, (id) => this.#index.engram(id));
     const byWords = this.#select(ranking, near.ids.length === 0 ? limit : Math.max(limit, FUSED_MIN));
     const isCut = this.#read >= READ_MAX && byWords.length < limit;
     const coverage = byWords[0] === undefined ? 0 : (ranking?.coverageAt(byWords[0].row) ?? 0);
-    const best = (near.ids.length === 0 ? byWords : this.#fused(byWords, near.ids, coverage)).slice(0, limit);
-    const linked = this.#linked(best, hops).slice(0, Math.max(limit - best.length, Math.ceil(limit / 4)));
-    const found = [...best, ...linked].slice(0, RESULTS_MAX).map((each) => remembered(each, now));
-
+    const results = (near.ids.length === 0 ? byWords : this.#fused(byWords, near.ids, coverage)).slice(0, limit);
     const gaps = [...near.gaps];
     const lack = near.ids.length === 0 ? 'no memory matches' : 'no memory contains'; // one may still match by meaning
     if (matches !== null && matches.unknown.length > 0) gaps.push(`${lack} ${listed(matches.unknown)}`);
@@ -76,7 +85,15 @@ class Search {
       gaps.push(`${count} more ${count === 1 ? 'matches but is' : 'match but are'} ${reason}`);
     }
     if (isCut) gaps.push(`only the best ${READ_MAX} matches were checked against the filters: add a more specific word`);
-    if (gaps.length === 0 && found.length === 0) gaps.push(this.#nothingFound());
+    if (gaps.length === 0 && results.length === 0) gaps.push(this.#nothingFound());
+    return { results, gaps };
+  }
+
+  answer({ results, gaps }: Ranked): memory.Recalled {
+    const { limit = 20, hops = 0 } = this.#search.request;
+    const best = results.slice(0, limit);
+    const linked = this.#linked(best, hops).slice(0, Math.max(limit - best.length, Math.ceil(limit / 4)));
+    const found = [...best, ...linked].slice(0, RESULTS_MAX).map((each) => remembered(each, this.#search.now));
     return { found, gaps: gaps.slice(0, GAPS_MAX).map((gap) => clipped(gap, WHY_CHARS_MAX)) };
   }
 

@@ -1,0 +1,69 @@
+/** Erases and exports users in a cluster. Each partition and each node does its own part, because regions have their own databases. */
+import { dirname } from 'node:path';
+import { ClosedError, messageOf } from '../../../core/kernel/index.ts';
+import { PolicyFiles } from '../../../runtime/embedded/policy/files.ts';
+import { askOwnNode, finishErasures, type ServedUsers, userFields, userMethods } from '../users/methods.ts';
+import { type NodeData, noteErasures, readErasures } from '../users/node-data.ts';
+import type { Holders, NodeTask } from '../users/types.ts';
+import type { ClusterNode, NodePlugin } from './types.ts';
+import type { Partitions } from '../partition/start.ts';
+import type { FleetDefinition } from '../types.ts';
+import { completeErasures } from '../users/erase.ts';
+import { type JobRequest, Jobs, runJob } from '../users/jobs.ts';
+import { recordPath } from './home.ts';
+
+const NODE_MS = 120_000;
+
+export function startUsers(
+  node: ClusterNode,
+  definition: FleetDefinition,
+  { users: partitions }: Partitions,
+  { memories, backlogs }: Pick<NodeData, 'memories'> & Pick<Holders, 'backlogs'>,
+): NodePlugin & { readonly methods: ServedUsers; catchUp(): Promise<void> } {
+  const { home } = node;
+  const directory = dirname(recordPath(home, definition.name));
+  const jobs = new Jobs();
+  const askNode = (name: string, task: NodeTask): Promise<unknown> =>
+    runJob(async (job) => {
+      const answer = await node.ask({ node: name }, { verb: 'user', task, ...job }, { timeoutMs: NODE_MS });
+      if (!answer.ok) throw new Error(answer.detail);
+      return answer['slice'];
+    });
+  const isDown = (): Promise<never> => Promise.reject(new Error('it is down, and erases its own files when it next starts'));
+  const holders = async (): Promise<Holders> => ({
+    partitions: partitions(),
+    nodes: (await node.nodes()).map(({ name, state }) => ({
+      name: `the node ${name}`,
+      ask: state === 'dead' ? isDown : (task) => askNode(name, task),
+    })),
+    backlogs,
+    fields: userFields(definition),
+    isCluster: true,
+  });
+  const own = { home, directory, memories };
+  const close = node.serve({
+    'expire-decisions': ({ before }) => (new PolicyFiles(home).expireDecisions(Number(before)), Promise.resolve({ ok: true })),
+    user: async (request) => ({
+      ok: true,
+      slice: await jobs.answer(request as unknown as JobRequest, () => askOwnNode(own, request['task'] as NodeTask)),
+    }),
+  });
+  return {
+    close,
+    methods: userMethods(holders),
+    /** The erasures that this node has missed, and then those that the database has lost. Its memory follows by itself. */
+    async catchUp() {
+      const warn = (detail: string): void => node.report('warn', detail);
+      try {
+        const known = new Set(readErasures(directory).map(({ at, user }) => at + user));
+        const missed = (await completeErasures(partitions())).filter(({ at, user }) => !known.has(at + user));
+        if (missed.length > 0) new PolicyFiles(home).expireDecisions(Math.max(...missed.map(({ at }) => at)) + NODE_MS);
+        noteErasures(directory, missed);
+      } catch (error) {
+        if (!(error instanceof ClosedError)) warn(`the fleet's erasures could not be read: ${messageOf(error)}`);
+        return;
+      }
+      await finishErasures(directory, holders, warn);
+    },
+  };
+}

@@ -1,0 +1,102 @@
+/** Checks the output of `skein proof`, without any store. */
+import { hash } from 'node:crypto';
+import { equalBytes, type Json, messageOf } from '../../../core/kernel/index.ts';
+import { noteKey, type NoteKey, openNote } from '../../../core/protocol/checkpoint.ts';
+import { decodeLedgerHeader, type LedgerHeader, ledgerLeafOfHash } from '../../../core/protocol/ledger.ts';
+import { checkInclusion } from '../../../core/structures/merkle.ts';
+import { sha256 } from '../../../runtime/embedded/crypto/sha256.ts';
+import { readKeys, verifySignature } from '../../../runtime/embedded/store/host-key.ts';
+import { blobsOfRecord } from '../../../runtime/embedded/store/journal-check.ts';
+import { digestOfLeaves, leafOf } from '../../../runtime/embedded/store/journal-parts.ts';
+import type { EntryProof } from '../../../runtime/embedded/store/proof.ts';
+import { MESSAGE_PROOF, type MessageProof } from './proof.ts';
+
+export interface ProvedFact {
+  readonly time: number;
+  /** The kind of a ledger entry, the table of a record, or `input`. */
+  readonly kind: string;
+  readonly key: string | null;
+  readonly value: Json;
+}
+
+export type ProofVerdict =
+  | { readonly sound: true; readonly signedBy: readonly string[]; readonly facts: readonly ProvedFact[] }
+  | { readonly sound: false; readonly finding: string };
+
+const SALT = /^[A-Za-z0-9+/]{24}$/;
+const LEAF = /^[A-Za-z0-9+/]{43}=$/;
+
+/** `trusted` has one public key on each line. Without it, those in the proof count. */
+export function checkMessageProof(text: string, trusted: string | null): ProofVerdict {
+  try {
+    const proof = JSON.parse(text) as MessageProof;
+    must(proof?.schema === MESSAGE_PROOF, `it is not a document of the schema ${MESSAGE_PROOF}`);
+    const keys = readKeys(trusted ?? proof.keys.join('\n'));
+    const signers = new Set<string>();
+    const open = (entry: EntryProof): OpenedEntry => openEntry(entry, keys, signers);
+    const facts = [
+      ...proof.commits.flatMap(({ entry, parts }) => factsOfCommit(open(entry), parts, proof.blobs)),
+      ...proof.entries.map(open).map(({ header: { time, kind }, body }) => ({ time, kind, key: null, value: body })),
+    ];
+    must(facts.length > 0, 'it proves nothing');
+    for (const [name, content] of Object.entries(proof.blobs))
+      must(hash('sha256', Buffer.from(content, 'base64')) === name, `the blob ${name} was changed`);
+    return { sound: true, signedBy: [...signers], facts: facts.toSorted((a, b) => a.time - b.time) };
+  } catch (error) {
+    return { sound: false, finding: error instanceof Unsound ? error.message : `it is malformed: ${messageOf(error)}` };
+  }
+}
+
+interface OpenedEntry {
+  readonly header: LedgerHeader;
+  readonly body: Json;
+}
+
+function openEntry(proof: EntryProof, keys: readonly NoteKey[], signers: Set<string>): OpenedEntry {
+  const bytes = (text: string): Buffer => Buffer.from(text, 'hex');
+  const [{ index }, header] = [proof, decodeLedgerHeader(bytes(proof.header))];
+  must(header?.index === index, `entry ${index} has the header of another`);
+  const bodyHash = bytes(proof.bodyHash);
+  must(proof.body === null || equalBytes(sha256(bytes(proof.body)), bodyHash), `the body of entry ${index} was changed`);
+  const opened = openNote(proof.checkpoint ?? '', keys, verifySignature, sha256);
+  if (!opened.ok) throw new Unsound(`the checkpoint of entry ${index}: ${opened.detail}`);
+  const { size, root, origin } = opened.checkpoint;
+  const leaf = ledgerLeafOfHash(bytes(proof.header), bodyHash, sha256);
+  const isIncluded = checkInclusion({ index, size, root, leaf, path: proof.path.map(bytes) }, sha256).ok;
+  must(isIncluded && origin === proof.origin, `entry ${index} is not in the signed ledger`);
+  signers.add(noteKey(opened.key, sha256));
+  return { header, body: proof.body === null ? '(erased)' : bodyOf(bytes(proof.body)) };
+}
+
+function bodyOf(bytes: Buffer): Json {
+  try {
+    return JSON.parse(bytes.toString()) as Json;
+  } catch {
+    return '(encrypted)';
+  }
+}
+
+function factsOfCommit(
+  { header: { index, kind, time }, body }: OpenedEntry,
+  parts: MessageProof['commits'][number]['parts'],
+  blobs: MessageProof['blobs'],
+): ProvedFact[] {
+  // With fixed lengths, no character can move from one field to the next.
+  const isWellFormed = parts.every((part) => (typeof part === 'string' ? LEAF.test(part) : SALT.test(part[0])));
+  const digest = digestOfLeaves(parts.map((part) => (typeof part === 'string' ? part : leafOf(...part))));
+  const isRecorded = kind === 'checkpoint' && Object.values(Object(body) as object).includes(digest);
+  must(isWellFormed && isRecorded, `an input or result of entry ${index} was changed`);
+  return parts.flatMap((part): ProvedFact[] => {
+    if (typeof part === 'string') return [];
+    const { write, value = null, input, element } = JSON.parse(part[1]) as Partial<Record<string, Json>> & { write?: string[] };
+    if (write === undefined) return [{ time, kind: 'input', key: null, value: input ?? element ?? null }];
+    for (const { sha256: name } of blobsOfRecord(JSON.stringify(value))) must(name in blobs, `the blob ${name} is missing`);
+    return [{ time, kind: write[1]!, key: write[2]!, value }];
+  });
+}
+
+class Unsound extends Error {}
+
+function must(holds: boolean, finding: string): asserts holds {
+  if (!holds) throw new Unsound(finding);
+}

@@ -1,0 +1,121 @@
+/** Exports the history of one input with what connects it to signed checkpoints. docs/reference/ledger.md describes the format. */
+/* oxlint-disable no-await-in-loop -- one read at a time */
+import { setTimeout as sleep } from 'node:timers/promises';
+import { SkeinError } from '../../../core/kernel/index.ts';
+import type { MentionsPage } from '../../../core/ports/history.ts';
+import { decodeLedgerHeader } from '../../../core/protocol/ledger.ts';
+import { fromHistory } from '../../../runtime/embedded/store/history.ts';
+import { journalRowOf } from '../../../runtime/embedded/store/history-mentions.ts';
+import { blobsOfRecord } from '../../../runtime/embedded/store/journal-check.ts';
+import { type Content, digestId, partsOf } from '../../../runtime/embedded/store/journal-parts.ts';
+import type { JournalRow } from '../../../runtime/embedded/store/journal-rows.ts';
+import type { EntryProof } from '../../../runtime/embedded/store/proof.ts';
+import { idsOfContent, idsOfEntry } from '../users/ownership.ts';
+import { Facts } from './facts.ts';
+import type { FleetSource, PartitionReader, StoredOutline } from './source.ts';
+
+const SIGNED_WITHIN_MS = 25_000; // a running host signs every 10 s
+const POLL_MS = 250;
+
+export const MESSAGE_PROOF = 'skein.message-proof.v1';
+
+export interface MessageProof {
+  readonly schema: typeof MESSAGE_PROOF;
+  readonly keys: string[];
+  /** The ledger entries about the messages. */
+  readonly entries: EntryProof[];
+  /** Each part is a salt and a text, or only its hash if it is about another message. */
+  readonly commits: { readonly entry: EntryProof; readonly parts: readonly (string | readonly [salt: string, text: string])[] }[];
+  /** Large payloads by their SHA-256, in base 64. */
+  readonly blobs: Record<string, string>;
+  /** What belongs to the history and cannot be proved. */
+  readonly missing: string[];
+}
+
+/** Null if nothing is recorded under `subject`, which is a message id, a chosen id or an idempotency key. */
+export async function proveMessage(
+  source: FleetSource,
+  { agents }: StoredOutline,
+  subject: string,
+): Promise<MessageProof | null> {
+  const facts = new Facts(source);
+  await facts.follow(
+    subject,
+    agents.map(({ name }) => name),
+  );
+  const proof: MessageProof = {
+    schema: MESSAGE_PROOF,
+    keys: [],
+    entries: [],
+    commits: [],
+    blobs: {},
+    missing: [...source.unread],
+  };
+  if (!facts.isComplete) proof.missing.push('the history is too large for one proof');
+  const ids = new Set([...facts.ids, ...facts.envelopes.keys()]);
+  for (const partition of source.partitions) await addPartition(proof, partition, ids, facts);
+  if (proof.commits.length + proof.entries.length === 0) return null;
+  if (facts.messages.size + facts.envelopes.size === 0) proof.missing.push('its inputs and results were erased or pruned');
+  return { ...proof, keys: [...new Set(proof.keys)], missing: [...new Set(proof.missing)] };
+}
+
+async function addPartition(
+  proof: MessageProof,
+  partition: PartitionReader,
+  ids: ReadonlySet<string>,
+  facts: Facts,
+): Promise<void> {
+  const found = await mentionsOf(partition, [...ids, ...facts.correlations]);
+  const rows = new Map<string, JournalRow>();
+  for (const row of found.inputs.map(journalRowOf)) rows.set([row.incarnation, row.sequence, row.class].join(), row);
+  const idOf = ({ incarnation, sequence }: JournalRow): string => digestId(partition.host.slice(-12), incarnation, sequence);
+  const { entries: digests } = await mentionsOf(partition, [...rows.values()].map(idOf));
+  const indexes = new Map(digests.map(({ header, index }) => [decodeLedgerHeader(header)?.id, index]));
+  const isShown = (content: Content): boolean => !mayHoldState(content) && idsOfContent(content).some((id) => ids.has(id));
+  for (const row of rows.values()) {
+    const index = indexes.get(idOf(row));
+    if (index === undefined) {
+      proof.missing.push('some commits have no digest, because an earlier release wrote them or they were pruned');
+      continue;
+    }
+    const parts = partsOf(row, partition.cipher);
+    const shown = new Set(parts.filter(({ content }) => content !== null && isShown(content)));
+    if (shown.size === 0) continue;
+    const entry = await signedProof(partition, index);
+    proof.commits.push({ entry, parts: parts.map((part) => (shown.has(part) ? [part.salt, part.text] : part.leaf)) });
+    for (const { content } of shown)
+      for (const blob of 'write' in content! ? blobsOfRecord(content.write.value!) : [])
+        proof.blobs[blob.sha256] ??= (await partition.blobs.get(blob)).toString('base64');
+  }
+  for (const { index, body, partition: holder } of [...facts.entries.values()].toSorted((a, b) => a.index - b.index))
+    if (holder === partition && idsOfEntry(body).some((id) => ids.has(id)))
+      proof.entries.push(await signedProof(partition, index));
+  if (rows.size > 0) proof.keys.push(...(await partition.keys()));
+}
+
+/** An agent's state may hold the data of others. */
+function mayHoldState(content: Content): boolean {
+  if ('write' in content) return content.write.table === 'activity';
+  const input: object = 'input' in content ? content.input.input : content.element;
+  const { state, outcome } = input as {
+    readonly state?: unknown;
+    readonly outcome?: { readonly value?: { readonly state?: unknown } };
+  };
+  return (state ?? outcome?.value?.state) != null;
+}
+
+async function mentionsOf({ history }: PartitionReader, keys: readonly string[]): Promise<Omit<MentionsPage, 'cursor'>> {
+  const pages: MentionsPage[] = [];
+  while (keys.length > 0 && pages.at(-1)?.cursor !== null)
+    pages.push(await fromHistory((done) => history.mentions(keys, pages.at(-1)?.cursor ?? null, done)));
+  return { inputs: pages.flatMap(({ inputs }) => inputs), entries: pages.flatMap(({ entries }) => entries) };
+}
+
+async function signedProof(partition: PartitionReader, index: number): Promise<EntryProof> {
+  for (const until = performance.now() + SIGNED_WITHIN_MS; performance.now() < until; await sleep(POLL_MS)) {
+    const proof = await partition.prove(index);
+    if (proof === null) throw new SkeinError('not-found', `${partition.ledger} lacks its entry ${index}: run skein verify`);
+    if (proof.checkpoint !== null) return proof;
+  }
+  throw new SkeinError('not-running', `entry ${index} of ${partition.ledger} is not signed yet: start the fleet, which signs it`);
+}

@@ -1,0 +1,209 @@
+/** Erases or exports a user across everything that holds a fleet's data. One holder that fails does not stop the others. */
+/* oxlint-disable no-await-in-loop -- each round depends on the one before */
+import { setTimeout as sleep } from 'node:timers/promises';
+import type { memory } from '../../../core/contracts/index.ts';
+import { type Id, type Json, messageOf } from '../../../core/kernel/index.ts';
+import { userHash, userKey } from '../../../core/protocol/user-key.ts';
+import { CALL_AGENT, withUser } from '../../flow/core/index.ts';
+import type { Backlog, BacklogRow, QueuedMessage } from '../backlog/table.ts';
+import type { NodeErased } from './node-data.ts';
+import type { Erased, Stopped } from './partition-eraser.ts';
+import type { PartitionExport } from './partition-export.ts';
+import type {
+  ErasureNote,
+  ExportedRecord,
+  Holder,
+  Holders,
+  Links,
+  NodeTask,
+  PartitionTask,
+  Subject,
+  UserErasure,
+  UserExport,
+} from './types.ts';
+
+const STOP_MS = 10_000;
+const POLL_MS = 50;
+const OUT_OF_REACH = [
+  'backups, exports and proofs that were made earlier',
+  'logs, traces, and whatever subscribers, tools and model providers were sent',
+];
+const OF_DATABASE =
+  "PostgreSQL's write-ahead log and dead rows, until it recycles and vacuums them, and the directories of former nodes and of a migrated fleet";
+
+export interface EraseOptions {
+  /** For the ledger. */
+  readonly by: string;
+  /** False if no host is running that could stop open messages. */
+  readonly isRunning: boolean;
+}
+
+export async function eraseUser(holders: Holders, erasure: ErasureNote, { by, isRunning }: EraseOptions): Promise<UserErasure> {
+  const asking = new Asking();
+  const { partitions, nodes } = holders;
+  await asking.all(nodes, { do: 'note', erasure });
+  const queued = await queuedOf(holders, erasure.user);
+  for (const [backlog, rows] of queued) await backlog.erase(rows);
+  const { subject, open } = await stopWork(asking, partitions, erasure, isRunning ? STOP_MS : 0);
+  const erased = await asking.all<Erased, PartitionTask>(partitions, { do: 'erase', subject });
+  const inNodes = await asking.all<NodeErased, NodeTask>(nodes, { do: 'erase', subject });
+  const left = [...new Set([...erased, ...inNodes].flatMap(({ unreached }) => unreached))];
+  const waiting = open.length === 0 ? [] : [openNote(open, isRunning)];
+  const blobs = [...new Set(erased.flatMap((one) => one.blobs))];
+  const outcome =
+    open.length > 0 || asking.hasFailed(partitions) ? 'open' : left.length + asking.problems.length > 0 ? 'left' : 'erased';
+  await asking.all(partitions, { do: 'finish', subject, blobs, outcome, by });
+  const total = (field: 'records' | 'journaled' | 'entries'): number => erased.reduce((sum, one) => sum + one[field], 0);
+  return {
+    messages: subject.message.length + [...queued.values()].flat().length,
+    records: total('records'),
+    journaled: total('journaled'),
+    entries: total('entries'),
+    memories: new Set(inNodes.flatMap(({ memories }) => memories)).size,
+    unreached: [...waiting, ...asking.problems, ...left, ...subject.agent.map(agentNote)],
+    outOfReach: holders.isCluster ? [...OUT_OF_REACH, OF_DATABASE] : OUT_OF_REACH,
+  };
+}
+
+export async function exportUser(holders: Holders, id: string): Promise<UserExport> {
+  const [asking, user] = [new Asking(), userHash(userKey(id))];
+  const subject = await subjectOf(asking, holders.partitions, { user, at: Date.now() }, []);
+  const parts = await asking.all<PartitionExport, PartitionTask>(holders.partitions, { do: 'export', subject });
+  const memories = await asking.all<memory.EngramRecord[], NodeTask>(holders.nodes, { do: 'export', user });
+  const queued = [...(await queuedOf(holders, user)).values()].flat();
+  const records: Record<string, ExportedRecord[]> = {};
+  for (const [table, found] of parts.flatMap((part) => Object.entries(part.records)))
+    records[table] = [...(records[table] ?? []), ...found];
+  return {
+    user: id,
+    messages: distinct(parts.flatMap(({ messages }) => messages)).toSorted((a, b) => a.time - b.time),
+    states: parts.flatMap(({ states }) => states),
+    records,
+    inputs: parts.flatMap(({ inputs }) => inputs),
+    entries: parts.flatMap(({ entries }) => entries),
+    memories: distinct(memories.flat()),
+    queued: (await Promise.all(queued.map((row) => row.message()))) as unknown as Json[],
+    unreached: [...asking.problems, ...parts.flatMap(({ unreached }) => unreached), ...subject.agent.map(agentNote)],
+  };
+}
+
+/** Repeats the erasures that a crash has interrupted, or that a restore has undone. Returns what they did not reach. */
+export async function repeatErasures(holders: Holders, erasures: readonly ErasureNote[], isRunning: boolean): Promise<string[]> {
+  const unreached: string[] = [];
+  const complete = await completeErasures(holders.partitions);
+  // Repeating one that a later one has made good would erase what the user has done since.
+  const latest = new Map(complete.toSorted((a, b) => a.at - b.at).map(({ user, at }) => [user, at]));
+  for (const erasure of erasures.toSorted((a, b) => b.at - a.at)) {
+    if (erasure.at <= (latest.get(erasure.user) ?? 0)) continue;
+    unreached.push(...(await eraseUser(holders, erasure, { by: 'an earlier request', isRunning })).unreached);
+    latest.set(erasure.user, erasure.at);
+  }
+  return unreached;
+}
+
+/** Those that every partition has completed, except partitions that were added since and so know none that is older. */
+export async function completeErasures(partitions: Holders['partitions']): Promise<ErasureNote[]> {
+  const [first = [], ...others] = (await Promise.all(partitions.map((one) => one.ask({ do: 'erasures' })))) as ErasureNote[][];
+  const known = others.map((notes) => ({ times: new Set(notes.map(({ at }) => at)), since: notes[0]?.at ?? Infinity }));
+  return first.filter(({ at }) => known.every(({ times, since }) => times.has(at) || at < since));
+}
+
+/** A message may be between two partitions during one round, so it takes two in a row that find nothing. */
+async function stopWork(
+  asking: Asking,
+  partitions: Holders['partitions'],
+  erasure: ErasureNote,
+  waitMs: number,
+): Promise<{ readonly subject: Subject; readonly open: readonly string[] }> {
+  const letters = new Set<string>();
+  const until = performance.now() + waitMs;
+  for (let quiet = -1; ;) {
+    const subject = await subjectOf(asking, partitions, erasure, letters);
+    const stopped = await asking.all<Stopped, PartitionTask>(partitions, { do: 'stop', subject });
+    const open = new Set(stopped.flatMap((one) => one.open));
+    const dropped = stopped.flatMap((one) => one.letters);
+    for (const id of dropped) letters.add(id);
+    const isQuiet = open.size + dropped.length === 0;
+    if (isQuiet && quiet === subject.message.length) return { subject, open: [] };
+    if (open.size > 0 && performance.now() >= until) {
+      const message = [...new Set([...subject.message, ...letters])].filter((id) => !open.has(id));
+      return { subject: { ...subject, message, state: [] }, open: [...open] };
+    }
+    // A user who keeps sending must not hold up the erasure of what came before.
+    if (isQuiet && performance.now() >= until + STOP_MS) return { subject, open: [] };
+    quiet = isQuiet ? subject.message.length : -1;
+    if (open.size > 0) await sleep(POLL_MS);
+  }
+}
+
+async function subjectOf(
+  asking: Asking,
+  partitions: Holders['partitions'],
+  erasure: ErasureNote,
+  more: Iterable<string>,
+): Promise<Subject> {
+  const links = await asking.all<Links, PartitionTask>(partitions, { do: 'links', user: erasure.user });
+  const all = (kind: keyof Links): string[] => [...new Set(links.flatMap((one) => one[kind]))];
+  const own = new Set([...all('message'), ...more]);
+  return {
+    ...erasure,
+    message: [...own],
+    cause: all('cause').filter((id) => !own.has(id)),
+    state: all('state'),
+    agent: all('agent'),
+  };
+}
+
+async function queuedOf({ backlogs, fields }: Holders, user: string): Promise<Map<Backlog, BacklogRow[]>> {
+  const isOwn = ({ id, type, data }: QueuedMessage): boolean =>
+    Object.entries(fields).some(([known, field]) => {
+      const named =
+        known === type || known.split('.')[2] === type
+          ? withUser({ data: data as Json, correlation: id as Id }, { user: field })
+          : null;
+      return named !== null && userHash(named.user!) === user;
+    });
+  return new Map(await Promise.all(backlogs.map(async (backlog) => [backlog, await backlog.filter(isOwn)] as const)));
+}
+
+function openNote(open: readonly string[], isRunning: boolean): string {
+  const what = `${open.length === 1 ? 'the message' : `${open.length} messages, such as`} ${open[0]}`;
+  return isRunning
+    ? `${what} did not stop in time, which a halt or a compensation can cause: erase the user once more`
+    : `${what} cannot be cancelled while the fleet is down: its next start finishes the erasure`;
+}
+
+function agentNote(agent: string): string {
+  return agent === CALL_AGENT
+    ? 'their messages called another fleet or shard, which keeps its own copy'
+    : `the coding agent ${agent} worked on their messages, and its runs keep their own copy: skein runs`;
+}
+
+function distinct<T extends { readonly id: string }>(all: readonly T[]): T[] {
+  return [...new Map(all.map((one) => [one.id, one])).values()];
+}
+
+/** Asks several holders, and leaves out those that have failed before. */
+class Asking {
+  readonly #failures = new Map<object, string>();
+
+  get problems(): string[] {
+    return [...this.#failures.values()];
+  }
+
+  hasFailed(holders: readonly object[]): boolean {
+    return holders.some((holder) => this.#failures.has(holder));
+  }
+
+  async all<T, Task>(holders: readonly Holder<Task>[], task: Task): Promise<T[]> {
+    const answers = holders.map(async (holder): Promise<T[]> => {
+      try {
+        return this.#failures.has(holder) ? [] : [(await holder.ask(task)) as T];
+      } catch (error) {
+        this.#failures.set(holder, `${holder.name} was not reached: ${messageOf(error)}`);
+        return [];
+      }
+    });
+    return (await Promise.all(answers)).flat();
+  }
+}

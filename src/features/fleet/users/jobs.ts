@@ -1,0 +1,45 @@
+/** Work that outlasts one exchange, with an answer that may not fit into one. A repeated request joins the job and gets the next slice. */
+import { randomUUID } from 'node:crypto';
+import { SkeinError } from '../../../core/kernel/index.ts';
+
+const SLICE_CHARS = 400_000;
+const KEPT_MS = 60_000;
+
+export interface JobRequest {
+  readonly job: string;
+  readonly from: number;
+}
+
+interface Slice {
+  readonly text: string;
+  readonly length: number;
+}
+
+export class Jobs {
+  readonly #jobs = new Map<string, { readonly answer: Promise<string>; timer?: NodeJS.Timeout }>();
+
+  async answer({ job, from }: JobRequest, run: () => Promise<unknown>): Promise<Slice> {
+    if (!this.#jobs.has(job) && from > 0)
+      throw new SkeinError('unreachable', 'the process that was answering has ended: try again');
+    const known = this.#jobs.get(job) ?? { answer: run().then((value) => JSON.stringify(value ?? null)) };
+    this.#jobs.set(job, known);
+    try {
+      const text = await known.answer;
+      known.timer ??= setTimeout(() => this.#jobs.delete(job), KEPT_MS).unref();
+      known.timer.refresh();
+      return { text: text.slice(from, from + SLICE_CHARS), length: text.length };
+    } catch (error) {
+      this.#jobs.delete(job);
+      throw error;
+    }
+  }
+}
+
+/** The caller's side. */
+export async function runJob<T>(ask: (request: JobRequest) => Promise<unknown>): Promise<T> {
+  for (let [job, text] = [randomUUID(), '']; ;) {
+    const slice = (await ask({ job, from: text.length })) as Slice; // oxlint-disable-line no-await-in-loop -- slice by slice
+    text += slice.text;
+    if (text.length >= slice.length) return JSON.parse(text) as T;
+  }
+}

@@ -1,0 +1,91 @@
+/** `forgetUser` and `exportUser`, in the fleet's process or in another. The code that does the work is loaded on first use. */
+import type { OpenHost } from '../../../platform/open-host.ts';
+import { DropDead } from '../../../core/contracts/host.ts';
+import { checkArgument, is, messageOf } from '../../../core/kernel/index.ts';
+import type { LocalRequest } from '../../../core/ports/index.ts';
+import { looksShortened, SHORTENED_ID, userHash, userKey } from '../../../core/protocol/user-key.ts';
+import { FLOW_ROOM } from '../../flow/core/index.ts';
+import type { OnBehalf } from '../../flow/send-options.ts';
+import type { FleetDefinition } from '../types.ts';
+import { type JobRequest, runJob } from './jobs.ts';
+import { type NodeData, readErasures } from './node-data.ts';
+import type { Holders, NodeTask, PartitionTask, UserErasure, UserExport, UserMethods } from './types.ts';
+
+export type UserRequest = JobRequest & {
+  readonly op: 'forget-user' | 'export-user';
+  readonly user: string;
+  readonly person?: string | undefined;
+};
+
+/** `by` is the person for the ledger. */
+export type ServedUsers = Pick<UserMethods, 'exportUser'> & { forgetUser(user: string, by?: OnBehalf): Promise<UserErasure> };
+
+export function userMethods(holders: () => Promise<Holders>, isRunning = true): ServedUsers {
+  return {
+    async forgetUser(id, by) {
+      checkArgument('forgetUser', 'user', id, is.text);
+      const { eraseUser } = await import('./erase.ts');
+      const note = { user: userHash(userKey(id)), at: Date.now() };
+      const erasure = await eraseUser(await holders(), note, { by: by?.person ?? 'the application', isRunning });
+      return erasure.messages + erasure.memories === 0 && looksShortened(id)
+        ? { ...erasure, unreached: [...erasure.unreached, SHORTENED_ID] }
+        : erasure;
+    },
+    async exportUser(id) {
+      checkArgument('exportUser', 'user', id, is.text);
+      return (await import('./erase.ts')).exportUser(await holders(), id);
+    },
+  };
+}
+
+export function remoteUsers(request: (asked: UserRequest) => Promise<unknown>): ServedUsers {
+  const ask = async <T>(op: UserRequest['op'], owner: string, user: string, person?: string): Promise<T> => {
+    checkArgument(owner, 'user', user, is.text);
+    return runJob((job) => request({ op, user, person, ...job }));
+  };
+  return {
+    forgetUser: (user, by) => ask<UserErasure>('forget-user', 'forgetUser', user, by?.person),
+    exportUser: (user) => ask<UserExport>('export-user', 'exportUser', user),
+  };
+}
+
+/** Carries out a task in a partition that is open in this process. */
+export async function askOpenPartition(host: OpenHost, task: PartitionTask): Promise<unknown> {
+  const { performTask } = await import('./partition-eraser.ts');
+  const dropLetter = (key: string): Promise<unknown> =>
+    host.say(DropDead, { key }, { priority: 0 }).catch((error: unknown) => {
+      const { reason, code } = error as { readonly reason?: string; readonly code?: string };
+      if ((reason ?? code) !== 'not-found') throw error;
+    });
+  const apply = (request: object): Promise<unknown> => host.submit!(FLOW_ROOM, [{ ...request, key: '', run: 0 } as LocalRequest]);
+  return performTask(await host.erasable!(), { stops: ['item', 'retained', 'signal', 'breaker'], apply, dropLetter }, task);
+}
+
+export async function askOwnNode(node: NodeData, task: NodeTask): Promise<unknown> {
+  return (await import('./node-data.ts')).performNodeTask(node, task);
+}
+
+/** By contract type: the field that names the user. */
+export function userFields({ agents }: Pick<FleetDefinition, 'agents'>): Record<string, string> {
+  return Object.fromEntries(
+    agents
+      .flatMap(({ plan }) => [...plan.takes, ...plan.says])
+      .flatMap(({ type, user }) => (user === undefined ? [] : [[type, user]])),
+  );
+}
+
+/** Finishes what the list of erasures in `directory` has and the partitions lack. It never rejects. */
+export async function finishErasures(
+  directory: string,
+  holders: () => Promise<Holders>,
+  warn: (detail: string) => void,
+): Promise<void> {
+  try {
+    const erasures = readErasures(directory);
+    const unreached =
+      erasures.length === 0 ? [] : await (await import('./erase.ts')).repeatErasures(await holders(), erasures, true);
+    for (const detail of unreached) warn(`an erasure is incomplete: ${detail}`);
+  } catch (error) {
+    warn(`the erasures in ${directory} could not be checked: ${messageOf(error)}`);
+  }
+}

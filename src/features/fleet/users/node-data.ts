@@ -1,0 +1,103 @@
+/** A user's data in a state directory, apart from the partitions: the memory, the policy log, and the list of erasures. */
+import { appendFileSync, existsSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import type { memory } from '../../../core/contracts/index.ts';
+import { userHash, userKey } from '../../../core/protocol/user-key.ts';
+import { syncPathSync } from '../../../runtime/embedded/atomic-file.ts';
+import { PolicyFiles } from '../../../runtime/embedded/policy/files.ts';
+import type { Memory } from '../../memory/client.ts';
+import { mentionTest } from './ownership.ts';
+import type { ErasureNote, NodeTask, Subject } from './types.ts';
+
+/** Beside the fleet's store. It outlives a restore, which then repeats what it lists. */
+export const ERASURES_FILE = 'erasures.jsonl';
+
+/** A fleet's memory, or that of a region. */
+export interface UserMemory {
+  /** Null if it was never used. What is being learned is stored by then. */
+  settled(): Promise<Memory | null>;
+  /** Deletes the user's requests of `ctx.learn` that are not stored yet. */
+  discardPending(user: string): Promise<void>;
+}
+
+export interface NodeData {
+  readonly home: string;
+  readonly directory: string;
+  readonly memories: readonly UserMemory[];
+}
+
+export interface NodeErased {
+  readonly memories: readonly string[];
+  readonly unreached: readonly string[];
+}
+
+export async function performNodeTask(node: NodeData, task: NodeTask): Promise<unknown> {
+  if (task.do === 'note') return noteErasures(node.directory, [task.erasure]);
+  if (task.do === 'erase') return erase(node, task.subject);
+  const found: memory.EngramRecord[] = [];
+  for (const opened of await Promise.all(node.memories.map((one) => one.settled())))
+    for (const id of (await opened?.unerasedOfUser(task.user)) ?? [])
+      found.push(...[opened!.get(id)].filter((one) => one !== null)); // oxlint-disable-line no-await-in-loop -- at most two
+  return found;
+}
+
+/** A line that a crash has cut short is left out: its erasure had not begun. */
+export function readErasures(directory: string): ErasureNote[] {
+  const path = join(directory, ERASURES_FILE);
+  const lines = existsSync(path) ? readFileSync(path, 'utf8').split('\n') : [];
+  return lines.filter((line) => /^\{"user":"[0-9a-f]{40}","at":\d+\}$/.test(line)).map((line) => JSON.parse(line) as ErasureNote);
+}
+
+export function noteErasures(directory: string, erasures: readonly ErasureNote[]): void {
+  const lineOf = ({ user, at }: ErasureNote): string => `\n${JSON.stringify({ user, at })}`;
+  const known = new Set(readErasures(directory).map(lineOf));
+  const added = erasures.map(lineOf).filter((line) => !known.has(line));
+  if (added.length === 0) return;
+  appendFileSync(join(directory, ERASURES_FILE), added.join(''), { mode: 0o600, flush: true });
+  syncPathSync(directory);
+}
+
+async function erase({ home, memories }: NodeData, subject: Subject): Promise<NodeErased> {
+  new PolicyFiles(home).removeDecisions(decisionTest(subject));
+  const erasures = await Promise.all(
+    memories.map(async (one) => {
+      await one.discardPending(subject.user);
+      return (await (await one.settled())?.forgetUserHash(subject.user, 'its user was erased')) ?? [];
+    }),
+  );
+  return {
+    memories: erasures.flat().flatMap(({ erased }) => erased),
+    // A pending request that is left belongs to somebody else, whatever its text.
+    unreached: erasures
+      .flat()
+      .flatMap(({ kept, sameText }) => [
+        ...kept.flatMap(({ id, reason, message }) =>
+          reason === 'pending' ? [] : [`the memory ${id} was not erased: ${message}`],
+        ),
+        ...sameText.map((id) => `the common memory ${id} repeats one of theirs: skein memory forget ${id}`),
+      ]),
+  };
+}
+
+/** The log is a sample for shadow tests, so it loses every decision that has the id of the user, or of a message, as any value. */
+function decisionTest({ user, message, cause }: Subject): (line: string) => boolean {
+  const mentions = mentionTest(new Set([...message, ...cause]));
+  const answers = new Map<string, boolean>();
+  const isUser = (literal: string): boolean => {
+    if (!answers.has(literal)) {
+      const id = literal.startsWith('"') ? (JSON.parse(literal) as string) : literal;
+      answers.set(literal, userHash(userKey(id)) === user);
+    }
+    return answers.get(literal)!;
+  };
+  return (line) => {
+    try {
+      if (mentions(Buffer.from(line))) return true;
+      // A decision about a message of somebody else names that user. Only the others need the slow search.
+      const named = /"user":("(?:[^"\\]|\\.)*")/.exec(line)?.[1];
+      return (named === undefined ? (line.match(/"(?:[^"\\]|\\.)*"|-?\d[\d.]*/g) ?? []) : [named]).some(isUser);
+    } catch {
+      return true; // a crash has cut it short
+    }
+  };
+}

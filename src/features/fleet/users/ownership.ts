@@ -1,0 +1,105 @@
+/**
+ * Which message a record, a journaled part or a ledger entry is about. It reads only the fields that Skein writes, so an id that
+ * somebody quotes in a payload never makes their data another user's.
+ */
+import { DEAD_TABLE, type DeadLetter, HOST_ROOM } from '../../../core/contracts/host.ts';
+import type { Json } from '../../../core/kernel/index.ts';
+import type { RecordWrite, TableName } from '../../../core/ports/index.ts';
+import type { Envelope } from '../../../core/protocol/index.ts';
+import type { Content } from '../../../runtime/embedded/store/journal-parts.ts';
+import { FLOW_ROOM, messageFrom } from '../../flow/core/index.ts';
+
+const FEW_IDS = 16;
+const RESULT_AGE_DIGITS = 15;
+
+/** The tables of unfinished work, which are small. */
+export const OPEN_TABLES: readonly TableName[] = [
+  ...['item', 'retained', 'signal', 'wait', 'approval', 'breaker', 'outbound'].map((table) => [FLOW_ROOM, table] as const),
+  ...[DEAD_TABLE, 'outbox', 'activity'].map((table) => [HOST_ROOM, table] as const),
+];
+/** Those that an actor does not hold in memory, and that outlive a message. */
+export const FINISHED_TABLES: readonly string[] = ['result', 'result-age', 'view', 'chunk', 'attribute', 'output', 'event'];
+/** All that can hold payloads, except state, which belongs to a key and not to a message. */
+export const MESSAGE_TABLES: readonly TableName[] = [
+  ...OPEN_TABLES,
+  ...['payload', 'step', ...FINISHED_TABLES].map((table) => [FLOW_ROOM, table] as const),
+];
+const TABLE_NAMES: ReadonlySet<string> = new Set(MESSAGE_TABLES.map((name) => name.join('/')));
+
+type Fields = Readonly<Record<string, unknown>>;
+
+/** The ids of the messages that something is about. */
+export function idsOfContent(content: Content): string[] {
+  if ('write' in content) return idsOfRecord(content.write);
+  if ('element' in content) {
+    const { element } = content;
+    if ('is' in element) return idsOfTransfer(element);
+    if (!('table' in element)) return idsIn(String(element['key']));
+    const [table, key] = [String(element['table']), String(element['key'])];
+    return idsOfRecord({ room: FLOW_ROOM, table, key, value: JSON.stringify(element['value']) });
+  }
+  const { input } = content.input;
+  if (content.hasList) return [];
+  return input.kind === 'message' ? idsOfEnvelope(input.envelope) : 'key' in input ? idsIn(input.key) : [];
+}
+
+/** A deletion holds nothing, and is about no message. */
+export function idsOfRecord({ room, table, key, value }: Omit<RecordWrite, 'version'>): string[] {
+  if (value === null || !TABLE_NAMES.has(`${room}/${table}`)) return [];
+  switch (table) {
+    case 'output':
+      return [(JSON.parse(value) as { message: { id: string } }).message.id];
+    case 'event':
+    case 'breaker':
+      return textsIn(JSON.parse(value) as Fields, 'id', 'message');
+    case 'outbound':
+      return idsOfTransfer(JSON.parse(value) as Fields);
+    case 'outbox':
+      return idsOfEnvelope(JSON.parse(value) as Envelope);
+    case DEAD_TABLE:
+      return [...idsIn(key), ...textsIn((JSON.parse(value) as DeadLetter).resume ?? {}, 'message')];
+    default:
+      return idsIn(table === 'result-age' ? key.slice(RESULT_AGE_DIGITS) : key);
+  }
+}
+
+export function idsOfEntry(body: Fields): string[] {
+  return textsIn(body, 'message', 'key', 'letter', 'action').flatMap(idsIn);
+}
+
+/** The message that passes through the host in a record or an input: a gated one, a dead letter, or an input as it arrived. */
+export function envelopeOf(content: Content): Envelope | null {
+  if ('input' in content) return content.input.input.kind === 'message' ? content.input.input.envelope : null;
+  if (!('write' in content) || content.write.room !== HOST_ROOM || content.write.value === null) return null;
+  const { table, value } = content.write;
+  const text = table === 'outbox' ? value : table === DEAD_TABLE ? (JSON.parse(value) as DeadLetter).bytes : null;
+  return text === null ? null : (JSON.parse(text) as Envelope);
+}
+
+/** Returns a quick test of whether bytes may mention one of the ids, which may grow meanwhile, or one of the texts. */
+export function mentionTest(ids: ReadonlySet<string>, texts: readonly string[] = []): (bytes: Buffer) => boolean {
+  return (bytes) => {
+    if (texts.some((text) => bytes.includes(text))) return true;
+    if (ids.size <= FEW_IDS) return [...ids].some((id) => bytes.includes(id));
+    // In packed writes, an id may touch other hexadecimal digits.
+    const runs = bytes.toString('latin1').match(/[0-9a-f]{32,}/g) ?? [];
+    return runs.some((run) => ids.has(run.slice(0, 32)) || ids.has(run.slice(-32)));
+  };
+}
+
+function idsOfEnvelope({ id, type, data }: Envelope): string[] {
+  return /^flow\.intent\.(?:signal|cancel|approve)\./.test(type) ? [id, ...textsIn(data as Fields, 'id', 'message')] : [id];
+}
+
+function idsOfTransfer(transfer: Fields): string[] {
+  if ('message' in transfer) return [messageFrom(transfer['message'] as Json).id];
+  return textsIn(transfer, 'key', 'id').flatMap(idsIn);
+}
+
+function idsIn(key: string): string[] {
+  return key.match(/[0-9a-f]{32,}/g)?.filter(({ length }) => length === 32) ?? [];
+}
+
+function textsIn(fields: Fields, ...names: readonly string[]): string[] {
+  return names.map((name) => fields[name]).filter((value) => typeof value === 'string');
+}

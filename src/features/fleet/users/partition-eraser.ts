@@ -1,0 +1,237 @@
+/** Erases a user from one partition: stops their work, deletes their records, and takes their parts out of the history. */
+import { setTimeout as sleep } from 'node:timers/promises';
+import { DEAD_TABLE } from '../../../core/contracts/host.ts';
+import type { Json } from '../../../core/kernel/index.ts';
+import type { RecordWrite, StoredWrite } from '../../../core/ports/index.ts';
+import { BLOB_FIELD } from '../../../core/protocol/stored-payload.ts';
+import type { ErasableStore } from '../../../runtime/embedded/store/erasable.ts';
+import { type Content, type ErasedParts, partsOf } from '../../../runtime/embedded/store/journal-parts.ts';
+import { blobNamesIn } from '../../../runtime/embedded/store/prune-blobs.ts';
+import {
+  type ErasureRequest,
+  FLOW_ROOM,
+  hashOfOwner,
+  STATE_TABLE,
+  statePrefix,
+  USER_TABLE,
+  userPrefix,
+  writersPrefix,
+} from '../../flow/core/index.ts';
+import type { StoredOutline } from '../inspect/source.ts';
+import type { Ending } from '../../flow/core/steps.ts';
+import { FINISHED_TABLES, idsOfRecord, MESSAGE_TABLES, OPEN_TABLES } from './ownership.ts';
+import { exportPartition } from './partition-export.ts';
+import type { ErasureNote, PartitionTask, Subject } from './types.ts';
+import { readLinks, recordsOf, UserData } from './user-data.ts';
+
+const BATCH = 1000; // of records, rows or entries in one commit
+const PARTS_PER_ENTRY = 50_000;
+const MARK = 'erasure/';
+const STATE_POLLS = 50;
+/** What stands for a message that has not ended. */
+const RUNNING_TABLES: ReadonlySet<string> = new Set(['item', 'activity', 'outbox', 'outbound']);
+
+/** Changes a partition: through its actor, or in its store while no host has that open. Each call resolves once it is durable. */
+export interface PartitionWriter {
+  /** The tables of unfinished work that `apply` removes records from. */
+  readonly stops: readonly string[];
+  apply(request: ErasureRequest): Promise<unknown>;
+  dropLetter(key: string): Promise<unknown>;
+}
+
+export interface Stopped {
+  /** The ids of the messages that were still open, and of the dead letters that were dropped. */
+  readonly open: readonly string[];
+  readonly letters: readonly string[];
+}
+
+export interface Erased {
+  readonly records: number;
+  readonly journaled: number;
+  readonly entries: number;
+  readonly blobs: readonly string[];
+  readonly unreached: readonly string[];
+}
+
+export async function performTask(store: ErasableStore, writer: PartitionWriter, task: PartitionTask): Promise<unknown> {
+  if (task.do === 'links') return readLinks(store, task.user);
+  if (task.do === 'erasures')
+    return Array.fromAsync(recordsOf(store, [FLOW_ROOM, USER_TABLE], MARK), ({ key }): ErasureNote => ({
+      at: Number.parseInt(key.slice(MARK.length), 10),
+      user: key.slice(key.indexOf('-') + 1),
+    }));
+  const data = new UserData(store, task.subject, (await storedOutline(store))?.users ?? {});
+  if (task.do === 'export') return exportPartition(store, data);
+  const eraser = new PartitionEraser(store, writer, task.subject, data);
+  return task.do === 'finish' ? eraser.finish(task) : eraser[task.do]();
+}
+
+export async function storedOutline(store: Pick<ErasableStore, 'records'>): Promise<StoredOutline | null> {
+  const [record] = await store.records({ room: FLOW_ROOM, table: 'outline', keys: [FLOW_ROOM] });
+  return record === undefined ? null : (JSON.parse(record.value) as StoredOutline);
+}
+
+class PartitionEraser {
+  readonly #store: ErasableStore;
+  readonly #writer: PartitionWriter;
+  readonly #subject: Subject;
+  readonly #data: UserData;
+  readonly #blobs = new Set<string>();
+  readonly #unreached = new Set<string>();
+
+  constructor(store: ErasableStore, writer: PartitionWriter, subject: Subject, data: UserData) {
+    [this.#store, this.#writer, this.#subject, this.#data] = [store, writer, subject, data];
+  }
+
+  async stop(): Promise<Stopped> {
+    const own = (await Array.fromAsync(this.#data.records(OPEN_TABLES))).flatMap(([record, relation]) =>
+      relation === 'own' ? [record] : [],
+    );
+    const letters = own.filter(({ table }) => table === DEAD_TABLE);
+    const open = own.filter(({ table }) => RUNNING_TABLES.has(table)).flatMap(idsOfRecord);
+    await Promise.all(letters.map(({ key }) => this.#writer.dropLetter(key)));
+    const isIdle = (record: StoredWrite): boolean =>
+      record.table === 'item' || !idsOfRecord(record).some((id) => open.includes(id));
+    await this.#remove(own.filter((record) => this.#writer.stops.includes(record.table) && isIdle(record)));
+    return { open, letters: letters.flatMap(idsOfRecord) };
+  }
+
+  async erase(): Promise<Erased> {
+    const records = (await this.#eraseRecords()) + (await this.#eraseStates());
+    const parts = await this.#findParts();
+    const erased = Array.from(await Array.fromAsync(this.#data.entries()), ({ index }) => index);
+    // The ledger comes first, so that the history verifies wherever a crash interrupts this.
+    for (const batch of batches(erased)) await this.#record({ erased: batch }); // oxlint-disable-line no-await-in-loop -- in order
+    for (const batch of batches(parts, PARTS_PER_ENTRY, ({ length }) => length)) await this.#record({ parts: batch }); // oxlint-disable-line no-await-in-loop -- in order
+    await this.#store.eraseParts(parts);
+    const journaled = parts.reduce((sum, { length }) => sum + length - 3, 0);
+    return { records, journaled, entries: erased.length, blobs: [...this.#blobs], unreached: [...this.#unreached] };
+  }
+
+  /** The index goes last, because only it leads to what an interrupted erasure has left. */
+  async finish({ blobs, outcome, by }: Extract<PartitionTask, { do: 'finish' }>): Promise<void> {
+    const { user, at, message, cause, state, agent } = this.#subject;
+    await this.#store.sweepBlobs(blobs, at);
+    await this.#store.scrub();
+    if (outcome === 'erased') {
+      const chosen = new Set([...message, ...cause, ...agent]);
+      const links = await Array.fromAsync(recordsOf(this.#store, [FLOW_ROOM, USER_TABLE], userPrefix(user)));
+      // A message that has arrived since may have written the same state again.
+      const known = links.filter(({ key }) => chosen.has(key.split('/')[3]!));
+      const hasNewer = links.some(({ key }) => key.includes('/message/') && !chosen.has(key.split('/')[3]!));
+      const writers = state.map((owner) => ({ table: USER_TABLE, key: writersPrefix(owner) + user }));
+      await this.#remove(hasNewer ? known : [...links, ...writers]);
+    }
+    const entry = {
+      kind: 'decision',
+      body: { forgot: user, messages: message.length, complete: outcome === 'erased', by },
+    } as const;
+    await this.#writer.apply({ do: 'erase', user, entry, ...(outcome !== 'open' && { mark: markOf(this.#subject) }) });
+  }
+
+  async #eraseRecords(): Promise<number> {
+    const removed: Pick<StoredWrite, 'table' | 'key'>[] = [];
+    for await (const [record, relation] of this.#data.records(MESSAGE_TABLES)) {
+      const { table, key, value } = record;
+      const [id] = idsOfRecord(record);
+      if (relation === 'cause') {
+        if (
+          ['payload', 'chunk', DEAD_TABLE].includes(table) ||
+          (table === 'result' && (JSON.parse(value) as Ending).value != null)
+        )
+          this.#unreached.add(
+            `message ${id} caused messages of the user but is not theirs, so its own data stays until it has ended and expired`,
+          );
+      } else if (FINISHED_TABLES.includes(table) || this.#writer.stops.includes(table)) {
+        removed.push({ table, key });
+        this.#noteBlobs(value);
+      } else this.#unreached.add(`message ${id} is in use again: erase the user once more`);
+    }
+    await this.#remove(removed);
+    return removed.length;
+  }
+
+  /** The actor decides, because a message may use a state at any moment. It does so in a later commit. */
+  async #eraseStates(): Promise<number> {
+    const [{ user }, states] = [this.#subject, await this.#data.states()];
+    const isOwn = await Promise.all(states.map((state) => this.#data.isOwnState(state)));
+    const own = states.filter((_, i) => isOwn[i]);
+    for (const { value } of own.flatMap(({ parts }) => parts)) this.#noteBlobs(value);
+    let left = own.map(({ owner }) => owner);
+    /* oxlint-disable no-await-in-loop -- in order, and polling */
+    for (const batch of batches(left, 100)) await this.#writer.apply({ do: 'erase', user, states: batch });
+    for (let polls = 0; left.length > 0 && polls < STATE_POLLS; polls++) {
+      await sleep(polls);
+      const stored = await Promise.all(
+        left.map((owner) => this.#store.records({ room: FLOW_ROOM, table: STATE_TABLE, prefix: statePrefix(owner), limit: 1 })),
+      );
+      left = left.filter((_, i) => stored[i]!.length > 0);
+    }
+    for (const owner of left)
+      this.#unreached.add(`a newer message is using a state of the agent ${agentOf(owner)}: erase the user once more`);
+    for (const hash of this.#subject.state)
+      if (await this.#data.isShared(hash)) {
+        const { owner } = states.find((one) => hashOfOwner(one.owner) === hash) ?? {};
+        const what = owner === undefined ? 'a deleted state' : `a state of the agent ${agentOf(owner)}`;
+        this.#unreached.add(`${what} was also written by messages of others, so it and their history may quote the user`);
+      }
+    /* oxlint-enable no-await-in-loop */
+    return own.length - left.length;
+  }
+
+  /** A write that is still the value of its record stays, so that the record can be verified. */
+  async #findParts(): Promise<ErasedParts> {
+    const rows: { readonly place: [number, number, number]; readonly positions: Set<number> }[] = [];
+    const lastWrites = new Map<string, { readonly write: RecordWrite; readonly keep: () => void }>();
+    for await (const row of this.#data.rows()) {
+      const positions = new Set<number>();
+      for (const [position, { content, text }] of partsOf(row, this.#store.cipher).entries()) {
+        if (content === null || this.#data.relationOf(content) === null) continue;
+        positions.add(position);
+        this.#noteBlobs(text);
+        if ('write' in content) lastWrites.set(nameOf(content), { write: content.write, keep: () => positions.delete(position) });
+      }
+      rows.push({ place: [row.incarnation, row.sequence, row.class], positions });
+    }
+    for (const writes of Map.groupBy(lastWrites.values(), ({ write }) => `${write.room}/${write.table}`).values())
+      for (const batch of batches(writes)) {
+        const { room, table } = batch[0]!.write;
+        const stored = await this.#store.records({ room, table, keys: batch.map(({ write }) => write.key) }); // oxlint-disable-line no-await-in-loop -- page by page
+        const values = new Map(stored.map(({ key, value }) => [key, value]));
+        for (const { write, keep } of batch) if (values.get(write.key) === write.value) keep();
+      }
+    return rows.flatMap(({ place, positions }) => (positions.size === 0 ? [] : [[...place, ...positions] as const]));
+  }
+
+  async #remove(records: readonly Pick<StoredWrite, 'table' | 'key'>[]): Promise<void> {
+    for (const batch of batches(records))
+      await this.#writer.apply({ do: 'erase', user: this.#subject.user, records: batch.map(({ table, key }) => [table, key]) }); // oxlint-disable-line no-await-in-loop -- in order
+  }
+
+  #record(body: object): Promise<unknown> {
+    return this.#writer.apply({ do: 'erase', user: this.#subject.user, entry: { kind: 'erasure', body: body as Json } });
+  }
+
+  #noteBlobs(text: string): void {
+    if (text.includes(BLOB_FIELD)) for (const name of blobNamesIn(text)) this.#blobs.add(name);
+  }
+}
+
+function markOf({ at, user }: ErasureNote): string {
+  return `${MARK}${at}-${user}`;
+}
+
+function nameOf({ write }: Extract<Content, { write: unknown }>): string {
+  return `${write.room}/${write.table}/${write.key}`;
+}
+
+function agentOf(owner: string): string {
+  return owner.slice(0, owner.indexOf('/'));
+}
+
+function* batches<T>(all: readonly T[], most: number = BATCH, sizeOf: (one: T) => number = () => 1): Generator<T[]> {
+  for (let from = 0, to = 0; from < all.length; from = to) {
+    for (let size = 0; to < all.length && size < most; to++) size += sizeOf(all[to]!);
+    yield all.slice(from, to);
+  }
+}

@@ -1,0 +1,88 @@
+/** Collects a user's data in one partition, with large payloads and states read in. */
+import { isPlainObject, type Json } from '../../../core/kernel/index.ts';
+import type { RecordWrite } from '../../../core/ports/index.ts';
+import { decodeLedgerHeader } from '../../../core/protocol/ledger.ts';
+import { blobOf } from '../../../core/protocol/stored-payload.ts';
+import type { Blobs } from '../../../runtime/embedded/blobs.ts';
+import type { ErasableStore } from '../../../runtime/embedded/store/erasable.ts';
+import { contentsOf } from '../../../runtime/embedded/store/journal-parts.ts';
+import { messageFrom, PAYLOAD_TABLE, STATE_TABLE, type StatePart } from '../../flow/core/index.ts';
+import { loadPayload } from '../../flow/payloads.ts';
+import { readState } from '../../flow/state-text.ts';
+import { MESSAGE_TABLES } from './ownership.ts';
+import type { ExportedRecord, UserExport } from './types.ts';
+import type { UserData } from './user-data.ts';
+
+/** These only index or repeat what the others hold. */
+const BOOKKEEPING: ReadonlySet<string> = new Set(['item', 'activity', 'result-age', 'attribute', 'outbound', STATE_TABLE]);
+const PAYLOAD_FIELDS = ['data', 'value', 'result', 'text', 'message', 'input', 'envelope', 'outcome'];
+
+export type PartitionExport = Pick<UserExport, 'messages' | 'states' | 'records' | 'inputs' | 'entries' | 'unreached'>;
+
+export async function exportPartition(store: ErasableStore, data: UserData): Promise<PartitionExport> {
+  const writes = new Map<string, RecordWrite>();
+  const keep = (write: RecordWrite): void => {
+    if (write.value !== null && !BOOKKEEPING.has(write.table)) writes.set(`${write.table}/${write.key}`, write);
+  };
+  const inputs: Json[] = [];
+  for await (const row of data.rows())
+    for (const content of contentsOf(row, store.cipher).filter((one) => data.relationOf(one) === 'own'))
+      if ('write' in content) keep(content.write);
+      else inputs.push(await readIn(store, withoutState('input' in content ? content.input.input : content.element)));
+  for await (const [record, relation] of data.records(MESSAGE_TABLES)) if (relation === 'own') keep(record);
+  const messages: UserExport['messages'][number][] = [];
+  const records: Record<string, ExportedRecord[]> = {};
+  for (const { table, key, value } of writes.values()) {
+    const stored = JSON.parse(value!) as Json;
+    const whole = await readIn(store, table === PAYLOAD_TABLE ? messageFrom(stored) : stored); // oxlint-disable-line no-await-in-loop -- one blob at a time
+    const { id, type, time, data: payload } = whole as unknown as UserExport['messages'][number];
+    if (table === PAYLOAD_TABLE) messages.push({ id, type, time, data: payload });
+    else (records[table] ??= []).push({ key, value: whole });
+  }
+  const entries: Json[] = [];
+  for await (const { header, body, relation } of data.entries()) {
+    const { kind, time } = decodeLedgerHeader(header)!;
+    if (relation === 'own') entries.push({ kind, time, body });
+  }
+  return { messages, records, inputs, entries, ...(await exportStates(store, data)) };
+}
+
+async function exportStates(store: ErasableStore, data: UserData): Promise<Pick<UserExport, 'states' | 'unreached'>> {
+  const [states, unreached]: [ExportedRecord[], string[]] = [[], []];
+  /* oxlint-disable no-await-in-loop -- one at a time */
+  for (const state of await data.states()) {
+    const { owner, parts } = state;
+    if (!(await data.isOwnState(state)))
+      unreached.push(`a state of the agent ${owner.split('/')[0]} is left out, because messages of others have written it too`);
+    else {
+      const { text } = await readState(
+        store.blobs as Blobs,
+        parts.map(({ value }) => JSON.parse(value) as StatePart),
+        `the state of ${owner}`,
+      );
+      states.push({ key: owner, value: JSON.parse(text ?? 'null') as Json });
+    }
+  }
+  /* oxlint-enable no-await-in-loop */
+  return { states, unreached };
+}
+
+/** An outcome has the new state, which may be shared with others. */
+function withoutState(input: object): unknown {
+  const { state: _, outcome, ...others } = input as { readonly state?: unknown; readonly outcome?: { readonly value?: object } };
+  if (outcome === undefined) return others;
+  return { ...others, outcome: outcome.value == null ? outcome : { ...outcome, value: withoutState(outcome.value) } };
+}
+
+/** Follows only Skein's own fields, and stops at a payload, so that a user's text cannot name the blob of somebody else. */
+async function readIn(store: ErasableStore, stored: unknown, isPayload = false): Promise<Json> {
+  const value = stored as Json;
+  if (blobOf(value) !== null) return loadPayload(store.blobs, value, 'a payload of the user');
+  if (isPayload || !isPlainObject(value)) return value;
+  const whole = { ...value } as Record<string, Json>;
+  for (const field of PAYLOAD_FIELDS.filter((name) => Object.hasOwn(whole, name))) {
+    const isOutcome = field === 'value' && 'status' in whole;
+    whole[field] = await readIn(store, whole[field], ['data', 'value', 'result', 'text'].includes(field) && !isOutcome); // oxlint-disable-line no-await-in-loop -- one blob at a time
+  }
+  return whole;
+}

@@ -1,0 +1,80 @@
+/** Erases and exports the users of an embedded fleet that is not running, in its files. Open messages wait for its next start. */
+import { join } from 'node:path';
+import { DEAD_TABLE, HOST_ROOM } from '../../../core/contracts/host.ts';
+import type { RecordWrite } from '../../../core/ports/index.ts';
+import { witnessOf } from '../../../runtime/embedded/places.ts';
+import { sqliteErasable } from '../../../runtime/embedded/store/erasable.ts';
+import { type ClosedStore, withClosedStore } from '../../../runtime/embedded/store/prune-closed.ts';
+import { type ErasureRequest, FLOW_ROOM, PARTS_MAX, STATE_TABLE, USER_TABLE } from '../../flow/core/index.ts';
+import { stateKey } from '../../flow/core/state.ts';
+import { fileBacklog } from '../backlog/file.ts';
+import { FleetMemory, WITHOUT_MODELS } from '../fleet-memory.ts';
+import { partitionDirectory } from '../names.ts';
+import { repeatErasures } from './erase.ts';
+import { type ServedUsers, userMethods } from './methods.ts';
+import { performNodeTask, readErasures } from './node-data.ts';
+import { type PartitionWriter, performTask, storedOutline } from './partition-eraser.ts';
+import type { Holders } from './types.ts';
+
+const RECORD_VERSION = 3;
+
+/** Rejects with the `StoreError` `busy` if the fleet is running. */
+export function withStoppedFleet<T>(home: string, fleet: string, use: (users: ServedUsers) => Promise<T>): Promise<T> {
+  return withHolders(home, fleet, (holders) => use(userMethods(async () => holders, false)));
+}
+
+/** After a restore. Returns what the erasures did not reach. */
+export async function repeatStoppedErasures(home: string, fleet: string): Promise<string[]> {
+  const erasures = readErasures(partitionDirectory(home, fleet, 0));
+  return erasures.length === 0 ? [] : withHolders(home, fleet, (holders) => repeatErasures(holders, erasures, false));
+}
+
+function withHolders<T>(home: string, fleet: string, use: (holders: Holders) => Promise<T>): Promise<T> {
+  const directory = partitionDirectory(home, fleet, 0);
+  const path = join(directory, 'store.db');
+  return withClosedStore(path, { path: witnessOf(home), name: `host/flow/${fleet}` }, async (closed) => {
+    const [store, writer] = [sqliteErasable(path, closed.store), writerOf(closed)];
+    const memory = new FleetMemory(home, fleet, WITHOUT_MODELS);
+    try {
+      return await use({
+        partitions: [{ name: `the fleet ${fleet}`, ask: (task) => performTask(store, writer, task) }],
+        nodes: [
+          { name: `the memory of ${fleet}`, ask: (task) => performNodeTask({ home, directory, memories: [memory] }, task) },
+        ],
+        backlogs: [fileBacklog(home, fleet)],
+        fields: (await storedOutline(store))?.users ?? {},
+        isCluster: false,
+      });
+    } finally {
+      await memory.close();
+    }
+  });
+}
+
+function writerOf({ commit }: ClosedStore): PartitionWriter {
+  const write = (table: string, key: string, value: string | null = null, room = FLOW_ROOM): RecordWrite => ({
+    room,
+    table,
+    key,
+    version: RECORD_VERSION,
+    value,
+  });
+  return {
+    stops: ['retained', 'signal', 'breaker', 'step'],
+    dropLetter: (key) =>
+      commit(
+        [write(DEAD_TABLE, key, null, HOST_ROOM)],
+        [{ kind: 'decision', body: { letter: key, done: 'dropped', by: 'an erasure' } }],
+      ),
+    apply({ records = [], states = [], mark, entry }: ErasureRequest) {
+      const parts = states.flatMap((owner) =>
+        Array.from({ length: PARTS_MAX }, (_, index) => write(STATE_TABLE, stateKey(owner, index))),
+      );
+      const marks = mark === undefined ? [] : [write(USER_TABLE, mark, 'true')];
+      return commit(
+        [...records.map(([table, key]) => write(table, key)), ...parts, ...marks],
+        entry === undefined ? [] : [entry],
+      );
+    },
+  };
+}

@@ -1,0 +1,116 @@
+/** The results of erasing and exporting an end user, and what the parts of a fleet are asked for them. */
+import type { memory } from '../../../core/contracts/index.ts';
+import type { Json } from '../../../core/kernel/index.ts';
+import type { LinkKind } from '../../flow/core/user-index.ts';
+import type { Backlog } from '../backlog/table.ts';
+
+/** The result of `forgetUser`. Everything that the fleet held about the user is erased if `unreached` is empty. */
+export interface UserErasure {
+  /** The number of their messages, with those that these caused and their dead letters. */
+  readonly messages: number;
+  /** The number of stored records that were deleted: results, outputs, streams and states. */
+  readonly records: number;
+  /** The number of inputs and writes that were erased from the journal. */
+  readonly journaled: number;
+  /** The number of ledger entries whose bodies were erased. */
+  readonly entries: number;
+  /** The number of their memories. */
+  readonly memories: number;
+  /** What may still hold their data, and what to do about it. Erasing again reports it for as long as it does. */
+  readonly unreached: readonly string[];
+  /** What no erasure reaches, such as earlier backups. */
+  readonly outOfReach: readonly string[];
+}
+
+/** A record of a user, as it is stored now or was last written. */
+export interface ExportedRecord {
+  /** Its place, such as `<agent>/<message id>`. */
+  readonly key: string;
+  /** Its content, with large payloads read in. */
+  readonly value: Json;
+}
+
+/** The result of `exportUser`. It is JSON. */
+export interface UserExport {
+  /** The id that was asked for. */
+  readonly user: string;
+  /** Their messages, the oldest first. */
+  readonly messages: readonly { readonly id: string; readonly type: string; readonly time: number; readonly data: Json }[];
+  /** The present state of each agent and ordering key that only they have written, under `<agent>/<key>`. */
+  readonly states: readonly ExportedRecord[];
+  /** By kind, such as `step`, `result`, `output`, `chunk` or `dead`: everything else that is or was stored for their messages. */
+  readonly records: Readonly<Record<string, readonly ExportedRecord[]>>;
+  /** The journaled inputs of their messages: requests of handlers, outcomes and signals. */
+  readonly inputs: readonly Json[];
+  /** The ledger entries about their messages, with what was spent and approved. */
+  readonly entries: readonly Json[];
+  /** Their memories. */
+  readonly memories: readonly memory.EngramRecord[];
+  /** Their messages that were sent while the fleet was down, and that it has not taken. */
+  readonly queued: readonly Json[];
+  /** What could not be read, or is left out because it holds data of others too. */
+  readonly unreached: readonly string[];
+}
+
+/** Erases and exports end users. */
+export interface UserMethods {
+  /**
+   * Erases an end user: cancels their open messages, and removes their memories, messages, steps, state, streams, outputs and dead
+   * letters, also from the history. The ledger still verifies. It can be repeated, and a crash does not lose it.
+   *
+   * @example
+   * const { unreached } = await app.forgetUser('auth0|123');
+   */
+  forgetUser(user: string): Promise<UserErasure>;
+  /** Everything that the fleet holds about an end user. */
+  exportUser(user: string): Promise<UserExport>;
+}
+
+/** What the partitions' indexes say about a user. */
+export type Links = Readonly<Record<LinkKind, readonly string[]>>;
+
+export interface Subject extends Links {
+  /** The user's hash. */
+  readonly user: string;
+  /** When the erasure began. */
+  readonly at: number;
+}
+
+export type PartitionTask =
+  | { readonly do: 'links'; readonly user: string }
+  /** Those that are complete. */
+  | { readonly do: 'erasures' }
+  | { readonly do: 'stop' | 'erase' | 'export'; readonly subject: Subject }
+  | {
+      readonly do: 'finish';
+      readonly subject: Subject;
+      readonly blobs: readonly string[];
+      /** `left`: something that cannot be erased has to be reported again. `open`: the erasure has to be repeated. */
+      readonly outcome: 'erased' | 'left' | 'open';
+      readonly by: string;
+    };
+
+export type NodeTask =
+  | { readonly do: 'note'; readonly erasure: ErasureNote }
+  | { readonly do: 'erase'; readonly subject: Subject }
+  | { readonly do: 'export'; readonly user: string };
+
+/** An erasure as a state directory remembers it. */
+export type ErasureNote = Pick<Subject, 'user' | 'at'>;
+
+/** A partition or a node. */
+export interface Holder<Task> {
+  /** For people. */
+  readonly name: string;
+  ask(task: Task): Promise<unknown>;
+}
+
+/** Everything that holds a fleet's data. */
+export interface Holders {
+  readonly partitions: readonly Holder<PartitionTask>[];
+  readonly nodes: readonly Holder<NodeTask>[];
+  readonly backlogs: readonly Backlog[];
+  /** By contract type: the field that names the user. */
+  readonly fields: Readonly<Record<string, string>>;
+  readonly isCluster: boolean;
+}

@@ -1,0 +1,168 @@
+/** Finds a user's data in one partition. It reads every record and all history, because only that misses no copy. */
+import type { Json } from '../../../core/kernel/index.ts';
+import type { RecordWrite, StoredWrite, TableName } from '../../../core/ports/index.ts';
+import {
+  FLOW_ROOM,
+  hashOfOwner,
+  isKeyedByUser,
+  STATE_TABLE,
+  USER_TABLE,
+  userIn,
+  userPrefix,
+  withUser,
+  writersPrefix,
+} from '../../flow/core/index.ts';
+import { bufferOf } from '../../../runtime/embedded/crypto/stream-key.ts';
+import { type Content, contentsOf } from '../../../runtime/embedded/store/journal-parts.ts';
+import type { Envelope } from '../../../core/protocol/index.ts';
+import { userHash } from '../../../core/protocol/user-key.ts';
+import type { ErasableStore } from '../../../runtime/embedded/store/erasable.ts';
+import type { JournalRow } from '../../../runtime/embedded/store/journal-rows.ts';
+import { unpackWrites } from '../../../runtime/embedded/store/packing.ts';
+import type { LinkKind } from '../../flow/core/user-index.ts';
+import { envelopeOf, idsOfContent, idsOfEntry, mentionTest } from './ownership.ts';
+import type { Links, Subject } from './types.ts';
+
+const PAGE = 1000;
+/** How a write to a state starts among packed writes. */
+const STATE_WRITE = FLOW_ROOM + STATE_TABLE;
+
+/** `cause`: of a message that caused one of theirs, and so has held their data. */
+export type Relation = 'own' | 'cause';
+
+export interface FoundState {
+  readonly owner: string;
+  readonly parts: readonly StoredWrite[];
+}
+
+export async function* recordsOf(store: ErasableStore, [room, table]: TableName, prefix = ''): AsyncGenerator<StoredWrite> {
+  for (let position = {}; ;) {
+    const page = await store.records({ room, table, prefix, limit: PAGE, ...position }); // oxlint-disable-line no-await-in-loop -- page by page
+    yield* page;
+    if (page.length < PAGE) return;
+    position = { after: page.at(-1)!.key };
+  }
+}
+
+export async function readLinks(store: ErasableStore, user: string): Promise<Links> {
+  const links: Record<LinkKind, string[]> = { message: [], cause: [], state: [], agent: [] };
+  for await (const { key } of recordsOf(store, [FLOW_ROOM, USER_TABLE], userPrefix(user))) {
+    const [, , kind, name] = key.split('/');
+    links[kind as LinkKind].push(name!);
+  }
+  return links;
+}
+
+export class UserData {
+  /** It grows by the envelopes that name the user and never became a message. */
+  readonly ids: Set<string>;
+  readonly #store: ErasableStore;
+  readonly #subject: Subject;
+  readonly #fields: Readonly<Record<string, string>>;
+  readonly #causes: ReadonlySet<string>;
+  readonly #states: ReadonlySet<string>;
+  /** By owner. */
+  readonly #isLinked = new Map<string, boolean>();
+  readonly #mentioned: Set<string>;
+
+  /** `fields`: by contract type, the field that names the user. */
+  constructor(store: ErasableStore, subject: Subject, fields: Readonly<Record<string, string>>) {
+    [this.#store, this.#subject, this.#fields] = [store, subject, fields];
+    this.ids = new Set(subject.message);
+    this.#causes = new Set(subject.cause);
+    this.#states = new Set(subject.state);
+    this.#mentioned = new Set([...subject.message, ...subject.cause]);
+  }
+
+  async *records(tables: readonly TableName[]): AsyncGenerator<readonly [StoredWrite, Relation]> {
+    for (const table of tables)
+      for await (const write of recordsOf(this.#store, table)) {
+        const relation = this.relationOf({ write, index: 0 });
+        if (relation !== null) yield [write, relation];
+      }
+  }
+
+  async states(): Promise<FoundState[]> {
+    const found = new Map<string, StoredWrite[]>();
+    for await (const part of this.#states.size === 0 ? [] : recordsOf(this.#store, [FLOW_ROOM, STATE_TABLE]))
+      if (this.#isState(part)) found.set(ownerOf(part), [...(found.get(ownerOf(part)) ?? []), part]);
+    return Array.from(found, ([owner, parts]) => ({ owner, parts }));
+  }
+
+  /** Whether messages of other users, or of none, have written a state too. */
+  async isShared(ownerHash: string): Promise<boolean> {
+    const writers = await this.#store.records({ room: FLOW_ROOM, table: USER_TABLE, prefix: writersPrefix(ownerHash), limit: 2 });
+    return writers.some(({ key }) => !key.endsWith(this.#subject.user));
+  }
+
+  async isOwnState({ owner }: FoundState): Promise<boolean> {
+    return isKeyedByUser(owner, this.#subject.user) || !(await this.isShared(hashOfOwner(owner)));
+  }
+
+  /** The rows of the journal that hold something of the user. */
+  async *rows(): AsyncGenerator<JournalRow> {
+    const { cipher } = this.#store;
+    const mentions = mentionTest(this.#mentioned, [this.#subject.user]);
+    const hasState = (row: JournalRow): boolean =>
+      this.#states.size > 0 &&
+      bufferOf(row.writes).includes(STATE_WRITE) &&
+      unpackWrites(row.writes).some((write) => this.#isState(write));
+    for await (const page of this.#store.journal())
+      for (const row of page) {
+        // The ids in encrypted values cannot be seen.
+        const mayMatch = cipher !== null || mentions(bufferOf(row.inputs)) || mentions(bufferOf(row.writes)) || hasState(row);
+        if (mayMatch && contentsOf(row, cipher).filter((content) => this.relationOf(content) !== null).length > 0) yield row;
+      }
+  }
+
+  /** Call it after `rows`. Of a cause, only the entries that quote an error or a result. */
+  async *entries(): AsyncGenerator<{
+    readonly index: number;
+    readonly header: Uint8Array;
+    readonly body: Json;
+    readonly relation: Relation;
+  }> {
+    for await (const page of this.#store.entries(mentionTest(this.#mentioned)))
+      for (const { index, header, body: bytes } of page) {
+        const body = Object(JSON.parse(bufferOf(bytes!).toString())) as Readonly<Record<string, Json>>;
+        const relation = this.#relationTo(idsOfEntry(body));
+        if (relation === 'own' || (relation === 'cause' && ('detail' in body || 'results' in body)))
+          yield { index, header, body, relation };
+      }
+  }
+
+  relationOf(content: Content): Relation | null {
+    if ('write' in content && this.#isState(content.write)) return 'own';
+    // A request to delete a state has its key.
+    if ('element' in content && content.element['user'] === this.#subject.user && 'states' in content.element) return 'own';
+    const envelope = envelopeOf(content);
+    if (envelope !== null && !this.ids.has(envelope.id) && this.#names(envelope))
+      for (const set of [this.ids, this.#mentioned]) set.add(envelope.id);
+    return this.#relationTo(idsOfContent(content));
+  }
+
+  #relationTo(ids: readonly string[]): Relation | null {
+    return ids.some((id) => this.ids.has(id)) ? 'own' : ids.some((id) => this.#causes.has(id)) ? 'cause' : null;
+  }
+
+  #names(envelope: Envelope): boolean {
+    const { type, data, correlation, time } = envelope;
+    const field = this.#fields[type];
+    const { user } = withUser(
+      { data: data as Json, correlation, ...userIn(envelope) },
+      field === undefined ? {} : { user: field },
+    );
+    return user !== undefined && time <= this.#subject.at && userHash(user) === this.#subject.user;
+  }
+
+  #isState(write: RecordWrite): boolean {
+    if (write.table !== STATE_TABLE || write.room !== FLOW_ROOM || this.#states.size === 0) return false;
+    const owner = ownerOf(write);
+    if (!this.#isLinked.has(owner)) this.#isLinked.set(owner, this.#states.has(hashOfOwner(owner)));
+    return this.#isLinked.get(owner)!;
+  }
+}
+
+function ownerOf({ key }: RecordWrite): string {
+  return key.slice(0, key.lastIndexOf('\n'));
+}

@@ -1,0 +1,73 @@
+/** The actor's part in erasing a user. The eraser finds the records, and the actor removes them together with what it holds in memory. */
+import type { ColdEffects, Context, RecordsInput } from '../../../core/ports/index.ts';
+import { userHash, userKey } from '../../../core/protocol/user-key.ts';
+import { BREAKER_TABLE, type BreakerStatus } from './breaker.ts';
+import type { ErasureRequest } from './erasure-request.ts';
+import { ITEM_TABLE } from './items.ts';
+import { RETAINED_TABLE } from './retained.ts';
+import { PARTS_MAX, STATE_TABLE, stateKey, stateOwner } from './state.ts';
+import { hashOfOwner, USER_TABLE, writersPrefix } from './user-index.ts';
+import { SIGNAL_TABLE } from './waits.ts';
+import type { Workload } from './workload.ts';
+
+export const ERASURE_READ = '#erasure ';
+
+/** Whether the ordering key of a state is the id of this user. */
+export function isKeyedByUser(owner: string, user: string): boolean {
+  const lane = owner.slice(owner.indexOf('/') + 1);
+  return userHash(userKey(lane.startsWith('"') ? (JSON.parse(lane) as string) : lane)) === user;
+}
+
+export class Erasure {
+  readonly #work: Workload;
+  readonly #breakers: Map<string, BreakerStatus>;
+  /** By the key of the read of its writers, which is journaled and so must not name the state. */
+  readonly #states = new Map<string, { readonly owner: string; readonly user: string }>();
+  #reads = 0;
+
+  constructor(work: Workload, breakers: Map<string, BreakerStatus>) {
+    this.#work = work;
+    this.#breakers = breakers;
+  }
+
+  handle({ user, records = [], states = [], mark, entry }: ErasureRequest, context: Context, out: ColdEffects): void {
+    for (const [table, key] of records) this.#remove(table, key, context, out);
+    for (const owner of states) {
+      const key = ERASURE_READ + (this.#reads += 1);
+      this.#states.set(key, { owner, user });
+      out.read(key, { table: USER_TABLE, prefix: writersPrefix(hashOfOwner(owner)), limit: 2 });
+    }
+    if (mark !== undefined) out.put(USER_TABLE, mark, true);
+    if (entry !== undefined) out.audit(entry);
+  }
+
+  /** The answer reflects every write so far, so no other user's message can come between the check and the deletion. */
+  read({ key, records }: RecordsInput, out: ColdEffects): void {
+    const { owner, user } = this.#states.get(key)!;
+    this.#states.delete(key);
+    const isOwn = isKeyedByUser(owner, user) || records.every((writer) => writer.key.endsWith(user));
+    if (!isOwn || this.#isInUse(owner)) return;
+    for (let index = 0; index < PARTS_MAX; index++) out.put(STATE_TABLE, stateKey(owner, index), null);
+  }
+
+  #remove(table: string, key: string, context: Context, out: ColdEffects): void {
+    const { items, cancellation, recovery, waits } = this.#work;
+    const [item, breaker] = [items.get(key), this.#breakers.get(key)];
+    if (table === ITEM_TABLE) cancellation.cancel(item === undefined ? [] : [item], context, out);
+    else if (table === RETAINED_TABLE) recovery.discard(key, context.now, out);
+    else if (table === SIGNAL_TABLE) waits.takeAll(key.slice(0, key.indexOf('/')), out);
+    else if (table !== BREAKER_TABLE) out.put(table, key, null);
+    else if (breaker !== undefined) {
+      const status = { ...breaker, error: 'the error was erased with its user' };
+      this.#breakers.set(key, status);
+      out.put(table, key, status);
+    }
+  }
+
+  #isInUse(owner: string): boolean {
+    const agent = owner.slice(0, owner.indexOf('/'));
+    const [line, lane] = [this.#work.lines.get(agent), owner.slice(agent.length + 1)];
+    if (!lane.startsWith('#')) return line?.first(lane) !== undefined;
+    return line?.lanes().some((one) => stateOwner(agent, one).owner === owner) === true;
+  }
+}

@@ -1,0 +1,51 @@
+/**
+ * The budget of one key of an agent. The partition that owns the key keeps its account, and gives each run an allowance with its
+ * permit. A step starts only within that allowance, so the limit needs no further round trip in a cluster.
+ */
+import type { Millis } from '../../../core/kernel/index.ts';
+import { type Amount, amountOf, sum, ZERO } from './budgets.ts';
+import type { Budget } from './plan.ts';
+
+/** By group: its `KeyAccount`. */
+export const KEY_BUDGET_TABLE = 'key-budget';
+
+/** Stands for no limit, because records hold only finite numbers. */
+const UNLIMITED = Number.MAX_SAFE_INTEGER;
+const LEAST: Amount = { tokens: 1, nanoUsd: 1 };
+
+export interface KeyAccount {
+  readonly used: Amount;
+  /** The time of the last spending. */
+  readonly at: Millis;
+}
+
+/** When the account starts again at zero. */
+export function renewsAt({ at }: KeyAccount, { perMs }: Budget): Millis {
+  return perMs === undefined ? Infinity : at - (at % perMs) + perMs;
+}
+
+/** A run's share of what neither was used nor is `held` by other runs, and at least `wanted`. Null if that does not fit. */
+export function allowanceOf(
+  budget: Budget,
+  used: Amount,
+  held: readonly Amount[],
+  slots: number,
+  wanted: Amount = ZERO,
+): Amount | null {
+  const [limit, taken] = [amountOf(budget), held.reduce(sum, used)];
+  const share = (field: keyof Amount, isLimited: boolean): number => {
+    const [left, needed] = [limit[field] - taken[field], Math.max(1, wanted[field])];
+    return isLimited ? (left < needed ? 0 : Math.max(needed, Math.floor(left / slots))) : UNLIMITED;
+  };
+  const allowance = { tokens: share('tokens', budget.tokens !== undefined), nanoUsd: share('nanoUsd', budget.usd !== undefined) };
+  return covers(allowance, LEAST) ? allowance : null;
+}
+
+/** Whether something is left of an allowance, and at least `wanted`. */
+export function covers(allowance: Amount, wanted: Amount): boolean {
+  return allowance.tokens >= Math.max(1, wanted.tokens) && allowance.nanoUsd >= Math.max(1, wanted.nanoUsd);
+}
+
+export function minus(amount: Amount, spent: Amount): Amount {
+  return { tokens: Math.max(0, amount.tokens - spent.tokens), nanoUsd: Math.max(0, amount.nanoUsd - spent.nanoUsd) };
+}

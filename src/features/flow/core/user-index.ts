@@ -1,0 +1,47 @@
+/**
+ * What belongs to each end user, as cold records that hold only ids and hashes. An export or an erasure starts from them.
+ *
+ *   user/<hash>/message/<id>     a message of the user
+ *   user/<hash>/cause/<id>       a message of somebody else, or of nobody, that caused one
+ *   user/<hash>/state/<owner>    a state that one of their messages wrote, by the hash of its owner
+ *   user/<hash>/agent/<name>     an agent that takes their data out of the fleet
+ *   writer/<owner>/<hash or ->   who has written a state
+ *   erasure/<time>-<hash>        an erasure that is complete
+ */
+import { sha256Hex } from '../../../core/kernel/index.ts';
+import type { Effects } from '../../../core/ports/index.ts';
+import { userHash } from '../../../core/protocol/user-key.ts';
+import type { FlowMessage } from './speech.ts';
+
+export const USER_TABLE = 'user';
+
+export type LinkKind = 'message' | 'cause' | 'state' | 'agent';
+
+export function userPrefix(hash: string): string {
+  return `user/${hash}/`;
+}
+
+export function writersPrefix(ownerHash: string): string {
+  return `writer/${ownerHash}/`;
+}
+
+export function hashOfOwner(owner: string): string {
+  return sha256Hex(owner).slice(0, 40);
+}
+
+export function link(user: string, kind: LinkKind, name: string, out: Effects): void {
+  out.put(USER_TABLE, `${userPrefix(userHash(user))}${kind}/${name}`, true);
+}
+
+/** `given` is the message before its contract has named its user. */
+export function linkMessage(given: FlowMessage, { id, user, causation, correlation }: FlowMessage, out: Effects): void {
+  if (user === undefined) return;
+  link(user, 'message', id, out);
+  if (given.user !== user && causation !== null) for (const cause of [causation, correlation]) link(user, 'cause', cause, out);
+}
+
+export function linkState(owner: string, user: string | undefined, out: Effects): void {
+  const hash = hashOfOwner(owner);
+  out.put(USER_TABLE, writersPrefix(hash) + (user === undefined ? '-' : userHash(user)), true);
+  if (user !== undefined) link(user, 'state', hash, out);
+}

@@ -1,0 +1,103 @@
+/** Embedding and reranking models on this machine. One child process runs them all. It starts on first use, and ends when it is idle. */
+import { type ChildProcess, fork } from 'node:child_process';
+import { existsSync } from 'node:fs';
+import { dirname, extname, join, resolve } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { messageOf } from '../../../../core/kernel/index.ts';
+import { cacheHome } from '../../../../runtime/embedded/places.ts';
+import { type Rerank, RERANK_MS } from '../recall/rerank.ts';
+import { EmbeddingError, type Provider } from '../vectors/providers.ts';
+
+/** Both have 23 million parameters and the Apache licence, and answer within a second on two cores. */
+const DEFAULT_MODELS = { embed: 'Xenova/all-MiniLM-L6-v2', rerank: 'Xenova/ms-marco-MiniLM-L-6-v2' } as const;
+const IDLE_MS = 600_000;
+
+export interface ModelRequest {
+  readonly id: number;
+  readonly task: keyof typeof DEFAULT_MODELS;
+  /** A name on the model hub, or an absolute path. */
+  readonly model: string;
+  readonly cache: string;
+  readonly texts: readonly string[];
+  readonly query?: string;
+  /** The caller stops waiting at this time, so that later work would only delay other requests. */
+  readonly until?: number;
+}
+
+export type ModelAnswer = { readonly id: number } & ({ readonly rows: number[][] } | { readonly error: string });
+
+let current: ModelProcess | null = null;
+
+export function localProvider(given: true | string): Provider {
+  const model = modelOf('embed', given);
+  const label = `the local model ${model}`;
+  return {
+    model,
+    label,
+    batchMax: undefined,
+    embed: (texts) =>
+      ask({ task: 'embed', model, texts }).catch((error: unknown) => {
+        throw new EmbeddingError('unavailable', `${label} failed: ${messageOf(error)}`);
+      }),
+  };
+}
+
+export function localReranker(given: true | string): Rerank {
+  const model = modelOf('rerank', given);
+  return async (query, texts) =>
+    (await ask({ task: 'rerank', model, texts, query, until: Date.now() + RERANK_MS })).map((logits) => logits.at(-1)!);
+}
+
+/** A mistyped path must not be sent to the hub as a name. */
+function modelOf(task: ModelRequest['task'], given: true | string): string {
+  if (given === true) return DEFAULT_MODELS[task];
+  return /^\w[\w.-]*\/\w[\w.-]*$/.test(given) && !existsSync(dirname(given)) ? given : resolve(given);
+}
+
+function ask(request: Omit<ModelRequest, 'id' | 'cache'>): Promise<number[][]> {
+  if (current?.isUsable !== true) current = new ModelProcess();
+  return current.ask({ ...request, cache: join(cacheHome(), 'models') });
+}
+
+class ModelProcess {
+  isUsable = true;
+  readonly #child: ChildProcess;
+  readonly #waiting = new Map<number, PromiseWithResolvers<number[][]>>();
+  readonly #idle = setTimeout(() => this.#waiting.size === 0 && this.#end('it was idle'), IDLE_MS).unref();
+  #asked = 0;
+
+  constructor() {
+    const own = fileURLToPath(import.meta.url);
+    this.#child = fork(join(dirname(own), `model-process${extname(own)}`), {
+      execArgv: [],
+      stdio: ['ignore', 'ignore', 'ignore', 'ipc'],
+    });
+    this.#child.on('message', (answer: ModelAnswer) => {
+      const asked = this.#waiting.get(answer.id);
+      this.#waiting.delete(answer.id);
+      this.#idle.refresh();
+      if ('rows' in answer) asked?.resolve(answer.rows);
+      else asked?.reject(new Error(answer.error));
+    });
+    this.#child.on('error', (error) => this.#end(error.message));
+    this.#child.on('exit', (code, signal) => this.#end(`its process ended with ${signal ?? code}`));
+    // Every caller waits under a timer, which keeps the program running.
+    this.#child.unref();
+    this.#child.channel?.unref();
+  }
+
+  ask(request: Omit<ModelRequest, 'id'>): Promise<number[][]> {
+    const [id, answer] = [++this.#asked, Promise.withResolvers<number[][]>()];
+    this.#waiting.set(id, answer);
+    this.#child.send({ id, ...request });
+    return answer.promise;
+  }
+
+  #end(reason: string): void {
+    this.isUsable = false;
+    clearTimeout(this.#idle);
+    this.#child.kill('SIGKILL');
+    for (const { reject } of this.#waiting.values()) reject(new Error(reason));
+    this.#waiting.clear();
+  }
+}

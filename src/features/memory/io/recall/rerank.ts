@@ -1,0 +1,52 @@
+/** Orders the best results again, by a model that reads the query together with each text. */
+import { messageOf } from '../../../../core/kernel/index.ts';
+import { clipped, type Explained } from './explain.ts';
+
+export const RERANKED = 30;
+export const RERANK_MS = 9000; // with the longest wait for embeddings, below the 30 s of a recall
+const QUERY_CHARS_MAX = 1000;
+const TEXT_CHARS_MAX = 2000;
+/** The first order still counts, because it knows what the model does not see: neighbours, authors and dates. */
+const [RANK_OFFSET, FIRST_WEIGHT] = [5, 1];
+const WARNING_EVERY_MS = 600_000;
+
+/** Returns one score for each text. The higher it is, the better the text answers the query. */
+export type Rerank = (query: string, texts: readonly string[]) => Promise<readonly number[]>;
+
+export interface Ranked {
+  readonly results: readonly Explained[];
+  readonly gaps: readonly string[];
+}
+
+let warnedAt = -Infinity;
+
+/** Never rejects: a failure keeps the order, and is a gap. */
+export async function reranked(rerank: Rerank, query: string, { results, gaps }: Ranked): Promise<Ranked> {
+  const best = results.slice(0, RERANKED);
+  if (best.length < 2) return { results, gaps };
+  const late = Promise.withResolvers<never>();
+  const timer = setTimeout(() => late.reject(new Error(`no answer within ${RERANK_MS} ms`)), RERANK_MS);
+  try {
+    const texts = best.map(({ engram }) => clipped(engram.text, TEXT_CHARS_MAX));
+    const scores = await Promise.race([rerank(clipped(query, QUERY_CHARS_MAX), texts), late.promise]);
+    if (scores?.length !== best.length || !scores.every(Number.isFinite))
+      throw new Error('it did not return one number for each text');
+    const byModel = [...best.keys()].toSorted((a, b) => scores[b]! - scores[a]!);
+    const fused = byModel.map((first, rank) => ({
+      first,
+      score: 1 / (RANK_OFFSET + rank) + FIRST_WEIGHT / (RANK_OFFSET + first),
+    }));
+    const ordered = fused.toSorted((a, b) => b.score - a.score).map(({ first }) => best[first]!);
+    return { results: [...ordered, ...results.slice(RERANKED)], gaps };
+  } catch (error) {
+    const gap = `the reranker failed, so the results keep their first order: ${clipped(messageOf(error), 300)}`;
+    // `ctx.recall` does not show gaps.
+    if (performance.now() - warnedAt >= WARNING_EVERY_MS) {
+      warnedAt = performance.now();
+      process.emitWarning(gap, 'SkeinWarning');
+    }
+    return { results, gaps: [gap, ...gaps] };
+  } finally {
+    clearTimeout(timer);
+  }
+}

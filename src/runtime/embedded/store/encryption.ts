@@ -1,0 +1,152 @@
+/**
+ * Encryption at rest of an embedded fleet. `store.key` beside the store holds its data key, wrapped by a master key. Every reader finds
+ * that file by the path of the store, and sees plain text through temporary views that have the names of the tables. Writers seal what
+ * they store, and name the tables as `main.record`. What was stored before the key existed is read as it is.
+ */
+import { createHmac, randomBytes } from 'node:crypto';
+import { existsSync, mkdirSync, readFileSync } from 'node:fs';
+import { basename, dirname, join } from 'node:path';
+import type { DatabaseSync } from 'node:sqlite';
+import { SkeinError } from '../../../core/kernel/index.ts';
+import { NewerStoreError, StoreError } from '../../../core/ports/store.ts';
+import { syncPathSync, writeAtomicSync } from '../atomic-file.ts';
+import { localMasterKey } from '../crypto/master-key.ts';
+import { bufferOf, StreamKey } from '../crypto/stream-key.ts';
+
+export const KEY_FILE = 'store.key';
+const FORMAT = 1;
+const TEXT_MARK = 'sealed.3.';
+const BYTES_MARK = Buffer.of(0xff, 0x53, 0x4b, 0x31); // neither UTF-8 nor Zstandard starts like this
+const VIEWS = `
+  CREATE TEMP VIEW record AS SELECT realm, host, room, "table", key, version, unsealed(value) AS value FROM main.record;
+  CREATE TEMP VIEW journal AS
+    SELECT realm, host, incarnation, sequence, class, unsealed(inputs) AS inputs, unsealed(writes) AS writes FROM main.journal;
+  CREATE TEMP VIEW segment AS
+    SELECT realm, host, first, count, leaves, nodes, headers, body_hashes, ends, unsealed(bodies) AS bodies FROM main.segment`;
+
+interface KeyFile {
+  readonly format: number;
+  /** Where the master key was last. It holds no secret. */
+  readonly source: string;
+  readonly wrapped: string;
+}
+
+/** By the wrapped key. */
+const opened = new Map<string, DataKey>();
+const ofDatabase = new WeakMap<DatabaseSync, DataKey>();
+
+export class DataKey {
+  readonly #bytes: Uint8Array;
+  readonly #key: StreamKey;
+
+  constructor(bytes: Uint8Array) {
+    this.#bytes = bytes;
+    this.#key = new StreamKey(bytes);
+  }
+
+  /** A secret for another part of the fleet. */
+  derive(purpose: string): string {
+    return createHmac('sha256', this.#bytes).update(purpose).digest('hex');
+  }
+
+  seal(plain: Uint8Array): Buffer {
+    return Buffer.concat([BYTES_MARK, this.#key.seal(plain, BYTES_MARK)]);
+  }
+
+  sealText(plain: Uint8Array | string): string {
+    return TEXT_MARK + this.seal(typeof plain === 'string' ? Buffer.from(plain) : plain).toString('base64');
+  }
+
+  /** What was changed stays as it is, and so matches no hash. */
+  open(stored: Uint8Array): Buffer {
+    const bytes = bufferOf(stored);
+    const isSealed = BYTES_MARK.equals(bytes.subarray(0, BYTES_MARK.length));
+    return (isSealed ? this.#key.open(bytes.subarray(BYTES_MARK.length), BYTES_MARK)?.plain : null) ?? bytes;
+  }
+
+  openText(stored: string): string {
+    return stored.startsWith(TEXT_MARK) ? this.open(Buffer.from(stored.slice(TEXT_MARK.length), 'base64')).toString() : stored;
+  }
+}
+
+export function isEncrypted(directory: string): boolean {
+  return existsSync(join(directory, KEY_FILE));
+}
+
+/** Gives a host's directory a data key unless it has one. Throws `SkeinError` if the master key is missing or wrong. */
+export function encryptDirectory(directory: string, source: string): void {
+  const [path, master] = [join(directory, KEY_FILE), localMasterKey(source)];
+  const known = readKeyFile(directory);
+  if (known !== null && master.unwrap(known.wrapped) === null)
+    throw new SkeinError(
+      'key-wrong',
+      `the master key ${source} is wrong: ${directory} is encrypted under another, last given as ${known.source}`,
+    );
+  if (known?.source === source) return;
+  const file: KeyFile = { format: FORMAT, source, wrapped: known?.wrapped ?? master.wrap(randomBytes(32)) };
+  mkdirSync(directory, { recursive: true, mode: 0o700 });
+  writeAtomicSync(path, JSON.stringify(file), { flush: true, mode: 0o600 });
+  syncPathSync(directory);
+}
+
+/** The key of a host's directory, or null if that is not encrypted. Throws `StoreError` if no master key fits. */
+export function dataKeyOf(directory: string): DataKey | null {
+  const file = readKeyFile(directory);
+  if (file === null) return null;
+  const known = opened.get(file.wrapped);
+  if (known !== undefined) return known;
+  for (const source of [file.source, process.env['SKEIN_KEY_SOURCE'] ?? 'env:SKEIN_ENCRYPTION_KEY'])
+    try {
+      const bytes = localMasterKey(source).unwrap(file.wrapped);
+      if (bytes !== null) return opened.set(file.wrapped, new DataKey(bytes)).get(file.wrapped)!;
+    } catch (error) {
+      if (!(error instanceof SkeinError)) throw error;
+    }
+  const what = `${directory} is encrypted under the master key ${file.source}, which is missing or wrong`;
+  throw new StoreError('failed', `${what}: set SKEIN_KEY_SOURCE or SKEIN_ENCRYPTION_KEY`);
+}
+
+/** Lets a connection to the store at `path` read plain text. Its tables must exist. Other databases are left alone. */
+export function decryptReads(database: DatabaseSync, path: string): void {
+  const key = basename(path) === 'store.db' ? dataKeyOf(dirname(path)) : null;
+  if (key === null) return;
+  ofDatabase.set(database, key);
+  database.function('unsealed', { deterministic: true }, (stored) =>
+    typeof stored === 'string'
+      ? key.openText(stored)
+      : (stored as Uint8Array).length === 0
+        ? stored
+        : key.open(stored as Uint8Array),
+  );
+  database.exec(VIEWS);
+}
+
+/** The form in which this connection stores bytes. */
+export function sealedFor(database: DatabaseSync, plain: Uint8Array): Uint8Array {
+  return ofDatabase.get(database)?.seal(plain) ?? plain;
+}
+
+/** The same for a column of text. */
+export function sealedTextFor<T extends Uint8Array | string>(database: DatabaseSync, plain: T): T | string {
+  return ofDatabase.get(database)?.sealText(plain) ?? plain;
+}
+
+export function openedFor(database: DatabaseSync, stored: Uint8Array): Uint8Array {
+  return ofDatabase.get(database)?.open(stored) ?? stored;
+}
+
+function readKeyFile(directory: string): KeyFile | null {
+  if (!isEncrypted(directory)) return null;
+  const path = join(directory, KEY_FILE);
+  let file: Partial<KeyFile> | null = null;
+  try {
+    file = JSON.parse(readFileSync(path, 'utf8')) as Partial<KeyFile> | null;
+  } catch {
+    // reported below
+  }
+  if ((file?.format ?? 0) > FORMAT)
+    throw new NewerStoreError(`${path} has format ${file!.format}, this version reads ${FORMAT}: use a newer Skein`);
+  if (typeof file?.source !== 'string' || typeof file.wrapped !== 'string')
+    throw new StoreError('corrupt', `the key file ${path} cannot be read: restore it from a backup`);
+  return file as KeyFile;
+}

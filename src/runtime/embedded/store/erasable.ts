@@ -1,0 +1,147 @@
+/** What erasing or exporting a user needs of a store, and its form for SQLite. Reads go page by page, so a running host goes on. */
+import { existsSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { DatabaseSync } from 'node:sqlite';
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import type { LedgerEntry, StoredWrite, StoreQuery } from '../../../core/ports/index.ts';
+import { type Blobs, fileBlobs } from '../blobs.ts';
+import type { StoreCipher } from '../crypto/store-cipher.ts';
+import { transaction } from '../transaction.ts';
+import { type HostRow, storeError } from './database.ts';
+import { decryptReads, sealedFor, sealedTextFor } from './encryption.ts';
+import { bufferOf } from './history-blocks.ts';
+import { type Cursor, onPruneThread, rowsAfter } from './history.ts';
+import { type ErasedParts, withoutParts } from './journal-parts.ts';
+import {
+  comparePositions,
+  type JournalRow,
+  packJournalBlock,
+  type Position,
+  readJournalBlock,
+  recentRows,
+  START,
+} from './journal-rows.ts';
+import { queryStore, withSnapshot } from './reading.ts';
+import { LIVE_BLOB_AGE_MS_MIN } from './retention.ts';
+import { entriesOf, ownBytes, Segments } from './segment.ts';
+import type { SqliteStore } from './sqlite-store.ts';
+
+const BUSY_MS = 30_000;
+const ENTRIES_PER_PAGE = 20_000;
+const ALL_TIME = { from: 0, to: Number.MAX_SAFE_INTEGER };
+
+export interface ErasableStore {
+  /** Decrypts the writes of journal rows. Everything else that is read is plain text. */
+  readonly cipher: StoreCipher | null;
+  readonly blobs: Pick<Blobs, 'get'>;
+  records(query: StoreQuery): Promise<readonly StoredWrite[]>;
+  /** All rows in order. */
+  journal(): AsyncIterable<readonly JournalRow[]>;
+  /** The ledger entries whose bodies `mayMatch`, which may be asked about several bodies at once. */
+  entries(mayMatch: (bodies: Buffer) => boolean): AsyncIterable<readonly Pick<LedgerEntry, 'index' | 'header' | 'body'>[]>;
+  /** Call it after `journal`, once the ledger records these parts. It can be repeated. */
+  eraseParts(parts: ErasedParts): Promise<void>;
+  /** Deletes those of these blobs that nothing refers to and that were not stored again since then, and abandoned ones. */
+  sweepBlobs(erased: readonly string[], since: number): Promise<void>;
+  /** Resolves when no file of the store holds what was deleted. */
+  scrub(): Promise<void>;
+}
+
+/** `store` has the file at `path` open. */
+export function sqliteErasable(path: string, store: Pick<SqliteStore, 'scrub' | 'openedAt'>): ErasableStore {
+  /** By group of blocks: its last row. */
+  const ends = new Map<number, Position>();
+  return {
+    cipher: null,
+    blobs: fileBlobs(join(dirname(path), 'blobs')),
+    records: (query) => nextTurn().then(() => queryStore(path, [query])[0]!),
+    async *journal() {
+      for (let cursor: Cursor | null = { ...START, group: 0 }; cursor !== null; await nextTurn()) {
+        const after: Cursor = cursor;
+        const { rows, next } = withSnapshot(path, (database) => rowsAfter(database, ALL_TIME, after));
+        if (next !== null && next.group > after.group) ends.set(next.group, next);
+        cursor = next;
+        yield rows;
+      }
+    },
+    async *entries(mayMatch) {
+      for (let from: number | null = 0; from !== null; await nextTurn()) {
+        const start: number = from;
+        const { found, next } = withSnapshot(path, (database) => entriesFrom(database, start, mayMatch));
+        from = next;
+        yield found;
+      }
+    },
+    async eraseParts(parts) {
+      const database = new DatabaseSync(path, { timeout: BUSY_MS });
+      try {
+        database.exec('PRAGMA synchronous = FULL; PRAGMA wal_autocheckpoint = 0');
+        decryptReads(database, path);
+        await rewriteJournal(database, parts, ends);
+      } catch (error) {
+        throw storeError(path, error);
+      } finally {
+        database.close();
+      }
+    },
+    async sweepBlobs(names, since) {
+      // Nothing will refer to a blob that an earlier process stored and did not commit.
+      const before = Math.max(store.openedAt, Date.now() - LIVE_BLOB_AGE_MS_MIN);
+      if (existsSync(join(dirname(path), 'blobs')))
+        await onPruneThread({ kind: 'blobs', path, before, erased: { names, since }, assume: null });
+    },
+    scrub: () => new Promise((resolve, reject) => store.scrub((error) => (error === null ? resolve() : reject(error)))),
+  };
+}
+
+function entriesFrom(
+  database: DatabaseSync,
+  from: number,
+  mayMatch: (bodies: Buffer) => boolean,
+): { readonly found: readonly LedgerEntry[]; readonly next: number | null } {
+  const owner = database.prepare('SELECT realm, host FROM host').get() as unknown as HostRow;
+  const found: LedgerEntry[] = [];
+  for (const row of new Segments(database, owner).rows(from)) {
+    if (row.first >= from + ENTRIES_PER_PAGE) return { found, next: row.first };
+    if (row.pruned || row.first + row.count <= from || !mayMatch(bufferOf(row.bodies))) continue;
+    for (const entry of entriesOf(row, owner))
+      if (entry.body !== null && mayMatch(bufferOf(entry.body))) found.push(ownBytes(entry));
+  }
+  return { found, next: null };
+}
+
+/** The recent rows come first, because the commit thread moves rows only from them into blocks. */
+async function rewriteJournal(database: DatabaseSync, parts: ErasedParts, ends: ReadonlyMap<number, Position>): Promise<void> {
+  const chosen = new Map(parts.map((one) => [one.slice(0, 3).join(), one.slice(3)]));
+  const erase = (row: JournalRow): JournalRow | null => {
+    const positions = chosen.get([row.incarnation, row.sequence, row.class].join());
+    return positions === undefined ? null : withoutParts(row, positions);
+  };
+  const [updateRow, updateBlock] = [
+    'UPDATE main.journal SET inputs = ?, writes = ? WHERE (realm, host) = (SELECT realm, host FROM host) AND incarnation = ? AND sequence = ? AND class = ?',
+    'UPDATE archive SET bytes = ?, data = ? WHERE id = ?',
+  ].map((sql) => database.prepare(sql));
+  transaction(database, () => {
+    for (const row of [...recentRows(database, START)].flatMap((one) => erase(one) ?? []))
+      updateRow!.run(
+        sealedTextFor(database, bufferOf(row.inputs).toString()),
+        sealedFor(database, row.writes),
+        row.incarnation,
+        row.sequence,
+        row.class,
+      );
+  });
+  let left = parts.map(([incarnation, sequence]) => ({ incarnation, sequence }));
+  for (const { first } of database.prepare('SELECT DISTINCT first FROM archive WHERE kind > 0 ORDER BY first').all()) {
+    const [end, before] = [ends.get(Number(first)), left.length];
+    if (end !== undefined) left = left.filter((one) => comparePositions(one, end) > 0);
+    if (before === 0 || (end !== undefined && left.length === before)) continue;
+    transaction(database, () => {
+      for (const { id } of database.prepare('SELECT id FROM archive WHERE kind IN (1, 2) AND first = ?').all(first!)) {
+        const { bytes, data } = packJournalBlock(readJournalBlock(database, Number(id)).map((row) => erase(row) ?? row));
+        updateBlock!.run(bytes, sealedFor(database, data), id!);
+      }
+    });
+    await nextTurn(); // oxlint-disable-line no-await-in-loop -- the host gets a turn between two blocks
+  }
+}

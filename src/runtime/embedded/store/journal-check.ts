@@ -1,0 +1,211 @@
+/**
+ * Compares a fleet's journal with the digests in its ledger, and its records with the writes in that journal. The caller passes the
+ * entries in order, after each the rows that are `due`, and then the records. Memory grows with the records, not with the history.
+ */
+import type { Json } from '../../../core/kernel/index.ts';
+import type { BlobRef, StoredWrite } from '../../../core/ports/index.ts';
+import { decodeLedgerHeader } from '../../../core/protocol/ledger.ts';
+import { BLOB_FIELD, blobOf } from '../../../core/protocol/stored-payload.ts';
+import type { StoreCipher } from '../crypto/store-cipher.ts';
+import { bufferOf } from './history-blocks.ts';
+import { digestOfLeaves, type ErasedParts, leafOf, type Part, partsOf, writeText } from './journal-parts.ts';
+import { comparePositions, type JournalRow, type Position } from './journal-rows.ts';
+import { parsePruneRecord } from './prune-record.ts';
+import type { StoredEntry } from './segment.ts';
+
+const FINDINGS_MAX = 100;
+
+/** How much of a fleet's stored data its ledger covers. */
+export interface JournalVerdict {
+  /** The journaled commits that match their digests. */
+  readonly commits: number;
+  /** The records that match the journal. */
+  readonly records: number;
+  /** The records that were last written in history that is pruned, or that an earlier release wrote without digests. */
+  readonly uncoveredRecords: number;
+  /** The inputs and writes that were erased with a user, as the ledger records. */
+  readonly erasedParts: number;
+  /** History from before this time was pruned; 0 if none was. */
+  readonly prunedBefore: number;
+}
+
+interface Digests extends Position {
+  readonly index: number;
+  readonly time: number;
+  readonly journal: string;
+  readonly window?: string;
+  hasRow?: true;
+}
+
+export class JournalCheck {
+  /** The blobs that the journal refers to, by hash. */
+  readonly blobs: Map<string, BlobRef & { readonly index: number }> = new Map();
+  readonly findings: { readonly index: number; readonly problem: 'record' | 'blob'; readonly detail: string }[] = [];
+  readonly #cipher: StoreCipher | null | undefined;
+  readonly #counts = { commits: 0, records: 0, uncoveredRecords: 0, erasedParts: 0, prunedBefore: 0 };
+  /** By record: its last write, if no history is missing since. */
+  readonly #written = new Map<
+    string,
+    { readonly salt: string; readonly leaf: string; readonly at: number; readonly index: number }
+  >();
+  /** The erased parts whose erasure entry has not come yet, with the entries of their commits. */
+  readonly #unexplained = new Map<string, number>();
+  /** The newest commits without a row. A pruning explains one only if it explains all that are older. */
+  #missing: Digests[] = [];
+  #current: Digests | null = null;
+  #commit = '';
+  #hasGap = false;
+  /** Whether entries since the last digest are pruned or have none, so that rows without a digest are expected. */
+  #isAfterGap = false;
+  #isAwaitingDigest = false;
+  #hasDigests = false;
+  #length = 0;
+
+  constructor(cipher?: StoreCipher | null) {
+    this.#cipher = cipher;
+  }
+
+  /** Returns true if rows are due now. */
+  entry({ index, header, body, pruned }: StoredEntry): boolean {
+    this.#length = index + 1;
+    const decoded = pruned ? null : decodeLedgerHeader(header);
+    const commit = `${decoded?.incarnation}/${decoded?.commit}`;
+    if (this.#current !== null) this.#endCommit();
+    if (decoded === null || (commit !== this.#commit && this.#isAwaitingDigest)) this.#gap();
+    if (decoded === null || decoded.commit === 0) return false; // commit 0 only names a new key
+    [this.#commit, this.#isAwaitingDigest] = [commit, true];
+    if (decoded.kind === 'erasure' && body !== null) this.#erasure(body, index);
+    const digests = decoded.kind === 'checkpoint' && decoded.causation === decoded.id ? objectIn(body) : {};
+    if (typeof digests['journal'] !== 'string') return false;
+    const { incarnation, commit: sequence, time } = decoded;
+    this.#current = { ...(digests as Pick<Digests, 'journal' | 'window'>), incarnation, sequence, index, time };
+    [this.#isAwaitingDigest, this.#hasDigests] = [false, true];
+    return true;
+  }
+
+  isDue(row: Position): boolean {
+    return this.#current === null || comparePositions(row, this.#current) <= 0;
+  }
+
+  /** Call it after the last entry. All remaining rows are due then. */
+  endLedger(): void {
+    if (this.#current !== null) this.#endCommit();
+    if (this.#isAwaitingDigest) this.#gap();
+  }
+
+  row(row: JournalRow): void {
+    if (row.sequence === 0) return;
+    const digests = this.#current;
+    if (digests === null || comparePositions(row, digests) !== 0) {
+      if (!this.#isAfterGap)
+        this.#find(digests?.index ?? this.#length, `${commitName(row)} is in the journal, but not in the ledger`);
+      return;
+    }
+    if (row.class === 0) digests.hasRow = true;
+    const parts = decodedParts(row, this.#cipher);
+    if (
+      parts === null ||
+      digestOfLeaves(parts.map(({ leaf }) => leaf)) !== (row.class === 0 ? digests.journal : digests.window)
+    ) {
+      this.#gap(); // or every record that it wrote would be reported too
+      return this.#find(digests.index, `the inputs or writes of ${commitName(row)} were changed in the journal`);
+    }
+    if (row.class === 0) this.#counts.commits += 1;
+    for (const [position, part] of parts.entries())
+      if (part.content !== null) this.#take(part, digests.index);
+      else {
+        this.#counts.erasedParts += 1;
+        this.#unexplained.set([row.incarnation, row.sequence, row.class, position].join(), digests.index);
+      }
+  }
+
+  /** Its value is plain text. */
+  record(record: StoredWrite): void {
+    const name = recordName(record);
+    const written = this.#written.get(name);
+    this.#written.delete(name);
+    if (written === undefined && (this.#hasGap || !this.#hasDigests)) this.#counts.uncoveredRecords += 1;
+    else if (written === undefined) this.#find(this.#length, `the record ${name} was added: no commit has written it`);
+    else if (leafOf(written.salt, writeText(record, written.at)) === written.leaf) this.#counts.records += 1;
+    else this.#find(written.index, `the record ${name} differs from what was committed`);
+  }
+
+  finish(): JournalVerdict {
+    for (const [name, { index }] of this.#written) this.#find(index, `the record ${name} was deleted without a commit`);
+    for (const one of this.#missing)
+      if (one.time >= this.#counts.prunedBefore) this.#find(one.index, `${commitName(one)} was deleted from the journal`);
+    for (const index of new Set(this.#unexplained.values()))
+      this.#find(index, 'an input or write of its commit is missing, and no entry records an erasure');
+    return this.#counts;
+  }
+
+  #take({ content, salt, leaf }: Part, index: number): void {
+    if (content === null || !('write' in content)) return;
+    const { write } = content;
+    if (write.value === null) return void this.#written.delete(recordName(write));
+    this.#written.set(recordName(write), { salt, leaf, at: content.index, index });
+    for (const blob of blobsOfRecord(write.value)) this.blobs.set(blob.sha256, { ...blob, index });
+  }
+
+  #endCommit(): void {
+    const digests = this.#current!;
+    this.#current = null;
+    this.#isAfterGap = false;
+    if (digests.hasRow === true) return;
+    this.#written.clear();
+    this.#hasGap = true;
+    if (this.#missing.push(digests) > 2 * FINDINGS_MAX)
+      this.#missing = this.#missing.toSorted((a, b) => a.time - b.time).slice(-FINDINGS_MAX);
+  }
+
+  /** Writes are missing here, so the earlier ones say nothing about the records. */
+  #gap(): void {
+    if (this.#written.size > 0) this.#written.clear();
+    [this.#hasGap, this.#isAfterGap, this.#isAwaitingDigest] = [true, true, false];
+  }
+
+  #erasure(body: Uint8Array, index: number): void {
+    this.#counts.prunedBefore = Math.max(this.#counts.prunedBefore, parsePruneRecord(body, index)?.before ?? 0);
+    const { parts } = objectIn(body);
+    for (const row of Array.isArray(parts) ? (parts as ErasedParts) : [])
+      for (const position of row.slice(3)) this.#unexplained.delete([...row.slice(0, 3), position].join());
+  }
+
+  #find(index: number, detail: string): void {
+    if (this.findings.length < FINDINGS_MAX)
+      this.findings.push({ index, problem: 'record', detail: `entry ${index}: ${detail}` });
+  }
+}
+
+/** The blobs in the places where a flow's record has a stored payload. A user's own field of that name is never in one of them. */
+export function blobsOfRecord(text: string): BlobRef[] {
+  if (!text.includes(`"${BLOB_FIELD}":`)) return [];
+  const record = JSON.parse(text) as Readonly<Record<string, Json>> & { readonly message?: { readonly data?: Json } };
+  return [record, record['data'], record['value'], record['text'], record.message?.data].flatMap(
+    (one) => blobOf(one ?? null) ?? [],
+  );
+}
+
+function decodedParts(row: JournalRow, cipher: StoreCipher | null | undefined): Part[] | null {
+  try {
+    return partsOf(row, cipher);
+  } catch {
+    return null;
+  }
+}
+
+function objectIn(body: Uint8Array | null): Readonly<Record<string, unknown>> {
+  try {
+    return Object(body && JSON.parse(bufferOf(body).toString())) as Readonly<Record<string, unknown>>;
+  } catch {
+    return {};
+  }
+}
+
+function recordName({ room, table, key }: Pick<StoredWrite, 'room' | 'table' | 'key'>): string {
+  return JSON.stringify(`${room}/${table}/${key}`);
+}
+
+function commitName({ incarnation, sequence }: Position): string {
+  return `commit ${incarnation}/${sequence}`;
+}

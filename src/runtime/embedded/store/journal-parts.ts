@@ -1,0 +1,150 @@
+/**
+ * A journaled commit as a list of parts, each with a salted hash. The ledger holds one digest of those hashes, so a part can be shown
+ * to an auditor without the others, or be erased without changing the digest. docs/reference/ledger.md describes the format.
+ */
+import { createHash, hash, randomUUID } from 'node:crypto';
+import type { JournalInput, RecordWrite } from '../../../core/ports/index.ts';
+import type { StoreCipher } from '../crypto/store-cipher.ts';
+import { type Inputs, type JournalRow, parseInputs } from './journal-rows.ts';
+import { packWrites, unpackWrites } from './packing.ts';
+
+const SALT_CHARS = 24;
+/** Takes the place of an erased write, so that the others keep their indexes. */
+const ERASED_WRITE: RecordWrite = { room: '', table: '', key: '', version: 0, value: null };
+
+/** An input that holds a list has one part for itself, without the list, and one for each element. */
+export type Content =
+  | { readonly input: JournalInput; readonly hasList: boolean }
+  | { readonly element: Readonly<Record<string, unknown>> }
+  | { readonly write: RecordWrite; readonly index: number };
+
+export interface Part {
+  /** Null if it was erased. */
+  readonly content: Content | null;
+  readonly salt: string;
+  /** JSON, or empty if it was erased. */
+  readonly text: string;
+  readonly leaf: string;
+}
+
+/** A ledger entry's list of erased parts: for each row its position, followed by those of the parts. */
+export type ErasedParts = readonly (readonly [incarnation: number, sequence: number, kind: number, ...parts: number[]])[];
+
+type List = readonly Readonly<Record<string, unknown>>[];
+
+/** The text of a new row's `inputs`, and its digest. */
+export function digestedRow(
+  { inputs, ...fields }: Inputs,
+  writes: readonly RecordWrite[],
+): { readonly text: string; readonly digest: string } {
+  const texts: string[] = [];
+  const stored = inputs.map((input) => {
+    const list = listOf(input);
+    const head = JSON.stringify(list === null ? input : withList(input, []));
+    texts.push(`{"input":${head}}`);
+    if (list === null) return head;
+    const elements = list.elements.map((element) => JSON.stringify(element));
+    for (const element of elements) texts.push(`{"element":${element}}`);
+    return head.replace(`"${list.name}":[]`, () => `"${list.name}":[${elements.join()}]`);
+  });
+  for (let index = 0; index < writes.length; index++) texts.push(writeText(writes[index]!, index));
+  const seed = randomUUID();
+  const salts = saltsOf(seed, texts.length);
+  return {
+    text: `{"inputs":[${stored.join()}],${JSON.stringify({ ...fields, seed }).slice(1)}`,
+    digest: digestOfLeaves(texts.map((text, i) => leafOf(salts(i), text))),
+  };
+}
+
+/** The contents of the parts that are not erased, in order. `cipher` decrypts the values of the writes. */
+export function contentsOf(row: JournalRow, cipher?: StoreCipher | null, { inputs }: Inputs = parseInputs(row)): Content[] {
+  const contents: Content[] = [];
+  for (const input of inputs) {
+    const list = listOf(input);
+    contents.push({ input: list === null ? input : withList(input, []), hasList: list !== null });
+    for (const element of list?.elements ?? []) contents.push({ element });
+  }
+  for (const [index, write] of unpackWrites(row.writes, cipher).entries()) if (write.room !== '') contents.push({ write, index });
+  return contents;
+}
+
+/** All parts, with the erased ones in their places. Throws if the row cannot be decoded. */
+export function partsOf(row: JournalRow, cipher?: StoreCipher | null): Part[] {
+  const parsed = parseInputs(row);
+  const contents = contentsOf(row, cipher, parsed);
+  const saltAt = parsed.salts === undefined ? saltsOf(parsed.seed ?? '', contents.length) : (i: number) => parsed.salts![i] ?? '';
+  const parts = contents.map((content, i): Part => {
+    const [salt, text] = [saltAt(i), textOfContent(content)];
+    return { content, salt, text, leaf: leafOf(salt, text) };
+  });
+  for (const [position, leaf] of parsed.erased ?? []) parts.splice(position, 0, { content: null, salt: '', text: '', leaf });
+  return parts;
+}
+
+/**
+ * The row without the parts at these positions. Its seed is replaced by the salts of the other parts, so that nobody can test a guess
+ * of what was erased. The `inputs` of both rows are plain text.
+ */
+export function withoutParts(row: JournalRow, positions: readonly number[], cipher?: StoreCipher | null): JournalRow {
+  const { seed: _, ...fields } = parseInputs(row);
+  const chosen = new Set(positions);
+  const writes = [...unpackWrites(row.writes)];
+  const inputs: { readonly input: JournalInput; readonly list: List[number][] | null }[] = [];
+  const [salts, erased]: [string[], [number, string][]] = [[], []];
+  for (const [position, { content, salt, leaf }] of partsOf(row, cipher).entries()) {
+    if (content === null || (chosen.has(position) && !('input' in content && content.hasList))) {
+      erased.push([position, leaf]);
+      if (content !== null && 'write' in content) writes[content.index] = ERASED_WRITE;
+      continue;
+    }
+    salts.push(salt);
+    if ('input' in content) inputs.push({ input: content.input, list: content.hasList ? [] : null });
+    else if ('element' in content) inputs.at(-1)!.list!.push(content.element);
+  }
+  const kept = inputs.map(({ input, list }) => (list === null ? input : withList(input, list)));
+  return { ...row, inputs: Buffer.from(JSON.stringify({ ...fields, inputs: kept, salts, erased })), writes: packWrites(writes) };
+}
+
+export function leafOf(salt: string, text: string): string {
+  return hash('sha256', salt + text, 'base64');
+}
+
+export function digestOfLeaves(leaves: readonly string[]): string {
+  return hash('sha256', leaves.join(''));
+}
+
+/** The id and the cause of the entry that holds a commit's digest, so that the history's index finds it. No host draws so many ids. */
+export function digestId(host: string, incarnation: number, sequence: number): string {
+  return `${host}${incarnation.toString(16).padStart(8, '0')}e${sequence.toString(16).padStart(11, '0')}`;
+}
+
+export function writeText({ room, table, key, version, value }: RecordWrite, index: number): string {
+  return `{"write":${JSON.stringify([room, table, key, version, index])},"value":${value}}`;
+}
+
+function textOfContent(content: Content): string {
+  if ('write' in content) return writeText(content.write, content.index);
+  return JSON.stringify('input' in content ? { input: content.input } : content);
+}
+
+function saltsOf(seed: string, count: number): (index: number) => string {
+  const all = createHash('shake256', { outputLength: (count * SALT_CHARS * 3) / 4 })
+    .update(seed)
+    .digest('base64');
+  return (index) => all.slice(index * SALT_CHARS, (index + 1) * SALT_CHARS);
+}
+
+/** These inputs concern several messages. */
+function listOf({ input }: JournalInput): { readonly name: string; readonly elements: List } | null {
+  if (input.kind === 'local') return { name: 'requests', elements: input.requests as unknown as List };
+  if (input.kind === 'records') return { name: 'records', elements: input.records as unknown as List };
+  if (input.kind !== 'message' || input.envelope.type !== 'flow.intent.transfer.v1') return null;
+  return { name: 'transfers', elements: (input.envelope.data as { readonly transfers: List }).transfers };
+}
+
+function withList(one: JournalInput, elements: List): JournalInput {
+  const { input } = one;
+  const list = { [listOf(one)!.name]: elements };
+  if (input.kind !== 'message') return { ...one, input: { ...input, ...list } };
+  return { ...one, input: { ...input, envelope: { ...input.envelope, data: { ...(input.envelope.data as object), ...list } } } };
+}

@@ -1,0 +1,69 @@
+/** A logical host in PostgreSQL as an `ErasableStore`. */
+import { decryptRecords, type StoreCipher } from '../embedded/crypto/store-cipher.ts';
+import { bufferOf } from '../embedded/crypto/stream-key.ts';
+import type { ErasableStore } from '../embedded/store/erasable.ts';
+import { type ErasedParts, withoutParts } from '../embedded/store/journal-parts.ts';
+import type { JournalRow } from '../embedded/store/journal-rows.ts';
+import { postgresBlobs } from './blobs.ts';
+import type { Database, Queryable } from './database.ts';
+import { type Block, journalBlock, ledgerBlock } from './history-index.ts';
+import { decrypted, inSnapshot, type Span, type StoredHost, WHOLE_LOG } from './history-rows.ts';
+import { sweepBlobs } from './prune-blobs.ts';
+import { readRecords } from './records.ts';
+
+const PAGE_ROWS = 5000;
+
+/** `owner`: the fleet, whose partitions in one database share their blobs. */
+export async function postgresErasable(
+  database: Database,
+  {
+    owner,
+    cipher,
+    ...place
+  }: Pick<StoredHost, 'realm' | 'host'> & { readonly owner: string; readonly cipher: StoreCipher | null },
+): Promise<ErasableStore> {
+  await cipher?.refresh();
+  const query = 'SELECT id, name FROM skein.host WHERE realm = $1 AND host = $2';
+  const [row] = await database.query<Pick<StoredHost, 'id' | 'name'>>(query, [place.realm, place.host]);
+  const host: StoredHost = { ...place, ...row!, cipher };
+  async function* pages<Row>(read: (snapshot: Queryable, span: Span) => Promise<Block<Row>>): AsyncGenerator<readonly Row[]> {
+    for (let after = WHOLE_LOG.after; after !== WHOLE_LOG.last;) {
+      const span = { ...WHOLE_LOG, after };
+      const { rows, last } = await inSnapshot(database, (snapshot) => read(snapshot, span)); // oxlint-disable-line no-await-in-loop -- page by page
+      after = last;
+      yield rows;
+    }
+  }
+  return {
+    cipher,
+    blobs: postgresBlobs(database, owner, AbortSignal.abort(), cipher),
+    records: async (asked) => decryptRecords(cipher, await readRecords(database, host.id, asked)),
+    journal: () => pages((snapshot, span) => journalBlock(snapshot, host, span, PAGE_ROWS)),
+    async *entries(mayMatch) {
+      for await (const page of pages((snapshot, span) => ledgerBlock(snapshot, host, span, PAGE_ROWS)))
+        yield page.filter(({ body }) => body !== null && mayMatch(bufferOf(body)));
+    },
+    async eraseParts(parts) {
+      for (const one of parts) await database.transaction((transaction) => eraseRow(transaction, host, one)); // oxlint-disable-line no-await-in-loop -- one connection
+    },
+    async sweepBlobs(names, since) {
+      await sweepBlobs(database, { fleet: owner, before: since, erased: { names, since }, keys: { cipher: async () => cipher } });
+    },
+    scrub: async () => {}, // the server's own files are beyond Skein's reach
+  };
+}
+
+async function eraseRow(transaction: Queryable, host: StoredHost, parts: ErasedParts[number]): Promise<void> {
+  const [incarnation, sequence, kind] = parts;
+  const [where, place] = [
+    'host = $1 AND incarnation = $2 AND sequence = $3 AND class = $4',
+    [host.id, incarnation, sequence, kind],
+  ];
+  const select = `SELECT inputs, writes FROM skein.journal WHERE ${where} FOR UPDATE`;
+  const [stored] = await transaction.query<Pick<JournalRow, 'inputs' | 'writes'>>(select, place);
+  if (stored === undefined) return; // pruned meanwhile
+  const row = { incarnation, sequence, class: kind, inputs: decrypted(host, stored.inputs), writes: stored.writes };
+  const { inputs, writes } = withoutParts(row, parts.slice(3), host.cipher);
+  const sealed = host.cipher == null ? inputs : Buffer.from(host.cipher.encrypt(bufferOf(inputs).toString()));
+  await transaction.query(`UPDATE skein.journal SET inputs = $5, writes = $6 WHERE ${where}`, [...place, sealed, writes]);
+}

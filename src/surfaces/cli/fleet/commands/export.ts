@@ -1,0 +1,10 @@
+/** `skein export`: prints everything that is held about an end user. */
+import type { Parsed } from '../../../shared/flags.ts';
+import type { ExitCode, Surface } from '../../../shared/surface.ts';
+import { inEachFleet } from '../user-command.ts';
+
+export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
+  const found = await inEachFleet('export', flags, surface, (users, user) => users.exportUser(user));
+  surface.stdout.write(`${JSON.stringify({ schema: 'skein.user-export.v1', ...found }, null, 2)}\n`);
+  return found.unreached.length === 0 ? 0 : 1;
+}

@@ -1,0 +1,59 @@
+/** What `skein forget` and `skein export` share: they act on one end user, in every fleet unless one is named. */
+import { basename, dirname } from 'node:path';
+import { SkeinError } from '../../../core/kernel/index.ts';
+import { recordPaths } from '../../../features/fleet/cluster/home.ts';
+import type { ServedUsers } from '../../../features/fleet/users/methods.ts';
+import { withUsers } from '../../../operations/users.ts';
+import { failure, unwrap } from '../../../platform/problem.ts';
+import type { Parsed } from '../../shared/flags.ts';
+import { homeOf } from '../../shared/home.ts';
+import type { Surface } from '../../shared/surface.ts';
+import { givenAddress } from '../cluster/address.ts';
+import { operateOnHistory } from '../deployment.ts';
+
+export interface FleetResults<T> {
+  readonly user: string;
+  readonly fleets: readonly (T & { readonly fleet: string })[];
+  /** Of all fleets, and the fleets that could not be asked. */
+  readonly unreached: readonly string[];
+}
+
+export async function inEachFleet<T extends { readonly unreached: readonly string[] }>(
+  command: string,
+  flags: Parsed,
+  surface: Surface,
+  act: (users: ServedUsers, user: string) => Promise<T>,
+): Promise<FleetResults<T>> {
+  const user = flags.text('user') ?? '';
+  if (user === '') throw failure('usage', `skein ${command} needs the id of an end user`, `skein ${command} --user ID`);
+  const [cluster, named] = [unwrap(givenAddress(flags, surface)), flags.text('fleet')];
+  const home = unwrap(homeOf(flags, surface, { create: cluster !== null }));
+  const { names, unreadable } =
+    named !== null || cluster !== null ? { names: [named ?? undefined], unreadable: [] } : await fleetsIn(home, flags, surface);
+  const fleets: (T & { readonly fleet: string })[] = [];
+  const unreached = [...unreadable];
+  for (const name of names)
+    try {
+      // oxlint-disable-next-line no-await-in-loop -- one at a time
+      const result = await withUsers(home, cluster ?? {}, name, async (users, fleet) => ({ fleet, ...(await act(users, user)) }));
+      fleets.push(result);
+      unreached.push(...result.unreached.map((detail) => `${result.fleet}: ${detail}`));
+    } catch (error) {
+      if (!(error instanceof SkeinError)) throw error;
+      if (names.length === 1) throw failure('missing', error.message, `skein help ${command}`);
+      unreached.push(`${name}: ${error.message}`);
+    }
+  return { user, fleets, unreached };
+}
+
+async function fleetsIn(
+  home: string,
+  flags: Parsed,
+  surface: Surface,
+): Promise<{ readonly names: readonly string[]; readonly unreadable: readonly string[] }> {
+  const target = { reach: 'directory', subject: null, withoutRuns: true } as const;
+  const { flows, unreadable } = await operateOnHistory(flags, surface, target, (deployment) => deployment.flows());
+  const names = [...new Set([...flows.map(({ name }) => name), ...recordPaths(home).map((path) => basename(dirname(path)))])];
+  if (names.length + unreadable.length === 0) throw failure('missing', `there is no fleet in ${home}`, 'pass --home or --store');
+  return { names, unreadable };
+}

@@ -1,0 +1,57 @@
+/** Erasing and exporting an end user. The id is in the body, so that no access log keeps it. */
+import { Type } from '../../../core/protocol/index.ts';
+import { remoteUsers, type ServedUsers } from '../../../features/fleet/users/methods.ts';
+import { InFleet } from '../fleet-requests.ts';
+import { type ApiRequest, type Route, route } from '../route.ts';
+
+const OfUser = Type.Object({ user: Type.String({ minLength: 1 }) }, { additionalProperties: false });
+const unreached = Type.Array(Type.String(), { description: 'What was not reached, and why. Empty if the result is complete' });
+const List = Type.Array(Type.Unknown());
+
+export const USER_ROUTES: readonly Route[] = [
+  route({
+    id: 'forgetUser',
+    method: 'POST',
+    path: '/fleets/:fleet/users/forget',
+    summary: 'Erase an end user',
+    role: 'operator',
+    params: InFleet,
+    body: OfUser,
+    response: Type.Object({
+      messages: Type.Integer(),
+      records: Type.Integer(),
+      journaled: Type.Integer(),
+      entries: Type.Integer(),
+      memories: Type.Integer(),
+      unreached,
+      outOfReach: Type.Array(Type.String(), { description: 'What no erasure reaches, such as earlier backups' }),
+    }),
+    handle: async (request) => (await usersOf(request)).forgetUser(request.body.user, { person: request.person.name }),
+  }),
+  route({
+    id: 'exportUser',
+    method: 'POST',
+    path: '/fleets/:fleet/users/export',
+    summary: 'Read everything that is held about an end user',
+    role: 'operator',
+    params: InFleet,
+    body: OfUser,
+    response: Type.Object({
+      user: Type.String(),
+      messages: List,
+      states: List,
+      records: Type.Object({}, { additionalProperties: List }),
+      inputs: List,
+      entries: List,
+      memories: List,
+      queued: List,
+      unreached,
+    }),
+    handle: async (request) => (await usersOf(request)).exportUser(request.body.user),
+  }),
+];
+
+async function usersOf({ context, params, signal }: ApiRequest<{ fleet: string }>): Promise<ServedUsers> {
+  const fleet = await context.fleet(params.fleet);
+  return remoteUsers((asked) => fleet.request(asked, signal));
+}

@@ -1,0 +1,53 @@
+import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { expect, it } from 'vitest';
+import { found, newHome, opened } from './embeddings-server.ts';
+
+async function vault() {
+  const [folder, memory] = [newHome(), await opened({ home: newHome(), embeddings: false })];
+  const write = (name, text) => (writeFileSync(join(folder, name), `# Rules\n\n${text}\n`), join(folder, name));
+  return { folder, memory, write };
+}
+
+it('edited and deleted notes replace what they said, which stays answerable by date', async () => {
+  const { folder, memory, write } = await vault();
+  write('a.md', 'Releases go out on Fridays.\n\nReleases need a review.');
+  write('b.md', 'Releases are signed.');
+  await memory.import(folder);
+  const validAt = Date.now() - 2;
+  write('a.md', 'Releases never go out on Fridays.\n\nReleases need a review.');
+  rmSync(join(folder, 'b.md'));
+  expect(await memory.import(folder)).toMatchObject({ imported: 1, skipped: 1, replaced: 2 });
+  expect((await found(memory, 'releases')).toSorted()).toEqual([
+    'Rules: Releases need a review.',
+    'Rules: Releases never go out on Fridays.',
+  ]);
+  expect(await found(memory, 'signed', { validAt })).toHaveLength(1);
+  expect(await memory.import(folder)).toEqual({ imported: 0, skipped: 2, warnings: [] });
+  expect(await memory.import(write('a.md', 'Releases go out on Fridays.'))).toMatchObject({ imported: 1, replaced: 2 });
+  expect(await found(memory, 'releases')).toEqual(['Rules: Releases go out on Fridays.']);
+});
+
+it('another file of the same name, other tags and `append` replace nothing', async () => {
+  const { folder, memory, write } = await vault();
+  mkdirSync(join(folder, 'other'));
+  await memory.import(write('a.md', 'Rule one.'));
+  await memory.import(write('other/a.md', 'Rule two.'));
+  await memory.import(write('a.md', 'Rule three.'), { tags: ['team'] });
+  await memory.import(write('a.md', 'Rule four.'), { append: true });
+  expect(await found(memory, 'rule')).toHaveLength(4);
+});
+
+it('a reranker changes the order, and one that fails is a gap', async () => {
+  let rerank = async (_, texts) => texts.map((text) => (text.includes('last') ? 1 : -Number(text.at(-1))));
+  const memory = await opened({ home: newHome(), embeddings: false, reranker: (...asked) => rerank(...asked) });
+  for (const text of ['tea tea 9', 'tea tea and 1', 'tea tea and more 2', 'tea is named in the last and longest note'])
+    await memory.learn({ text });
+  expect(await found(memory, 'tea', { limit: 3 })).toContain('tea is named in the last and longest note');
+  rerank = async () => [1];
+  const { found: kept, gaps } = await memory.recall({ text: 'tea', limit: 3 });
+  expect([kept.map(({ text }) => text.includes('last')), gaps]).toEqual([
+    [false, false, false],
+    [expect.stringContaining('reranker failed')],
+  ]);
+});

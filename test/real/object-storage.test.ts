@@ -1,0 +1,77 @@
+/** Backups and checkpoints in SeaweedFS on loopback. */
+import { spawn, spawnSync } from 'node:child_process';
+import { randomBytes } from 'node:crypto';
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { Readable } from 'node:stream';
+import { buffer } from 'node:stream/consumers';
+import { CreateBucketCommand, S3Client } from '@aws-sdk/client-s3';
+import { expect, it, onTestFinished, vi } from 'vitest';
+import { freePort } from '../../src/features/run/adapters/index.ts';
+import { getObject, putObject } from '../../src/operations/object-storage.ts';
+import { cli, expectVerified, shop, visit } from '../features/fleet/erasure.ts';
+import { embeddedPlace } from '../features/fleet/places.ts';
+import { newHome } from '../features/fleet/running-fleets.ts';
+
+async function startStorage() {
+  const directory = newHome();
+  const identity = {
+    name: 'test',
+    credentials: [{ accessKey: 'dummy', secretKey: 'dummy' }],
+    actions: ['Admin', 'Read', 'Write'],
+  };
+  writeFileSync(join(directory, 's3.json'), JSON.stringify({ identities: [identity] }));
+  const ports = [];
+  for (const part of ['s3', 'master', 'volume', 'filer'])
+    for (const kind of ['port', 'port.grpc']) ports.push(`-${part}.${kind}=${await freePort()}`);
+  const args =
+    '-s3 -s3.config=s3.json -s3.port.iceberg=0 -master.telemetry=false -dir=. -ip=127.0.0.1 -ip.bind=127.0.0.1 -volume.max=30 -master.volumeSizeLimitMB=64';
+  const server = spawn('weed', ['server', ...args.split(' '), ...ports], {
+    cwd: directory,
+    stdio: 'ignore',
+    env: { PATH: process.env.PATH },
+  });
+  onTestFinished(() => void server.kill('SIGKILL'));
+  const env = {
+    ENDPOINT_URL: `http://127.0.0.1:${ports[0].split('=')[1]}`,
+    ACCESS_KEY_ID: 'dummy',
+    SECRET_ACCESS_KEY: 'dummy',
+    EC2_METADATA_DISABLED: 'true',
+  };
+  for (const [name, value] of Object.entries(env)) vi.stubEnv(`AWS_${name}`, value);
+  const client = new S3Client({ region: 'us-east-1', forcePathStyle: true, maxAttempts: 1 });
+  await expect
+    .poll(() => client.send(new CreateBucketCommand({ Bucket: 'audit' })), { timeout: 90_000, interval: 500 })
+    .toBeTruthy();
+}
+
+it.skipIf(spawnSync('weed', ['version']).error !== undefined)('backups and checkpoints in a real SeaweedFS', async () => {
+  await startStorage();
+  const place = embeddedPlace();
+  const work = async (who) => {
+    const app = await place.open(shop());
+    await visit(app, who, who);
+    await app.close();
+  };
+  await work('ann');
+  expect(await cli(place, 'backup', 's3://audit/day 1/é.backup')).toMatchObject({ code: 0, file: 's3://audit/day 1/é.backup' });
+  expect(await cli(place, 'backup', 's3://audit/day 1/é.backup')).toMatchObject({
+    what: expect.stringContaining('already exists'),
+  });
+  await work('bob');
+  expect((await cli(place, 'verify', '--all', '--checkpoint', '--to', 's3://audit/checkpoint')).code).toBe(0);
+  expect((await cli(place, 'verify', '--all', '--against', 's3://audit/checkpoint')).code).toBe(0);
+
+  const copy = { flags: ['--home', join(newHome(), 'restored')] };
+  expect((await cli(copy, 'restore', 's3://audit/none')).what).toContain('cannot be read');
+  expect((await cli(copy, 'restore', 's3://audit/day 1/é.backup')).code).toBe(0);
+  await expectVerified(copy);
+  expect((await cli(copy, 'verify', '--all', '--against', 's3://audit/checkpoint')).code).toBe(1);
+
+  const large = randomBytes(20 * 2 ** 20);
+  await putObject('s3://audit/parts', Readable.from([large]));
+  await expect(putObject('s3://audit/parts', Readable.from([Buffer.alloc(large.length)]))).rejects.toThrow('already exists');
+  expect(large.equals(await getObject('s3://audit/parts', buffer))).toBe(true);
+  vi.stubEnv('AWS_SECRET_ACCESS_KEY', 'wrong');
+  expect((await cli(place, 'backup', 's3://audit/other')).what).toContain('cannot be written');
+});
