@@ -45,8 +45,10 @@ export async function eraseUser(holders: Holders, erasure: ErasureNote, { by, is
   const queued = await queuedOf(holders, erasure.user);
   for (const [backlog, rows] of queued) await backlog.erase(rows);
   const { subject, open } = await stopWork(asking, partitions, erasure, isRunning ? STOP_MS : 0);
-  const erased = await asking.all<Erased, PartitionTask>(partitions, { do: 'erase', subject });
-  const inNodes = await asking.all<NodeErased, NodeTask>(nodes, { do: 'erase', subject });
+  const [erased, inNodes] = await Promise.all([
+    asking.all<Erased, PartitionTask>(partitions, { do: 'erase', subject }),
+    asking.all<NodeErased, NodeTask>(nodes, { do: 'erase', subject }),
+  ]);
   const left = [...new Set([...erased, ...inNodes].flatMap(({ unreached }) => unreached))];
   const waiting = open.length === 0 ? [] : [openNote(open, isRunning)];
   const blobs = [...new Set(erased.flatMap((one) => one.blobs))];

@@ -9,7 +9,7 @@ import type { Envelope } from '../../../core/protocol/index.ts';
 import type { Content } from '../../../runtime/embedded/store/journal-parts.ts';
 import { FLOW_ROOM, messageFrom } from '../../flow/core/index.ts';
 
-const FEW_IDS = 16;
+export const FEW_IDS = 16;
 const RESULT_AGE_DIGITS = 15;
 
 /** The tables of unfinished work, which are small. */

@@ -20,7 +20,7 @@ import type { ErasableStore } from '../../../runtime/embedded/store/erasable.ts'
 import type { JournalRow } from '../../../runtime/embedded/store/journal-rows.ts';
 import { unpackWrites } from '../../../runtime/embedded/store/packing.ts';
 import type { LinkKind } from '../../flow/core/user-index.ts';
-import { envelopeOf, idsOfContent, idsOfEntry, mentionTest } from './ownership.ts';
+import { envelopeOf, FEW_IDS, idsOfContent, idsOfEntry, mentionTest } from './ownership.ts';
 import type { Links, Subject } from './types.ts';
 
 const PAGE = 1000;
@@ -77,6 +77,8 @@ export class UserData {
   async *records(tables: readonly TableName[]): AsyncGenerator<readonly [StoredWrite, Relation]> {
     for (const table of tables)
       for await (const write of recordsOf(this.#store, table)) {
+        // Only the host's records can name the user without the id of a known message. Searching is cheaper than parsing.
+        if (write.room === FLOW_ROOM && this.#mentioned.size <= FEW_IDS && !this.#isMentionedIn(write)) continue;
         const relation = this.relationOf({ write, index: 0 });
         if (relation !== null) yield [write, relation];
       }
@@ -139,6 +141,11 @@ export class UserData {
     if (envelope !== null && !this.ids.has(envelope.id) && this.#names(envelope))
       for (const set of [this.ids, this.#mentioned]) set.add(envelope.id);
     return this.#relationTo(idsOfContent(content));
+  }
+
+  #isMentionedIn({ key, value }: StoredWrite): boolean {
+    for (const id of this.#mentioned) if (key.includes(id) || value.includes(id)) return true;
+    return false;
   }
 
   #relationTo(ids: readonly string[]): Relation | null {

@@ -127,9 +127,9 @@ export class IndexFile {
 
   corpus(scopes: readonly string[]): Corpus {
     const { entries, length, others } = this.#sql(
-      `SELECT total(entries) AS entries, total(length) AS length, (SELECT count(*) FROM scope) - count(*) AS others
+      `SELECT total(entries) AS entries, total(length) AS length, (SELECT count(*) FROM (SELECT 1 FROM scope LIMIT ?)) - count(*) AS others
        FROM scope WHERE name IN ${LISTED}`,
-    ).get(JSON.stringify(scopes)) as { entries: number; length: number; others: number };
+    ).get(scopes.length + 1, JSON.stringify(scopes)) as { entries: number; length: number; others: number };
     return { entries, averageLength: Math.max(1, length / Math.max(1, entries)), isWhole: others === 0 };
   }
 
