@@ -4,6 +4,7 @@ import { fileURLToPath } from 'node:url';
 import { SkeinError } from '../../core/kernel/index.ts';
 
 /** The ES module that the application imports too. It is synchronous, because a handler must not wait outside its steps. */
+// oxlint-disable-next-line typescript/no-unnecessary-type-parameters -- the caller names the module's type
 export function installedSdk<T>(name: string, entryPoint: string): () => T {
   let sdk: T | undefined;
   const locate = (): string => {

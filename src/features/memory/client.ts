@@ -186,6 +186,7 @@ export class Memory {
 
   /** @internal Revises a memory for a caller, or erases it if `said` is null. */
   async change(id: string, said: memory.Revision | null, caller: MemoryCaller): Promise<void> {
+    checkArgument('change', 'caller', caller, is.object);
     if (said !== null) return void (await this.#requests.requestFor(caller, memory.ReviseIntent, { ...said, id }));
     await this.#requests.requestFor(caller, memory.EraseIntent, { id });
     await this.settled().then(this.#scrubbed);
@@ -283,6 +284,7 @@ export class Memory {
 
   /** @internal The ids of a user's memories on all replicas, with those that were retracted. */
   async unerasedOfUser(hash: string): Promise<readonly string[]> {
+    checkArgument('forgetUser', 'hash', hash, is.text);
     await this.syncStore();
     await this.settled();
     return (await this.#host.ask(memory.MEMORY_ROOM, { ask: 'unerased', scope: scopeOfUserHash(hash) })) as readonly string[];

@@ -164,6 +164,8 @@ export function erasureTests(newPlace) {
     };
     const { sound, facts } = await check(out);
     expect(sound).toBe(true);
+    const fromPowerShell = Buffer.from(`\uFEFF${out.replaceAll('\n', '\r\n')}`, 'utf16le');
+    expect(await check(fromPowerShell)).toMatchObject({ sound: true });
     for (const [kind, said] of [
       ['payload', 'Quixobar'],
       ['step', 'step Quixobar'],

@@ -1,7 +1,6 @@
 /** The files that `skein verify` reads, and the documents that it prints for others. */
-import { readFile } from 'node:fs/promises';
 import { resolve } from 'node:path';
-import { text as readText } from 'node:stream/consumers';
+import { text as readBody } from 'node:stream/consumers';
 import type { LedgerReport } from '../../../features/run/index.ts';
 import type { Verification } from '../../../operations/index.ts';
 import type { EntryProofReport } from '../../../operations/ledger/index.ts';
@@ -9,6 +8,7 @@ import { getObject, isObjectUrl, putObject } from '../../../operations/object-st
 import { failure } from '../../../platform/problem.ts';
 import type { Parsed } from '../../shared/flags.ts';
 import type { ExitCode, Surface } from '../../shared/surface.ts';
+import { readText } from '../fleet/text-file.ts';
 
 /** The ledger itself, whatever is wrong with the records and files that it covers. */
 export function isLedgerSound({ findings }: LedgerReport): boolean {
@@ -48,9 +48,9 @@ export async function printProof(
 }
 
 export async function textOf(surface: Surface, file: string | null): Promise<string | null> {
-  if (file !== null && isObjectUrl(file)) return getObject(file, readText);
+  if (file !== null && isObjectUrl(file)) return getObject(file, readBody);
   try {
-    return file === null ? null : await readFile(resolve(surface.cwd, file), 'utf8');
+    return file === null ? null : readText(resolve(surface.cwd, file));
   } catch (error) {
     throw failure('missing', `${file} cannot be read: ${(error as Error).message}`, 'check the path and its permissions');
   }
