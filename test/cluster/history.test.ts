@@ -101,7 +101,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, the history of a cluster
     });
 
     describe('and has stopped', () => {
-      const TABLES = ['host', 'ledger_entry', 'ledger_checkpoint', 'blob'];
+      const TABLES = ['host', 'ledger_entry', 'ledger_checkpoint', 'blob', 'journal'];
       const FIRST = "(SELECT id FROM skein.host WHERE name = 'shop')";
       const LAST = `host = ${FIRST} AND index = (SELECT ledger_length - 1 FROM skein.host WHERE name = 'shop')`;
       let home, saved;
@@ -140,7 +140,8 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, the history of a cluster
       it('needs a witness or a saved checkpoint to find a ledger that was reset or deleted with its checkpoints', async () => {
         const reset = `DELETE FROM skein.ledger_entry; DELETE FROM skein.ledger_checkpoint;
           UPDATE skein.host SET ledger_length = 0, ledger_root = sha256('')`;
-        expect(await tampered(reset, {}, { home }, { against: saved })).toEqual([
+        expect(await tampered(reset, {})).toEqual([expect.stringContaining('is in the journal, but not in the ledger')]);
+        expect(await tampered(`${reset}; DELETE FROM skein.journal`, {}, { home }, { against: saved })).toEqual([
           '',
           expect.stringMatching(/this state directory countersigned signs \d+ entries, the log ends after 0/),
           expect.stringMatching(/the saved checkpoint signs \d+ entries/),

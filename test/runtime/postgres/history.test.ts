@@ -26,8 +26,9 @@ describe.skipIf(!hasPostgres)('with PostgreSQL,', () => {
   });
   afterAll(() => database.close());
 
-  function bench() {
-    const host = { realm: 'flow', host: randomBytes(6).toString('hex'), name: `shop${(hosts += 1)}`, id: 0 };
+  /** In the realm `flow`, every commit also has an entry with its digest. */
+  function bench(realm = 'flow') {
+    const host = { realm, host: randomBytes(6).toString('hex'), name: `shop${(hosts += 1)}`, id: 0 };
     const stores = [];
     const mayOpen = async (transaction) => {
       [{ id: host.id }] = await transaction.query('SELECT id FROM skein.host WHERE host = $1', [host.host]);
@@ -48,11 +49,11 @@ describe.skipIf(!hasPostgres)('with PostgreSQL,', () => {
       dispose: () => Promise.all(stores.map(crash)),
     };
   }
-  historyConformance('a logical host', bench);
+  historyConformance('a logical host', () => bench('work'));
   journalConformance('a logical host', bench);
 
   async function filled(count, keep, value = () => '1') {
-    const one = bench();
+    const one = bench(keep === 'window' ? 'work' : 'flow');
     const store = one.store();
     await promisify(store.open.bind(store))();
     const commits = Array.from({ length: count }, (_, n) => {
