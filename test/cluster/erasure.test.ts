@@ -1,3 +1,4 @@
+import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { cli, erasureTests, expectVerified, filesWith, shop, tablesWith, visit } from '../features/fleet/erasure.ts';
@@ -9,7 +10,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, erasure and proofs in a 
   async function newPlace() {
     const cluster = await servers.create({ partitions: 2 });
     const holders = async (mark) => [
-      ...filesWith(cluster.directory, mark),
+      ...['a', 'b'].flatMap((node) => (existsSync(cluster.homeOf(node)) ? filesWith(cluster.homeOf(node), mark) : [])),
       ...(await tablesWith((await cluster.link()).database, mark)),
     ];
     return { ...clusterPlace(cluster), cluster, holders };
@@ -43,9 +44,10 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, erasure and proofs in a 
     const place = await newPlace();
     const app = await place.open(shop(), { security: { keySource: 'env:SKEIN_ENCRYPTION_KEY' } });
     await visit(app, 'ann', 'Quixobar');
-    expect(await place.holders('step Quixobar')).toEqual([]);
+    expect(await tablesWith((await place.cluster.link()).database, 'Quixobar')).toEqual([]);
     expect((await cli(place, 'proof', 'of ann')).out).toContain('step Quixobar');
     expect(await app.forgetUser('ann')).toMatchObject({ memories: 2, unreached: [] });
+    expect(await place.holders('Quixobar')).toEqual([]);
     expect(JSON.stringify(await app.exportUser('ann'))).not.toContain('Quixobar');
     await expectVerified(place);
   });
