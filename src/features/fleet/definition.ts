@@ -7,13 +7,14 @@ import type { Agent } from '../flow/open.ts';
 import { misfits } from '../flow/core/index.ts';
 import { DEFINITION_RULES } from '../flow/describe.ts';
 import { aFlag } from '../flow/flag.ts';
-import { anEmbeddings } from '../memory/embeddings.ts';
+import { rulesProblem } from '../memory/core/conflicts.ts';
+import { anEmbeddings, aReranker, type Embeddings } from '../memory/embeddings.ts';
+import type { MemoryOptions } from '../memory/index.ts';
 import { FLEET_BRAND } from './brand.ts';
 import { composeFleet } from './compose.ts';
-import { aFleetMemory, memoryOptionsOf } from './memory-options.ts';
 import { aFleetName } from './names.ts';
 import { aSchedule, Timetable } from './schedules.ts';
-import type { FleetDefinition, FleetOptions } from './types.ts';
+import type { FleetDefinition, FleetMemoryOptions, FleetOptions } from './types.ts';
 
 const OFFERS_MAX = 32; // the capabilities of one shard
 
@@ -84,6 +85,23 @@ export function fleet(options: FleetOptions): FleetDefinition {
   const problems = problemsOf(definition);
   if (problems.length > 0) throw new InvalidOptionError(`${owner}: ${problems.join('; ')}`);
   return Object.freeze(definition);
+}
+
+/** `openMemory` checks the fields of a group when the fleet starts. */
+const aFleetMemory = is.shape<FleetMemoryOptions>({
+  reranker: aReranker,
+  onConflict: is.function,
+  consensus: is.object,
+  nats: (value, name) => (typeof value === 'string' ? is.text : is.object)(value, name),
+  functional: is.listOf(is.string),
+  conflicts: (value, name) =>
+    is.object(value, name) ?? rulesProblem(value as Record<string, unknown>)?.replace(/^/, `"${name}": `) ?? null,
+});
+
+function memoryOptionsOf(given: FleetMemoryOptions | undefined, embeddings: Embeddings | undefined): Partial<MemoryOptions> {
+  const { conflicts, functional, ...options } = given ?? {};
+  const config = { ...(conflicts && { conflicts }), ...(functional && { functional }) };
+  return { ...options, config, ...(embeddings === undefined ? {} : { embeddings }) };
 }
 
 function problemsOf({ agents, inputs, offers, outputs, timetables, flags }: FleetDefinition): string[] {

@@ -5,7 +5,6 @@ import { type Contract, defineContract, Type } from '../../core/protocol/index.t
 import { userHash } from '../../core/protocol/user-key.ts';
 import { type Agent, agent, type AgentContext, asStorageFailure, NonRetryableError } from '../flow/index.ts';
 import { acceptPayload } from '../flow/payloads.ts';
-import { isUserScope } from '../memory/core/access.ts';
 
 /** On whose behalf a fleet uses its memory or another shard. */
 export interface Caller {
@@ -75,7 +74,7 @@ export function memoryMethods(
         const store = all.of?.(address) ?? all;
         if (store.read(id) === null) await store.catchUp?.(signal);
         const scope = store.read(id)?.scope;
-        if (ctx.message.user !== undefined && scope !== undefined && !isUserScope(scope))
+        if (ctx.message.user !== undefined && scope !== undefined && !scope.startsWith('instance/'))
           throw new NonRetryableError(`the memory ${id} is common to all users, so a user's message cannot ${name} it`);
         const isChanged = await store
           .change(id, revision, { ...callerOf(ctx, address), idempotencyKey, signal })

@@ -74,7 +74,7 @@ export function rerankerOf(reranker: Reranker = modelIn(process.env['SKEIN_RERAN
 export const anEmbeddings: OptionRule = (value, name) => {
   if (value === false || isModel(value)) return null;
   if (typeof value !== 'object' || value === null || value instanceof URL || 'doGenerate' in value)
-    return `"${name}" must be { local }, { url, model }, an AI SDK embedding model or false`;
+    return `"${name}" must be { url, model }, { local }, an AI SDK embedding model or false`;
   if ('local' in value) return aLocal(value, name);
   const problem = is.shape<EmbeddingsOptions>(RULES)(value, name);
   if (problem !== null) return problem;

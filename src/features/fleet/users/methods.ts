@@ -7,8 +7,8 @@ import { looksShortened, SHORTENED_ID, userHash, userKey } from '../../../core/p
 import { FLOW_ROOM } from '../../flow/core/index.ts';
 import type { OnBehalf } from '../../flow/send-options.ts';
 import type { FleetDefinition } from '../types.ts';
-import { type JobRequest, runJob } from './jobs.ts';
-import { type NodeData, readErasures } from './node-data.ts';
+import type { JobRequest } from './jobs.ts';
+import type { NodeData } from './node-data.ts';
 import type { Holders, NodeTask, PartitionTask, UserErasure, UserExport, UserMethods } from './types.ts';
 
 export type UserRequest = JobRequest & {
@@ -41,7 +41,7 @@ export function userMethods(holders: () => Promise<Holders>, isRunning = true): 
 export function remoteUsers(request: (asked: UserRequest) => Promise<unknown>): ServedUsers {
   const ask = async <T>(op: UserRequest['op'], owner: string, user: string, person?: string): Promise<T> => {
     checkArgument(owner, 'user', user, is.text);
-    return runJob((job) => request({ op, user, person, ...job }));
+    return (await import('./jobs.ts')).runJob((job) => request({ op, user, person, ...job }));
   };
   return {
     forgetUser: (user, by) => ask<UserErasure>('forget-user', 'forgetUser', user, by?.person),
@@ -81,7 +81,7 @@ export async function finishErasures(
   warn: (detail: string) => void,
 ): Promise<void> {
   try {
-    const erasures = readErasures(directory);
+    const erasures = (await import('./node-data.ts')).readErasures(directory);
     const unreached =
       erasures.length === 0 ? [] : await (await import('./erase.ts')).repeatErasures(await holders(), erasures, true);
     for (const detail of unreached) warn(`an erasure is incomplete: ${detail}`);

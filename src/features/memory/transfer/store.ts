@@ -1,6 +1,6 @@
 /** The part of import and export that runs in the process that has the memory open. Arguments and results are JSON. */
 import { memory } from '../../../core/contracts/index.ts';
-import { ClosedError } from '../../../core/kernel/index.ts';
+import { checkArgument, ClosedError, is } from '../../../core/kernel/index.ts';
 import { eachRecord } from '../../../core/ports/index.ts';
 import type { Contract } from '../../../core/protocol/index.ts';
 import { ALONE, isHashedInstance, mayRead, REPLACES, type ScopeSettings, speakerOf, wholeName, wholeOf } from '../core/index.ts';
@@ -78,6 +78,7 @@ export class TransferStore {
 
   /** The paragraphs that `agent` has imported into a scope and that have not ended, with their import keys. */
   async importedNotes(agent: string, scope: string, after: string): Promise<NotesPage> {
+    for (const [name, value] of Object.entries({ agent, scope, after })) checkArgument('importedNotes', name, value, is.string);
     this.#checkOpen();
     const name = wholeName(scope, speakerOf(agent, undefined, NO_OPERATORS));
     const page = this.#records.scan(memory.ENGRAM_TABLE, { limit: PAGE_RECORDS, ...(after === '' ? {} : { after }) });

@@ -5,11 +5,11 @@ import { dirname, extname, join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { messageOf } from '../../../../core/kernel/index.ts';
 import { cacheHome } from '../../../../runtime/embedded/places.ts';
-import { type Rerank, RERANK_MS } from '../recall/rerank.ts';
 import { EmbeddingError, type Provider } from '../vectors/providers.ts';
 
 /** Both have 23 million parameters and the Apache licence, and answer within a second on two cores. */
 const DEFAULT_MODELS = { embed: 'Xenova/all-MiniLM-L6-v2', rerank: 'Xenova/ms-marco-MiniLM-L-6-v2' } as const;
+export const RERANK_MS = 9000; // with the longest wait for embeddings, below the 30 s of a recall
 const IDLE_MS = 600_000;
 
 export interface ModelRequest {
@@ -42,7 +42,7 @@ export function localProvider(given: true | string): Provider {
   };
 }
 
-export function localReranker(given: true | string): Rerank {
+export function localReranker(given: true | string): (query: string, texts: readonly string[]) => Promise<number[]> {
   const model = modelOf('rerank', given);
   return async (query, texts) =>
     (await ask({ task: 'rerank', model, texts, query, until: Date.now() + RERANK_MS })).map((logits) => logits.at(-1)!);

@@ -1,9 +1,9 @@
 /** Orders the best results again, by a model that reads the query together with each text. */
 import { messageOf } from '../../../../core/kernel/index.ts';
+import { RERANK_MS } from '../models/local-models.ts';
 import { clipped, type Explained } from './explain.ts';
 
 export const RERANKED = 30;
-export const RERANK_MS = 9000; // with the longest wait for embeddings, below the 30 s of a recall
 const QUERY_CHARS_MAX = 1000;
 const TEXT_CHARS_MAX = 2000;
 /** The first order still counts, because it knows what the model does not see: neighbours, authors and dates. */
