@@ -14,7 +14,7 @@ export function makeHome(home: string): void {
   }
 }
 
-/** Closes a directory to other users, also one that an earlier release left open. One that belongs to somebody else stays as it is. */
+/** Closes a directory to other users, also one that an earlier release left open. One that another user owns is not changed. */
 export function makePrivate(directory: string): void {
   const { mode, uid } = statSync(directory);
   if ((mode & 0o077) === 0 || uid !== process.getuid?.()) return;

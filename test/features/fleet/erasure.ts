@@ -138,6 +138,27 @@ export function erasureTests(newPlace) {
     expect(await app.call(Tell, { who: 'auth0|ann', text: '', how: 'recall' })).toEqual(['note again']);
   });
 
+  it('messages from before their contract named a user are erased and reported', async () => {
+    const place = await newPlace();
+    const open = async (options) => {
+      const Say = defineContract('say', text, options);
+      const desk = agent('desk', { offers: [Say] }, (data, ctx) => ctx.step('think', () => data.text));
+      return [await place.open(fleet({ name: 'shop', agents: [desk] })), Say];
+    };
+    const [earlier, Say] = await open({});
+    await earlier.call(Say, { who: 'ann', text: 'Quixobar' });
+    await earlier.call(Say, { who: 'bob', text: 'Zanzubar' }, { id: 'of bob' });
+    expect((await earlier.forgetUser('cy')).unreached).toEqual([expect.stringContaining('no contract')]);
+    await earlier.close();
+    const [app] = await open({ user: 'who' });
+    const unreached = [expect.stringContaining('stored before the contract named a user')];
+    expect(await app.exportUser('ann')).toMatchObject({ messages: [{ data: { text: 'Quixobar' } }], unreached });
+    expect(await cli(place, 'forget', '--user', 'ann')).toMatchObject({ code: 1, unreached });
+    expect(await place.holders('Quixobar')).toEqual([]);
+    expect(await app.result('of bob')).toBe('Zanzubar');
+    await expectVerified(place);
+  });
+
   it('a state that users share is reported and not erased', async () => {
     const place = await newPlace();
     const all = agent('all', { offers: [Hold], order: 'all', state: [] }, (data, ctx) => ctx.setState([...ctx.state, data.text]));

@@ -62,7 +62,7 @@ export async function eraseUser(holders: Holders, erasure: ErasureNote, { by, is
     journaled: total('journaled'),
     entries: total('entries'),
     memories: new Set(inNodes.flatMap(({ memories }) => memories)).size,
-    unreached: [...waiting, ...asking.problems, ...left, ...subject.agent.map(agentNote)],
+    unreached: [...waiting, ...asking.problems, ...left, ...gapsOf(holders, subject)],
     outOfReach: holders.isCluster ? [...OUT_OF_REACH, OF_DATABASE] : OUT_OF_REACH,
   };
 }
@@ -85,7 +85,7 @@ export async function exportUser(holders: Holders, id: string): Promise<UserExpo
     entries: parts.flatMap(({ entries }) => entries),
     memories: distinct(memories.flat()),
     queued: (await Promise.all(queued.map((row) => row.message()))) as unknown as Json[],
-    unreached: [...asking.problems, ...parts.flatMap(({ unreached }) => unreached), ...subject.agent.map(agentNote)],
+    unreached: [...asking.problems, ...parts.flatMap(({ unreached }) => unreached), ...gapsOf(holders, subject)],
   };
 }
 
@@ -173,6 +173,11 @@ function openNote(open: readonly string[], isRunning: boolean): string {
   return isRunning
     ? `${what} did not stop in time, which a halt or a compensation can cause: erase the user once more`
     : `${what} cannot be cancelled while the fleet is down: its next start finishes the erasure`;
+}
+
+function gapsOf({ fields }: Holders, { agent, message }: Subject): string[] {
+  if (Object.keys(fields).length + message.length > 0) return agent.map(agentNote);
+  return ['no contract of this fleet has the option "user", so it cannot tell which messages are theirs'];
 }
 
 function agentNote(agent: string): string {

@@ -67,7 +67,7 @@ async function erase({ home, memories }: NodeData, subject: Subject): Promise<No
   );
   return {
     memories: erasures.flat().flatMap(({ erased }) => erased),
-    // A pending request that is left belongs to somebody else, whatever its text.
+    // A pending request that is left belongs to another user, whatever its text.
     unreached: erasures
       .flat()
       .flatMap(({ kept, sameText }) => [
@@ -93,7 +93,7 @@ function decisionTest({ user, message, cause }: Subject): (line: string) => bool
   return (line) => {
     try {
       if (mentions(Buffer.from(line))) return true;
-      // A decision about a message of somebody else names that user. Only the others need the slow search.
+      // A decision about another user's message names that user. Only the others need the slow search.
       const named = /"user":("(?:[^"\\]|\\.)*")/.exec(line)?.[1];
       return (named === undefined ? (line.match(/"(?:[^"\\]|\\.)*"|-?\d[\d.]*/g) ?? []) : [named]).some(isUser);
     } catch {

@@ -1,6 +1,6 @@
 /**
  * Which message a record, a journaled part or a ledger entry is about. It reads only the fields that Skein writes, so an id that
- * somebody quotes in a payload never makes their data another user's.
+ * is quoted in a payload never assigns that payload to another user.
  */
 import { DEAD_TABLE, type DeadLetter, HOST_ROOM } from '../../../core/contracts/host.ts';
 import type { Json } from '../../../core/kernel/index.ts';

@@ -22,7 +22,7 @@ import type { Ending } from '../../flow/core/steps.ts';
 import { FINISHED_TABLES, idsOfRecord, MESSAGE_TABLES, OPEN_TABLES } from './ownership.ts';
 import { exportPartition } from './partition-export.ts';
 import type { ErasureNote, PartitionTask, Subject } from './types.ts';
-import { readLinks, recordsOf, UserData } from './user-data.ts';
+import { readLinks, recordsOf, UNINDEXED, UserData } from './user-data.ts';
 
 const BATCH = 1000; // of records, rows or entries in one commit
 const PARTS_PER_ENTRY = 50_000;
@@ -97,8 +97,14 @@ class PartitionEraser {
   }
 
   async erase(): Promise<Erased> {
-    const records = (await this.#eraseRecords()) + (await this.#eraseStates());
-    const parts = await this.#findParts();
+    let records = (await this.#eraseRecords()) + (await this.#eraseStates());
+    let parts = await this.#findParts();
+    if (this.#data.hasUnindexed) {
+      // Only the journal has revealed these messages.
+      records += await this.#eraseRecords();
+      parts = await this.#findParts();
+      this.#unreached.add(UNINDEXED);
+    }
     const erased = Array.from(await Array.fromAsync(this.#data.entries()), ({ index }) => index);
     // The ledger comes first, so that the history verifies wherever a crash interrupts this.
     for (const batch of batches(erased)) await this.#record({ erased: batch }); // oxlint-disable-line no-await-in-loop -- in order

@@ -11,7 +11,7 @@ import { loadPayload } from '../../flow/payloads.ts';
 import { readState } from '../../flow/state-text.ts';
 import { MESSAGE_TABLES } from './ownership.ts';
 import type { ExportedRecord, UserExport } from './types.ts';
-import type { UserData } from './user-data.ts';
+import { UNINDEXED, type UserData } from './user-data.ts';
 
 /** These only index or repeat what the others hold. */
 const BOOKKEEPING: ReadonlySet<string> = new Set(['item', 'activity', 'result-age', 'attribute', 'outbound', STATE_TABLE]);
@@ -44,7 +44,8 @@ export async function exportPartition(store: ErasableStore, data: UserData): Pro
     const { kind, time } = decodeLedgerHeader(header)!;
     if (relation === 'own') entries.push({ kind, time, body });
   }
-  return { messages, records, inputs, entries, ...(await exportStates(store, data)) };
+  const { states, unreached } = await exportStates(store, data);
+  return { messages, records, inputs, entries, states, unreached: data.hasUnindexed ? [...unreached, UNINDEXED] : unreached };
 }
 
 async function exportStates(store: ErasableStore, data: UserData): Promise<Pick<UserExport, 'states' | 'unreached'>> {
@@ -74,7 +75,7 @@ function withoutState(input: object): unknown {
   return { ...others, outcome: outcome.value == null ? outcome : { ...outcome, value: withoutState(outcome.value) } };
 }
 
-/** Follows only Skein's own fields, and stops at a payload, so that a user's text cannot name the blob of somebody else. */
+/** Follows only Skein's own fields, and stops at a payload, so that a user's text cannot name another user's blob. */
 async function readIn(store: ErasableStore, stored: unknown, isPayload = false): Promise<Json> {
   const value = stored as Json;
   if (blobOf(value) !== null) return loadPayload(store.blobs, value, 'a payload of the user');

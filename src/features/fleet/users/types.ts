@@ -16,7 +16,7 @@ export interface UserErasure {
   readonly entries: number;
   /** The number of their memories. */
   readonly memories: number;
-  /** What may still hold their data, and what to do about it. Erasing again reports it for as long as it does. */
+  /** What may still hold their data, and what to do about it. */
   readonly unreached: readonly string[];
   /** What no erasure reaches, such as earlier backups. */
   readonly outOfReach: readonly string[];

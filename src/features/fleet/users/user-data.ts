@@ -26,6 +26,7 @@ import type { Links, Subject } from './types.ts';
 const PAGE = 1000;
 /** How a write to a state starts among packed writes. */
 const STATE_WRITE = FLOW_ROOM + STATE_TABLE;
+const INDEX_WRITE = FLOW_ROOM + USER_TABLE;
 
 /** `cause`: of a message that caused one of theirs, and so has held their data. */
 export type Relation = 'own' | 'cause';
@@ -53,9 +54,14 @@ export async function readLinks(store: ErasableStore, user: string): Promise<Lin
   return links;
 }
 
+export const UNINDEXED =
+  'some of their messages were stored before the contract named a user: the state, memories and other messages that these produced cannot be found';
+
 export class UserData {
   /** It grows by the envelopes that name the user and never became a message. */
   readonly ids: Set<string>;
+  /** Set by `rows`: messages of the user were stored before their contract named a user, so the index lacks what they caused. */
+  hasUnindexed = false;
   readonly #store: ErasableStore;
   readonly #subject: Subject;
   readonly #fields: Readonly<Record<string, string>>;
@@ -109,11 +115,18 @@ export class UserData {
       this.#states.size > 0 &&
       bufferOf(row.writes).includes(STATE_WRITE) &&
       unpackWrites(row.writes).some((write) => this.#isState(write));
+    const types = Object.keys(this.#fields);
+    const mayBeUnindexed = ({ inputs, writes }: JournalRow): boolean =>
+      !bufferOf(writes).includes(INDEX_WRITE) && types.some((type) => bufferOf(inputs).includes(type));
     for await (const page of this.#store.journal())
       for (const row of page) {
         // The ids in encrypted values cannot be seen.
         const mayMatch = cipher !== null || mentions(bufferOf(row.inputs)) || mentions(bufferOf(row.writes)) || hasState(row);
-        if (mayMatch && contentsOf(row, cipher).filter((content) => this.relationOf(content) !== null).length > 0) yield row;
+        if (!mayMatch && !mayBeUnindexed(row)) continue;
+        const known = this.ids.size;
+        const matches = contentsOf(row, cipher).filter((content) => this.relationOf(content) !== null);
+        this.hasUnindexed ||= this.ids.size > known && !bufferOf(row.writes).includes(this.#subject.user);
+        if (matches.length > 0) yield row;
       }
   }
 

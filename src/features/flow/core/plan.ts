@@ -58,7 +58,7 @@ export interface KeyLimit<K extends string = string> {
   /** How often an attempt starts for one key. Default: no limit. */
   readonly rateLimit?: RateLimit;
   /**
-   * What the agent may spend for one key. Once that is used, the key's messages and steps wait, and other keys go on. With it,
+   * What the agent may spend for one key. Once that is used, the key's messages and steps wait, and other keys continue. With it,
    * `concurrency` is 1 by default. Default: no limit.
    */
   readonly budget?: Budget;

@@ -2,7 +2,7 @@
  * What belongs to each end user, as cold records that hold only ids and hashes. An export or an erasure starts from them.
  *
  *   user/<hash>/message/<id>     a message of the user
- *   user/<hash>/cause/<id>       a message of somebody else, or of nobody, that caused one
+ *   user/<hash>/cause/<id>       a message of another user, or of none, that caused one
  *   user/<hash>/state/<owner>    a state that one of their messages wrote, by the hash of its owner
  *   user/<hash>/agent/<name>     an agent that takes their data out of the fleet
  *   writer/<owner>/<hash or ->   who has written a state
