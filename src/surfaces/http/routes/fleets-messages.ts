@@ -1,52 +1,18 @@
-/** The messages of a fleet or flow and their timelines, from what it has committed. */
+/** The timelines of the messages of a fleet or flow, from what it has committed. */
 import { Type } from '../../../core/protocol/index.ts';
 import { loadValue, previewValue } from '../../../features/fleet/inspect/values.ts';
-import { readTimeline, searchMessages } from '../../../operations/index.ts';
+import { readTimeline } from '../../../operations/index.ts';
 import { notFound } from '../errors.ts';
-import { decodeCursor, encodeCursor, PAGE, PAGE_SIZE, paginate } from '../pagination.ts';
+import { PAGE, paginate } from '../pagination.ts';
 import { type Route, route } from '../route.ts';
-import { MessageList, MessageState, MessageTimeline, Value } from './fleets-schemas.ts';
+import { MessageTimeline, Value } from './fleets-schemas.ts';
 
-const closed = { additionalProperties: false } as const;
-const Ends = Type.Unsafe<Record<string, number>>(Type.Object({}, { additionalProperties: Type.Integer({ minimum: 0 }) }));
-const Position = Type.Union([
-  Type.Object(
-    {
-      after: Type.String(),
-      upTo: Type.Optional(Type.String()),
-      last: Type.Optional(Type.Object({ at: Type.Number(), key: Type.String() })),
-    },
-    closed,
-  ),
-  Type.Object({ ends: Type.Union([Ends, Type.Null()]) }, closed),
-]);
 const OfMessage = Type.Object({
   fleet: Type.String(),
   id: Type.String({ description: 'A message id, a chosen id, a correlation id or an idempotency key' }),
 });
 
 export const FLEET_MESSAGE_ROUTES: readonly Route[] = [
-  route({
-    id: 'listMessages',
-    method: 'GET',
-    path: '/fleets/:fleet/messages',
-    summary: 'List unfinished and then finished messages, newest first. With a filter, a short or empty page may have a next one',
-    role: 'viewer',
-    live: 2000,
-    params: Type.Object({ fleet: Type.String() }),
-    query: Type.Object({
-      ...PAGE,
-      state: Type.Optional(MessageState),
-      agent: Type.Optional(Type.String()),
-      type: Type.Optional(Type.String()),
-    }),
-    response: MessageList,
-    async handle({ context, params, query: { cursor, limit = PAGE_SIZE, ...filter } }) {
-      const position = decodeCursor(cursor, Position);
-      const page = await searchMessages(await context.deployments.of(params.fleet), params.fleet, filter, { limit, position });
-      return { ...page, next: page.next && encodeCursor(page.next) };
-    },
-  }),
   route({
     id: 'getTimeline',
     method: 'GET',

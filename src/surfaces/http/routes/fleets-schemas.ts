@@ -78,12 +78,6 @@ export const FleetDetail = Type.Object({
 
 export const MessageState = Type.Enum(['queued', 'running', 'waiting', 'approval', 'completed', 'failed', 'cancelled']);
 
-export const MessageList = Type.Object({
-  ...Page(Type.Object({ id: Text, agent: MaybeText, type: MaybeText, state: MessageState, at: Count, error: MaybeText }))
-    .properties,
-  notes: Notes,
-});
-
 export const Value = Type.Union([
   Type.Object({
     state: Type.Literal('shown'),

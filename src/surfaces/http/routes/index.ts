@@ -10,6 +10,7 @@ import { FLEET_MESSAGE_ROUTES } from './fleets-messages.ts';
 import { MEMBER_ROUTES } from './members.ts';
 import { MESH_ROUTES } from './mesh.ts';
 import { MESSAGE_PROGRESS_ROUTES } from './message-progress.ts';
+import { MESSAGE_SEARCH_ROUTES } from './message-search.ts';
 import { MESSAGE_ROUTES } from './messages.ts';
 import { OUTPUT_ROUTES } from './outputs.ts';
 import { RECORD_ROUTES } from './records.ts';
@@ -22,6 +23,7 @@ export const ROUTES: readonly Route[] = [
   ...SERVER_ROUTES,
   ...INBOX_ROUTES,
   ...FLEET_ROUTES,
+  ...MESSAGE_SEARCH_ROUTES,
   ...FLEET_MESSAGE_ROUTES,
   ...MESSAGE_ROUTES,
   ...MESSAGE_PROGRESS_ROUTES,
