@@ -39,6 +39,9 @@ for (const name of readdirSync('dist', { recursive: true, encoding: 'utf8' })) {
   const path = join('dist', name);
   // Without its build info, the next `tsc -b` writes every file again.
   if (name.endsWith('.tsbuildinfo') || (name.endsWith('.d.ts') && !reached.has(resolve(path)))) rmSync(path);
+  // The bundle replaces the page's modules, of which the server imports one.
+  else if (/^surfaces\/console\/page\/(?!cells\.js$).*\.js$/.test(name)) rmSync(path);
   else if (name.endsWith('.js'))
     writeFileSync(path, printer.printFile(ts.createSourceFile(path, readFileSync(path, 'utf8'), ts.ScriptTarget.Latest, true)));
 }
+await import('./console.ts');

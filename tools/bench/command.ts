@@ -15,6 +15,7 @@ export function compiled(): string {
     stdio: 'inherit',
   });
   writeDistManifest();
+  execFileSync(process.execPath, [join(top, 'tools/console.ts')], { stdio: 'inherit' });
   return join(top, 'dist/surfaces/cli/bin.js');
 }
 

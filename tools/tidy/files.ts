@@ -32,7 +32,7 @@ export class RepositoryFile {
   }
 
   get isCode(): boolean {
-    return this.path.endsWith('.ts') && !this.path.startsWith('test/fixtures/');
+    return /\.tsx?$/.test(this.path) && !/^(?:test\/fixtures|schema)\//.test(this.path);
   }
 
   /** Tests and benches: they may touch the world, and they have their own tsconfig. */

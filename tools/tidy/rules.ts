@@ -46,7 +46,7 @@ const arrows: Rule = {
       if (specifier === 'skein' || specifier.startsWith('skein/')) {
         report(line, `imports the package itself (${specifier}): import the module's index.ts instead`);
       }
-      if (!specifier.startsWith('.')) continue;
+      if (!specifier.startsWith('.') || specifier.endsWith('/schema/http-api.d.ts')) continue;
       const to = moduleOf(resolveImport(file.path, specifier));
       if (to === null) report(line, `${from} imports ${specifier} from outside src: move what it needs into src`);
       else if (to !== from && !mayImport(from, to)) {
@@ -413,7 +413,8 @@ const dependencies: Rule = {
           .split('/')
           .slice(0, specifier.startsWith('@') ? 2 : 1)
           .join('/');
-        if (name !== 'skein' && !runtime.has(name))
+        const isBundled = each.path.startsWith('src/surfaces/console/page/') && manifest.devDependencies?.[name] !== undefined;
+        if (name !== 'skein' && !runtime.has(name) && !isBundled)
           findings.push(
             each.finding(line, `imports ${name}, which users do not get: add it to dependencies with a decision, or do without`),
           );

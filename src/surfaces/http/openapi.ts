@@ -3,40 +3,55 @@ import { STATUS_CODES } from 'node:http';
 import type { TObject } from 'typebox';
 import { ProblemDetails } from './errors.ts';
 import { API_PREFIX, type Route } from './route.ts';
+import { NamedSchemas } from './openapi-schemas.ts';
+
+const LIVE = 'With `Accept: text/event-stream`, the same JSON arrives as a `snapshot` event, at once and on every change.';
 
 export function openApiOf(routes: readonly Route[], version: string): object {
   const paths: Record<string, Record<string, object>> = {};
+  const schemas = new NamedSchemas();
   for (const route of routes)
-    (paths[API_PREFIX + route.path.replaceAll(/:(\w+)/g, '{$1}')] ??= {})[route.method.toLowerCase()] = operationOf(route);
-  const problem = { 'application/problem+json': { schema: ProblemDetails } };
+    (paths[API_PREFIX + route.path.replaceAll(/:(\w+)/g, '{$1}')] ??= {})[route.method.toLowerCase()] = operationOf(
+      route,
+      schemas,
+    );
+  const problem = { 'application/problem+json': { schema: schemas.refer(ProblemDetails, 'Problem') } };
   return {
     openapi: '3.1.0',
     info: { title: 'Skein', version, description: 'The runs, fleets and records of one state directory or cluster.' },
     paths,
     components: {
+      schemas: schemas.byName(),
       responses: { Problem: { description: 'An error, as RFC 9457 problem details', content: problem } },
       securitySchemes: { bearer: { type: 'http', scheme: 'bearer' } },
     },
   };
 }
 
-function operationOf({ id, path, summary, role, params, query, headers, body, consumes, response, ...route }: Route): object {
-  const events = (description: string): object => ({ 'text/event-stream': { schema: { type: 'string', description } } });
+function operationOf(
+  { id, path, summary, role, params, query, headers, body, consumes, response, ...route }: Route,
+  schemas: NamedSchemas,
+): object {
+  const name = id[0]!.toUpperCase() + id.slice(1);
+  const data = schemas.refer(response, `${name}${route.streams ? 'Event' : 'Response'}`);
+  // Generators type a response as the union of its media types, so a live route's stream has the schema of its events.
   const content = route.streams
-    ? { 'text/event-stream': { schema: { type: 'string' }, 'x-event-data': response } }
-    : {
-        'application/json': { schema: response },
-        ...(route.live === undefined ? {} : events('A `snapshot` event with the same JSON, at once and on every change')),
-      };
+    ? { 'text/event-stream': { schema: { type: 'string' }, 'x-event-data': data } }
+    : { 'application/json': { schema: data }, ...(route.live !== undefined && { 'text/event-stream': { schema: data } }) };
   const types = consumes ?? (body === undefined ? [] : ['application/json']);
-  const accepted = Object.fromEntries(types.map((type) => [type, { schema: body ?? {} }]));
+  const accepted = Object.fromEntries(
+    types.map((type) => [type, { schema: body === undefined ? {} : schemas.refer(body, `${name}Request`) }]),
+  );
   return {
     operationId: id,
     summary,
+    ...(route.live !== undefined && { description: LIVE }),
     tags: [path.split('/')[1]],
     security: role === 'anyone' ? [] : [{ bearer: [role] }],
     parameters: [...parametersOf(params, 'path'), ...parametersOf(query, 'query'), ...parametersOf(headers, 'header')],
-    ...(types.length === 0 ? {} : { requestBody: { content: accepted } }),
+    ...(types.length === 0
+      ? {}
+      : { requestBody: { required: ((body as TObject | undefined)?.required?.length ?? 0) > 0, content: accepted } }),
     responses: {
       ...Object.fromEntries((route.statuses ?? [200]).map((status) => [status, { description: STATUS_CODES[status], content }])),
       default: { $ref: '#/components/responses/Problem' },

@@ -69,7 +69,7 @@ describe.skipIf(noChromium || !hasOpenssl)('with Chromium, access', () => {
   const call = (path: string, body?: unknown) =>
     ui.page.evaluate(
       // A string, so that the test runner leaves the import alone.
-      `import('/page/api.ts').then(({ call }) => call(...${JSON.stringify([path, body ? { method: 'POST', body } : {}])}))
+      `import('/page/api.js').then(({ call }) => call(...${JSON.stringify([path, body ? { method: 'POST', body } : {}])}))
         .catch((error) => error.problem?.code ?? error.message)`,
     );
 

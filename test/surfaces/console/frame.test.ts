@@ -1,5 +1,5 @@
-// The console's frame and components in a real browser, with the views of gallery.mjs.
-import { readFileSync } from 'node:fs';
+// The console's frame and components in a real browser, with the views of gallery.tsx.
+import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { Type } from '../../../src/core/protocol/index.ts';
 import { notFound } from '../../../src/surfaces/http/errors.ts';
@@ -8,6 +8,7 @@ import { route } from '../../../src/surfaces/http/route.ts';
 import { SERVER_ROUTES } from '../../../src/surfaces/http/routes/server.ts';
 import { type Api, startApi } from '../http/fixture.ts';
 import { type ConsolePage, noChromium, openConsole } from './harness.ts';
+import { bundleConsole } from '../../../tools/console/bundle.ts';
 
 const items = new Set(['a/1 %', 'b', 'c', 'd', 'e', 'f', 'g']);
 const comments: string[] = [];
@@ -60,9 +61,13 @@ describe.skipIf(noChromium)('with Chromium, the frame of the console', { timeout
   };
 
   beforeAll(async () => {
-    const gallery = readFileSync(new URL('gallery.mjs', import.meta.url), 'utf8');
+    const setup = (build) =>
+      build.onResolve({ filter: /views\/index\.ts$/ }, () => ({ path: join(import.meta.dirname, 'gallery.tsx') }));
+    const files = await bundleConsole({ plugins: [{ name: 'gallery', setup }] });
     const serveGallery = ({ app }) =>
-      void app.get('/page/views/index.ts', (http) => http.body(gallery, 200, { 'Content-Type': 'text/javascript' }));
+      void app.get('/page/:name', (http) =>
+        http.body(files.get(http.req.param('name')), 200, { 'Content-Type': 'text/javascript' }),
+      );
     api = await startApi({ routes, mounts: [serveGallery] });
     ui = await openConsole(api.url);
   }, 120_000);

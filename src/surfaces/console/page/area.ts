@@ -13,7 +13,6 @@ type Part = () => View | null;
 export interface Area {
   /** By pattern, such as `/runs/:run`. The first segment names the section of the navigation. */
   readonly views?: Readonly<Record<string, (props: ViewProps<string>) => View>>;
-  readonly css?: string;
   /** By section: a hook for the number in the navigation. */
   readonly counts?: Readonly<Record<string, () => number | string | undefined>>;
   /** At the right end of the top bar. */

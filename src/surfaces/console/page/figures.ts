@@ -1,7 +1,7 @@
 /** What the page says in figures, and what a part of it is. */
-import type { html } from 'htm/preact/standalone';
+import type { ComponentChildren, JSX } from 'preact';
 
-export type View = ReturnType<typeof html>;
+export type View = JSX.Element;
 const english = new Intl.NumberFormat('en');
 export const whole = (value: number): string => english.format(Math.round(value));
 /** Never 100 while one is missing. */
@@ -11,7 +11,7 @@ export const percent = (part: number, of: number): string =>
 export const clock = (at: number): string => new Date(at).toTimeString().slice(0, 8);
 
 /** Whatever can be drawn: text, a number, a view, a list of them, or nothing. */
-export type Content = unknown;
+export type Content = ComponentChildren;
 
 /** The meaning of a colour: healthy or done, in progress, waiting for a person, failed, and neutral. */
 export type Tone = 'ok' | 'busy' | 'review' | 'bad' | 'idle';

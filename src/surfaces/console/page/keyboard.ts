@@ -1,5 +1,5 @@
 /** Keyboard shortcuts. They rest while the person types or a dialog is open. */
-import { useLayoutEffect, useRef } from 'htm/preact/standalone';
+import { useLayoutEffect, useRef } from 'preact/hooks';
 import { Store } from './store.ts';
 
 const CHORD_MS = 3000;

@@ -1,8 +1,9 @@
 /** The hooks through which views read the API. A null path loads nothing. */
-import { useLayoutEffect, useMemo, useRef } from 'htm/preact/standalone';
+import { useLayoutEffect, useMemo, useRef } from 'preact/hooks';
 import { linkHere, navigate, useQuery, withQuery } from './router.ts';
 import { type Loaded, LOADING, type Pace, Source } from './sources.ts';
 import { Store, useStore } from './store.ts';
+import type { Endpoint } from './routes.ts';
 
 export interface Resource<T> extends Loaded<T> {
   readonly reload: () => void;
@@ -24,22 +25,22 @@ export interface Paged<T, P = Page<T>> extends Resource<P> {
 const NOTHING = new Store<Loaded<unknown>>(LOADING);
 
 /** Reads once, or every `pace` milliseconds, and again after each action. */
-export function useData<T>(path: string | null, pace: Pace = 'once'): Resource<T> {
+export function useData<T>(path: Endpoint<T> | null, pace: Pace = 'once'): Resource<T> {
   const source = useMemo(() => (path === null ? null : Source.of(path, pace)), [path, pace]);
   useLayoutEffect(() => source?.use(), [source]);
   return { ...(useStore(source ?? NOTHING) as Loaded<T>), reload: () => source?.reload() };
 }
 
 /** Follows a live route. Any other route is polled. */
-export function useLive<T>(path: string | null): Resource<T> {
+export function useLive<T>(path: Endpoint<T> | null): Resource<T> {
   return useData(path, 'live');
 }
 
 /** One page of a list. Its cursor is in the URL, under `param`, and applies only while `path` stays the same. */
 export function usePaged<T, P extends Page<T> = Page<T>>(
-  path: string | null,
+  path: Endpoint<P> | null,
   { pace = 'once', param = 'page', limit }: { readonly pace?: Pace; readonly param?: string; readonly limit?: number } = {},
-): Paged<T, P> {
+): Paged<P['items'][number], P> {
   const prefix = `${hashOf(path ?? '')}.`;
   const given = useQuery()[param] ?? '';
   const current = given.startsWith(prefix) ? given : '';

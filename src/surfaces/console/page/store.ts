@@ -1,5 +1,5 @@
 /** A value outside the component tree that components can watch. */
-import { useLayoutEffect, useState } from 'htm/preact/standalone';
+import { useLayoutEffect, useState } from 'preact/hooks';
 
 export class Store<T> {
   readonly #watchers = new Set<() => void>();

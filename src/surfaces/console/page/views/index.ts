@@ -1,22 +1,22 @@
 /** The areas of the console. Every export is an `Area`. */
 
 // Inbox and halts
-export { HALT } from './halt.ts';
-export { INBOX } from './inbox.ts';
+export { HALT } from './halt.tsx';
+export { INBOX } from './inbox.tsx';
 
 // Runs
-export { RUNS } from './runs.ts';
+export { RUNS } from './runs.tsx';
 
 // Fleets
-export { FLEETS } from './fleets.ts';
+export { FLEETS } from './fleets.tsx';
 
 // Memory, policy and ledger
-export { LEDGER } from './ledger.ts';
-export { MEMORY } from './memory.ts';
-export { POLICY } from './policy.ts';
+export { LEDGER } from './ledger.tsx';
+export { MEMORY } from './memory.tsx';
+export { POLICY } from './policy.tsx';
 
 // Mesh
-export { MESH } from './mesh.ts';
+export { MESH } from './mesh.tsx';
 
 // Sign-in
-export { ACCESS } from '../access.ts';
+export { ACCESS } from '../access.tsx';

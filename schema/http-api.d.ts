@@ -1,0 +1,4345 @@
+// Generated from the routes in src/surfaces/http. Edit those and run: npm run generate
+export interface paths {
+    readonly "/api/v1/server": {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path?: never;
+            readonly cookie?: never;
+        };
+        /** Describe the server and the caller */
+        readonly get: operations["getServer"];
+        readonly put?: never;
+        readonly post?: never;
+        readonly delete?: never;
+        readonly options?: never;
+        readonly head?: never;
+        readonly patch?: never;
+        readonly trace?: never;
+    };
+    readonly "/api/v1/inbox": {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path?: never;
+            readonly cookie?: never;
+        };
+        /**
+         * List what needs a person, most urgent first
+         * @description With `Accept: text/event-stream`, the same JSON arrives as a `snapshot` event, at once and on every change.
+         */
+        readonly get: operations["listInbox"];
+        readonly put?: never;
+        readonly post?: never;
+        readonly delete?: never;
+        readonly options?: never;
+        readonly head?: never;
+        readonly patch?: never;
+        readonly trace?: never;
+    };
+    readonly "/api/v1/approvals": {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path?: never;
+            readonly cookie?: never;
+        };
+        /**
+         * List the messages that wait for approval, oldest first
+         * @description With `Accept: text/event-stream`, the same JSON arrives as a `snapshot` event, at once and on every change.
+         */
+        readonly get: operations["listApprovals"];
+        readonly put?: never;
+        readonly post?: never;
+        readonly delete?: never;
+        readonly options?: never;
+        readonly head?: never;
+        readonly patch?: never;
+        readonly trace?: never;
+    };
+    readonly "/api/v1/approvals/{approval}": {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path?: never;
+            readonly cookie?: never;
+        };
+        /** Read a waiting message with all its data */
+        readonly get: operations["getApproval"];
+        readonly put?: never;
+        readonly post?: never;
+        readonly delete?: never;
+        readonly options?: never;
+        readonly head?: never;
+        readonly patch?: never;
+        readonly trace?: never;
+    };
+    readonly "/api/v1/approvals/{approval}/approve": {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path?: never;
+            readonly cookie?: never;
+        };
+        readonly get?: never;
+        readonly put?: never;
+        /** Release a waiting message */
+        readonly post: operations["approveMessage"];
+        readonly delete?: never;
+        readonly options?: never;
+        readonly head?: never;
+        readonly patch?: never;
+        readonly trace?: never;
+    };
+    readonly "/api/v1/approvals/{approval}/reject": {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path?: never;
+            readonly cookie?: never;
+        };
+        readonly get?: never;
+        readonly put?: never;
+        /** Turn a waiting message into a dead letter */
+        readonly post: operations["rejectMessage"];
+        readonly delete?: never;
+        readonly options?: never;
+        readonly head?: never;
+        readonly patch?: never;
+        readonly trace?: never;
+    };
+    readonly "/api/v1/dead-letters": {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path?: never;
+            readonly cookie?: never;
+        };
+        /**
+         * List the dead letters, oldest first
+         * @description With `Accept: text/event-stream`, the same JSON arrives as a `snapshot` event, at once and on every change.
+         */
+        readonly get: operations["listDeadLetters"];
+        readonly put?: never;
+        readonly post?: never;
+        readonly delete?: never;
+        readonly options?: never;
+        readonly head?: never;
+        readonly patch?: never;
+        readonly trace?: never;
+    };
+    readonly "/api/v1/dead-letters/{host}/{key}": {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path?: never;
+            readonly cookie?: never;
+        };
+        /** Read a dead letter with its message and its attempts */
+        readonly get: operations["getDeadLetter"];
+        readonly put?: never;
+        readonly post?: never;
+        readonly delete?: never;
+        readonly options?: never;
+        readonly head?: never;
+        readonly patch?: never;
+        readonly trace?: never;
+    };
+    readonly "/api/v1/dead-letters/{host}/{key}/retry": {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path?: never;
+            readonly cookie?: never;
+        };
+        readonly get?: never;
+        readonly put?: never;
+        /** Deliver a dead letter again, through the same policy and halt checks; a message of a fleet continues at its failed step */
+        readonly post: operations["retryDeadLetter"];
+        readonly delete?: never;
+        readonly options?: never;
+        readonly head?: never;
+        readonly patch?: never;
+        readonly trace?: never;
+    };
+    readonly "/api/v1/dead-letters/{host}/{key}/drop": {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path?: never;
+            readonly cookie?: never;
+        };
+        readonly get?: never;
+        readonly put?: never;
+        /** Delete a dead letter, and record that in the ledger */
+        readonly post: operations["dropDeadLetter"];
+        readonly delete?: never;
+        readonly options?: never;
+        readonly head?: never;
+        readonly patch?: never;
+        readonly trace?: never;
+    };
+    readonly "/api/v1/memory-conflicts": {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path?: never;
+            readonly cookie?: never;
+        };
+        /**
+         * List the open memory conflicts, oldest first
+         * @description With `Accept: text/event-stream`, the same JSON arrives as a `snapshot` event, at once and on every change.
+         */
+        readonly get: operations["listMemoryConflicts"];
+        readonly put?: never;
+        readonly post?: never;
+        readonly delete?: never;
+        readonly options?: never;
+        readonly head?: never;
+        readonly patch?: never;
+        readonly trace?: never;
+    };
+    readonly "/api/v1/memory-conflicts/{memory}/{conflict}/resolve": {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path?: never;
+            readonly cookie?: never;
+        };
+        readonly get?: never;
+        readonly put?: never;
+        /** Resolve a conflict with one side, all sides, or a corrected text */
+        readonly post: operations["resolveMemoryConflict"];
+        readonly delete?: never;
+        readonly options?: never;
+        readonly head?: never;
+        readonly patch?: never;
+        readonly trace?: never;
+    };
+    readonly "/api/v1/halts": {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path?: never;
+            readonly cookie?: never;
+        };
+        /**
+         * List the active halts, most severe first
+         * @description With `Accept: text/event-stream`, the same JSON arrives as a `snapshot` event, at once and on every change.
+         */
+        readonly get: operations["listHalts"];
+        readonly put?: never;
+        /** Halt work, and wait up to five seconds for the acknowledgements */
+        readonly post: operations["halt"];
+        readonly delete?: never;
+        readonly options?: never;
+        readonly head?: never;
+        readonly patch?: never;
+        readonly trace?: never;
+    };
+    readonly "/api/v1/halts/plan": {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path?: never;
+            readonly cookie?: never;
+        };
+        /** Describe what a halt would reach, without halting */
+        readonly get: operations["planHalt"];
+        readonly put?: never;
+        readonly post?: never;
+        readonly delete?: never;
+        readonly options?: never;
+        readonly head?: never;
+        readonly patch?: never;
+        readonly trace?: never;
+    };
+    readonly "/api/v1/halts/{halt}/resume": {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path?: never;
+            readonly cookie?: never;
+        };
+        readonly get?: never;
+        readonly put?: never;
+        /** Confirm the end of a halt */
+        readonly post: operations["resumeHalt"];
+        readonly delete?: never;
+        readonly options?: never;
+        readonly head?: never;
+        readonly patch?: never;
+        readonly trace?: never;
+    };
+    readonly "/api/v1/fleets": {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path?: never;
+            readonly cookie?: never;
+        };
+        /**
+         * List the fleets and flows
+         * @description With `Accept: text/event-stream`, the same JSON arrives as a `snapshot` event, at once and on every change.
+         */
+        readonly get: operations["listFleets"];
+        readonly put?: never;
+        readonly post?: never;
+        readonly delete?: never;
+        readonly options?: never;
+        readonly head?: never;
+        readonly patch?: never;
+        readonly trace?: never;
+    };
+    readonly "/api/v1/fleets/{fleet}": {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path?: never;
+            readonly cookie?: never;
+        };
+        /**
+         * Read the agents, queues, budgets, canaries, nodes and partitions of a fleet or flow
+         * @description With `Accept: text/event-stream`, the same JSON arrives as a `snapshot` event, at once and on every change.
+         */
+        readonly get: operations["getFleet"];
+        readonly put?: never;
+        readonly post?: never;
+        readonly delete?: never;
+        readonly options?: never;
+        readonly head?: never;
+        readonly patch?: never;
+        readonly trace?: never;
+    };
+    readonly "/api/v1/shards": {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path?: never;
+            readonly cookie?: never;
+        };
+        /**
+         * List the shards
+         * @description With `Accept: text/event-stream`, the same JSON arrives as a `snapshot` event, at once and on every change.
+         */
+        readonly get: operations["listShards"];
+        readonly put?: never;
+        readonly post?: never;
+        readonly delete?: never;
+        readonly options?: never;
+        readonly head?: never;
+        readonly patch?: never;
+        readonly trace?: never;
+    };
+    readonly "/api/v1/fleets/{fleet}/messages": {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path?: never;
+            readonly cookie?: never;
+        };
+        /**
+         * List unfinished and then finished messages, newest first. With a filter, a short or empty page may have a next one
+         * @description With `Accept: text/event-stream`, the same JSON arrives as a `snapshot` event, at once and on every change.
+         */
+        readonly get: operations["listMessages"];
+        readonly put?: never;
+        /** Send a message, and optionally wait for its result */
+        readonly post: operations["sendMessage"];
+        readonly delete?: never;
+        readonly options?: never;
+        readonly head?: never;
+        readonly patch?: never;
+        readonly trace?: never;
+    };
+    readonly "/api/v1/fleets/{fleet}/messages/{id}/timeline": {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path?: never;
+            readonly cookie?: never;
+        };
+        /**
+         * Read the timeline of the input that a message belongs to
+         * @description With `Accept: text/event-stream`, the same JSON arrives as a `snapshot` event, at once and on every change.
+         */
+        readonly get: operations["getTimeline"];
+        readonly put?: never;
+        readonly post?: never;
+        readonly delete?: never;
+        readonly options?: never;
+        readonly head?: never;
+        readonly patch?: never;
+        readonly trace?: never;
+    };
+    readonly "/api/v1/fleets/{fleet}/messages/{id}/value": {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path?: never;
+            readonly cookie?: never;
+        };
+        /** Read the whole value of one event of a timeline */
+        readonly get: operations["getTimelineValue"];
+        readonly put?: never;
+        readonly post?: never;
+        readonly delete?: never;
+        readonly options?: never;
+        readonly head?: never;
+        readonly patch?: never;
+        readonly trace?: never;
+    };
+    readonly "/api/v1/fleets/{fleet}/contracts": {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path?: never;
+            readonly cookie?: never;
+        };
+        /** List a running fleet's contracts with their JSON Schemas */
+        readonly get: operations["listContracts"];
+        readonly put?: never;
+        readonly post?: never;
+        readonly delete?: never;
+        readonly options?: never;
+        readonly head?: never;
+        readonly patch?: never;
+        readonly trace?: never;
+    };
+    readonly "/api/v1/fleets/{fleet}/messages/{id}/result": {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path?: never;
+            readonly cookie?: never;
+        };
+        /** Read the result of a message, or wait for it */
+        readonly get: operations["getResult"];
+        readonly put?: never;
+        readonly post?: never;
+        readonly delete?: never;
+        readonly options?: never;
+        readonly head?: never;
+        readonly patch?: never;
+        readonly trace?: never;
+    };
+    readonly "/api/v1/fleets/{fleet}/messages/{id}/signals/{name}": {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path?: never;
+            readonly cookie?: never;
+        };
+        readonly get?: never;
+        readonly put?: never;
+        /** Answer a handler's waitForSignal */
+        readonly post: operations["signalMessage"];
+        readonly delete?: never;
+        readonly options?: never;
+        readonly head?: never;
+        readonly patch?: never;
+        readonly trace?: never;
+    };
+    readonly "/api/v1/fleets/{fleet}/messages/{id}/cancel": {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path?: never;
+            readonly cookie?: never;
+        };
+        readonly get?: never;
+        readonly put?: never;
+        /** Cancel a message and the work that it has caused */
+        readonly post: operations["cancelMessage"];
+        readonly delete?: never;
+        readonly options?: never;
+        readonly head?: never;
+        readonly patch?: never;
+        readonly trace?: never;
+    };
+    readonly "/api/v1/fleets/{fleet}/messages/{id}": {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path?: never;
+            readonly cookie?: never;
+        };
+        /** Read the state, status and attributes of a message, also while its handler runs or waits */
+        readonly get: operations["describeMessage"];
+        readonly put?: never;
+        readonly post?: never;
+        readonly delete?: never;
+        readonly options?: never;
+        readonly head?: never;
+        readonly patch?: never;
+        readonly trace?: never;
+    };
+    readonly "/api/v1/fleets/{fleet}/search": {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path?: never;
+            readonly cookie?: never;
+        };
+        /** Find messages by their attributes, newest first. A short or empty page may have a next one */
+        readonly get: operations["findMessages"];
+        readonly put?: never;
+        readonly post?: never;
+        readonly delete?: never;
+        readonly options?: never;
+        readonly head?: never;
+        readonly patch?: never;
+        readonly trace?: never;
+    };
+    readonly "/api/v1/fleets/{fleet}/messages/{id}/stream": {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path?: never;
+            readonly cookie?: never;
+        };
+        /** Follow what the handler of a message writes, as the events chunk, discard and end */
+        readonly get: operations["streamMessage"];
+        readonly put?: never;
+        readonly post?: never;
+        readonly delete?: never;
+        readonly options?: never;
+        readonly head?: never;
+        readonly patch?: never;
+        readonly trace?: never;
+    };
+    readonly "/api/v1/fleets/{fleet}/callbacks/{token}": {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path?: never;
+            readonly cookie?: never;
+        };
+        readonly get?: never;
+        readonly put?: never;
+        /** Answer a handler's ctx.callback, once. The token in the path is the only credential */
+        readonly post: operations["completeCallback"];
+        readonly delete?: never;
+        readonly options?: never;
+        readonly head?: never;
+        readonly patch?: never;
+        readonly trace?: never;
+    };
+    readonly "/api/v1/fleets/{fleet}/events": {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path?: never;
+            readonly cookie?: never;
+        };
+        readonly get?: never;
+        readonly put?: never;
+        /** Send CloudEvents in binary, structured or batch mode */
+        readonly post: operations["sendCloudEvents"];
+        readonly delete?: never;
+        readonly options?: never;
+        readonly head?: never;
+        readonly patch?: never;
+        readonly trace?: never;
+    };
+    readonly "/api/v1/fleets/{fleet}/outputs": {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path?: never;
+            readonly cookie?: never;
+        };
+        /** Follow a fleet's outputs */
+        readonly get: operations["streamOutputs"];
+        readonly put?: never;
+        readonly post?: never;
+        readonly delete?: never;
+        readonly options?: never;
+        readonly head?: never;
+        readonly patch?: never;
+        readonly trace?: never;
+    };
+    readonly "/api/v1/fleets/{fleet}/users/forget": {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path?: never;
+            readonly cookie?: never;
+        };
+        readonly get?: never;
+        readonly put?: never;
+        /** Erase an end user */
+        readonly post: operations["forgetUser"];
+        readonly delete?: never;
+        readonly options?: never;
+        readonly head?: never;
+        readonly patch?: never;
+        readonly trace?: never;
+    };
+    readonly "/api/v1/fleets/{fleet}/users/export": {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path?: never;
+            readonly cookie?: never;
+        };
+        readonly get?: never;
+        readonly put?: never;
+        /** Read everything that is held about an end user */
+        readonly post: operations["exportUser"];
+        readonly delete?: never;
+        readonly options?: never;
+        readonly head?: never;
+        readonly patch?: never;
+        readonly trace?: never;
+    };
+    readonly "/api/v1/fleets/{fleet}/members": {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path?: never;
+            readonly cookie?: never;
+        };
+        /**
+         * List the members of a fleet's mesh
+         * @description With `Accept: text/event-stream`, the same JSON arrives as a `snapshot` event, at once and on every change.
+         */
+        readonly get: operations["listMembers"];
+        readonly put?: never;
+        readonly post?: never;
+        readonly delete?: never;
+        readonly options?: never;
+        readonly head?: never;
+        readonly patch?: never;
+        readonly trace?: never;
+    };
+    readonly "/api/v1/fleets/{fleet}/actions": {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path?: never;
+            readonly cookie?: never;
+        };
+        readonly get?: never;
+        readonly put?: never;
+        /** Have members commit an action at a common time */
+        readonly post: operations["act"];
+        readonly delete?: never;
+        readonly options?: never;
+        readonly head?: never;
+        readonly patch?: never;
+        readonly trace?: never;
+    };
+    readonly "/api/v1/fleets/{fleet}/gathers": {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path?: never;
+            readonly cookie?: never;
+        };
+        readonly get?: never;
+        readonly put?: never;
+        /** Ask the members that offer a contract, until a quorum has answered */
+        readonly post: operations["gather"];
+        readonly delete?: never;
+        readonly options?: never;
+        readonly head?: never;
+        readonly patch?: never;
+        readonly trace?: never;
+    };
+    readonly "/api/v1/memories": {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path?: never;
+            readonly cookie?: never;
+        };
+        /** List the memories of the state directory */
+        readonly get: operations["listMemories"];
+        readonly put?: never;
+        readonly post?: never;
+        readonly delete?: never;
+        readonly options?: never;
+        readonly head?: never;
+        readonly patch?: never;
+        readonly trace?: never;
+    };
+    readonly "/api/v1/memories/search": {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path?: never;
+            readonly cookie?: never;
+        };
+        /** Search one memory, with the provenance of each result */
+        readonly get: operations["searchMemory"];
+        readonly put?: never;
+        readonly post?: never;
+        readonly delete?: never;
+        readonly options?: never;
+        readonly head?: never;
+        readonly patch?: never;
+        readonly trace?: never;
+    };
+    readonly "/api/v1/policy": {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path?: never;
+            readonly cookie?: never;
+        };
+        /** Read the active policy and its history */
+        readonly get: operations["getPolicy"];
+        readonly put?: never;
+        readonly post?: never;
+        readonly delete?: never;
+        readonly options?: never;
+        readonly head?: never;
+        readonly patch?: never;
+        readonly trace?: never;
+    };
+    readonly "/api/v1/policy/decisions": {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path?: never;
+            readonly cookie?: never;
+        };
+        /** List the policy decisions in a ledger, newest first */
+        readonly get: operations["listPolicyDecisions"];
+        readonly put?: never;
+        readonly post?: never;
+        readonly delete?: never;
+        readonly options?: never;
+        readonly head?: never;
+        readonly patch?: never;
+        readonly trace?: never;
+    };
+    readonly "/api/v1/ledgers": {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path?: never;
+            readonly cookie?: never;
+        };
+        /** List the ledgers of the state directory and the cluster */
+        readonly get: operations["listLedgers"];
+        readonly put?: never;
+        readonly post?: never;
+        readonly delete?: never;
+        readonly options?: never;
+        readonly head?: never;
+        readonly patch?: never;
+        readonly trace?: never;
+    };
+    readonly "/api/v1/ledgers/{ledger}/entries": {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path?: never;
+            readonly cookie?: never;
+        };
+        /** Search a ledger, newest first */
+        readonly get: operations["searchLedger"];
+        readonly put?: never;
+        readonly post?: never;
+        readonly delete?: never;
+        readonly options?: never;
+        readonly head?: never;
+        readonly patch?: never;
+        readonly trace?: never;
+    };
+    readonly "/api/v1/ledgers/{ledger}/entries/{index}": {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path?: never;
+            readonly cookie?: never;
+        };
+        /** Read one ledger entry with its inclusion proof */
+        readonly get: operations["getLedgerEntry"];
+        readonly put?: never;
+        readonly post?: never;
+        readonly delete?: never;
+        readonly options?: never;
+        readonly head?: never;
+        readonly patch?: never;
+        readonly trace?: never;
+    };
+    readonly "/api/v1/verification": {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path?: never;
+            readonly cookie?: never;
+        };
+        /** Verify every ledger, or join the verification that is in progress */
+        readonly get: operations["verifyLedgers"];
+        readonly put?: never;
+        readonly post?: never;
+        readonly delete?: never;
+        readonly options?: never;
+        readonly head?: never;
+        readonly patch?: never;
+        readonly trace?: never;
+    };
+    readonly "/api/v1/me": {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path?: never;
+            readonly cookie?: never;
+        };
+        /** Describe the caller */
+        readonly get: operations["getMe"];
+        readonly put?: never;
+        readonly post?: never;
+        readonly delete?: never;
+        readonly options?: never;
+        readonly head?: never;
+        readonly patch?: never;
+        readonly trace?: never;
+    };
+    readonly "/api/v1/mesh": {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path?: never;
+            readonly cookie?: never;
+        };
+        /**
+         * Read the state of the numbered mesh
+         * @description With `Accept: text/event-stream`, the same JSON arrives as a `snapshot` event, at once and on every change.
+         */
+        readonly get: operations["getMesh"];
+        readonly put?: never;
+        readonly post?: never;
+        readonly delete?: never;
+        readonly options?: never;
+        readonly head?: never;
+        readonly patch?: never;
+        readonly trace?: never;
+    };
+    readonly "/api/v1/coding-agents": {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path?: never;
+            readonly cookie?: never;
+        };
+        /** List the coding agents that have worked in the repository, the highest score first */
+        readonly get: operations["listCodingAgents"];
+        readonly put?: never;
+        readonly post?: never;
+        readonly delete?: never;
+        readonly options?: never;
+        readonly head?: never;
+        readonly patch?: never;
+        readonly trace?: never;
+    };
+    readonly "/api/v1/runs": {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path?: never;
+            readonly cookie?: never;
+        };
+        /**
+         * List the runs, newest first
+         * @description With `Accept: text/event-stream`, the same JSON arrives as a `snapshot` event, at once and on every change.
+         */
+        readonly get: operations["listRuns"];
+        readonly put?: never;
+        readonly post?: never;
+        readonly delete?: never;
+        readonly options?: never;
+        readonly head?: never;
+        readonly patch?: never;
+        readonly trace?: never;
+    };
+    readonly "/api/v1/held-changes": {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path?: never;
+            readonly cookie?: never;
+        };
+        /**
+         * List the changes of all runs that need review
+         * @description With `Accept: text/event-stream`, the same JSON arrives as a `snapshot` event, at once and on every change.
+         */
+        readonly get: operations["listHeldChanges"];
+        readonly put?: never;
+        readonly post?: never;
+        readonly delete?: never;
+        readonly options?: never;
+        readonly head?: never;
+        readonly patch?: never;
+        readonly trace?: never;
+    };
+    readonly "/api/v1/runs/{run}": {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path?: never;
+            readonly cookie?: never;
+        };
+        /**
+         * Get the state, cost and next step of a run
+         * @description With `Accept: text/event-stream`, the same JSON arrives as a `snapshot` event, at once and on every change.
+         */
+        readonly get: operations["getRun"];
+        readonly put?: never;
+        readonly post?: never;
+        readonly delete?: never;
+        readonly options?: never;
+        readonly head?: never;
+        readonly patch?: never;
+        readonly trace?: never;
+    };
+    readonly "/api/v1/runs/{run}/tasks": {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path?: never;
+            readonly cookie?: never;
+        };
+        /**
+         * List the tasks of a run, each after those that it needs
+         * @description With `Accept: text/event-stream`, the same JSON arrives as a `snapshot` event, at once and on every change.
+         */
+        readonly get: operations["listTasks"];
+        readonly put?: never;
+        /** Add a task to a live run. It uses the run's agents, checks and limits */
+        readonly post: operations["addTask"];
+        readonly delete?: never;
+        readonly options?: never;
+        readonly head?: never;
+        readonly patch?: never;
+        readonly trace?: never;
+    };
+    readonly "/api/v1/runs/{run}/graph": {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path?: never;
+            readonly cookie?: never;
+        };
+        /**
+         * Get the state and dependencies of all tasks of a run at once
+         * @description With `Accept: text/event-stream`, the same JSON arrives as a `snapshot` event, at once and on every change.
+         */
+        readonly get: operations["getTaskGraph"];
+        readonly put?: never;
+        readonly post?: never;
+        readonly delete?: never;
+        readonly options?: never;
+        readonly head?: never;
+        readonly patch?: never;
+        readonly trace?: never;
+    };
+    readonly "/api/v1/runs/{run}/tasks/{task}": {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path?: never;
+            readonly cookie?: never;
+        };
+        /**
+         * Get a task with its attempts and their verdicts
+         * @description With `Accept: text/event-stream`, the same JSON arrives as a `snapshot` event, at once and on every change.
+         */
+        readonly get: operations["getTask"];
+        readonly put?: never;
+        readonly post?: never;
+        readonly delete?: never;
+        readonly options?: never;
+        readonly head?: never;
+        readonly patch?: never;
+        readonly trace?: never;
+    };
+    readonly "/api/v1/runs/{run}/tasks/{task}/attempts/{attempt}/transcript": {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path?: never;
+            readonly cookie?: never;
+        };
+        /**
+         * Get what the agent or the reviewer of an attempt said and did, with secrets masked
+         * @description With `Accept: text/event-stream`, the same JSON arrives as a `snapshot` event, at once and on every change.
+         */
+        readonly get: operations["getTranscript"];
+        readonly put?: never;
+        readonly post?: never;
+        readonly delete?: never;
+        readonly options?: never;
+        readonly head?: never;
+        readonly patch?: never;
+        readonly trace?: never;
+    };
+    readonly "/api/v1/runs/{run}/tasks/{task}/attempts/{attempt}/files": {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path?: never;
+            readonly cookie?: never;
+        };
+        /** List the files that an attempt changed */
+        readonly get: operations["listChangedFiles"];
+        readonly put?: never;
+        readonly post?: never;
+        readonly delete?: never;
+        readonly options?: never;
+        readonly head?: never;
+        readonly patch?: never;
+        readonly trace?: never;
+    };
+    readonly "/api/v1/runs/{run}/tasks/{task}/attempts/{attempt}/diff": {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path?: never;
+            readonly cookie?: never;
+        };
+        /** Get the side-by-side diff of one changed file */
+        readonly get: operations["getDiff"];
+        readonly put?: never;
+        readonly post?: never;
+        readonly delete?: never;
+        readonly options?: never;
+        readonly head?: never;
+        readonly patch?: never;
+        readonly trace?: never;
+    };
+    readonly "/api/v1/runs/{run}/tasks/{task}/approve": {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path?: never;
+            readonly cookie?: never;
+        };
+        readonly get?: never;
+        readonly put?: never;
+        /** Approve a held change. It is checked again, and has landed if the state is `landed` */
+        readonly post: operations["approveChange"];
+        readonly delete?: never;
+        readonly options?: never;
+        readonly head?: never;
+        readonly patch?: never;
+        readonly trace?: never;
+    };
+    readonly "/api/v1/runs/{run}/tasks/{task}/reject": {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path?: never;
+            readonly cookie?: never;
+        };
+        readonly get?: never;
+        readonly put?: never;
+        /** Reject a held change. The task's next attempt receives the comment */
+        readonly post: operations["rejectChange"];
+        readonly delete?: never;
+        readonly options?: never;
+        readonly head?: never;
+        readonly patch?: never;
+        readonly trace?: never;
+    };
+    readonly "/api/v1/runs/{run}/tasks/{task}/reply": {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path?: never;
+            readonly cookie?: never;
+        };
+        readonly get?: never;
+        readonly put?: never;
+        /** Send a message to a task's agent. A run that has ended continues under its own limits */
+        readonly post: operations["replyToTask"];
+        readonly delete?: never;
+        readonly options?: never;
+        readonly head?: never;
+        readonly patch?: never;
+        readonly trace?: never;
+    };
+    readonly "/api/v1/runs/{run}/tasks/{task}/cancel": {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path?: never;
+            readonly cookie?: never;
+        };
+        readonly get?: never;
+        readonly put?: never;
+        /** Cancel one task of a live run for good */
+        readonly post: operations["cancelTask"];
+        readonly delete?: never;
+        readonly options?: never;
+        readonly head?: never;
+        readonly patch?: never;
+        readonly trace?: never;
+    };
+    readonly "/api/v1/runs/{run}/landing": {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path?: never;
+            readonly cookie?: never;
+        };
+        /** Show what landing the run would do to the branch that is checked out */
+        readonly get: operations["planLanding"];
+        readonly put?: never;
+        readonly post?: never;
+        readonly delete?: never;
+        readonly options?: never;
+        readonly head?: never;
+        readonly patch?: never;
+        readonly trace?: never;
+    };
+    readonly "/api/v1/runs/{run}/land": {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path?: never;
+            readonly cookie?: never;
+        };
+        readonly get?: never;
+        readonly put?: never;
+        /** Check the planned commits again and move the branch. Fails if the plan has changed */
+        readonly post: operations["landRun"];
+        readonly delete?: never;
+        readonly options?: never;
+        readonly head?: never;
+        readonly patch?: never;
+        readonly trace?: never;
+    };
+}
+export type webhooks = Record<string, never>;
+export interface components {
+    schemas: {
+        readonly ActRequest: {
+            /** @description A type such as shop.event.ticket.v1, or the name in it */
+            readonly contract: string;
+            readonly data: unknown;
+            readonly members?: readonly string[];
+            readonly labels?: {
+                readonly [key: string]: string;
+            };
+            readonly timeoutMs?: number;
+            readonly quorum?: number;
+            /** @description The target time, in milliseconds since the epoch */
+            readonly at?: number;
+            readonly windowMs?: number;
+        };
+        readonly ActResponse: {
+            readonly id: string;
+            /** @enum {string} */
+            readonly decision: "commit" | "abort";
+            readonly reason: string;
+            readonly counts: {
+                readonly invited: number;
+                readonly committed: number;
+                readonly insideWindow: number;
+            };
+            readonly members: readonly {
+                readonly name: string;
+                readonly node: string | null;
+                readonly outcome: string;
+            }[];
+        };
+        readonly AddTaskRequest: {
+            readonly title: string;
+            readonly text?: string;
+            /** @description Ids of tasks that must land first */
+            readonly needs?: readonly string[];
+            /** @description Globs of the paths that it may change. They waive no review */
+            readonly files?: readonly string[];
+            /** @description What the task requires of its agent */
+            readonly capabilities?: readonly string[];
+        };
+        readonly AddTaskResponse: {
+            readonly run: string;
+            readonly task: {
+                readonly id: string;
+                readonly state: string;
+                readonly detail: string;
+            };
+        };
+        readonly ApproveChangeRequest: {
+            /** @description The commit that was reviewed. Fails if the task holds another */
+            readonly change: string;
+            /** @description A rejection needs one */
+            readonly comment?: string;
+        };
+        readonly ApproveChangeResponse: {
+            readonly run: string;
+            readonly task: {
+                readonly id: string;
+                readonly state: string;
+                readonly detail: string;
+            };
+            readonly decision: string;
+            readonly next: readonly string[];
+        };
+        readonly ApproveMessageRequest: {
+            /** @description Refuses the decision unless the message has this hash */
+            readonly hash?: string;
+            readonly comment?: string;
+        };
+        readonly ApproveMessageResponse: {
+            readonly id: string;
+            /** @enum {string} */
+            readonly decision: "approve" | "reject";
+            readonly by: string;
+            /** @enum {string} */
+            readonly applied: "now" | "on-next-start";
+        };
+        readonly CancelMessageResponse: {
+            /** @description The message's own id after a send, and otherwise the id in the path */
+            readonly id: string;
+        };
+        readonly CancelTaskResponse: {
+            readonly run: string;
+            readonly task: {
+                readonly id: string;
+                readonly state: string;
+                readonly detail: string;
+            };
+        };
+        readonly CompleteCallbackResponse: {
+            /** @constant */
+            readonly received: true;
+        };
+        readonly DescribeMessageResponse: {
+            readonly id: string;
+            /** @description The id that its sender chose */
+            readonly name?: string;
+            readonly type: string | null;
+            /** @enum {string} */
+            readonly state: "delayed" | "queued" | "running" | "waiting" | "completed" | "failed" | "cancelled";
+            /** @description The last value of `ctx.setStatus`, or null */
+            readonly status: unknown;
+            readonly attributes: {
+                readonly [key: string]: string | number | boolean;
+            };
+            readonly waitsFor: readonly {
+                readonly kind: string;
+                readonly name: string;
+                readonly until: number | null;
+            }[];
+            readonly error?: string;
+        };
+        readonly DropDeadLetterResponse: {
+            /** @description A ledger name such as `host/flow/support`, or the number of a run */
+            readonly host: string;
+            readonly key: string;
+            /**
+             * @description `noted`: the host is stopped, and retries it when it opens
+             * @enum {string}
+             */
+            readonly done: "handed-in" | "dropped" | "noted";
+        };
+        readonly ExportUserRequest: {
+            readonly user: string;
+        };
+        readonly ExportUserResponse: {
+            readonly user: string;
+            readonly messages: readonly unknown[];
+            readonly states: readonly unknown[];
+            readonly records: {
+                readonly [key: string]: readonly unknown[];
+            };
+            readonly inputs: readonly unknown[];
+            readonly entries: readonly unknown[];
+            readonly memories: readonly unknown[];
+            readonly queued: readonly unknown[];
+            /** @description What was not reached, and why. Empty if the result is complete */
+            readonly unreached: readonly string[];
+        };
+        readonly FindMessagesResponse: {
+            readonly items: readonly {
+                readonly id: string;
+                /** @description The id that its sender chose */
+                readonly name?: string;
+                readonly type: string | null;
+                /** @enum {string} */
+                readonly state: "delayed" | "queued" | "running" | "waiting" | "completed" | "failed" | "cancelled";
+                /** @description The last value of `ctx.setStatus`, or null */
+                readonly status: unknown;
+                readonly attributes: {
+                    readonly [key: string]: string | number | boolean;
+                };
+                readonly waitsFor: readonly {
+                    readonly kind: string;
+                    readonly name: string;
+                    readonly until: number | null;
+                }[];
+                readonly error?: string;
+            }[];
+            readonly next: string | null;
+        };
+        readonly ForgetUserRequest: {
+            readonly user: string;
+        };
+        readonly ForgetUserResponse: {
+            readonly messages: number;
+            readonly records: number;
+            readonly journaled: number;
+            readonly entries: number;
+            readonly memories: number;
+            /** @description What was not reached, and why. Empty if the result is complete */
+            readonly unreached: readonly string[];
+            /** @description What no erasure reaches, such as earlier backups */
+            readonly outOfReach: readonly string[];
+        };
+        readonly GatherRequest: {
+            /** @description A type such as shop.event.ticket.v1, or the name in it */
+            readonly contract: string;
+            readonly data: unknown;
+            readonly members?: readonly string[];
+            readonly labels?: {
+                readonly [key: string]: string;
+            };
+            readonly timeoutMs?: number;
+            readonly quorum?: number | {
+                readonly count: number;
+            };
+        };
+        readonly GatherResponse: {
+            readonly reached: boolean;
+            readonly reason: string;
+            readonly answers: readonly {
+                readonly member: string;
+                readonly value: unknown;
+            }[];
+            readonly failures: readonly {
+                readonly member: string;
+                readonly error: string;
+            }[];
+            readonly unanswered: readonly string[];
+        };
+        readonly GetApprovalResponse: {
+            /** @description `approval/` and the start of `hash`, so the id also names the content */
+            readonly id: string;
+            readonly fleet: string;
+            /** @description Who handles the message once it is approved. Empty for an output */
+            readonly agents: readonly string[];
+            /** @description The text of the policy's `@approval` annotation */
+            readonly reason: string;
+            readonly type: string;
+            /** @description A list leaves out the data of a large message */
+            readonly data?: unknown;
+            readonly messageId: string;
+            readonly correlation: string;
+            readonly hash: string;
+            readonly requestedAt: string;
+        };
+        readonly GetDeadLetterResponse: {
+            /** @description A ledger name such as `host/flow/support`, or the number of a run */
+            readonly host: string;
+            readonly key: string;
+            readonly fleet: string | null;
+            /** @description The id of the input that led to it */
+            readonly correlation: string | null;
+            readonly type: string;
+            readonly source: string;
+            readonly audience: string;
+            readonly reason: string;
+            readonly detail: string;
+            readonly at: string;
+            readonly attempts: number;
+            /** @description A retry continues at the failed step, and repeats nothing that has finished */
+            readonly resumes: boolean;
+            /** @description It will be retried when its host is next opened */
+            readonly retryPending: boolean;
+            /** @description The last 16 attempts */
+            readonly history: readonly {
+                readonly at: string;
+                readonly reason: string;
+                readonly detail: string;
+            }[];
+            readonly error?: {
+                readonly name: string;
+                readonly message: string;
+                readonly stack?: string;
+                /** @description Its cause, with the same fields */
+                readonly cause?: unknown;
+            };
+            /** @description What a retry with this query would do, for a message of a fleet or flow */
+            readonly retry?: {
+                /** @description The finished steps and calls that keep their results */
+                readonly keeps: readonly string[];
+                /** @description Those that run again; null if all do, because none were kept */
+                readonly repeats: readonly string[] | null;
+                readonly summary: string;
+            };
+            /** @description Absent for a timer, and for a message that was too large to keep */
+            readonly data?: unknown;
+        };
+        readonly GetDiffResponse: {
+            readonly items: readonly {
+                readonly head: string;
+                readonly rows: readonly {
+                    readonly before: {
+                        readonly number: number;
+                        readonly parts: readonly {
+                            readonly text: string;
+                            readonly differs: boolean;
+                        }[];
+                    } | null;
+                    readonly after: {
+                        readonly number: number;
+                        readonly parts: readonly {
+                            readonly text: string;
+                            readonly differs: boolean;
+                        }[];
+                    } | null;
+                    readonly same: boolean;
+                }[];
+            }[];
+            readonly next: string | null;
+            readonly omitted: string | null;
+        };
+        readonly GetFleetResponse: {
+            readonly name: string;
+            /** @enum {string} */
+            readonly kind: "fleet" | "flow" | "cluster";
+            /** @enum {string} */
+            readonly state: "running" | "stopped" | "frozen" | "reducing" | "halted" | "partly halted";
+            readonly queued: number;
+            readonly running: number;
+            /** @description For a timer, a signal or a call */
+            readonly waiting: number;
+            readonly approval: number;
+            readonly completed: number;
+            /** @description Messages that ever became dead letters */
+            readonly failed: number;
+            readonly budget: {
+                readonly limit: {
+                    readonly tokens?: number;
+                    readonly usd?: number;
+                    readonly perMs?: number;
+                } | null;
+                readonly used: {
+                    readonly tokens: number;
+                    readonly usd: number;
+                };
+                readonly total: {
+                    readonly tokens: number;
+                    readonly usd: number;
+                };
+                readonly reserved?: {
+                    readonly tokens: number;
+                    readonly usd: number;
+                };
+                readonly exhausted: boolean;
+                readonly resumesAt: number | null;
+            } | null;
+            readonly readAt: number;
+            readonly inputs: readonly string[];
+            readonly outputs: readonly string[];
+            readonly agents: readonly {
+                readonly name: string;
+                readonly inputs: readonly string[];
+                readonly outputs: readonly string[];
+                readonly queued: number;
+                readonly running: number;
+                /** @description For a timer, a signal or a call */
+                readonly waiting: number;
+                readonly approval: number;
+                readonly completed: number;
+                /** @description Messages that ever became dead letters */
+                readonly failed: number;
+                readonly failedAttempts: number;
+                readonly p50Ms: number | null;
+                readonly p95Ms: number | null;
+                readonly sloMs: number | null;
+                readonly budget: {
+                    readonly limit: {
+                        readonly tokens?: number;
+                        readonly usd?: number;
+                        readonly perMs?: number;
+                    } | null;
+                    readonly used: {
+                        readonly tokens: number;
+                        readonly usd: number;
+                    };
+                    readonly total: {
+                        readonly tokens: number;
+                        readonly usd: number;
+                    };
+                    readonly reserved?: {
+                        readonly tokens: number;
+                        readonly usd: number;
+                    };
+                    readonly exhausted: boolean;
+                    readonly resumesAt: number | null;
+                } | null;
+                readonly canary: {
+                    readonly version: string;
+                    /** @enum {string} */
+                    readonly state: "trying" | "promoted" | "rolled-back";
+                    readonly percent: number;
+                    readonly since: number;
+                    readonly reason: string;
+                    readonly stable: {
+                        readonly attempts: number;
+                        readonly failed: number;
+                        readonly late: number;
+                    };
+                    readonly candidate: {
+                        readonly attempts: number;
+                        readonly failed: number;
+                        readonly late: number;
+                    };
+                } | null;
+            }[];
+            readonly nodes: readonly {
+                readonly name: string;
+                /** @enum {string} */
+                readonly state: "up" | "draining" | "dead";
+                readonly machine: string;
+                readonly labels: readonly string[];
+                readonly startedAt: number;
+            }[];
+            readonly partitions: readonly {
+                readonly name: string;
+                readonly node: string | null;
+                readonly open: number | null;
+                readonly deadLetters: number | null;
+            }[];
+            /** @description What is missing from this answer, in sentences */
+            readonly notes: readonly string[];
+        };
+        readonly GetLedgerEntryResponse: {
+            readonly index: number;
+            readonly kind: string;
+            readonly at: number;
+            readonly cause: string | null;
+            /** @description Ends with … after 300 characters */
+            readonly summary: string;
+            /** @description Null if it is erased or encrypted */
+            readonly body: unknown;
+            /** @description The document of skein verify --proof; null for a store from before proofs */
+            readonly proof: unknown;
+        };
+        readonly GetMeResponse: {
+            /** @description As the ledger records it */
+            readonly name: string;
+            readonly roles: readonly ("viewer" | "operator" | "approver")[];
+            /** @enum {string} */
+            readonly how: "token" | "oidc";
+            /** @description End of the session, in epoch milliseconds */
+            readonly expiresAt: number | null;
+        };
+        readonly GetMeshResponse: {
+            /** @description Null while no numbered mesh runs */
+            readonly mesh: unknown;
+        };
+        readonly GetPolicyResponse: {
+            readonly active: string | null;
+            readonly rules: readonly {
+                readonly id: string;
+                readonly text: string;
+            }[];
+            /** @description The guardrail packs */
+            readonly packs: readonly unknown[];
+            readonly reviewers: readonly string[];
+            readonly history: readonly {
+                readonly at: number;
+                readonly kind: string;
+                readonly policy: string;
+                readonly by: readonly string[];
+            }[];
+        };
+        readonly GetResultResponse: {
+            /** @description The message's own id after a send, and otherwise the id in the path */
+            readonly id: string;
+            /** @enum {string} */
+            readonly state: "pending" | "completed" | "failed" | "cancelled";
+            readonly result?: unknown;
+            readonly error?: {
+                readonly message: string;
+                readonly reason: string | null;
+            };
+        };
+        readonly GetRunResponse: {
+            readonly run: string;
+            /** @description baseline, working, draining, stopped, finished, interrupted or unreadable */
+            readonly phase: string;
+            readonly reason: string;
+            /** @description Where the run stands, in a sentence */
+            readonly status: string;
+            readonly branch: string;
+            readonly startedAt: string;
+            readonly endedAt: string | null;
+            readonly agents: readonly string[];
+            readonly tasks: number;
+            readonly landed: number;
+            /** @description The number of tasks in each state */
+            readonly states: {
+                readonly [key: string]: number;
+            };
+            /** @description In millionths of a USD */
+            readonly cost: {
+                readonly spent: number;
+                /**
+                 * @description Present when the cost is, or includes, an estimate
+                 * @constant
+                 */
+                readonly isEstimate?: true;
+                readonly unknownAttempts: number;
+                readonly limit: number | null;
+            };
+            readonly tokens: {
+                readonly used: number;
+                readonly limit: number | null;
+            };
+            readonly baseline: readonly {
+                readonly check: string;
+                readonly status: string;
+                readonly cause: string;
+                readonly passed: number;
+                readonly failed: number;
+                readonly findings: number;
+                readonly durationMs: number;
+            }[];
+            readonly alerts: readonly string[];
+            /** @description The commands that continue the run, in order */
+            readonly next: readonly string[];
+        };
+        readonly GetServerResponse: {
+            readonly version: string;
+            readonly home: string;
+            readonly repository: string | null;
+            /** @description The fleets that run as a cluster */
+            readonly cluster: readonly string[];
+            readonly person: {
+                readonly name: string;
+                readonly roles: readonly ("viewer" | "operator" | "approver")[];
+                readonly how: string;
+            };
+        };
+        readonly GetTaskGraphResponse: {
+            readonly items: readonly {
+                readonly id: string;
+                /** @description Left out above 240 tasks */
+                readonly title?: string;
+                readonly state: string;
+                /** @description Positions in `items` */
+                readonly needs: readonly number[];
+            }[];
+        };
+        readonly GetTaskResponse: {
+            readonly id: string;
+            readonly title: string;
+            /** @description As in a run summary, or `cancelled` */
+            readonly state: string;
+            readonly detail: string;
+            readonly needs: readonly string[];
+            readonly attempts: readonly {
+                readonly attempt: number;
+                readonly agent: string;
+                readonly outcome: string;
+                readonly startedAt: string;
+                readonly durationMs: number | null;
+                /** @description In millionths of a USD */
+                readonly cost: number | "unknown";
+                /**
+                 * @description Present when the cost is, or includes, an estimate
+                 * @constant
+                 */
+                readonly isEstimate?: true;
+                readonly change: string | null;
+                readonly filesTotal: number;
+                /** @description The agent's last message */
+                readonly said: string;
+                readonly violations: readonly {
+                    readonly rule: string;
+                    readonly detail: string;
+                }[];
+                /** @description What the next attempt is told */
+                readonly failure: string;
+                readonly verdicts: readonly {
+                    readonly check: string;
+                    readonly status: string;
+                    readonly cause: string;
+                    readonly passed: number;
+                    readonly failed: number;
+                    readonly findings: number;
+                    readonly durationMs: number;
+                }[];
+            }[];
+            /** @description Whether its run is live */
+            readonly live: boolean;
+            /** @description Whether its run has a reviewer agent */
+            readonly hasReviewer: boolean;
+            readonly text: string;
+            readonly files: readonly string[];
+            readonly needsReview: readonly {
+                readonly kind: string;
+                readonly detail: string;
+            }[];
+            readonly notes: readonly string[];
+            /** @description Of a landed task: whether it is verified, and who approved it */
+            readonly standing: string;
+            readonly addedBy: string | null;
+            readonly cancelledBy: string | null;
+            /** @description The questions of its agent and the replies of people, oldest first */
+            readonly messages: readonly {
+                /** @enum {string} */
+                readonly from: "agent" | "person";
+                readonly by: string;
+                readonly text: string;
+                readonly at: string;
+            }[];
+            readonly next: string;
+        };
+        readonly GetTimelineResponse: {
+            readonly correlation: string;
+            readonly type: string | null;
+            readonly idempotencyKey: string | null;
+            readonly traceId: string | null;
+            /** @enum {string} */
+            readonly state: "queued" | "running" | "waiting" | "approval" | "completed" | "failed" | "cancelled";
+            /** @description The signals that its handlers wait for */
+            readonly awaited: readonly string[];
+            readonly deadLetters: readonly {
+                readonly ledger: string;
+                readonly key: string;
+                readonly agent: string;
+                readonly type: string;
+                readonly detail: string;
+                readonly resumes: boolean;
+            }[];
+            readonly items: readonly {
+                readonly id: string;
+                /** @enum {string} */
+                readonly kind: "message" | "attempt" | "step" | "sleep" | "signal" | "call" | "approval" | "dead-letter" | "cancel";
+                readonly name: string;
+                readonly agent: string | null;
+                readonly message: string;
+                readonly at: number;
+                readonly durationMs: number | null;
+                readonly status: string;
+                readonly detail: string;
+                readonly error?: {
+                    readonly name: string;
+                    readonly message: string;
+                    readonly stack?: string;
+                    /** @description Its cause, with the same fields */
+                    readonly cause?: unknown;
+                };
+                readonly usage: {
+                    readonly tokens: number;
+                    readonly usd: number;
+                } | null;
+                readonly ledger: string;
+                readonly entry: number | null;
+                readonly value: ({
+                    /** @constant */
+                    readonly state: "shown";
+                    readonly json: unknown;
+                    /** @description The encrypted fields whose values were replaced */
+                    readonly hidden: readonly string[];
+                } | {
+                    /** @constant */
+                    readonly state: "large";
+                    readonly bytes: number;
+                } | {
+                    /** @constant */
+                    readonly state: "missing";
+                    readonly reason: string;
+                }) | null;
+            }[];
+            readonly next: string | null;
+            /** @description What is missing from this answer, in sentences */
+            readonly notes: readonly string[];
+        };
+        readonly GetTimelineValueResponse: {
+            /** @constant */
+            readonly state: "shown";
+            readonly json: unknown;
+            /** @description The encrypted fields whose values were replaced */
+            readonly hidden: readonly string[];
+        } | {
+            /** @constant */
+            readonly state: "large";
+            readonly bytes: number;
+        } | {
+            /** @constant */
+            readonly state: "missing";
+            readonly reason: string;
+        };
+        readonly GetTranscriptResponse: {
+            readonly items: readonly {
+                readonly at: string;
+                readonly type: string;
+                readonly text: string;
+                readonly tool?: string;
+                readonly input?: string;
+                readonly ok?: boolean;
+            }[];
+            readonly next: string | null;
+            readonly earlier: boolean;
+            readonly note: string | null;
+        };
+        readonly HaltRequest: {
+            /**
+             * @description `global`, `host/flow/FLEET`, `agent/FLEET:AGENT`, `run/7`, or another halt scope
+             * @default global
+             */
+            readonly scope?: string;
+            /**
+             * @default HALTED
+             * @enum {string}
+             */
+            readonly level?: "FROZEN" | "REDUCING" | "HALTED";
+            readonly reason?: string;
+        };
+        readonly HaltResponse: {
+            readonly id: string;
+            readonly cluster: boolean;
+            readonly scope: string;
+            /** @enum {string} */
+            readonly level: "KILLED" | "HALTED" | "REDUCING" | "FROZEN";
+            readonly by: string;
+            /** @description Whether all have acknowledged and nothing is left running */
+            readonly everybody: boolean;
+            readonly answers: readonly {
+                readonly name: string;
+                /** @enum {string} */
+                readonly state: "acknowledged" | "silent";
+                readonly stopped: readonly string[];
+                readonly left: readonly string[];
+                readonly detail: string;
+            }[];
+            /** @description What the halt did not reach */
+            readonly warnings: readonly string[];
+        };
+        readonly LandRunRequest: {
+            readonly plan: string;
+        };
+        readonly LandRunResponse: {
+            readonly branch: string;
+            readonly how: string;
+            readonly from: string;
+            readonly to: string;
+            readonly tasks: readonly string[];
+            readonly notes: readonly string[];
+            readonly verdicts: readonly {
+                readonly check: string;
+                readonly status: string;
+                readonly cause: string;
+                readonly passed: number;
+                readonly failed: number;
+                readonly findings: number;
+                readonly durationMs: number;
+            }[];
+        };
+        readonly ListApprovalsResponse: {
+            readonly items: readonly {
+                /** @description `approval/` and the start of `hash`, so the id also names the content */
+                readonly id: string;
+                readonly fleet: string;
+                /** @description Who handles the message once it is approved. Empty for an output */
+                readonly agents: readonly string[];
+                /** @description The text of the policy's `@approval` annotation */
+                readonly reason: string;
+                readonly type: string;
+                /** @description A list leaves out the data of a large message */
+                readonly data?: unknown;
+                readonly messageId: string;
+                readonly correlation: string;
+                readonly hash: string;
+                readonly requestedAt: string;
+            }[];
+            readonly next: string | null;
+            /** @description The sources that could not be read, and why */
+            readonly unreadable: readonly string[];
+        };
+        readonly ListChangedFilesResponse: {
+            readonly items: readonly {
+                readonly path: string;
+                readonly from: string | null;
+                /** @description added, modified, deleted, renamed or retyped */
+                readonly status: string;
+                readonly modes: readonly string[];
+                readonly binary: boolean;
+                readonly added: number;
+                readonly removed: number;
+            }[];
+            readonly next: string | null;
+            readonly change: string;
+            readonly total: number;
+        };
+        readonly ListCodingAgentsResponse: {
+            readonly items: readonly {
+                readonly name: string;
+                readonly description: string;
+                readonly capabilities: readonly string[];
+                /** @description Millionths of a USD; null if unknown */
+                readonly attemptPrice: number | null;
+                readonly reputation: {
+                    readonly score: number;
+                    readonly parts: {
+                        readonly accuracy: number;
+                        readonly contribution: number;
+                        readonly efficiency: number;
+                        readonly trust: number;
+                    };
+                    /** @description Halves every 30 days */
+                    readonly successes: number;
+                    /** @description Halves every 30 days */
+                    readonly failures: number;
+                    readonly capabilities: readonly {
+                        readonly name: string;
+                        /** @description Halves every 30 days */
+                        readonly successes: number;
+                        /** @description Halves every 30 days */
+                        readonly failures: number;
+                    }[];
+                    /** @description Halves every 30 days */
+                    readonly tasks: number;
+                    /** @description Halves every 30 days */
+                    readonly shares: number;
+                    /** @description Millionths of a USD; null if unknown */
+                    readonly meanCost: number | null;
+                    /** @description Millionths of a USD; null if unknown */
+                    readonly costPerLanded: number | null;
+                    readonly attempts: number;
+                    readonly landed: number;
+                    readonly reverted: number;
+                    readonly builtOn: number;
+                    readonly takenOver: number;
+                };
+                readonly reverts: readonly {
+                    readonly run: string;
+                    readonly task: string;
+                    readonly commit: string;
+                }[];
+                readonly otherAttempts: number;
+                readonly resetAt: string | null;
+            }[];
+            readonly unreadable: readonly string[];
+        };
+        readonly ListContractsResponse: {
+            readonly items: readonly {
+                readonly type: string;
+                readonly name: string;
+                readonly roles: readonly ("input" | "offer" | "action" | "output")[];
+                readonly schema: unknown;
+                /** @description Null if the contract declares no result */
+                readonly resultSchema: unknown;
+            }[];
+            readonly next: string | null;
+        };
+        readonly ListDeadLettersResponse: {
+            readonly items: readonly {
+                /** @description A ledger name such as `host/flow/support`, or the number of a run */
+                readonly host: string;
+                readonly key: string;
+                readonly fleet: string | null;
+                /** @description The id of the input that led to it */
+                readonly correlation: string | null;
+                readonly type: string;
+                readonly source: string;
+                readonly audience: string;
+                readonly reason: string;
+                readonly detail: string;
+                readonly at: string;
+                readonly attempts: number;
+                /** @description A retry continues at the failed step, and repeats nothing that has finished */
+                readonly resumes: boolean;
+                /** @description It will be retried when its host is next opened */
+                readonly retryPending: boolean;
+            }[];
+            readonly next: string | null;
+            /** @description The sources that could not be read, and why */
+            readonly unreadable: readonly string[];
+        };
+        readonly ListFleetsResponse: {
+            readonly items: readonly {
+                readonly name: string;
+                /** @enum {string} */
+                readonly kind: "fleet" | "flow" | "cluster";
+                /** @enum {string} */
+                readonly state: "running" | "stopped" | "frozen" | "reducing" | "halted" | "partly halted";
+                readonly queued: number;
+                readonly running: number;
+                /** @description For a timer, a signal or a call */
+                readonly waiting: number;
+                readonly approval: number;
+                readonly completed: number;
+                /** @description Messages that ever became dead letters */
+                readonly failed: number;
+                readonly budget: {
+                    readonly limit: {
+                        readonly tokens?: number;
+                        readonly usd?: number;
+                        readonly perMs?: number;
+                    } | null;
+                    readonly used: {
+                        readonly tokens: number;
+                        readonly usd: number;
+                    };
+                    readonly total: {
+                        readonly tokens: number;
+                        readonly usd: number;
+                    };
+                    readonly reserved?: {
+                        readonly tokens: number;
+                        readonly usd: number;
+                    };
+                    readonly exhausted: boolean;
+                    readonly resumesAt: number | null;
+                } | null;
+            }[];
+            readonly next: string | null;
+            /** @description What is missing from this answer, in sentences */
+            readonly notes: readonly string[];
+        };
+        readonly ListHaltsResponse: {
+            readonly items: readonly {
+                readonly id: string;
+                /** @description The cluster and the state directory each number their own halts */
+                readonly cluster: boolean;
+                readonly scope: string;
+                /** @enum {string} */
+                readonly level: "KILLED" | "HALTED" | "REDUCING" | "FROZEN";
+                readonly by: string;
+                readonly reason: string;
+                readonly at: string | null;
+                readonly confirmed: readonly string[];
+                /** @description False if it is permanent, or must be lifted on another machine */
+                readonly resumable: boolean;
+                /** @description The command that lifts it; may be empty */
+                readonly next: string;
+            }[];
+            readonly next: string | null;
+            readonly total: number;
+            /** @description The sources that could not be read, and why */
+            readonly unreadable: readonly string[];
+        };
+        readonly ListHeldChangesResponse: {
+            readonly items: readonly {
+                readonly run: string;
+                readonly task: string;
+                readonly title: string;
+                readonly agent: string;
+                readonly attempt: number;
+                /** @description The commit that an approval or a rejection must name */
+                readonly change: string;
+                readonly reasons: readonly {
+                    readonly kind: string;
+                    readonly detail: string;
+                }[];
+                readonly filesTotal: number;
+                readonly since: string;
+            }[];
+            readonly next: string | null;
+        };
+        readonly ListInboxResponse: {
+            readonly items: readonly ({
+                /** @constant */
+                readonly kind: "unreadable";
+                /** @description Unique within its kind */
+                readonly id: string;
+                readonly since: string | null;
+                readonly item: {
+                    readonly detail: string;
+                };
+            } | {
+                /** @constant */
+                readonly kind: "alert";
+                /** @description Unique within its kind */
+                readonly id: string;
+                readonly since: string | null;
+                readonly item: {
+                    /** @description The host, node or fleet */
+                    readonly subject: string;
+                    /** @description The alert rule, or a kind of `attention` in `skein status` */
+                    readonly rule: string;
+                    /** @enum {string} */
+                    readonly severity: "page" | "ticket";
+                    readonly detail: string;
+                    /** @description What to do: the runbook's section in Markdown, or a short step; may be empty */
+                    readonly advice: string;
+                    /** @description The place of that section in the package */
+                    readonly runbook: string | null;
+                };
+            } | {
+                /** @constant */
+                readonly kind: "halt";
+                /** @description Unique within its kind */
+                readonly id: string;
+                readonly since: string | null;
+                readonly item: {
+                    readonly id: string;
+                    /** @description The cluster and the state directory each number their own halts */
+                    readonly cluster: boolean;
+                    readonly scope: string;
+                    /** @enum {string} */
+                    readonly level: "KILLED" | "HALTED" | "REDUCING" | "FROZEN";
+                    readonly by: string;
+                    readonly reason: string;
+                    readonly at: string | null;
+                    readonly confirmed: readonly string[];
+                    /** @description False if it is permanent, or must be lifted on another machine */
+                    readonly resumable: boolean;
+                    /** @description The command that lifts it; may be empty */
+                    readonly next: string;
+                };
+            } | {
+                /** @constant */
+                readonly kind: "approval";
+                /** @description Unique within its kind */
+                readonly id: string;
+                readonly since: string | null;
+                readonly item: {
+                    /** @description `approval/` and the start of `hash`, so the id also names the content */
+                    readonly id: string;
+                    readonly fleet: string;
+                    /** @description Who handles the message once it is approved. Empty for an output */
+                    readonly agents: readonly string[];
+                    /** @description The text of the policy's `@approval` annotation */
+                    readonly reason: string;
+                    readonly type: string;
+                    /** @description A list leaves out the data of a large message */
+                    readonly data?: unknown;
+                    readonly messageId: string;
+                    readonly correlation: string;
+                    readonly hash: string;
+                    readonly requestedAt: string;
+                };
+            } | {
+                /** @constant */
+                readonly kind: "question";
+                /** @description Unique within its kind */
+                readonly id: string;
+                readonly since: string | null;
+                readonly item: {
+                    readonly run: string;
+                    readonly task: string;
+                    readonly title: string;
+                    readonly agent: string;
+                    readonly question: string;
+                    readonly since: string;
+                };
+            } | {
+                /** @constant */
+                readonly kind: "change";
+                /** @description Unique within its kind */
+                readonly id: string;
+                readonly since: string | null;
+                readonly item: {
+                    readonly run: string;
+                    readonly task: string;
+                    readonly title: string;
+                    readonly agent: string;
+                    readonly attempt: number;
+                    /** @description The commit that an approval or a rejection must name */
+                    readonly change: string;
+                    readonly reasons: readonly {
+                        readonly kind: string;
+                        readonly detail: string;
+                    }[];
+                    readonly filesTotal: number;
+                    readonly since: string;
+                };
+            } | {
+                /** @constant */
+                readonly kind: "dead-letter";
+                /** @description Unique within its kind */
+                readonly id: string;
+                readonly since: string | null;
+                readonly item: {
+                    /** @description A ledger name such as `host/flow/support`, or the number of a run */
+                    readonly host: string;
+                    readonly key: string;
+                    readonly fleet: string | null;
+                    /** @description The id of the input that led to it */
+                    readonly correlation: string | null;
+                    readonly type: string;
+                    readonly source: string;
+                    readonly audience: string;
+                    readonly reason: string;
+                    readonly detail: string;
+                    readonly at: string;
+                    readonly attempts: number;
+                    /** @description A retry continues at the failed step, and repeats nothing that has finished */
+                    readonly resumes: boolean;
+                    /** @description It will be retried when its host is next opened */
+                    readonly retryPending: boolean;
+                };
+            } | {
+                /** @constant */
+                readonly kind: "conflict";
+                /** @description Unique within its kind */
+                readonly id: string;
+                readonly since: string | null;
+                readonly item: {
+                    /** @description The name of the memory's ledger */
+                    readonly memory: string;
+                    readonly id: string;
+                    readonly scope: string;
+                    readonly kind: string;
+                    readonly about: string;
+                    readonly question: string | null;
+                    /** @description Newest first */
+                    readonly sides: readonly {
+                        readonly id: string;
+                        readonly author: string;
+                        readonly text: string;
+                        /** @description 0 to 1000 */
+                        readonly confidence: number;
+                        readonly at: string;
+                        readonly local: boolean;
+                    }[];
+                };
+            })[];
+            readonly next: string | null;
+            /** @description Of all kinds */
+            readonly total: number;
+            readonly counts: {
+                readonly unreadable: number;
+                readonly alert: number;
+                readonly halt: number;
+                readonly approval: number;
+                readonly question: number;
+                readonly change: number;
+                readonly "dead-letter": number;
+                readonly conflict: number;
+            };
+        };
+        readonly ListLedgersResponse: {
+            readonly items: readonly {
+                /** @description A name such as run/12 or host/flow/shop */
+                readonly name: string;
+                readonly cluster: boolean;
+                readonly entries: number | null;
+                readonly problem: string | null;
+            }[];
+            readonly next: string | null;
+        };
+        readonly ListMembersResponse: {
+            readonly items: readonly {
+                readonly name: string;
+                /** @enum {string} */
+                readonly kind: "agent" | "joined";
+                readonly node: string | null;
+                /** @enum {string} */
+                readonly state: "up" | "quarantined";
+                readonly labels: {
+                    readonly [key: string]: string;
+                };
+                readonly actions: readonly string[];
+                readonly offers: readonly string[];
+            }[];
+            readonly next: string | null;
+        };
+        readonly ListMemoriesResponse: {
+            readonly items: readonly {
+                readonly name: string | null;
+                readonly ledger: string | null;
+                readonly open: boolean;
+                readonly encrypted: boolean;
+            }[];
+            readonly next: string | null;
+        };
+        readonly ListMemoryConflictsResponse: {
+            readonly items: readonly {
+                /** @description The name of the memory's ledger */
+                readonly memory: string;
+                readonly id: string;
+                readonly scope: string;
+                readonly kind: string;
+                readonly about: string;
+                readonly question: string | null;
+                /** @description Newest first */
+                readonly sides: readonly {
+                    readonly id: string;
+                    readonly author: string;
+                    readonly text: string;
+                    /** @description 0 to 1000 */
+                    readonly confidence: number;
+                    readonly at: string;
+                    readonly local: boolean;
+                }[];
+            }[];
+            readonly next: string | null;
+            /** @description The sources that could not be read, and why */
+            readonly unreadable: readonly string[];
+        };
+        readonly ListMessagesResponse: {
+            readonly items: readonly {
+                readonly id: string;
+                readonly agent: string | null;
+                readonly type: string | null;
+                /** @enum {string} */
+                readonly state: "queued" | "running" | "waiting" | "approval" | "completed" | "failed" | "cancelled";
+                readonly at: number;
+                readonly error: string | null;
+            }[];
+            readonly next: string | null;
+            /** @description What is missing from this answer, in sentences */
+            readonly notes: readonly string[];
+        };
+        readonly ListPolicyDecisionsResponse: {
+            readonly items: readonly {
+                readonly ledger: string;
+                readonly index: number;
+                readonly at: number;
+                /** @enum {string} */
+                readonly verdict: "allowed" | "denied" | "held";
+                readonly action: string;
+                readonly agent: string | null;
+                readonly reason: string;
+                /** @description Empty if no rule matched, or if the rules were not recorded */
+                readonly rules: readonly string[];
+            }[];
+            readonly next: string | null;
+            /** @description The entries that were searched. A page may be empty and still have a `next` */
+            readonly scanned: number;
+        };
+        readonly ListRunsResponse: {
+            readonly items: readonly {
+                readonly run: string;
+                /** @description baseline, working, draining, stopped, finished, interrupted or unreadable */
+                readonly phase: string;
+                readonly reason: string;
+                /** @description Of its first task */
+                readonly title: string;
+                readonly startedAt: string | null;
+                readonly tasks: number;
+                readonly landed: number;
+                readonly held: number;
+                /** @description In millionths of a USD */
+                readonly cost: number | "unknown";
+                /**
+                 * @description Present when the cost is, or includes, an estimate
+                 * @constant
+                 */
+                readonly isEstimate?: true;
+            }[];
+            readonly next: string | null;
+        };
+        readonly ListShardsResponse: {
+            readonly items: readonly {
+                readonly name: string;
+                readonly group: string;
+                readonly state: string;
+                readonly role: string | null;
+                readonly capabilities: readonly string[];
+                readonly activeTasks: number;
+                readonly load: number | null;
+                readonly completed: number | null;
+                readonly failed: number | null;
+                readonly averageLatencyMs: number | null;
+            }[];
+            readonly next: string | null;
+            /** @description What is missing from this answer, in sentences */
+            readonly notes: readonly string[];
+        };
+        readonly ListTasksResponse: {
+            readonly items: readonly {
+                readonly id: string;
+                readonly title: string;
+                /** @description As in a run summary, or `cancelled` */
+                readonly state: string;
+                readonly detail: string;
+                readonly needs: readonly string[];
+                readonly attempts: number;
+            }[];
+            readonly next: string | null;
+            readonly total: number;
+        };
+        readonly PlanHaltResponse: {
+            /** @description Whether the order goes to every node of the cluster */
+            readonly cluster: boolean;
+            /** @description The hosts and supervisors that work in the scope, or in a cluster all nodes */
+            readonly participants: readonly {
+                readonly name: string;
+                readonly live: boolean;
+            }[];
+            /** @description The fleets, agents, runs and mesh that could be halted */
+            readonly scopes: readonly string[];
+            /** @description How many operators must confirm a resume */
+            readonly resumeNeeds: number;
+            readonly roles: readonly string[];
+            /** @description Whether the server's key counts as one of them */
+            readonly serverCanResume: boolean;
+        };
+        readonly PlanLandingResponse: {
+            readonly branch: string;
+            readonly how: string;
+            readonly from: string;
+            readonly to: string;
+            readonly tasks: readonly string[];
+            readonly notes: readonly string[];
+            readonly plan: string | null;
+            readonly unfinished: number;
+        };
+        readonly Problem: {
+            readonly status: number;
+            readonly title: string;
+            /** @description What failed. The wording may change */
+            readonly detail: string;
+            /** @description A stable identifier of the kind of failure */
+            readonly code: string;
+            /** @description Further facts, such as each invalid field */
+            readonly details: readonly string[];
+            /** @description What to do next; may be empty */
+            readonly next: string;
+        };
+        readonly RejectChangeRequest: {
+            /** @description The commit that was reviewed. Fails if the task holds another */
+            readonly change: string;
+            /** @description A rejection needs one */
+            readonly comment?: string;
+        };
+        readonly RejectChangeResponse: {
+            readonly run: string;
+            readonly task: {
+                readonly id: string;
+                readonly state: string;
+                readonly detail: string;
+            };
+            readonly decision: string;
+            readonly next: readonly string[];
+        };
+        readonly RejectMessageRequest: {
+            /** @description Refuses the decision unless the message has this hash */
+            readonly hash?: string;
+            readonly comment: string;
+        };
+        readonly RejectMessageResponse: {
+            readonly id: string;
+            /** @enum {string} */
+            readonly decision: "approve" | "reject";
+            readonly by: string;
+            /** @enum {string} */
+            readonly applied: "now" | "on-next-start";
+        };
+        readonly ReplyToTaskRequest: {
+            readonly text: string;
+            /** @description A reply with the same id is taken only once */
+            readonly id?: string;
+        };
+        readonly ReplyToTaskResponse: {
+            readonly run: string;
+            readonly task: {
+                readonly id: string;
+                readonly state: string;
+                readonly detail: string;
+            };
+        };
+        readonly ResolveMemoryConflictRequest: {
+            /** @description An index into `sides` */
+            readonly side: number;
+        } | {
+            /** @enum {string} */
+            readonly take: "local" | "remote" | "newest" | "highest-confidence" | "merge" | "both";
+        } | {
+            readonly text: string;
+        };
+        readonly ResolveMemoryConflictResponse: {
+            /** @description The name of the memory's ledger */
+            readonly memory: string;
+            readonly conflict: string;
+        };
+        readonly ResumeHaltRequest: {
+            readonly reason?: string;
+            /** @description Needed only if two halts have this id */
+            readonly cluster?: boolean;
+        };
+        readonly ResumeHaltResponse: {
+            readonly id: string;
+            readonly scope: string;
+            /** @description False while other operators have yet to confirm */
+            readonly over: boolean;
+            readonly confirmed: readonly string[];
+            readonly needs: number;
+            /** @description When the first confirmation expires */
+            readonly until: string | null;
+            /** @description The ids of other halts that cover the scope */
+            readonly still: readonly string[];
+        };
+        readonly RetryDeadLetterResponse: {
+            /** @description A ledger name such as `host/flow/support`, or the number of a run */
+            readonly host: string;
+            readonly key: string;
+            /**
+             * @description `noted`: the host is stopped, and retries it when it opens
+             * @enum {string}
+             */
+            readonly done: "handed-in" | "dropped" | "noted";
+        };
+        readonly SearchLedgerResponse: {
+            readonly items: readonly {
+                readonly index: number;
+                readonly kind: string;
+                readonly at: number;
+                readonly cause: string | null;
+                /** @description Ends with … after 300 characters */
+                readonly summary: string;
+            }[];
+            readonly next: string | null;
+            /** @description The entries that were searched. A page may be empty and still have a `next` */
+            readonly scanned: number;
+        };
+        readonly SearchMemoryResponse: {
+            readonly items: readonly {
+                readonly id: string;
+                readonly text: string;
+                readonly scope: string;
+                readonly type: string;
+                readonly author: string;
+                /** @description Whose statement the author adopted */
+                readonly from?: string;
+                /** @description How it is known, such as observed */
+                readonly status: string;
+                /** @description 0 to 1000, weighted by trust */
+                readonly confidence: number;
+                readonly at: number;
+                readonly contested: boolean;
+                /** @description Why it matched */
+                readonly why: string;
+                readonly tags: readonly string[];
+                readonly changedAt: number;
+                /** @description The concurrent versions, while it is contested */
+                readonly versions: readonly string[];
+                /** @description The ids of the memories that it follows from */
+                readonly sources: readonly string[];
+                readonly origin: string | null;
+                readonly importedAuthor: string | null;
+            }[];
+            readonly gaps: readonly string[];
+            readonly scopes: readonly string[];
+        };
+        readonly SendCloudEventsResponse: {
+            /** @description The id of the message of each event */
+            readonly ids: readonly string[];
+        };
+        readonly SendMessageRequest: {
+            /** @description A type such as shop.event.ticket.v1, or the name in it */
+            readonly contract: string;
+            readonly data: unknown;
+            /** @description An id of your choice, in place of an idempotency key */
+            readonly id?: string;
+            /** @description The idempotency key if neither the request nor the contract has one. For retries */
+            readonly defaultKey?: string;
+            readonly attributes?: {
+                readonly [key: string]: string | number | boolean | null;
+            };
+            readonly delayMs?: number;
+            /** @description In place of `delayMs`: milliseconds since the epoch, or an RFC 3339 time */
+            readonly at?: number | string;
+            /** @description Queued messages with a higher one start first */
+            readonly priority?: number;
+        };
+        readonly SendMessageResponse: {
+            /** @description The message's own id after a send, and otherwise the id in the path */
+            readonly id: string;
+            /** @enum {string} */
+            readonly state: "pending" | "completed" | "failed" | "cancelled";
+            readonly result?: unknown;
+            readonly error?: {
+                readonly message: string;
+                readonly reason: string | null;
+            };
+        };
+        readonly SignalMessageRequest: {
+            /** @default {} */
+            readonly data?: unknown;
+        };
+        readonly SignalMessageResponse: {
+            /** @description False if the signal is kept, because nothing waits for it yet */
+            readonly received: boolean;
+            /** @description The signals that the message waits for now */
+            readonly awaited: readonly string[];
+        };
+        readonly StreamMessageEvent: {
+            /** @constant */
+            readonly type: "chunk";
+            readonly cursor: string;
+            readonly part: number;
+            readonly data: unknown;
+        } | {
+            /** @constant */
+            readonly type: "discard";
+            readonly cursor: string;
+            /** @description Drop the earlier chunks of this part; null: of all parts */
+            readonly part: number | null;
+        } | {
+            /** @constant */
+            readonly type: "end";
+            /** @enum {string} */
+            readonly state: "completed" | "failed" | "cancelled";
+            readonly error?: string;
+        };
+        readonly StreamOutputsEvent: {
+            readonly number: number;
+            readonly id: string;
+            readonly type: string;
+            /** Format: date-time */
+            readonly time: string;
+            /** @description The id of the input that caused it */
+            readonly correlation: string;
+            readonly data: unknown;
+        };
+        readonly VerifyLedgersResponse: {
+            /** @enum {string} */
+            readonly result: "verified" | "failed" | "incomplete";
+            readonly startedAt: number;
+            readonly ledgers: readonly {
+                readonly name: string;
+                readonly sound: boolean;
+                readonly entries: number;
+                readonly witnessed: number;
+                readonly finding: string | null;
+            }[];
+            /** @description Changes that concern no listed ledger, such as a missing one */
+            readonly findings: readonly string[];
+            /** @description What could not be checked */
+            readonly unchecked: readonly string[];
+        };
+    };
+    responses: {
+        /** @description An error, as RFC 9457 problem details */
+        readonly Problem: {
+            headers: {
+                readonly [name: string]: unknown;
+            };
+            content: {
+                readonly "application/problem+json": components["schemas"]["Problem"];
+            };
+        };
+    };
+    parameters: never;
+    requestBodies: never;
+    headers: never;
+    pathItems: never;
+}
+export type $defs = Record<string, never>;
+export interface operations {
+    readonly getServer: {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path?: never;
+            readonly cookie?: never;
+        };
+        readonly requestBody?: never;
+        readonly responses: {
+            /** @description OK */
+            readonly 200: {
+                headers: {
+                    readonly [name: string]: unknown;
+                };
+                content: {
+                    readonly "application/json": components["schemas"]["GetServerResponse"];
+                };
+            };
+            readonly default: components["responses"]["Problem"];
+        };
+    };
+    readonly listInbox: {
+        readonly parameters: {
+            readonly query?: {
+                readonly cursor?: string;
+                readonly limit?: number;
+                readonly kind?: "unreadable" | "alert" | "halt" | "approval" | "question" | "change" | "dead-letter" | "conflict";
+            };
+            readonly header?: never;
+            readonly path?: never;
+            readonly cookie?: never;
+        };
+        readonly requestBody?: never;
+        readonly responses: {
+            /** @description OK */
+            readonly 200: {
+                headers: {
+                    readonly [name: string]: unknown;
+                };
+                content: {
+                    readonly "application/json": components["schemas"]["ListInboxResponse"];
+                    readonly "text/event-stream": components["schemas"]["ListInboxResponse"];
+                };
+            };
+            readonly default: components["responses"]["Problem"];
+        };
+    };
+    readonly listApprovals: {
+        readonly parameters: {
+            readonly query?: {
+                readonly cursor?: string;
+                readonly limit?: number;
+                readonly fleet?: string;
+            };
+            readonly header?: never;
+            readonly path?: never;
+            readonly cookie?: never;
+        };
+        readonly requestBody?: never;
+        readonly responses: {
+            /** @description OK */
+            readonly 200: {
+                headers: {
+                    readonly [name: string]: unknown;
+                };
+                content: {
+                    readonly "application/json": components["schemas"]["ListApprovalsResponse"];
+                    readonly "text/event-stream": components["schemas"]["ListApprovalsResponse"];
+                };
+            };
+            readonly default: components["responses"]["Problem"];
+        };
+    };
+    readonly getApproval: {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path: {
+                readonly approval: string;
+            };
+            readonly cookie?: never;
+        };
+        readonly requestBody?: never;
+        readonly responses: {
+            /** @description OK */
+            readonly 200: {
+                headers: {
+                    readonly [name: string]: unknown;
+                };
+                content: {
+                    readonly "application/json": components["schemas"]["GetApprovalResponse"];
+                };
+            };
+            readonly default: components["responses"]["Problem"];
+        };
+    };
+    readonly approveMessage: {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path: {
+                readonly approval: string;
+            };
+            readonly cookie?: never;
+        };
+        readonly requestBody?: {
+            readonly content: {
+                readonly "application/json": components["schemas"]["ApproveMessageRequest"];
+            };
+        };
+        readonly responses: {
+            /** @description OK */
+            readonly 200: {
+                headers: {
+                    readonly [name: string]: unknown;
+                };
+                content: {
+                    readonly "application/json": components["schemas"]["ApproveMessageResponse"];
+                };
+            };
+            readonly default: components["responses"]["Problem"];
+        };
+    };
+    readonly rejectMessage: {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path: {
+                readonly approval: string;
+            };
+            readonly cookie?: never;
+        };
+        readonly requestBody: {
+            readonly content: {
+                readonly "application/json": components["schemas"]["RejectMessageRequest"];
+            };
+        };
+        readonly responses: {
+            /** @description OK */
+            readonly 200: {
+                headers: {
+                    readonly [name: string]: unknown;
+                };
+                content: {
+                    readonly "application/json": components["schemas"]["RejectMessageResponse"];
+                };
+            };
+            readonly default: components["responses"]["Problem"];
+        };
+    };
+    readonly listDeadLetters: {
+        readonly parameters: {
+            readonly query?: {
+                readonly cursor?: string;
+                readonly limit?: number;
+                readonly host?: string;
+            };
+            readonly header?: never;
+            readonly path?: never;
+            readonly cookie?: never;
+        };
+        readonly requestBody?: never;
+        readonly responses: {
+            /** @description OK */
+            readonly 200: {
+                headers: {
+                    readonly [name: string]: unknown;
+                };
+                content: {
+                    readonly "application/json": components["schemas"]["ListDeadLettersResponse"];
+                    readonly "text/event-stream": components["schemas"]["ListDeadLettersResponse"];
+                };
+            };
+            readonly default: components["responses"]["Problem"];
+        };
+    };
+    readonly getDeadLetter: {
+        readonly parameters: {
+            readonly query?: {
+                readonly restart?: boolean;
+                readonly from?: string;
+            };
+            readonly header?: never;
+            readonly path: {
+                readonly host: string;
+                readonly key: string;
+            };
+            readonly cookie?: never;
+        };
+        readonly requestBody?: never;
+        readonly responses: {
+            /** @description OK */
+            readonly 200: {
+                headers: {
+                    readonly [name: string]: unknown;
+                };
+                content: {
+                    readonly "application/json": components["schemas"]["GetDeadLetterResponse"];
+                };
+            };
+            readonly default: components["responses"]["Problem"];
+        };
+    };
+    readonly retryDeadLetter: {
+        readonly parameters: {
+            readonly query?: {
+                readonly restart?: boolean;
+                readonly from?: string;
+            };
+            readonly header?: never;
+            readonly path: {
+                readonly host: string;
+                readonly key: string;
+            };
+            readonly cookie?: never;
+        };
+        readonly requestBody?: never;
+        readonly responses: {
+            /** @description OK */
+            readonly 200: {
+                headers: {
+                    readonly [name: string]: unknown;
+                };
+                content: {
+                    readonly "application/json": components["schemas"]["RetryDeadLetterResponse"];
+                };
+            };
+            readonly default: components["responses"]["Problem"];
+        };
+    };
+    readonly dropDeadLetter: {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path: {
+                readonly host: string;
+                readonly key: string;
+            };
+            readonly cookie?: never;
+        };
+        readonly requestBody?: never;
+        readonly responses: {
+            /** @description OK */
+            readonly 200: {
+                headers: {
+                    readonly [name: string]: unknown;
+                };
+                content: {
+                    readonly "application/json": components["schemas"]["DropDeadLetterResponse"];
+                };
+            };
+            readonly default: components["responses"]["Problem"];
+        };
+    };
+    readonly listMemoryConflicts: {
+        readonly parameters: {
+            readonly query?: {
+                readonly cursor?: string;
+                readonly limit?: number;
+            };
+            readonly header?: never;
+            readonly path?: never;
+            readonly cookie?: never;
+        };
+        readonly requestBody?: never;
+        readonly responses: {
+            /** @description OK */
+            readonly 200: {
+                headers: {
+                    readonly [name: string]: unknown;
+                };
+                content: {
+                    readonly "application/json": components["schemas"]["ListMemoryConflictsResponse"];
+                    readonly "text/event-stream": components["schemas"]["ListMemoryConflictsResponse"];
+                };
+            };
+            readonly default: components["responses"]["Problem"];
+        };
+    };
+    readonly resolveMemoryConflict: {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path: {
+                readonly memory: string;
+                readonly conflict: string;
+            };
+            readonly cookie?: never;
+        };
+        readonly requestBody?: {
+            readonly content: {
+                readonly "application/json": components["schemas"]["ResolveMemoryConflictRequest"];
+            };
+        };
+        readonly responses: {
+            /** @description OK */
+            readonly 200: {
+                headers: {
+                    readonly [name: string]: unknown;
+                };
+                content: {
+                    readonly "application/json": components["schemas"]["ResolveMemoryConflictResponse"];
+                };
+            };
+            readonly default: components["responses"]["Problem"];
+        };
+    };
+    readonly listHalts: {
+        readonly parameters: {
+            readonly query?: {
+                readonly cursor?: string;
+                readonly limit?: number;
+            };
+            readonly header?: never;
+            readonly path?: never;
+            readonly cookie?: never;
+        };
+        readonly requestBody?: never;
+        readonly responses: {
+            /** @description OK */
+            readonly 200: {
+                headers: {
+                    readonly [name: string]: unknown;
+                };
+                content: {
+                    readonly "application/json": components["schemas"]["ListHaltsResponse"];
+                    readonly "text/event-stream": components["schemas"]["ListHaltsResponse"];
+                };
+            };
+            readonly default: components["responses"]["Problem"];
+        };
+    };
+    readonly halt: {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path?: never;
+            readonly cookie?: never;
+        };
+        readonly requestBody?: {
+            readonly content: {
+                readonly "application/json": components["schemas"]["HaltRequest"];
+            };
+        };
+        readonly responses: {
+            /** @description Created */
+            readonly 201: {
+                headers: {
+                    readonly [name: string]: unknown;
+                };
+                content: {
+                    readonly "application/json": components["schemas"]["HaltResponse"];
+                };
+            };
+            readonly default: components["responses"]["Problem"];
+        };
+    };
+    readonly planHalt: {
+        readonly parameters: {
+            readonly query?: {
+                readonly scope?: string;
+            };
+            readonly header?: never;
+            readonly path?: never;
+            readonly cookie?: never;
+        };
+        readonly requestBody?: never;
+        readonly responses: {
+            /** @description OK */
+            readonly 200: {
+                headers: {
+                    readonly [name: string]: unknown;
+                };
+                content: {
+                    readonly "application/json": components["schemas"]["PlanHaltResponse"];
+                };
+            };
+            readonly default: components["responses"]["Problem"];
+        };
+    };
+    readonly resumeHalt: {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path: {
+                readonly halt: string;
+            };
+            readonly cookie?: never;
+        };
+        readonly requestBody?: {
+            readonly content: {
+                readonly "application/json": components["schemas"]["ResumeHaltRequest"];
+            };
+        };
+        readonly responses: {
+            /** @description OK */
+            readonly 200: {
+                headers: {
+                    readonly [name: string]: unknown;
+                };
+                content: {
+                    readonly "application/json": components["schemas"]["ResumeHaltResponse"];
+                };
+            };
+            readonly default: components["responses"]["Problem"];
+        };
+    };
+    readonly listFleets: {
+        readonly parameters: {
+            readonly query?: {
+                readonly cursor?: string;
+                readonly limit?: number;
+            };
+            readonly header?: never;
+            readonly path?: never;
+            readonly cookie?: never;
+        };
+        readonly requestBody?: never;
+        readonly responses: {
+            /** @description OK */
+            readonly 200: {
+                headers: {
+                    readonly [name: string]: unknown;
+                };
+                content: {
+                    readonly "application/json": components["schemas"]["ListFleetsResponse"];
+                    readonly "text/event-stream": components["schemas"]["ListFleetsResponse"];
+                };
+            };
+            readonly default: components["responses"]["Problem"];
+        };
+    };
+    readonly getFleet: {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path: {
+                readonly fleet: string;
+            };
+            readonly cookie?: never;
+        };
+        readonly requestBody?: never;
+        readonly responses: {
+            /** @description OK */
+            readonly 200: {
+                headers: {
+                    readonly [name: string]: unknown;
+                };
+                content: {
+                    readonly "application/json": components["schemas"]["GetFleetResponse"];
+                    readonly "text/event-stream": components["schemas"]["GetFleetResponse"];
+                };
+            };
+            readonly default: components["responses"]["Problem"];
+        };
+    };
+    readonly listShards: {
+        readonly parameters: {
+            readonly query?: {
+                readonly cursor?: string;
+                readonly limit?: number;
+            };
+            readonly header?: never;
+            readonly path?: never;
+            readonly cookie?: never;
+        };
+        readonly requestBody?: never;
+        readonly responses: {
+            /** @description OK */
+            readonly 200: {
+                headers: {
+                    readonly [name: string]: unknown;
+                };
+                content: {
+                    readonly "application/json": components["schemas"]["ListShardsResponse"];
+                    readonly "text/event-stream": components["schemas"]["ListShardsResponse"];
+                };
+            };
+            readonly default: components["responses"]["Problem"];
+        };
+    };
+    readonly listMessages: {
+        readonly parameters: {
+            readonly query?: {
+                readonly cursor?: string;
+                readonly limit?: number;
+                readonly state?: "queued" | "running" | "waiting" | "approval" | "completed" | "failed" | "cancelled";
+                readonly agent?: string;
+                readonly type?: string;
+            };
+            readonly header?: never;
+            readonly path: {
+                readonly fleet: string;
+            };
+            readonly cookie?: never;
+        };
+        readonly requestBody?: never;
+        readonly responses: {
+            /** @description OK */
+            readonly 200: {
+                headers: {
+                    readonly [name: string]: unknown;
+                };
+                content: {
+                    readonly "application/json": components["schemas"]["ListMessagesResponse"];
+                    readonly "text/event-stream": components["schemas"]["ListMessagesResponse"];
+                };
+            };
+            readonly default: components["responses"]["Problem"];
+        };
+    };
+    readonly sendMessage: {
+        readonly parameters: {
+            readonly query?: {
+                readonly wait?: number;
+            };
+            readonly header?: {
+                readonly "idempotency-key"?: string;
+                readonly traceparent?: string;
+                readonly tracestate?: string;
+            };
+            readonly path: {
+                readonly fleet: string;
+            };
+            readonly cookie?: never;
+        };
+        readonly requestBody: {
+            readonly content: {
+                readonly "application/json": components["schemas"]["SendMessageRequest"];
+            };
+        };
+        readonly responses: {
+            /** @description OK */
+            readonly 200: {
+                headers: {
+                    readonly [name: string]: unknown;
+                };
+                content: {
+                    readonly "application/json": components["schemas"]["SendMessageResponse"];
+                };
+            };
+            /** @description Accepted */
+            readonly 202: {
+                headers: {
+                    readonly [name: string]: unknown;
+                };
+                content: {
+                    readonly "application/json": components["schemas"]["SendMessageResponse"];
+                };
+            };
+            readonly default: components["responses"]["Problem"];
+        };
+    };
+    readonly getTimeline: {
+        readonly parameters: {
+            readonly query?: {
+                readonly cursor?: string;
+                readonly limit?: number;
+            };
+            readonly header?: never;
+            readonly path: {
+                readonly fleet: string;
+                readonly id: string;
+            };
+            readonly cookie?: never;
+        };
+        readonly requestBody?: never;
+        readonly responses: {
+            /** @description OK */
+            readonly 200: {
+                headers: {
+                    readonly [name: string]: unknown;
+                };
+                content: {
+                    readonly "application/json": components["schemas"]["GetTimelineResponse"];
+                    readonly "text/event-stream": components["schemas"]["GetTimelineResponse"];
+                };
+            };
+            readonly default: components["responses"]["Problem"];
+        };
+    };
+    readonly getTimelineValue: {
+        readonly parameters: {
+            readonly query: {
+                readonly event: string;
+            };
+            readonly header?: never;
+            readonly path: {
+                readonly fleet: string;
+                readonly id: string;
+            };
+            readonly cookie?: never;
+        };
+        readonly requestBody?: never;
+        readonly responses: {
+            /** @description OK */
+            readonly 200: {
+                headers: {
+                    readonly [name: string]: unknown;
+                };
+                content: {
+                    readonly "application/json": components["schemas"]["GetTimelineValueResponse"];
+                };
+            };
+            readonly default: components["responses"]["Problem"];
+        };
+    };
+    readonly listContracts: {
+        readonly parameters: {
+            readonly query?: {
+                readonly cursor?: string;
+                readonly limit?: number;
+            };
+            readonly header?: never;
+            readonly path: {
+                readonly fleet: string;
+            };
+            readonly cookie?: never;
+        };
+        readonly requestBody?: never;
+        readonly responses: {
+            /** @description OK */
+            readonly 200: {
+                headers: {
+                    readonly [name: string]: unknown;
+                };
+                content: {
+                    readonly "application/json": components["schemas"]["ListContractsResponse"];
+                };
+            };
+            readonly default: components["responses"]["Problem"];
+        };
+    };
+    readonly getResult: {
+        readonly parameters: {
+            readonly query?: {
+                readonly wait?: number;
+            };
+            readonly header?: never;
+            readonly path: {
+                readonly fleet: string;
+                readonly id: string;
+            };
+            readonly cookie?: never;
+        };
+        readonly requestBody?: never;
+        readonly responses: {
+            /** @description OK */
+            readonly 200: {
+                headers: {
+                    readonly [name: string]: unknown;
+                };
+                content: {
+                    readonly "application/json": components["schemas"]["GetResultResponse"];
+                };
+            };
+            /** @description Accepted */
+            readonly 202: {
+                headers: {
+                    readonly [name: string]: unknown;
+                };
+                content: {
+                    readonly "application/json": components["schemas"]["GetResultResponse"];
+                };
+            };
+            readonly default: components["responses"]["Problem"];
+        };
+    };
+    readonly signalMessage: {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: {
+                readonly "idempotency-key"?: string;
+            };
+            readonly path: {
+                readonly fleet: string;
+                readonly id: string;
+                readonly name: string;
+            };
+            readonly cookie?: never;
+        };
+        readonly requestBody?: {
+            readonly content: {
+                readonly "application/json": components["schemas"]["SignalMessageRequest"];
+            };
+        };
+        readonly responses: {
+            /** @description OK */
+            readonly 200: {
+                headers: {
+                    readonly [name: string]: unknown;
+                };
+                content: {
+                    readonly "application/json": components["schemas"]["SignalMessageResponse"];
+                };
+            };
+            readonly default: components["responses"]["Problem"];
+        };
+    };
+    readonly cancelMessage: {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path: {
+                readonly fleet: string;
+                readonly id: string;
+            };
+            readonly cookie?: never;
+        };
+        readonly requestBody?: never;
+        readonly responses: {
+            /** @description OK */
+            readonly 200: {
+                headers: {
+                    readonly [name: string]: unknown;
+                };
+                content: {
+                    readonly "application/json": components["schemas"]["CancelMessageResponse"];
+                };
+            };
+            readonly default: components["responses"]["Problem"];
+        };
+    };
+    readonly describeMessage: {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path: {
+                readonly fleet: string;
+                readonly id: string;
+            };
+            readonly cookie?: never;
+        };
+        readonly requestBody?: never;
+        readonly responses: {
+            /** @description OK */
+            readonly 200: {
+                headers: {
+                    readonly [name: string]: unknown;
+                };
+                content: {
+                    readonly "application/json": components["schemas"]["DescribeMessageResponse"];
+                };
+            };
+            readonly default: components["responses"]["Problem"];
+        };
+    };
+    readonly findMessages: {
+        readonly parameters: {
+            readonly query: {
+                readonly attributes: string;
+                readonly state?: "delayed" | "queued" | "running" | "waiting" | "completed" | "failed" | "cancelled";
+                readonly cursor?: string;
+                readonly limit?: number;
+            };
+            readonly header?: never;
+            readonly path: {
+                readonly fleet: string;
+            };
+            readonly cookie?: never;
+        };
+        readonly requestBody?: never;
+        readonly responses: {
+            /** @description OK */
+            readonly 200: {
+                headers: {
+                    readonly [name: string]: unknown;
+                };
+                content: {
+                    readonly "application/json": components["schemas"]["FindMessagesResponse"];
+                };
+            };
+            readonly default: components["responses"]["Problem"];
+        };
+    };
+    readonly streamMessage: {
+        readonly parameters: {
+            readonly query?: {
+                readonly after?: string;
+                readonly agent?: string;
+            };
+            readonly header?: {
+                readonly "last-event-id"?: string;
+            };
+            readonly path: {
+                readonly fleet: string;
+                readonly id: string;
+            };
+            readonly cookie?: never;
+        };
+        readonly requestBody?: never;
+        readonly responses: {
+            /** @description OK */
+            readonly 200: {
+                headers: {
+                    readonly [name: string]: unknown;
+                };
+                content: {
+                    readonly "text/event-stream": string;
+                };
+            };
+            readonly default: components["responses"]["Problem"];
+        };
+    };
+    readonly completeCallback: {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path: {
+                readonly fleet: string;
+                readonly token: string;
+            };
+            readonly cookie?: never;
+        };
+        readonly requestBody?: {
+            readonly content: {
+                readonly "application/json": unknown;
+                readonly "*/*": unknown;
+            };
+        };
+        readonly responses: {
+            /** @description OK */
+            readonly 200: {
+                headers: {
+                    readonly [name: string]: unknown;
+                };
+                content: {
+                    readonly "application/json": components["schemas"]["CompleteCallbackResponse"];
+                };
+            };
+            readonly default: components["responses"]["Problem"];
+        };
+    };
+    readonly sendCloudEvents: {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: {
+                readonly traceparent?: string;
+                readonly tracestate?: string;
+            };
+            readonly path: {
+                readonly fleet: string;
+            };
+            readonly cookie?: never;
+        };
+        readonly requestBody?: {
+            readonly content: {
+                readonly "application/json": unknown;
+                readonly "text/plain": unknown;
+                readonly "application/cloudevents+json": unknown;
+                readonly "application/cloudevents-batch+json": unknown;
+            };
+        };
+        readonly responses: {
+            /** @description Accepted */
+            readonly 202: {
+                headers: {
+                    readonly [name: string]: unknown;
+                };
+                content: {
+                    readonly "application/json": components["schemas"]["SendCloudEventsResponse"];
+                };
+            };
+            readonly default: components["responses"]["Problem"];
+        };
+    };
+    readonly streamOutputs: {
+        readonly parameters: {
+            readonly query?: {
+                readonly after?: number;
+                readonly contract?: readonly string[];
+            };
+            readonly header?: {
+                readonly "last-event-id"?: number;
+            };
+            readonly path: {
+                readonly fleet: string;
+            };
+            readonly cookie?: never;
+        };
+        readonly requestBody?: never;
+        readonly responses: {
+            /** @description OK */
+            readonly 200: {
+                headers: {
+                    readonly [name: string]: unknown;
+                };
+                content: {
+                    readonly "text/event-stream": string;
+                };
+            };
+            readonly default: components["responses"]["Problem"];
+        };
+    };
+    readonly forgetUser: {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path: {
+                readonly fleet: string;
+            };
+            readonly cookie?: never;
+        };
+        readonly requestBody: {
+            readonly content: {
+                readonly "application/json": components["schemas"]["ForgetUserRequest"];
+            };
+        };
+        readonly responses: {
+            /** @description OK */
+            readonly 200: {
+                headers: {
+                    readonly [name: string]: unknown;
+                };
+                content: {
+                    readonly "application/json": components["schemas"]["ForgetUserResponse"];
+                };
+            };
+            readonly default: components["responses"]["Problem"];
+        };
+    };
+    readonly exportUser: {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path: {
+                readonly fleet: string;
+            };
+            readonly cookie?: never;
+        };
+        readonly requestBody: {
+            readonly content: {
+                readonly "application/json": components["schemas"]["ExportUserRequest"];
+            };
+        };
+        readonly responses: {
+            /** @description OK */
+            readonly 200: {
+                headers: {
+                    readonly [name: string]: unknown;
+                };
+                content: {
+                    readonly "application/json": components["schemas"]["ExportUserResponse"];
+                };
+            };
+            readonly default: components["responses"]["Problem"];
+        };
+    };
+    readonly listMembers: {
+        readonly parameters: {
+            readonly query?: {
+                readonly cursor?: string;
+                readonly limit?: number;
+            };
+            readonly header?: never;
+            readonly path: {
+                readonly fleet: string;
+            };
+            readonly cookie?: never;
+        };
+        readonly requestBody?: never;
+        readonly responses: {
+            /** @description OK */
+            readonly 200: {
+                headers: {
+                    readonly [name: string]: unknown;
+                };
+                content: {
+                    readonly "application/json": components["schemas"]["ListMembersResponse"];
+                    readonly "text/event-stream": components["schemas"]["ListMembersResponse"];
+                };
+            };
+            readonly default: components["responses"]["Problem"];
+        };
+    };
+    readonly act: {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: {
+                readonly "idempotency-key"?: string;
+            };
+            readonly path: {
+                readonly fleet: string;
+            };
+            readonly cookie?: never;
+        };
+        readonly requestBody: {
+            readonly content: {
+                readonly "application/json": components["schemas"]["ActRequest"];
+            };
+        };
+        readonly responses: {
+            /** @description OK */
+            readonly 200: {
+                headers: {
+                    readonly [name: string]: unknown;
+                };
+                content: {
+                    readonly "application/json": components["schemas"]["ActResponse"];
+                };
+            };
+            readonly default: components["responses"]["Problem"];
+        };
+    };
+    readonly gather: {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path: {
+                readonly fleet: string;
+            };
+            readonly cookie?: never;
+        };
+        readonly requestBody: {
+            readonly content: {
+                readonly "application/json": components["schemas"]["GatherRequest"];
+            };
+        };
+        readonly responses: {
+            /** @description OK */
+            readonly 200: {
+                headers: {
+                    readonly [name: string]: unknown;
+                };
+                content: {
+                    readonly "application/json": components["schemas"]["GatherResponse"];
+                };
+            };
+            readonly default: components["responses"]["Problem"];
+        };
+    };
+    readonly listMemories: {
+        readonly parameters: {
+            readonly query?: {
+                readonly cursor?: string;
+                readonly limit?: number;
+            };
+            readonly header?: never;
+            readonly path?: never;
+            readonly cookie?: never;
+        };
+        readonly requestBody?: never;
+        readonly responses: {
+            /** @description OK */
+            readonly 200: {
+                headers: {
+                    readonly [name: string]: unknown;
+                };
+                content: {
+                    readonly "application/json": components["schemas"]["ListMemoriesResponse"];
+                };
+            };
+            readonly default: components["responses"]["Problem"];
+        };
+    };
+    readonly searchMemory: {
+        readonly parameters: {
+            readonly query?: {
+                readonly memory?: string;
+                readonly q?: string;
+                readonly scope?: string;
+                readonly limit?: number;
+            };
+            readonly header?: never;
+            readonly path?: never;
+            readonly cookie?: never;
+        };
+        readonly requestBody?: never;
+        readonly responses: {
+            /** @description OK */
+            readonly 200: {
+                headers: {
+                    readonly [name: string]: unknown;
+                };
+                content: {
+                    readonly "application/json": components["schemas"]["SearchMemoryResponse"];
+                };
+            };
+            readonly default: components["responses"]["Problem"];
+        };
+    };
+    readonly getPolicy: {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path?: never;
+            readonly cookie?: never;
+        };
+        readonly requestBody?: never;
+        readonly responses: {
+            /** @description OK */
+            readonly 200: {
+                headers: {
+                    readonly [name: string]: unknown;
+                };
+                content: {
+                    readonly "application/json": components["schemas"]["GetPolicyResponse"];
+                };
+            };
+            readonly default: components["responses"]["Problem"];
+        };
+    };
+    readonly listPolicyDecisions: {
+        readonly parameters: {
+            readonly query: {
+                readonly cursor?: string;
+                readonly limit?: number;
+                readonly ledger: string;
+                readonly verdict?: "allowed" | "denied" | "held";
+            };
+            readonly header?: never;
+            readonly path?: never;
+            readonly cookie?: never;
+        };
+        readonly requestBody?: never;
+        readonly responses: {
+            /** @description OK */
+            readonly 200: {
+                headers: {
+                    readonly [name: string]: unknown;
+                };
+                content: {
+                    readonly "application/json": components["schemas"]["ListPolicyDecisionsResponse"];
+                };
+            };
+            readonly default: components["responses"]["Problem"];
+        };
+    };
+    readonly listLedgers: {
+        readonly parameters: {
+            readonly query?: {
+                readonly cursor?: string;
+                readonly limit?: number;
+            };
+            readonly header?: never;
+            readonly path?: never;
+            readonly cookie?: never;
+        };
+        readonly requestBody?: never;
+        readonly responses: {
+            /** @description OK */
+            readonly 200: {
+                headers: {
+                    readonly [name: string]: unknown;
+                };
+                content: {
+                    readonly "application/json": components["schemas"]["ListLedgersResponse"];
+                };
+            };
+            readonly default: components["responses"]["Problem"];
+        };
+    };
+    readonly searchLedger: {
+        readonly parameters: {
+            readonly query?: {
+                readonly cursor?: string;
+                readonly limit?: number;
+                readonly kind?: "host.started" | "host.stopped" | "input.refused" | "activity.intent" | "activity.outcome" | "decision" | "cost" | "effect" | "halt" | "config" | "checkpoint" | "erasure" | "clock.stepped" | "membership" | "split-view";
+                readonly correlation?: string;
+                readonly q?: string;
+            };
+            readonly header?: never;
+            readonly path: {
+                readonly ledger: string;
+            };
+            readonly cookie?: never;
+        };
+        readonly requestBody?: never;
+        readonly responses: {
+            /** @description OK */
+            readonly 200: {
+                headers: {
+                    readonly [name: string]: unknown;
+                };
+                content: {
+                    readonly "application/json": components["schemas"]["SearchLedgerResponse"];
+                };
+            };
+            readonly default: components["responses"]["Problem"];
+        };
+    };
+    readonly getLedgerEntry: {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path: {
+                readonly ledger: string;
+                readonly index: string;
+            };
+            readonly cookie?: never;
+        };
+        readonly requestBody?: never;
+        readonly responses: {
+            /** @description OK */
+            readonly 200: {
+                headers: {
+                    readonly [name: string]: unknown;
+                };
+                content: {
+                    readonly "application/json": components["schemas"]["GetLedgerEntryResponse"];
+                };
+            };
+            readonly default: components["responses"]["Problem"];
+        };
+    };
+    readonly verifyLedgers: {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path?: never;
+            readonly cookie?: never;
+        };
+        readonly requestBody?: never;
+        readonly responses: {
+            /** @description OK */
+            readonly 200: {
+                headers: {
+                    readonly [name: string]: unknown;
+                };
+                content: {
+                    readonly "application/json": components["schemas"]["VerifyLedgersResponse"];
+                };
+            };
+            readonly default: components["responses"]["Problem"];
+        };
+    };
+    readonly getMe: {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path?: never;
+            readonly cookie?: never;
+        };
+        readonly requestBody?: never;
+        readonly responses: {
+            /** @description OK */
+            readonly 200: {
+                headers: {
+                    readonly [name: string]: unknown;
+                };
+                content: {
+                    readonly "application/json": components["schemas"]["GetMeResponse"];
+                };
+            };
+            readonly default: components["responses"]["Problem"];
+        };
+    };
+    readonly getMesh: {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path?: never;
+            readonly cookie?: never;
+        };
+        readonly requestBody?: never;
+        readonly responses: {
+            /** @description OK */
+            readonly 200: {
+                headers: {
+                    readonly [name: string]: unknown;
+                };
+                content: {
+                    readonly "application/json": components["schemas"]["GetMeshResponse"];
+                    readonly "text/event-stream": components["schemas"]["GetMeshResponse"];
+                };
+            };
+            readonly default: components["responses"]["Problem"];
+        };
+    };
+    readonly listCodingAgents: {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path?: never;
+            readonly cookie?: never;
+        };
+        readonly requestBody?: never;
+        readonly responses: {
+            /** @description OK */
+            readonly 200: {
+                headers: {
+                    readonly [name: string]: unknown;
+                };
+                content: {
+                    readonly "application/json": components["schemas"]["ListCodingAgentsResponse"];
+                };
+            };
+            readonly default: components["responses"]["Problem"];
+        };
+    };
+    readonly listRuns: {
+        readonly parameters: {
+            readonly query?: {
+                readonly cursor?: string;
+                readonly limit?: number;
+            };
+            readonly header?: never;
+            readonly path?: never;
+            readonly cookie?: never;
+        };
+        readonly requestBody?: never;
+        readonly responses: {
+            /** @description OK */
+            readonly 200: {
+                headers: {
+                    readonly [name: string]: unknown;
+                };
+                content: {
+                    readonly "application/json": components["schemas"]["ListRunsResponse"];
+                    readonly "text/event-stream": components["schemas"]["ListRunsResponse"];
+                };
+            };
+            readonly default: components["responses"]["Problem"];
+        };
+    };
+    readonly listHeldChanges: {
+        readonly parameters: {
+            readonly query?: {
+                readonly cursor?: string;
+                readonly limit?: number;
+            };
+            readonly header?: never;
+            readonly path?: never;
+            readonly cookie?: never;
+        };
+        readonly requestBody?: never;
+        readonly responses: {
+            /** @description OK */
+            readonly 200: {
+                headers: {
+                    readonly [name: string]: unknown;
+                };
+                content: {
+                    readonly "application/json": components["schemas"]["ListHeldChangesResponse"];
+                    readonly "text/event-stream": components["schemas"]["ListHeldChangesResponse"];
+                };
+            };
+            readonly default: components["responses"]["Problem"];
+        };
+    };
+    readonly getRun: {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path: {
+                readonly run: string;
+            };
+            readonly cookie?: never;
+        };
+        readonly requestBody?: never;
+        readonly responses: {
+            /** @description OK */
+            readonly 200: {
+                headers: {
+                    readonly [name: string]: unknown;
+                };
+                content: {
+                    readonly "application/json": components["schemas"]["GetRunResponse"];
+                    readonly "text/event-stream": components["schemas"]["GetRunResponse"];
+                };
+            };
+            readonly default: components["responses"]["Problem"];
+        };
+    };
+    readonly listTasks: {
+        readonly parameters: {
+            readonly query?: {
+                readonly cursor?: string;
+                readonly limit?: number;
+                readonly state?: string;
+                readonly search?: string;
+                readonly around?: string;
+            };
+            readonly header?: never;
+            readonly path: {
+                readonly run: string;
+            };
+            readonly cookie?: never;
+        };
+        readonly requestBody?: never;
+        readonly responses: {
+            /** @description OK */
+            readonly 200: {
+                headers: {
+                    readonly [name: string]: unknown;
+                };
+                content: {
+                    readonly "application/json": components["schemas"]["ListTasksResponse"];
+                    readonly "text/event-stream": components["schemas"]["ListTasksResponse"];
+                };
+            };
+            readonly default: components["responses"]["Problem"];
+        };
+    };
+    readonly addTask: {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path: {
+                readonly run: string;
+            };
+            readonly cookie?: never;
+        };
+        readonly requestBody: {
+            readonly content: {
+                readonly "application/json": components["schemas"]["AddTaskRequest"];
+            };
+        };
+        readonly responses: {
+            /** @description Created */
+            readonly 201: {
+                headers: {
+                    readonly [name: string]: unknown;
+                };
+                content: {
+                    readonly "application/json": components["schemas"]["AddTaskResponse"];
+                };
+            };
+            readonly default: components["responses"]["Problem"];
+        };
+    };
+    readonly getTaskGraph: {
+        readonly parameters: {
+            readonly query?: {
+                readonly state?: string;
+                readonly search?: string;
+                readonly around?: string;
+            };
+            readonly header?: never;
+            readonly path: {
+                readonly run: string;
+            };
+            readonly cookie?: never;
+        };
+        readonly requestBody?: never;
+        readonly responses: {
+            /** @description OK */
+            readonly 200: {
+                headers: {
+                    readonly [name: string]: unknown;
+                };
+                content: {
+                    readonly "application/json": components["schemas"]["GetTaskGraphResponse"];
+                    readonly "text/event-stream": components["schemas"]["GetTaskGraphResponse"];
+                };
+            };
+            readonly default: components["responses"]["Problem"];
+        };
+    };
+    readonly getTask: {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path: {
+                readonly run: string;
+                readonly task: string;
+            };
+            readonly cookie?: never;
+        };
+        readonly requestBody?: never;
+        readonly responses: {
+            /** @description OK */
+            readonly 200: {
+                headers: {
+                    readonly [name: string]: unknown;
+                };
+                content: {
+                    readonly "application/json": components["schemas"]["GetTaskResponse"];
+                    readonly "text/event-stream": components["schemas"]["GetTaskResponse"];
+                };
+            };
+            readonly default: components["responses"]["Problem"];
+        };
+    };
+    readonly getTranscript: {
+        readonly parameters: {
+            readonly query?: {
+                readonly cursor?: string;
+                readonly tail?: boolean;
+                readonly reviewer?: boolean;
+            };
+            readonly header?: never;
+            readonly path: {
+                readonly run: string;
+                readonly task: string;
+                readonly attempt: number;
+            };
+            readonly cookie?: never;
+        };
+        readonly requestBody?: never;
+        readonly responses: {
+            /** @description OK */
+            readonly 200: {
+                headers: {
+                    readonly [name: string]: unknown;
+                };
+                content: {
+                    readonly "application/json": components["schemas"]["GetTranscriptResponse"];
+                    readonly "text/event-stream": components["schemas"]["GetTranscriptResponse"];
+                };
+            };
+            readonly default: components["responses"]["Problem"];
+        };
+    };
+    readonly listChangedFiles: {
+        readonly parameters: {
+            readonly query?: {
+                readonly cursor?: string;
+                readonly limit?: number;
+            };
+            readonly header?: never;
+            readonly path: {
+                readonly run: string;
+                readonly task: string;
+                readonly attempt: number;
+            };
+            readonly cookie?: never;
+        };
+        readonly requestBody?: never;
+        readonly responses: {
+            /** @description OK */
+            readonly 200: {
+                headers: {
+                    readonly [name: string]: unknown;
+                };
+                content: {
+                    readonly "application/json": components["schemas"]["ListChangedFilesResponse"];
+                };
+            };
+            readonly default: components["responses"]["Problem"];
+        };
+    };
+    readonly getDiff: {
+        readonly parameters: {
+            readonly query: {
+                readonly path: string;
+                readonly cursor?: string;
+            };
+            readonly header?: never;
+            readonly path: {
+                readonly run: string;
+                readonly task: string;
+                readonly attempt: number;
+            };
+            readonly cookie?: never;
+        };
+        readonly requestBody?: never;
+        readonly responses: {
+            /** @description OK */
+            readonly 200: {
+                headers: {
+                    readonly [name: string]: unknown;
+                };
+                content: {
+                    readonly "application/json": components["schemas"]["GetDiffResponse"];
+                };
+            };
+            readonly default: components["responses"]["Problem"];
+        };
+    };
+    readonly approveChange: {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path: {
+                readonly run: string;
+                readonly task: string;
+            };
+            readonly cookie?: never;
+        };
+        readonly requestBody: {
+            readonly content: {
+                readonly "application/json": components["schemas"]["ApproveChangeRequest"];
+            };
+        };
+        readonly responses: {
+            /** @description OK */
+            readonly 200: {
+                headers: {
+                    readonly [name: string]: unknown;
+                };
+                content: {
+                    readonly "application/json": components["schemas"]["ApproveChangeResponse"];
+                };
+            };
+            readonly default: components["responses"]["Problem"];
+        };
+    };
+    readonly rejectChange: {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path: {
+                readonly run: string;
+                readonly task: string;
+            };
+            readonly cookie?: never;
+        };
+        readonly requestBody: {
+            readonly content: {
+                readonly "application/json": components["schemas"]["RejectChangeRequest"];
+            };
+        };
+        readonly responses: {
+            /** @description OK */
+            readonly 200: {
+                headers: {
+                    readonly [name: string]: unknown;
+                };
+                content: {
+                    readonly "application/json": components["schemas"]["RejectChangeResponse"];
+                };
+            };
+            readonly default: components["responses"]["Problem"];
+        };
+    };
+    readonly replyToTask: {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path: {
+                readonly run: string;
+                readonly task: string;
+            };
+            readonly cookie?: never;
+        };
+        readonly requestBody: {
+            readonly content: {
+                readonly "application/json": components["schemas"]["ReplyToTaskRequest"];
+            };
+        };
+        readonly responses: {
+            /** @description OK */
+            readonly 200: {
+                headers: {
+                    readonly [name: string]: unknown;
+                };
+                content: {
+                    readonly "application/json": components["schemas"]["ReplyToTaskResponse"];
+                };
+            };
+            readonly default: components["responses"]["Problem"];
+        };
+    };
+    readonly cancelTask: {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path: {
+                readonly run: string;
+                readonly task: string;
+            };
+            readonly cookie?: never;
+        };
+        readonly requestBody?: never;
+        readonly responses: {
+            /** @description OK */
+            readonly 200: {
+                headers: {
+                    readonly [name: string]: unknown;
+                };
+                content: {
+                    readonly "application/json": components["schemas"]["CancelTaskResponse"];
+                };
+            };
+            readonly default: components["responses"]["Problem"];
+        };
+    };
+    readonly planLanding: {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path: {
+                readonly run: string;
+            };
+            readonly cookie?: never;
+        };
+        readonly requestBody?: never;
+        readonly responses: {
+            /** @description OK */
+            readonly 200: {
+                headers: {
+                    readonly [name: string]: unknown;
+                };
+                content: {
+                    readonly "application/json": components["schemas"]["PlanLandingResponse"];
+                };
+            };
+            readonly default: components["responses"]["Problem"];
+        };
+    };
+    readonly landRun: {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path: {
+                readonly run: string;
+            };
+            readonly cookie?: never;
+        };
+        readonly requestBody: {
+            readonly content: {
+                readonly "application/json": components["schemas"]["LandRunRequest"];
+            };
+        };
+        readonly responses: {
+            /** @description OK */
+            readonly 200: {
+                headers: {
+                    readonly [name: string]: unknown;
+                };
+                content: {
+                    readonly "application/json": components["schemas"]["LandRunResponse"];
+                };
+            };
+            readonly default: components["responses"]["Problem"];
+        };
+    };
+}

@@ -1,0 +1,26 @@
+/** The actions of `POST /act`, which restrict or heal and answer in sentences. */
+import type { Answer } from './data.ts';
+import { call, problemOf, type View } from './ui.ts';
+
+/** With `plan`, the answer says what the action would do. */
+export function act(args: readonly string[], plan = false): Promise<Answer> {
+  return call<Answer>('/act', { method: 'POST', body: { args, plan } }).catch((error: unknown) => {
+    const { detail, next = '' } = problemOf(error);
+    return { ok: false, says: [detail], next };
+  });
+}
+
+export function Said({ answer }: { readonly answer: Answer }): View {
+  return (
+    <div class={`notice said tone-${answer.ok ? 'ok' : 'bad'}`} role="status">
+      {answer.says.map((line) => (
+        <span>{line}</span>
+      ))}
+      {answer.next !== '' && (
+        <span>
+          Next: <code>{answer.next}</code>
+        </span>
+      )}
+    </div>
+  );
+}

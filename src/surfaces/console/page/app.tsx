@@ -1,0 +1,80 @@
+/** Starts the console: signs in, and then draws the frame. */
+import './styles/index.css'; // first, so that a component's own rules come later
+import { render } from 'preact';
+import { useLayoutEffect } from 'preact/hooks';
+import { recoveries, signedOut } from './api.ts';
+import type { Area } from './area.ts';
+import { Load } from './components/states.tsx';
+import type { View } from './figures.ts';
+import { Brand, Frame, sectionsOf } from './frame.tsx';
+import { useData } from './resources.ts';
+import { type Session, session } from './session.ts';
+import { useStore } from './store.ts';
+import { beginSignIn, endSignIn, followAddress, setToken, token } from './token.ts';
+import * as registered from './views/index.ts';
+
+const SESSION_MS = 10_000;
+const areas: readonly Area[] = Object.values(registered);
+
+function App(): View {
+  const bearer = useStore(token);
+  return useStore(signedOut) ? <SignIn /> : <SignedIn key={bearer} />;
+}
+
+function SignedIn(): View {
+  const server = useData<Session>('/server', SESSION_MS);
+  if (server.data === undefined)
+    return (
+      <main class="gate">
+        <Brand />
+        <h1 class="hidden">Console</h1>
+        <Load of={server}>{() => null}</Load>
+      </main>
+    );
+  session.set(server.data);
+  endSignIn();
+  return <Frame areas={areas} />;
+}
+
+function SignIn(): View {
+  useLayoutEffect(() => {
+    document.title = 'Sign in · Skein';
+    beginSignIn();
+  }, []);
+  const submit = (event: Event): void => {
+    event.preventDefault();
+    setToken(
+      (event.target as HTMLFormElement)
+        .querySelector('input')!
+        .value.trim()
+        .replace(/^.*[#?&]k=/, ''),
+    );
+  };
+  const form = (
+    <form class="stack" onSubmit={submit}>
+      <p>
+        The token is missing or no longer valid. Open or paste the URL that <code>skein console</code> printed.
+      </p>
+      <label class="field">
+        URL or token
+        <input type="password" autocomplete="off" required />
+      </label>
+      <button type="submit" class="button primary">
+        Sign in
+      </button>
+    </form>
+  );
+  const Custom = areas.find((area) => area.SignIn !== undefined)?.SignIn;
+  return (
+    <main class="gate">
+      <Brand />
+      <h1>Sign in</h1>
+      {Custom === undefined ? form : <Custom>{form}</Custom>}
+    </main>
+  );
+}
+
+recoveries.push(...areas.flatMap(({ recover }) => recover ?? []));
+token.watch(() => token.value === '' || signedOut.set(false));
+followAddress(`/${sectionsOf(areas)[0]!.id}`);
+render(<App />, document.querySelector('#app')!);

@@ -1,0 +1,108 @@
+/** One operation in two pictures: who was told when so that all are ready at T, and when they were there. */
+import type { Boot, Operation } from './data.ts';
+import { whole, type View } from './figures.ts';
+import { formatDuration } from '../../../core/kernel/duration.ts';
+
+const FROM_MS = -10; // of the arrival; half a millisecond each
+const STEP_MS = 0.5;
+const [WIDTH, HEIGHT] = [640, 160];
+
+export function Formation({ last, boot }: { readonly last: Operation; readonly boot: Boot }): View {
+  const [left, right] = [76, 612];
+  const classes = last.classes.filter(({ agentClass, told }) => agentClass < 5 && told > 0);
+  const most = Math.max(50, ...classes.flatMap(({ dots }) => dots.map(({ toldMs }) => toldMs)));
+  // To the left is earlier, on a scale that shows milliseconds and seconds alike.
+  const x = (ms: number): number => right - (Math.log10(1 + Math.max(0, ms) / 10) / Math.log10(1 + most / 10)) * (right - left);
+  const row = (i: number): number => 16 + (i * (HEIGHT - 50)) / Math.max(1, classes.length - 1);
+  const middle = (HEIGHT - 34) / 2;
+  const ticks = [10, 100, 1_000, 10_000].filter((ms) => ms < most);
+  return (
+    <svg viewBox={`0 0 ${WIDTH} ${HEIGHT}`} role="img" aria-label="Send and ready times by class">
+      {ticks.map((ms) => (
+        <>
+          <line class="grid" x1={x(ms)} x2={x(ms)} y1="4" y2={HEIGHT - 20} />
+          <text x={x(ms)} y={HEIGHT - 5} text-anchor="middle">{`−${formatDuration(ms)}`}</text>
+        </>
+      ))}
+      {classes.map(({ agentClass, dots, tookMs }, i) => {
+        const first = Math.max(0, ...dots.map(({ toldMs }) => toldMs));
+        return (
+          <>
+            <path class="way" d={`M${x(first)} ${row(i)}L${right} ${middle}`} />
+            {dots.map(({ toldMs }, at) => (
+              <circle class="told" cx={x(toldMs)} cy={row(i) + ((at * 7) % 9) - 4} r="1.5" />
+            ))}
+            {dots.map(
+              ({ readyMs }, at) =>
+                readyMs !== null && (
+                  <circle class={readyMs < 0 ? 'late' : 'there'} cx={x(readyMs)} cy={row(i) + ((at * 7) % 9) - 4} r="1.5" />
+                ),
+            )}
+            <text class="hi" x="0" y={row(i) + 4}>
+              {boot.classes[agentClass]}
+            </text>
+            {tookMs !== null && (
+              <title>{`${boot.classes[agentClass]}: ready ${formatDuration(tookMs.p50)} after the send`}</title>
+            )}
+          </>
+        );
+      })}
+      <line class="t" x1={right} x2={right} y1="4" y2={HEIGHT - 20} />
+      <circle class="t" cx={right} cy={middle} r="4" />
+      <text class="hi" x={right} y={HEIGHT - 5} text-anchor="middle">
+        T
+      </text>
+    </svg>
+  );
+}
+
+export function Arrival({ last }: { readonly last: Operation }): View {
+  const { arrival, windowMs, inWindow, invited } = last;
+  const [base, left] = [HEIGHT - 20, 34];
+  const bins = arrival.flatMap((count, i) => (count === 0 ? [] : [{ count, at: FROM_MS + i * STEP_MS }]));
+  const from = Math.min(-5, ...bins.map(({ at }) => at));
+  const until = Math.max(windowMs + 2, ...bins.map(({ at }) => at + STEP_MS));
+  const x = (ms: number): number => left + ((ms - from) / (until - from)) * (WIDTH - left - 8);
+  const top = Math.log10(Math.max(10, ...arrival)) * 1.08;
+  const y = (count: number): number => base - (Math.log10(Math.max(1, count)) / top) * (base - 8);
+  const lines = [10, 100, 1_000, 10_000].filter((count) => Math.log10(count) < top);
+  const ticks = Array.from({ length: 13 }, (_, i) => i * (until > 30 ? 10 : 5)).filter((ms) => ms <= until);
+  return (
+    <svg
+      viewBox={`0 0 ${WIDTH} ${HEIGHT}`}
+      role="img"
+      aria-label={`${whole(inWindow)} of ${whole(invited)} committed within ${windowMs} ms of T`}
+    >
+      <rect
+        class="window"
+        x={x(Math.max(from, -windowMs))}
+        width={x(windowMs) - x(Math.max(from, -windowMs))}
+        y="4"
+        height={base - 4}
+      />
+      {lines.map((count) => (
+        <>
+          <line class="grid" x1={left} x2={WIDTH - 8} y1={y(count)} y2={y(count)} />
+          <text x={left - 5} y={y(count) + 4} text-anchor="end">
+            {count >= 1_000 ? `${count / 1_000}k` : count}
+          </text>
+        </>
+      ))}
+      {bins.map(({ count, at }) => (
+        <rect
+          class={at >= windowMs ? 'late' : 'there'}
+          x={x(at)}
+          width={Math.max(1, x(at + STEP_MS) - x(at) - 0.5)}
+          y={y(count)}
+          height={Math.max(1.5, base - y(count))}
+        />
+      ))}
+      <line class="t" x1={x(0)} x2={x(0)} y1="4" y2={base} />
+      {ticks.map((ms) => (
+        <text class={ms === 0 ? 'hi' : ''} x={x(ms)} y={HEIGHT - 5} text-anchor="middle">
+          {ms === 0 ? 'T' : `+${ms} ms`}
+        </text>
+      ))}
+    </svg>
+  );
+}

@@ -1,0 +1,119 @@
+/** Buttons that change something: the role they need, a confirmation, and their pending and failed states. */
+import { useLayoutEffect, useRef, useState } from 'preact/hooks';
+import { type Problem, problemOf } from '../api.ts';
+import type { Content, View } from '../figures.ts';
+import { type Role, useRefusal } from '../session.ts';
+import { refreshAll } from '../sources.ts';
+import { Dialog, overlay, toast } from './dialog.tsx';
+import { Failure } from './states.tsx';
+
+export interface Confirmation {
+  readonly title: string;
+  /** The consequences, and any further inputs, which need a `name`. */
+  readonly body?: Content;
+  readonly comment?: 'optional' | 'required';
+}
+
+export interface ActionProps<T> {
+  readonly label: string;
+  readonly role: Role;
+  /** Receives the dialog's comment and its named inputs. Throws to report a failure. */
+  readonly run: (comment: string, fields: Readonly<Record<string, string>>) => Promise<T>;
+  readonly confirm?: Confirmation;
+  /** The message after success. */
+  readonly done?: string | ((result: T) => Content);
+  readonly kind?: 'primary' | 'danger';
+  /** Why it cannot be used now. */
+  readonly disabled?: string | false;
+}
+
+/** A dialog keeps the `run` that it was opened with, so that it confirms what the person saw. */
+export function Action<T>(props: ActionProps<T>): View {
+  const { label, role, confirm, kind = '', disabled } = props;
+  const reason = useRefusal(role) || disabled || '';
+  const { isPending, problem, start } = useAction();
+  const press = (): void => {
+    if (reason !== '') toast(reason, 'idle');
+    else if (confirm === undefined) void start(() => perform(props, {}));
+    else overlay.set(<Confirm action={props} />);
+  };
+  return (
+    <>
+      <button
+        type="button"
+        class={`button ${kind}`}
+        title={reason || undefined}
+        aria-disabled={reason !== ''}
+        aria-busy={isPending}
+        onClick={press}
+      >
+        {label}
+      </button>
+      {problem !== null && <Failure problem={problem} />}
+    </>
+  );
+}
+
+export interface ActionState {
+  readonly isPending: boolean;
+  readonly problem: Problem | null;
+  /** Ignored while pending. Afterwards everything on screen is read again. */
+  readonly start: (work: () => Promise<unknown>) => Promise<void>;
+}
+
+/** The state of an action, for forms that `Action` does not fit. */
+export function useAction(): ActionState {
+  const [state, setState] = useState<Omit<ActionState, 'start'>>({ isPending: false, problem: null });
+  const now = useRef({ isPending: false, isShown: true }).current;
+  useLayoutEffect(() => () => void (now.isShown = false), []);
+  const start = async (work: () => Promise<unknown>): Promise<void> => {
+    if (now.isPending) return;
+    now.isPending = true;
+    setState({ isPending: true, problem: null });
+    const problem = await work().then(() => null, problemOf);
+    now.isPending = false;
+    if (now.isShown) setState({ isPending: false, problem });
+    else if (problem !== null) toast(problem.detail, 'bad');
+    refreshAll();
+  };
+  return { ...state, start };
+}
+
+async function perform<T>({ run, done }: ActionProps<T>, fields: Readonly<Record<string, string>>): Promise<void> {
+  const result = await run(fields['comment']?.trim() ?? '', fields);
+  if (done !== undefined) toast(typeof done === 'string' ? done : done(result));
+}
+
+function Confirm<T>({ action }: { readonly action: ActionProps<T> }): View {
+  const { title, body, comment } = action.confirm!;
+  const { isPending, problem, start } = useAction();
+  const mine = useRef(overlay.value).current;
+  const close = (): void => overlay.set(overlay.value === mine ? null : overlay.value);
+  const submit = (event: Event): void => {
+    event.preventDefault();
+    const fields = Object.fromEntries(new FormData(event.target as HTMLFormElement)) as Record<string, string>;
+    void start(() => perform(action, fields).then(close));
+  };
+  return (
+    <Dialog title={title} onClose={close}>
+      <form class="stack" onSubmit={submit}>
+        {typeof body === 'string' ? <p>{body}</p> : body}
+        {comment !== undefined && (
+          <label class="field">
+            {comment === 'optional' ? 'Comment (optional)' : 'Comment'}
+            <textarea name="comment" rows={3} required={comment === 'required'} />
+          </label>
+        )}
+        {problem !== null && <Failure problem={problem} />}
+        <div class="row end">
+          <button type="button" class="button" onClick={close}>
+            Close
+          </button>
+          <button type="submit" class={`button ${action.kind ?? 'primary'}`} aria-busy={isPending}>
+            {action.label.replace(/…$/, '')}
+          </button>
+        </div>
+      </form>
+    </Dialog>
+  );
+}

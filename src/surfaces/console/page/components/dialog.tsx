@@ -1,0 +1,60 @@
+/** Modal dialogs and brief messages. */
+import { useLayoutEffect, useRef } from 'preact/hooks';
+import type { Content, Tone, View } from '../figures.ts';
+import { Store, useStore } from '../store.ts';
+
+const TOAST_MS = 8000;
+
+/** Open while it is drawn. The browser keeps the focus inside, and Escape calls `onClose`. */
+export function Dialog(props: { readonly title: string; readonly onClose: () => void; readonly children: Content }): View {
+  const dialog = useRef<HTMLDialogElement>(null);
+  useLayoutEffect(() => {
+    const opener = document.activeElement as HTMLElement | null;
+    dialog.current!.showModal();
+    const first = document.activeElement;
+    if (first?.closest('.code') != null) dialog.current!.querySelector('textarea')?.focus(); // typing starts in the comment, not in a value
+    return () =>
+      queueMicrotask(() =>
+        (opener?.isConnected === true ? opener : document.querySelector('main'))?.focus({ preventScroll: true }),
+      );
+  }, []);
+  return (
+    <dialog ref={dialog} aria-label={props.title} onClose={props.onClose}>
+      <h2>{props.title}</h2>
+      {props.children}
+    </dialog>
+  );
+}
+
+/** A dialog that outlives the row or view that opened it. */
+export const overlay = new Store<View | null>(null);
+const toasts = new Store<readonly { readonly text: Content; readonly tone: Tone }[]>([]);
+
+/** A failure stays until it is dismissed. */
+export function toast(text: Content, tone: Tone = 'ok'): void {
+  const one = { text, tone };
+  toasts.set([...toasts.value.filter((other) => other.text !== text), one]);
+  if (tone !== 'bad') setTimeout(() => dismiss(one), TOAST_MS);
+}
+
+function dismiss(one: unknown): void {
+  toasts.set(toasts.value.filter((other) => other !== one));
+}
+
+export function Overlays(): View {
+  return (
+    <>
+      {useStore(overlay)}
+      <div class="toasts" role="status">
+        {useStore(toasts).map((one) => (
+          <div class={`notice tone-${one.tone}`}>
+            <span>{one.text}</span>
+            <button type="button" aria-label="Dismiss" onClick={() => dismiss(one)}>
+              ×
+            </button>
+          </div>
+        ))}
+      </div>
+    </>
+  );
+}

@@ -1,0 +1,51 @@
+/** Inputs whose value is a query parameter of the view. */
+import { useLayoutEffect, useRef } from 'preact/hooks';
+import type { View } from '../figures.ts';
+import { linkHere, navigate, setQuery, useQuery } from '../router.ts';
+
+/** Applies on Enter and when cleared. `/` focuses the first one. */
+export function Search(props: { readonly label: string; readonly param?: string; readonly placeholder?: string }): View {
+  const { label, param = 'q', placeholder = label } = props;
+  const value = useQuery()[param] ?? '';
+  const input = useRef<HTMLInputElement>(null);
+  useLayoutEffect(() => void (input.current!.value = value), [value]); // not on every redraw, which would undo typing
+  const apply = (event: Event): void => {
+    event.preventDefault();
+    navigate(linkHere({ [param]: input.current!.value.trim() }));
+  };
+  return (
+    <form class="search" onSubmit={apply}>
+      <input
+        ref={input}
+        type="search"
+        aria-label={label}
+        placeholder={placeholder}
+        onInput={(event: Event) => input.current!.value === '' && apply(event)}
+      />
+    </form>
+  );
+}
+
+/** An option is a value, or a value and its label. The first is the default. */
+export function Select(props: {
+  readonly label: string;
+  readonly param: string;
+  readonly options: readonly (string | readonly [value: string, label: string])[];
+}): View {
+  const { label, param } = props;
+  const options = props.options.map((option) => (typeof option === 'string' ? [option, option] : option));
+  const value = useQuery()[param] ?? options[0]?.[0] ?? '';
+  if (!options.some(([id]) => id === value)) options.push([value, value]); // a link may name what is not listed
+  return (
+    <label class="select">
+      {label}
+      <select onChange={(event: Event) => setQuery({ [param]: (event.target as HTMLSelectElement).value })}>
+        {options.map(([id, text]) => (
+          <option key={id} value={id} selected={id === value}>
+            {text}
+          </option>
+        ))}
+      </select>
+    </label>
+  );
+}

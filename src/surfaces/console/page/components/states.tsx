@@ -1,0 +1,75 @@
+/** The loading, empty, error and disconnected states of a resource. */
+import type { Problem } from '../api.ts';
+import type { Content, View } from '../figures.ts';
+import type { Resource } from '../resources.ts';
+
+export interface LoadProps<T> {
+  readonly of: Resource<T>;
+  /** Shown for an empty array, a page without items, or null. */
+  readonly empty?: Content;
+  readonly children: (data: T) => Content;
+}
+
+/** `children` is called while drawing, so it must not use hooks itself. */
+export function Load<T>({ of, empty, children }: LoadProps<T>): View {
+  const { state, data, problem, reload } = of;
+  const isEmpty =
+    empty !== undefined &&
+    (data === null || ((data as { items?: [] } | undefined)?.items ?? (data as [] | undefined))?.length === 0);
+  return (
+    <div class="load" data-state={state}>
+      {state === 'loading' && (
+        <div class="skeleton" role="status">
+          <span class="hidden">Loading</span>
+          <i />
+          <i />
+          <i />
+        </div>
+      )}
+      {problem !== null && (state === 'error' || data === undefined) && (
+        <Failure problem={problem}>
+          {data !== undefined && <span class="dim">The data below may be out of date.</span>}
+          <button type="button" class="button" onClick={reload}>
+            Try again
+          </button>
+        </Failure>
+      )}
+      {data !== undefined && (isEmpty ? empty : children(data))}
+    </div>
+  );
+}
+
+/** `command` is what would fill the view. */
+export function Empty(props: { readonly title: string; readonly command?: string; readonly children?: Content }): View {
+  return (
+    <div class="empty">
+      <b>{props.title}</b>
+      {props.children !== undefined && <p>{props.children}</p>}
+      {props.command !== undefined && <code>{props.command}</code>}
+    </div>
+  );
+}
+
+export function Failure({ problem, children }: { readonly problem: Problem; readonly children?: Content }): View {
+  const { detail, details = [], next = '' } = problem;
+  return (
+    <div class="notice failure tone-bad" role="alert">
+      <b>{detail}</b>
+      {details.map((line) => (
+        <span>{line}</span>
+      ))}
+      {next !== '' && (
+        <span>
+          {next.startsWith('skein ') ? (
+            <>
+              Next: <code>{next}</code>
+            </>
+          ) : (
+            next
+          )}
+        </span>
+      )}{' '}
+      {children}
+    </div>
+  );
+}

@@ -1,0 +1,113 @@
+/** Tables and paging. `j`, `k` and the arrow keys move between rows, and Enter opens one. */
+import { useState } from 'preact/hooks';
+import { type Content, type View, whole } from '../figures.ts';
+import type { Paged } from '../resources.ts';
+import { navigate } from '../router.ts';
+import { Load } from './states.tsx';
+import './table.css';
+
+const ROWS_PER_PAGE = 100;
+
+export interface Column<T> {
+  readonly title: string;
+  readonly cell: (row: T) => Content;
+  /** `number` aligns right, `wide` takes the spare width, and `optional` is hidden on a phone. */
+  readonly kind?: 'number' | 'wide' | 'optional';
+}
+
+export interface TableProps<T> {
+  readonly label: string;
+  readonly columns: readonly Column<T>[];
+  /** All rows, which the table pages itself, or else `paged`. */
+  readonly rows?: readonly T[];
+  readonly paged?: Paged<T>;
+  readonly empty?: Content;
+  /** Needed where rows move and their cells have state. */
+  readonly rowKey?: (row: T) => string | number;
+  /** Makes the first cell a link, and the row clickable. */
+  readonly href?: (row: T) => string;
+  readonly isCurrent?: (row: T) => boolean;
+}
+
+export function Table<T>(props: TableProps<T>): View {
+  const { paged, rows = [], empty } = props;
+  const [wanted, setPage] = useState(0);
+  if (paged !== undefined)
+    return (
+      <>
+        <Load of={paged} empty={empty}>
+          {() => grid(props, paged.data!.items)}
+        </Load>
+        <Pager of={paged} />
+      </>
+    );
+  if (rows.length === 0 && empty !== undefined) return <>{empty}</>;
+  const page = Math.max(0, Math.min(wanted, Math.ceil(rows.length / ROWS_PER_PAGE) - 1));
+  const [from, to] = [page * ROWS_PER_PAGE, Math.min(rows.length, (page + 1) * ROWS_PER_PAGE)];
+  const pages = { previous: page > 0 ? () => setPage(page - 1) : null, next: to < rows.length ? () => setPage(page + 1) : null };
+  return (
+    <>
+      {grid(props, rows.slice(from, to))}
+      <Pager of={{ ...pages, knowsPrevious: true }}>
+        {whole(from + 1)}–{whole(to)} of {whole(rows.length)}
+      </Pager>
+    </>
+  );
+}
+
+export function Pager(props: {
+  readonly of: Pick<Paged<unknown>, 'next' | 'previous' | 'knowsPrevious'>;
+  readonly children?: Content;
+}): View | null {
+  const { next, previous, knowsPrevious } = props.of;
+  if (next === null && previous === null) return null;
+  const button = (label: string, go: (() => void) | null): View => (
+    <button type="button" class="button" aria-disabled={go === null} onClick={() => go?.()}>
+      {label}
+    </button>
+  );
+  return (
+    <div class="pager">
+      <span class="dim">{props.children}</span>
+      {button(knowsPrevious ? 'Previous' : 'First page', previous)}
+      {button('Next', next)}
+    </div>
+  );
+}
+
+function grid<T>({ label, columns, rowKey, href, isCurrent }: TableProps<T>, rows: readonly T[]): View {
+  const open = (event: MouseEvent, row: T): void => {
+    const isControl = (event.target as Element).closest('a, button, input, select, summary, dialog') !== null;
+    if (href !== undefined && !isControl && getSelection()?.isCollapsed !== false) navigate(href(row));
+  };
+  return (
+    <div class="table" role="group" aria-label={label} tabindex={0}>
+      <table>
+        <thead>
+          <tr>
+            {columns.map(({ title, kind }) => (
+              <th scope="col" class={kind}>
+                {title || <span class="hidden">Actions</span>}
+              </th>
+            ))}
+          </tr>
+        </thead>
+        <tbody>
+          {rows.map((row, i) => (
+            <tr
+              key={rowKey?.(row) ?? i}
+              data-row
+              class={href && 'linked'}
+              aria-current={isCurrent?.(row)}
+              onClick={(event: MouseEvent) => open(event, row)}
+            >
+              {columns.map(({ cell, kind }, at) => (
+                <td class={kind}>{at === 0 && href ? <a href={href(row)}>{cell(row)}</a> : cell(row)}</td>
+              ))}
+            </tr>
+          ))}
+        </tbody>
+      </table>
+    </div>
+  );
+}

@@ -1,0 +1,264 @@
+/** What surrounds every view: the top bar, the navigation, the connection's state and the help. */
+import { useErrorBoundary, useLayoutEffect, useRef, useState } from 'preact/hooks';
+import { problemOf } from './api.ts';
+import type { Area } from './area.ts';
+import { isDark, toggleTheme } from './color-scheme.ts';
+import { Dialog, Overlays } from './components/dialog.tsx';
+import { Icon, type IconName } from './components/icons.tsx';
+import { Facts, PageHeader } from './components/layout.tsx';
+import { Empty, Failure } from './components/states.tsx';
+import { clock, type Content, type View } from './figures.ts';
+import { moveRow, shortcuts, useShortcut } from './keyboard.ts';
+import { link, match, navigate, place } from './router.ts';
+import { useSession } from './session.ts';
+import { disconnectedAt, reconnect } from './sources.ts';
+import { useStore } from './store.ts';
+
+interface Section {
+  readonly id: IconName;
+  readonly title: string;
+  /** Follows `g`. */
+  readonly key: string;
+}
+
+const SECTIONS: readonly Section[] = [
+  { id: 'inbox', title: 'Inbox', key: 'i' },
+  { id: 'runs', title: 'Runs', key: 'r' },
+  { id: 'fleets', title: 'Fleets', key: 'f' },
+  { id: 'memory', title: 'Memory', key: 'm' },
+  { id: 'policy', title: 'Policy', key: 'p' },
+  { id: 'ledger', title: 'Ledger', key: 'l' },
+  { id: 'mesh', title: 'Mesh', key: 'e' },
+];
+
+interface Props {
+  readonly areas: readonly Area[];
+}
+
+export function sectionsOf(areas: readonly Area[]): readonly Section[] {
+  return SECTIONS.filter(({ id }) => areas.some(({ views }) => views?.[`/${id}`] !== undefined));
+}
+
+export function Frame({ areas }: Props): View {
+  const { path } = useStore(place);
+  const lostAt = useStore(disconnectedAt);
+  const main = useRef<HTMLElement>(null);
+  const shown = useRef(path);
+  const section = SECTIONS.find(({ id }) => id === path.split('/')[1]);
+  useLayoutEffect(() => {
+    if (shown.current !== path) main.current!.focus({ preventScroll: true });
+    shown.current = path;
+    scrollTo(0, 0);
+  }, [path]);
+  useShortcut('j', 'Next row', () => moveRow(1));
+  useShortcut('k', 'Previous row', () => moveRow(-1));
+  useShortcut('/', 'Search', () => main.current!.querySelector<HTMLElement>('input[type=search]')?.focus());
+  useShortcut('Escape', 'Close a dialog, or go up one level', () =>
+    main.current!.querySelector<HTMLElement>('.trail a:last-child')?.click(),
+  );
+  const skip = (event: Event): void => {
+    event.preventDefault(); // the fragment belongs to the router
+    main.current!.focus();
+  };
+  return (
+    <>
+      <a class="skip" href="#main" onClick={skip}>
+        Skip to content
+      </a>
+      <TopBar areas={areas} isLost={lostAt !== null} />
+      <nav class="rail" aria-label="Sections">
+        {sectionsOf(areas).map((one) => (
+          <SectionLink areas={areas} section={one} isCurrent={one === section} />
+        ))}
+      </nav>
+      <main id="main" ref={main} tabindex={-1}>
+        {lostAt !== null && (
+          <div class="notice tone-busy row lost" role="alert">
+            <span>
+              <b>Disconnected since {clock(lostAt)}.</b> The server has stopped or is unreachable, so this page may be out of
+              date. Reconnecting…
+            </span>
+            <button type="button" class="button" onClick={reconnect}>
+              Retry now
+            </button>
+          </div>
+        )}
+        {areas.map(
+          ({ Banner }) =>
+            Banner && (
+              <Contained>
+                <Banner />
+              </Contained>
+            ),
+        )}
+        <h1 class="hidden untitled">{section?.title ?? 'Console'}</h1>
+        <div key={path} class={`view stack ${lostAt === null ? '' : 'stale'}`}>
+          <Contained>
+            <CurrentView areas={areas} path={path} />
+          </Contained>
+        </div>
+        <Overlays />
+      </main>
+    </>
+  );
+}
+
+function CurrentView({ areas, path }: Props & { readonly path: string }): View {
+  const { query } = useStore(place);
+  const fixedParts = (pattern: string): number => pattern.split(/\/(?!:)/).length;
+  const [found] = areas
+    .flatMap(({ views = {} }) => Object.entries(views))
+    .filter(([pattern]) => match(pattern, path) !== null)
+    .toSorted(([a], [b]) => fixedParts(b) - fixedParts(a));
+  if (found !== undefined) {
+    const [pattern, Found] = found;
+    return <Found params={match(pattern, path)!} query={query} />;
+  }
+  return (
+    <>
+      <PageHeader title="Not found" />
+      <Empty title="The console has no such page">Choose a section, or check the link.</Empty>
+    </>
+  );
+}
+
+/** A part that fails to draw leaves the rest of the page, and its halt button, usable. */
+function Contained({ children }: { readonly children: Content }): Content {
+  const [error, reset] = useErrorBoundary((thrown) => reportError(thrown)) as [unknown, () => void];
+  if (error === undefined) return children;
+  return (
+    <Failure problem={{ ...problemOf(error), next: 'The console could not draw this part.' }}>
+      <button type="button" class="button" onClick={reset}>
+        Try again
+      </button>
+    </Failure>
+  );
+}
+
+function SectionLink({ areas, section, isCurrent }: Props & { readonly section: Section; readonly isCurrent: boolean }): View {
+  const { id, title, key } = section;
+  const count = areas.find(({ counts }) => counts?.[id] !== undefined)?.counts![id]!() ?? 0;
+  useShortcut(`g ${key}`, `Go to ${title}`, () => navigate(link(`/${id}`)));
+  return (
+    <a href={link(`/${id}`)} aria-current={isCurrent ? 'page' : undefined}>
+      <Icon name={id} />
+      {title} {count !== 0 && <span class="count">{count}</span>}
+    </a>
+  );
+}
+
+function TopBar({ areas, isLost }: Props & { readonly isLost: boolean }): View {
+  const { home, repository, cluster, version, person } = useSession();
+  const [dialog, open] = useState<'help' | 'account' | null>(null);
+  const theme = `Use the ${useStore(isDark) ? 'light' : 'dark'} theme`;
+  useShortcut('?', 'Show the shortcuts', () => open('help'));
+  const close = (): void => open(null);
+  const closeButton = (
+    <div class="row end">
+      <button type="button" class="button" onClick={close}>
+        Close
+      </button>
+    </div>
+  );
+  const directory = repository ?? home.replace(/\/\.skein$/, '');
+  return (
+    <header class="top">
+      <Brand />
+      <span class="where" title={directory}>
+        {directory.split('/').at(-1)}
+      </span>
+      <span class={`connection tone-${isLost ? 'bad' : 'ok'}`} data-state={isLost ? 'disconnected' : 'connected'}>
+        {isLost ? 'disconnected' : 'live'}
+      </span>
+      <button
+        type="button"
+        class="tool keys"
+        aria-label="Keyboard shortcuts"
+        title="Keyboard shortcuts"
+        onClick={() => open('help')}
+      >
+        <Icon name="help" />
+      </button>
+      <button type="button" class="tool" aria-label={theme} title={theme} onClick={toggleTheme}>
+        <Icon name="theme" />
+      </button>
+      <button type="button" class="tool person" title={`Signed in as ${person.name}`} onClick={() => open('account')}>
+        <Icon name="person" />
+        <span>
+          {person.name} <span class="dim">{person.roles.join(', ')}</span>
+        </span>
+      </button>
+      {areas.map(
+        ({ Toolbar }) =>
+          Toolbar && (
+            <Contained>
+              <Toolbar />
+            </Contained>
+          ),
+      )}
+      {dialog === 'help' && (
+        <Dialog title="Keyboard shortcuts" onClose={close}>
+          <Shortcuts />
+          {closeButton}
+        </Dialog>
+      )}
+      {dialog === 'account' && (
+        <Dialog title={person.name} onClose={close}>
+          <Facts
+            of={{
+              Roles: person.roles.join(', '),
+              'Signed in with': person.how,
+              Repository: repository,
+              'State directory': home,
+              Cluster: cluster.join(', '),
+              Version: version,
+            }}
+          />
+          {areas.map(({ Account }) => Account && <Account />)}
+          {closeButton}
+        </Dialog>
+      )}
+    </header>
+  );
+}
+
+function Shortcuts(): View {
+  return (
+    <dl class="facts">
+      {useStore(shortcuts).map(({ keys, title }) => (
+        <>
+          <dt>
+            {keys.split(' ').map((key) => (
+              <>
+                <kbd>{key}</kbd>{' '}
+              </>
+            ))}
+          </dt>
+          <dd>{title}</dd>
+        </>
+      ))}
+    </dl>
+  );
+}
+
+export function Brand(): View {
+  const birds = [
+    [22, 10, 2.6],
+    [15, 7.4, 2],
+    [15, 12.6, 2],
+    [8.6, 5, 1.6],
+    [8.6, 15, 1.6],
+    [3, 2.8, 1.2],
+    [3, 17.2, 1.2],
+  ];
+  return (
+    <b class="brand">
+      <svg viewBox="0 0 28 20" width="28" height="20" aria-hidden="true">
+        {birds.map(([x, y, r]) => (
+          <circle cx={x} cy={y} r={r} />
+        ))}
+      </svg>
+      skein
+    </b>
+  );
+}

@@ -1,0 +1,94 @@
+/** The map of the mesh on a canvas, drawn when something changed: some 2 ms for 30,000 agents. */
+import { useEffect, useMemo, useRef } from 'preact/hooks';
+import { type CellMap, cellMap, type SectorBox } from './cells.ts';
+import type { View } from './figures.ts';
+import type { Boot, Mesh } from './data.ts';
+
+export function decode(text: string): Uint8Array {
+  return Uint8Array.from(atob(text), (char) => char.charCodeAt(0));
+}
+
+export function MeshMap(properties: {
+  readonly moment: Mesh['moment'];
+  readonly boot: Boot;
+  readonly dark: boolean;
+  readonly chosen: number | null;
+  readonly choose: (sector: number) => void;
+}): View {
+  const { moment, boot, dark, chosen, choose } = properties;
+  const { cells, clustersPerSector, agentsPerCluster, counts } = moment;
+  const canvas = useRef<HTMLCanvasElement>(null);
+  const map = useMemo(() => cellMap(decode(cells), clustersPerSector, agentsPerCluster), [cells]);
+  useEffect(() => paint(canvas.current!, map, boot.palettes[dark ? 1 : 0]), [map, dark]);
+  const { width, height, sectors } = map;
+  const said = wordsOf(counts, boot.states);
+  return (
+    <div class="map">
+      <canvas
+        ref={canvas}
+        class={sectors.length > 5 ? '' : 'few'}
+        width={width}
+        height={height}
+        role="img"
+        aria-label={`Map of the mesh: ${said}`}
+      />
+      <svg viewBox={`0 0 ${width} ${height}`}>
+        {sectors.map((box, sector) => (
+          <rect
+            key={sector}
+            class={lookOf(box, sector === chosen)}
+            x={box.left - 4}
+            y={box.top - 4}
+            width={box.width + 8}
+            height={box.height + 8}
+            rx="3"
+            tabindex={sector === (chosen ?? 0) ? 0 : -1}
+            role="button"
+            aria-label={`sector ${sector}: ${wordsOf(box.counts, boot.states)}`}
+            onClick={() => choose(sector)}
+            onKeyDown={(event: KeyboardEvent) => step(event, sector, sectors.length, choose)}
+          >
+            <title>{`sector ${sector}: ${wordsOf(box.counts, boot.states)}`}</title>
+          </rect>
+        ))}
+      </svg>
+    </div>
+  );
+}
+
+const LOST = 4;
+const ACROSS = 10;
+
+function lookOf({ counts }: SectorBox, isChosen: boolean): string {
+  const total = counts.reduce((sum, each) => sum + each, 0);
+  return [isChosen ? 'chosen' : '', counts[LOST]! * 20 > total ? 'look' : ''].join(' ');
+}
+
+/** Arrows go from sector to sector, as on the map. */
+function step(event: KeyboardEvent, sector: number, sectors: number, choose: (sector: number) => void): void {
+  const by = { ArrowLeft: -1, ArrowRight: 1, ArrowUp: -ACROSS, ArrowDown: ACROSS, Enter: 0, ' ': 0 }[event.key];
+  if (by === undefined) return;
+  event.preventDefault();
+  const next = sector + by;
+  if (next < 0 || next >= sectors) return;
+  choose(next);
+  const all = (event.currentTarget as Element).parentElement!.children;
+  (all[next] as SVGElement).focus();
+}
+
+export function wordsOf(counts: readonly number[], states: readonly string[]): string {
+  return counts.flatMap((count, state) => (count === 0 ? [] : [`${count} ${states[state]}`])).join(', ');
+}
+
+function paint(canvas: HTMLCanvasElement, { width, height, pixels }: CellMap, palette: readonly string[]): void {
+  const context = canvas.getContext('2d')!;
+  const image = context.createImageData(width, height);
+  const colors = Uint32Array.from(palette, (color) => {
+    const rgb = Number.parseInt(color.slice(1), 16);
+    return 0xff000000 | ((rgb & 0xff) << 16) | (rgb & 0xff00) | (rgb >> 16); // as bytes lie in memory
+  });
+  colors[0] = 0; // the background shows through
+  const out = new Uint32Array(image.data.buffer);
+  for (let i = 0; i < pixels.length; i++) out[i] = colors[pixels[i]!]!;
+  context.putImageData(image, 0, 0);
+}

@@ -1,0 +1,57 @@
+/** The HTTP API with the types of its route schemas, which `npm run generate` writes to `schema/http-api.d.ts`. */
+import type { components, paths } from '../../../../schema/http-api.d.ts';
+import { type ApiRequest, call } from './api.ts';
+import { type Query, withQuery } from './router.ts';
+
+/** A named schema of the OpenAPI document. */
+export type Schema<Name extends keyof components['schemas']> = components['schemas'][Name];
+
+/** A path below `/api/v1` whose response is a `T`. */
+export type Endpoint<T> = string & { readonly response?: T };
+
+type Method = 'get' | 'post' | 'delete';
+type Routes<M extends Method> = {
+  [P in keyof paths as paths[P][M] extends object ? (P extends `/api/v1${infer Rest}` ? Rest : never) : never]: paths[P][M];
+};
+type Field<T, K> = K extends keyof T ? ([NonNullable<T[K]>] extends [never] ? unknown : NonNullable<T[K]>) : never;
+type Json<T> = T extends { readonly content: { readonly 'application/json': infer Value } } ? Value : never;
+type Result<Route> = Json<Field<Field<Route, 'responses'>, 200 | 201 | 202>>;
+/** Query values mostly come from the page's URL, as text. The server validates them. */
+type Arguments<Route> = Field<Field<Route, 'parameters'>, 'path'> & {
+  readonly [Name in keyof Field<Field<Route, 'parameters'>, 'query'>]: Query[string];
+};
+
+/** What a view reads: `useLive(endpoint('/fleets/{fleet}/messages', { fleet, state }))`. Other names than the path's are the query. */
+export function endpoint<P extends keyof Routes<'get'>>(
+  route: P,
+  ...[values]: object extends Arguments<Routes<'get'>[P]> ? [Arguments<Routes<'get'>[P]>?] : [Arguments<Routes<'get'>[P]>]
+): Endpoint<Result<Routes<'get'>[P]>> {
+  return fillPath(route, values ?? {}) as Endpoint<never>;
+}
+
+/** Throws an `ApiError`, as `post` and `remove` do. */
+export function get<T>(path: Endpoint<T>): Promise<T> {
+  return call(`/api/v1${path}`);
+}
+
+export function post<P extends keyof Routes<'post'>>(
+  route: P,
+  values: Arguments<Routes<'post'>[P]>,
+  body?: Json<Field<Routes<'post'>[P], 'requestBody'>>,
+  headers: ApiRequest['headers'] = {},
+): Promise<Result<Routes<'post'>[P]>> {
+  return call(`/api/v1${fillPath(route, values)}`, { method: 'POST', body: body ?? {}, headers });
+}
+
+export function remove<P extends keyof Routes<'delete'>>(
+  route: P,
+  values: Arguments<Routes<'delete'>[P]>,
+): Promise<Result<Routes<'delete'>[P]>> {
+  return call(`/api/v1${fillPath(route, values)}`, { method: 'DELETE' });
+}
+
+function fillPath(route: string, values: object): string {
+  const given = values as Query;
+  const path = route.replaceAll(/\{(\w+)\}/g, (_, name: string) => encodeURIComponent(String(given[name])));
+  return withQuery(path, Object.fromEntries(Object.entries(given).filter(([name]) => !route.includes(`{${name}}`))));
+}

@@ -1,0 +1,121 @@
+/** The agents of a fleet: their graph, figures, budgets and canaries. */
+import {
+  type Column,
+  formatDollars,
+  Graph,
+  type GraphEdge,
+  type GraphNode,
+  linkHere,
+  Panel,
+  percent,
+  Table,
+  Time,
+  type View,
+  whole,
+} from '../ui.ts';
+import { type Agent, badge, cost, type Counts, duration, type Fleet, shortType, type Tally } from './fleets-parts.tsx';
+
+/** No agent can have these names. */
+const [INPUTS, OUTPUTS] = ['#inputs', '#outputs'];
+
+const messagesOf = ({ name }: Agent): string => linkHere({ tab: 'messages', agent: name, state: null, type: null });
+const isSlow = ({ p95Ms, sloMs }: Agent): boolean => (p95Ms ?? 0) > (sloMs ?? Infinity);
+
+export function Agents({ fleet, rateOf }: { readonly fleet: Fleet; readonly rateOf: (of: Counts) => string }): View {
+  const edges = edgesOf(fleet);
+  const nodes = fleet.agents.map((agent): GraphNode => {
+    const { name, queued, running, approval, budget } = agent;
+    const tone =
+      budget?.exhausted === true || isSlow(agent) ? 'bad' : approval > 0 ? 'review' : queued + running > 0 ? 'busy' : 'ok';
+    const lines = [`${rateOf(agent)}/s · p95 ${duration(agent.p95Ms)}`, `${whole(queued)} queued · ${cost(agent)}`];
+    return { id: name, label: name, lines, tone: fleet.state === 'stopped' ? 'idle' : tone, href: messagesOf(agent) };
+  });
+  const ends = [
+    { id: INPUTS, label: 'Inputs and calls' },
+    { id: OUTPUTS, label: 'Outputs' },
+  ].filter(({ id }) => edges.some(({ from, to }) => from === id || to === id));
+  const number = (title: string, field: Exclude<keyof Counts, 'name' | 'budget'>): Column<Agent> => ({
+    title,
+    kind: 'number',
+    cell: (agent) => whole(agent[field]),
+  });
+  const columns: readonly Column<Agent>[] = [
+    { title: 'Agent', cell: ({ name }) => name },
+    { title: 'Per second', kind: 'number', cell: rateOf },
+    number('Queued', 'queued'),
+    number('Running', 'running'),
+    number('Waiting', 'waiting'),
+    number('Held', 'approval'),
+    number('Completed', 'completed'),
+    number('Failed', 'failed'),
+    { title: 'p50', kind: 'number', cell: ({ p50Ms }) => duration(p50Ms) },
+    {
+      title: 'p95',
+      kind: 'number',
+      cell: (agent) =>
+        isSlow(agent) ? badge(`${duration(agent.p95Ms)}, over ${duration(agent.sloMs)}`, 'bad') : duration(agent.p95Ms),
+    },
+    { title: 'Tokens', kind: 'number', cell: ({ budget }) => whole(budget?.total.tokens ?? 0) },
+    { title: 'Cost', kind: 'number', cell: cost },
+    { title: 'Budget', kind: 'wide', cell: budgetOf },
+  ];
+  const canaries = fleet.agents.filter(({ canary }) => canary !== null);
+  return (
+    <>
+      <Graph label="Agent graph" nodes={[...ends, ...nodes]} edges={edges} />
+      <Table label="Agents" rows={fleet.agents} columns={columns} href={messagesOf} />
+      {canaries.length > 0 && (
+        <Panel title="Canaries">
+          <Table label="Canaries" rows={canaries} columns={CANARY_COLUMNS} />
+        </Panel>
+      )}
+    </>
+  );
+}
+
+function edgesOf({ agents, inputs, outputs }: Fleet): GraphEdge[] {
+  const emitted = agents.flatMap((agent) => agent.outputs);
+  const outside = agents.flatMap((agent) => agent.inputs).filter((type) => inputs.includes(type) || !emitted.includes(type));
+  return [{ name: INPUTS, outputs: outside }, ...agents].flatMap((from) =>
+    [...agents, { name: OUTPUTS, inputs: from.name === INPUTS ? [] : outputs }].flatMap((to) => {
+      const types = to.inputs.filter((type) => from.outputs.includes(type));
+      const label = types.length > 2 ? `${types.length} types` : types.map(shortType).join(', ');
+      return types.length === 0 ? [] : [{ from: from.name, to: to.name, label }];
+    }),
+  );
+}
+
+function budgetOf({ budget }: Agent): View | null {
+  if (budget?.limit == null) return null;
+  const { limit, used, exhausted, resumesAt } = budget;
+  const parts = [
+    limit.usd === undefined ? [] : `${formatDollars(used.usd)} of ${formatDollars(limit.usd)}`,
+    limit.tokens === undefined ? [] : `${whole(used.tokens)} of ${whole(limit.tokens)} tokens`,
+  ];
+  return (
+    <>
+      {parts.flat().join(', ')}
+      {limit.perMs !== undefined && ` per ${duration(limit.perMs)}`} {exhausted && badge('exhausted', 'bad')}
+      {resumesAt !== null && (
+        <>
+          {' '}
+          resumes <Time at={resumesAt} />
+        </>
+      )}
+    </>
+  );
+}
+
+function failures({ failed, attempts }: Tally): string {
+  return attempts === 0 ? '–' : `${percent(failed, attempts)}% of ${whole(attempts)}`;
+}
+
+const CANARY_COLUMNS: readonly Column<Agent>[] = [
+  { title: 'Agent', cell: ({ name }) => name },
+  { title: 'Version', cell: ({ canary }) => canary!.version },
+  { title: 'State', cell: ({ canary }) => badge(canary!.state) },
+  { title: 'Share', kind: 'number', cell: ({ canary }) => `${canary!.percent}%` },
+  { title: 'Canary failures', kind: 'number', cell: ({ canary }) => failures(canary!.candidate) },
+  { title: 'Stable failures', kind: 'number', cell: ({ canary }) => failures(canary!.stable) },
+  { title: 'Reason', kind: 'wide', cell: ({ canary }) => canary!.reason },
+];

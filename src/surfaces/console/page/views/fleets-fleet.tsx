@@ -1,0 +1,134 @@
+/** One fleet or flow: its figures, and tabs for its messages, agents and cluster. */
+import {
+  type Column,
+  formatDollars,
+  formatDuration,
+  link,
+  Load,
+  PageHeader,
+  Panel,
+  path,
+  type Stat,
+  Stats,
+  Table,
+  Tabs,
+  Time,
+  useLive,
+  useRef,
+  type View,
+  type ViewProps,
+  whole,
+} from '../ui.ts';
+import { Agents } from './fleets-agents.tsx';
+import { Messages, SendMessage } from './fleets-messages.tsx';
+import {
+  badge,
+  type Budget,
+  type Counts,
+  count,
+  type Fleet,
+  fleetBadge,
+  type Node,
+  notices,
+  type Partition,
+} from './fleets-parts.tsx';
+
+const RATE_WINDOW_MS = 10_000;
+
+export function FleetView({ params: { fleet: name }, query }: ViewProps<'fleet'>): View {
+  const fleet = useLive<Fleet>(path`/fleets/${name}`);
+  const { data } = fleet;
+  const rateOf = useRates(data);
+  const tab = query['tab'];
+  const tabs = [
+    { id: 'agents', label: 'Agents' },
+    { id: 'messages', label: 'Messages' },
+    ...(data?.kind === 'cluster' ? [{ id: 'cluster', label: 'Cluster' }] : []),
+  ];
+  const figures = (one: Fleet): View => (
+    <>
+      {notices(one.notes)}
+      <Stats
+        items={[
+          { label: 'Throughput', value: rateOf(one), note: 'per second' },
+          { label: 'Queued', value: whole(one.queued) },
+          { label: 'Running', value: whole(one.running) },
+          { label: 'Waiting', value: whole(one.waiting) },
+          { label: 'Held for approval', value: whole(one.approval), tone: one.approval > 0 ? 'review' : undefined },
+          { label: 'Completed', value: whole(one.completed) },
+          { label: 'Failed', value: whole(one.failed), tone: one.failed > 0 ? 'bad' : undefined },
+          ...budgetStats(one.budget),
+        ]}
+      />
+    </>
+  );
+  const isMissing = fleet.problem?.status === 404;
+  return (
+    <>
+      <PageHeader title={name} trail={[['Fleets', link('/fleets')]]} status={data && fleetBadge(data.state)}>
+        {data && <SendMessage fleet={data} />}
+      </PageHeader>
+      <Load of={fleet}>{figures}</Load>
+      {!isMissing && <Tabs tabs={tabs} />}
+      {tab === 'messages'
+        ? !isMissing && <Messages name={name} fleet={data} query={query} />
+        : data && (tab === 'cluster' && data.kind === 'cluster' ? cluster(data) : <Agents fleet={data} rateOf={rateOf} />)}
+    </>
+  );
+}
+
+/** Completions per second, from the counts of the last few answers. */
+function useRates(fleet: Fleet | undefined): (of: Counts) => string {
+  const seen = useRef<Fleet[]>([]);
+  if (fleet !== undefined && seen.current.at(-1) !== fleet)
+    seen.current = [
+      ...seen.current.filter((one) => one.name === fleet.name && one.readAt >= fleet.readAt - RATE_WINDOW_MS),
+      fleet,
+    ];
+  const [first] = seen.current;
+  return (of) => {
+    const before = of === fleet ? first : first?.agents.find(({ name }) => name === of.name);
+    if (before === undefined || fleet!.readAt === first!.readAt) return '–';
+    const rate = (1000 * Math.max(0, of.completed - before.completed)) / (fleet!.readAt - first!.readAt);
+    return rate > 0 && rate < 10 ? rate.toFixed(1) : whole(rate);
+  };
+}
+
+function budgetStats(budget: Budget | null): Stat[] {
+  const { limit = null, used = { usd: 0, tokens: 0 }, total = used } = budget ?? {};
+  const per = limit?.perMs === undefined ? '' : ` per ${formatDuration(limit.perMs)}`;
+  const stat = (label: string, unit: 'usd' | 'tokens', format: (amount: number) => string): Stat => {
+    const most = limit?.[unit];
+    if (most === undefined) return { label, value: format(total[unit]) };
+    const share = most === 0 ? 1 : used[unit] / most;
+    return { label, value: format(used[unit]), note: `of ${format(most)}${per}`, share, ...(share >= 1 && { tone: 'bad' }) };
+  };
+  return [stat('Cost', 'usd', formatDollars), ...(limit?.tokens === undefined ? [] : [stat('Tokens', 'tokens', whole)])];
+}
+
+function cluster({ nodes, partitions }: Fleet): View {
+  const nodeColumns: readonly Column<Node>[] = [
+    { title: 'Node', cell: ({ name }) => name },
+    { title: 'State', cell: ({ state }) => badge(state) },
+    { title: 'Machine', cell: ({ machine }) => machine },
+    { title: 'Labels', kind: 'wide', cell: ({ labels }) => labels.join(', ') },
+    { title: 'Partitions', kind: 'number', cell: ({ name }) => partitions.filter(({ node }) => node === name).length },
+    { title: 'Started', cell: ({ startedAt }) => <Time at={startedAt} /> },
+  ];
+  const partitionColumns: readonly Column<Partition>[] = [
+    { title: 'Partition', cell: ({ name }) => name },
+    { title: 'Node', kind: 'wide', cell: ({ node }) => node ?? badge('no node', 'bad') },
+    { title: 'Unfinished', kind: 'number', cell: ({ open }) => count(open) },
+    { title: 'Dead letters', kind: 'number', cell: ({ deadLetters }) => count(deadLetters) },
+  ];
+  return (
+    <>
+      <Panel title="Nodes">
+        <Table label="Nodes" rows={nodes} columns={nodeColumns} empty="No node is running." />
+      </Panel>
+      <Panel title="Partitions">
+        <Table label="Partitions" rows={partitions} columns={partitionColumns} />
+      </Panel>
+    </>
+  );
+}

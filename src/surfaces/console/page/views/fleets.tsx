@@ -1,0 +1,65 @@
+/** The list of fleets, flows and shards, and the views below it. */
+import { type Area, type Column, Empty, link, type Page, PageHeader, Panel, path, Table, usePaged, type View } from '../ui.ts';
+import { FleetView } from './fleets-fleet.tsx';
+import { badge, cost, count, duration, fleetBadge, type FleetRow, notices } from './fleets-parts.tsx';
+import { MessageView } from './fleets-timeline.tsx';
+import './fleets.css';
+
+interface Shard extends Readonly<Record<'load' | 'completed' | 'failed' | 'averageLatencyMs' | 'activeTasks', number | null>> {
+  readonly name: string;
+  readonly group: string;
+  readonly state: string;
+  readonly role: string | null;
+  readonly capabilities: readonly string[];
+}
+
+type Noted<T> = Page<T> & { readonly notes: readonly string[] };
+
+export const FLEETS: Area = {
+  views: { '/fleets': FleetList, '/fleets/:fleet': FleetView, '/fleets/:fleet/messages/:id': MessageView },
+};
+
+const FLEET_COLUMNS: readonly Column<FleetRow>[] = [
+  { title: 'Name', cell: ({ name }) => name },
+  { title: 'State', cell: ({ state }) => fleetBadge(state) },
+  { title: 'Kind', kind: 'wide', cell: ({ kind }) => kind },
+  { title: 'Unfinished', kind: 'number', cell: (one) => count(one.queued + one.running + one.waiting + one.approval) },
+  { title: 'Completed', kind: 'number', cell: ({ completed }) => count(completed) },
+  { title: 'Failed', kind: 'number', cell: ({ failed }) => count(failed) },
+  { title: 'Cost', kind: 'number', cell: cost },
+];
+
+const SHARD_COLUMNS: readonly Column<Shard>[] = [
+  { title: 'Shard', cell: ({ name }) => <span class="fleets-name">{name}</span> },
+  { title: 'State', cell: ({ state }) => badge(state) },
+  { title: 'Group', kind: 'optional', cell: ({ group, role }) => (role === null ? group : `${group}, role ${role}`) },
+  { title: 'Capabilities', kind: 'wide', cell: ({ capabilities }) => capabilities.join(', ') },
+  { title: 'Load', kind: 'number', cell: ({ load }) => (load === null ? '–' : `${Math.round(load * 100)}%`) },
+  { title: 'Tasks', kind: 'number', cell: ({ activeTasks }) => count(activeTasks) },
+  { title: 'Completed', kind: 'number', cell: ({ completed }) => count(completed) },
+  { title: 'Failed', kind: 'number', cell: ({ failed }) => count(failed) },
+  { title: 'Latency', kind: 'number', cell: ({ averageLatencyMs }) => duration(averageLatencyMs) },
+];
+
+function FleetList(): View {
+  const fleets = usePaged<FleetRow, Noted<FleetRow>>('/fleets', { pace: 'live' });
+  const shards = usePaged<Shard, Noted<Shard>>('/shards', { pace: 'live', param: 'shards' });
+  const empty = <Empty title="No fleets yet" command="skein init --fleet && skein up" />;
+  return (
+    <>
+      <PageHeader title="Fleets" />
+      {notices(fleets.data?.notes)}
+      {notices(shards.data?.notes)}
+      <Table
+        label="Fleets and flows"
+        paged={fleets}
+        columns={FLEET_COLUMNS}
+        empty={empty}
+        href={({ name }: FleetRow) => link(path`/fleets/${name}`)}
+      />
+      <Panel title="Shards">
+        <Table label="Shards" paged={shards} columns={SHARD_COLUMNS} empty={<Empty title="No shards" />} />
+      </Panel>
+    </>
+  );
+}

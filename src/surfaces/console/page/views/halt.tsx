@@ -1,0 +1,264 @@
+/** The halt button, its dialog, and the banner of active halts. */
+import { Store, useStore } from '../store.ts';
+import {
+  Action,
+  api,
+  type Area,
+  Badge,
+  type Content,
+  Dialog,
+  Failure,
+  HoldButton,
+  Icon,
+  link,
+  Load,
+  Notice,
+  path,
+  plural,
+  useAction,
+  useData,
+  useRefusal,
+  useShortcut,
+  useState,
+  type View,
+  visible,
+  withQuery,
+} from '../ui.ts';
+import './halt.css';
+
+export interface Halt {
+  readonly id: string;
+  readonly cluster: boolean;
+  readonly scope: string;
+  readonly level: string;
+  readonly by: string;
+  readonly reason: string;
+  readonly confirmed: readonly string[];
+  readonly resumable: boolean;
+  readonly next: string;
+}
+
+interface Plan {
+  readonly cluster: boolean;
+  readonly participants: readonly { readonly name: string; readonly live: boolean }[];
+  readonly scopes: readonly string[];
+  readonly resumeNeeds: number;
+  readonly roles: readonly string[];
+  readonly serverCanResume: boolean;
+}
+
+interface Report extends Pick<Halt, 'id' | 'scope' | 'level'> {
+  readonly everybody: boolean;
+  readonly warnings: readonly string[];
+  readonly answers: readonly {
+    readonly name: string;
+    readonly state: string;
+    readonly stopped: readonly string[];
+    readonly left: readonly string[];
+    readonly detail: string;
+  }[];
+}
+
+const BANNER_MS = 2000;
+const BANNER_HALTS = 3;
+const LEVELS = [
+  ['REDUCING', 'Reduce', 'finish running work, start nothing new'],
+  ['HALTED', 'Halt', 'stop every program now, keep saved state'],
+] as const;
+
+/** The scope with which the dialog opens; null while it is closed. */
+const opened = new Store<string | null>(null);
+
+export const HALT: Area = {
+  Toolbar: HaltButton,
+  Banner: HaltBanner,
+};
+
+export function openHalt(scope = 'global'): void {
+  opened.set(scope);
+}
+
+/** `fleet support is halted` */
+export function haltTitle({ scope, level }: Pick<Halt, 'scope' | 'level'>): string {
+  return `${scopeName(scope)} is ${level.toLowerCase()}`;
+}
+
+function orderedBy({ by, reason }: Halt): string {
+  return visible(reason === '' ? `by ${by}` : `by ${by}: ${reason}`);
+}
+
+function scopeName(scope: string): string {
+  if (scope === 'global') return 'Everything';
+  return scope
+    .replace(/^host\/flow\//, 'Fleet ')
+    .replace(/^agent\//, 'Agent ')
+    .replace(/^run\//, 'Run ')
+    .replace(/^mesh$/, 'The mesh');
+}
+
+export function Resume({ halt }: { readonly halt: Halt }): View {
+  if (!halt.resumable) return halt.next === '' ? <span class="dim">This halt is permanent.</span> : <code>{halt.next}</code>;
+  type Resumed = {
+    readonly over: boolean;
+    readonly confirmed: readonly string[];
+    readonly needs: number;
+    readonly still: readonly string[];
+  };
+  const done = ({ over, confirmed, needs, still }: Resumed): string =>
+    over
+      ? `${halt.id} is lifted.${still.length === 0 ? '' : ` Still in force: ${still.join(', ')}.`}`
+      : `${halt.id} is still active: ${confirmed.length} of ${needs} operators have confirmed. The others run ${halt.next} with their keys.`;
+  const body = `${haltTitle(halt)} ${orderedBy(halt)}. Once the halt is lifted, work continues${halt.cluster ? ' on every node' : ''}.`;
+  const run = (reason: string): Promise<Resumed> => api.post(path`/halts/${halt.id}/resume`, { reason, cluster: halt.cluster });
+  return (
+    <Action
+      label="Resume…"
+      role="approver"
+      confirm={{ title: `Lift ${halt.id}?`, body, comment: 'optional' }}
+      run={run}
+      done={done}
+    />
+  );
+}
+
+function HaltBanner(): View | null {
+  type Halts = { readonly items: readonly Halt[]; readonly total: number; readonly unreadable: readonly string[] };
+  const { items = [], total = 0, unreadable = [] } = useData<Halts>(`/halts?limit=${BANNER_HALTS}`, BANNER_MS).data ?? {};
+  if (total + unreadable.length === 0) return null;
+  const row = (halt: Halt): View => (
+    <div class="row" key={`${halt.cluster} ${halt.id}`}>
+      <span>
+        <b>{haltTitle(halt)}</b>
+        {` ${orderedBy(halt)} (${halt.id})`}
+      </span>
+      <Resume halt={halt} />
+    </div>
+  );
+  return (
+    <div class="notice tone-bad halted" role="alert">
+      {items.map(row)}
+      {total > items.length && <a href={link('/inbox', { kind: 'halt' })}>{plural(total - items.length, 'more halt')}</a>}
+      {unreadable.map((why) => (
+        <span>
+          <b>There may be halts that are not shown:</b>
+          {` ${why}`}
+        </span>
+      ))}
+    </div>
+  );
+}
+
+function HaltButton(): View {
+  const scope = useStore(opened);
+  useShortcut('H', 'Halt work', () => openHalt());
+  return (
+    <>
+      <button type="button" class="button danger halt" onClick={() => openHalt()}>
+        <Icon name="stop" />
+        Halt…
+      </button>
+      {scope !== null && <HaltDialog first={scope} close={() => opened.set(null)} />}
+    </>
+  );
+}
+
+/** The button does not wait for the plan: a halt must work while the plan cannot be read. */
+function HaltDialog({ first, close }: { readonly first: string; readonly close: () => void }): View {
+  const [scope, setScope] = useState(first);
+  const [level, setLevel] = useState('HALTED');
+  const [reason, setReason] = useState('');
+  const [report, setReport] = useState<Report | null>(null);
+  const offered = useData<Plan>('/halts/plan?scope=global').data?.scopes ?? [];
+  const plan = useData<Plan>(withQuery('/halts/plan', { scope }));
+  const { isPending, problem, start } = useAction();
+  const refusal = useRefusal('operator');
+  const valueOf = (event: Event): string => (event.target as HTMLInputElement).value;
+  const order = (): void => void start(async () => setReport(await api.post<Report>('/halts', { scope, level, reason })));
+  const form = (
+    <>
+      <fieldset>
+        <legend>Level</legend>
+        {LEVELS.map(([value, name, effect]) => (
+          <label>
+            <input type="radio" name="level" checked={level === value} onChange={() => setLevel(value)} />
+            <span>
+              <b>{name}</b>
+              {` ${effect}`}
+            </span>
+          </label>
+        ))}
+      </fieldset>
+      <label class="field">
+        Scope
+        <select onChange={(event: Event) => setScope(valueOf(event))}>
+          {[...new Set(['global', ...offered, first, scope])].map((one) => (
+            <option key={one} value={one} selected={one === scope}>
+              {scopeName(one)}
+            </option>
+          ))}
+        </select>
+      </label>
+      <label class="field">
+        Reason (optional)
+        <input maxlength={500} onInput={(event: Event) => setReason(valueOf(event))} />
+      </label>
+      <Load of={plan}>{planText}</Load>
+      {refusal !== '' && <Notice>{refusal}</Notice>} {problem !== null && <Failure problem={problem} />}
+    </>
+  );
+  return (
+    <Dialog title={report === null ? 'Halt work?' : haltTitle(report)} onClose={close}>
+      {report === null && form}
+      <div class="stack halt-report" role="status">
+        {report === null ? isPending && 'Waiting for the acknowledgements…' : reportText(report)}
+      </div>
+      <div class="row end">
+        <button type="button" class="button" onClick={close}>
+          {report === null && !isPending ? 'Keep running' : 'Close'}
+        </button>
+        <HoldButton disabled={refusal !== '' || isPending || report !== null} onHeld={order}>
+          {level === 'HALTED' ? 'Hold to halt' : 'Hold to reduce'}
+        </HoldButton>
+      </div>
+    </Dialog>
+  );
+}
+
+function planText({ cluster, participants, resumeNeeds, roles, serverCanResume }: Plan): Content {
+  const names = participants.map(({ name, live }) => (live ? name : `${name} (not running)`));
+  const reach = cluster ? `The order goes to ${plural(names.length, 'node')}` : 'It reaches';
+  const keys = `To resume, ${plural(resumeNeeds, 'operator')} (${roles.join(', ')}) must sign`;
+  const resume = !serverCanResume
+    ? `${keys} on the command line. This console cannot.`
+    : resumeNeeds === 1
+      ? 'An approver can resume it here.'
+      : `${keys}. This console counts as one.`;
+  const who =
+    names.length === 0 ? 'Nothing is running in this scope; the halt blocks the next start.' : `${reach}: ${names.join(', ')}.`;
+  return <p class="dim halt-plan">{`${who} ${resume}`}</p>;
+}
+
+function reportText({ id, everybody, answers, warnings }: Report): Content {
+  const acknowledged = answers.filter(({ state }) => state === 'acknowledged').length;
+  const summary = answers.length === 0 ? 'Nothing was running.' : `${acknowledged} of ${answers.length} acknowledged.`;
+  const answer = ({ name, state, stopped, left, detail }: Report['answers'][number]): View => (
+    <li class="row">
+      <Badge tone={state === 'acknowledged' && left.length === 0 ? 'ok' : 'bad'}>{state}</Badge>
+      <b>{name}</b>
+      <span class="dim">
+        {stopped.length > 0 && `stopped ${plural(stopped.length, 'activity', 'activities')} `}
+        {detail}
+      </span>
+      {left.length > 0 && <span class="tone-bad toned">did not stop {left.join(', ')}</span>}
+    </li>
+  );
+  return (
+    <>
+      <Notice tone={everybody && warnings.length === 0 ? 'ok' : 'bad'}>{`${id} is in force. ${summary}`}</Notice>
+      {warnings.map((warning) => (
+        <Notice tone="bad">{warning}</Notice>
+      ))}
+      {answers.length > 0 && <ul class="halt-list">{answers.map(answer)}</ul>}
+    </>
+  );
+}

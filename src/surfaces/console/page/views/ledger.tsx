@@ -1,0 +1,213 @@
+/** The ledgers and their verification, a search of one ledger, and one entry with its proof. */
+import {
+  api,
+  type Area,
+  Badge,
+  Empty,
+  Facts,
+  Failure,
+  Json,
+  link,
+  Load,
+  Notice,
+  PageHeader,
+  Panel,
+  path,
+  plural,
+  Search,
+  Select,
+  Table,
+  Time,
+  useAction,
+  useData,
+  usePaged,
+  useState,
+  type View,
+  type ViewProps,
+  visible,
+  whole,
+  withQuery,
+} from '../ui.ts';
+import { entryLink, type Ledger, nothingFound, type Scanned } from './records.tsx';
+
+const KINDS =
+  'decision activity.intent activity.outcome effect cost halt config input.refused erasure checkpoint membership host.started host.stopped clock.stepped split-view';
+const TRAIL = ['Ledger', link('/ledger')];
+
+interface Verification {
+  readonly result: 'verified' | 'failed' | 'incomplete';
+  readonly startedAt: number;
+  readonly ledgers: readonly {
+    readonly name: string;
+    readonly sound: boolean;
+    readonly entries: number;
+    readonly finding: string | null;
+  }[];
+  readonly findings: readonly string[];
+  readonly unchecked: readonly string[];
+}
+
+interface Entry {
+  readonly index: number;
+  readonly kind: string;
+  readonly at: number;
+  readonly cause: string | null;
+  readonly summary: string;
+  readonly body?: unknown;
+  readonly proof?: { readonly size: number; readonly checkpoint: string | null } | null;
+}
+
+export const LEDGER: Area = { views: { '/ledger': Ledgers, '/ledger/:ledger': Entries, '/ledger/:ledger/:index': OneEntry } };
+
+function Ledgers(): View {
+  const paged = usePaged<Ledger>('/ledgers', { pace: 10_000 });
+  const [verification, setVerification] = useState<Verification | null>(null);
+  const { isPending, problem, start } = useAction();
+  const verify = async (): Promise<void> => {
+    setVerification(null);
+    setVerification(await api.get<Verification>('/verification'));
+  };
+  const state = ({ name, problem: unreadable }: Ledger): View => {
+    if (unreadable !== null)
+      return (
+        <>
+          <Badge tone="bad">unreadable</Badge> {visible(unreadable)}
+        </>
+      );
+    const checked = verification?.ledgers.filter((one) => one.name === name) ?? []; // an imported fleet has two
+    if (checked.length === 0) return <span class="dim">not verified</span>;
+    if (checked.some(({ sound }) => !sound)) return <Badge tone="bad">failed</Badge>;
+    return (
+      <>
+        <Badge tone="ok">unchanged</Badge> <span class="dim">{plural(checked.at(-1)!.entries, 'entry', 'entries')} checked</span>
+      </>
+    );
+  };
+  const columns = [
+    { title: 'Ledger', cell: ({ name }: Ledger) => visible(name) },
+    { title: 'Stored in', kind: 'optional', cell: ({ cluster }: Ledger) => (cluster ? 'PostgreSQL' : 'state directory') },
+    { title: 'Entries', kind: 'number', cell: ({ entries }: Ledger) => (entries === null ? '–' : whole(entries)) },
+    { title: 'Verification', kind: 'wide', cell: state },
+  ];
+  return (
+    <>
+      <PageHeader title="Ledger" lede="The signed record of what each fleet, run and memory did.">
+        <button type="button" class="button primary" aria-busy={isPending} onClick={() => start(verify)}>
+          {isPending ? 'Verifying…' : 'Verify all'}
+        </button>
+      </PageHeader>
+      {problem !== null && <Failure problem={problem} />}
+      <div role="status">{verification !== null && result(verification)}</div>
+      <Table
+        label="Ledgers"
+        paged={paged}
+        columns={columns}
+        href={({ name }: Ledger) => link(path`/ledger/${name}`)}
+        empty={
+          <Empty title="No ledgers" command="skein up fleet.ts">
+            Every fleet and every run writes one.
+          </Empty>
+        }
+      />
+    </>
+  );
+}
+
+function result({ result: verdict, startedAt, ledgers, findings, unchecked }: Verification): View {
+  const [tone, title] = {
+    verified: ['ok', `Verified ${plural(ledgers.length, 'ledger')}: none was changed, truncated or removed.`],
+    failed: ['bad', 'Verification failed: a ledger was changed or is missing.'],
+    incomplete: ['review', 'Verification is incomplete.'],
+  }[verdict];
+  const lines = [
+    ...ledgers.flatMap(({ name, finding }) => (finding === null ? [] : `${name}: ${finding}`)),
+    ...findings,
+    ...unchecked,
+  ];
+  return (
+    <Notice tone={tone}>
+      <div>
+        <b>{title}</b>
+        {lines.map((line) => (
+          <div>{visible(line)}</div>
+        ))}
+        <div>
+          Started <Time at={startedAt} />. Verification detects changes made after an entry was written; it does not prove that
+          the entry was true.
+        </div>
+      </div>
+    </Notice>
+  );
+}
+
+function Entries({ params: { ledger }, query: { q, kind, correlation } }: ViewProps<'ledger'>): View {
+  const paged = usePaged<Entry, Scanned<Entry>>(withQuery(path`/ledgers/${ledger}/entries`, { q, kind, correlation }));
+  const columns = [
+    { title: 'Entry', kind: 'number', cell: ({ index }: Entry) => String(index) },
+    { title: 'Kind', kind: 'optional', cell: (entry: Entry) => entry.kind },
+    { title: 'Summary', kind: 'wide', cell: ({ summary }: Entry) => visible(summary) },
+    { title: 'When', kind: 'optional', cell: ({ at }: Entry) => <Time at={at} /> },
+  ];
+  return (
+    <>
+      <PageHeader title={visible(ledger)} trail={[TRAIL]}>
+        <button type="button" class="button" onClick={paged.reload}>
+          Refresh
+        </button>
+      </PageHeader>
+      <div class="row">
+        <Search label="Search entries" />
+        <Search label="Message or correlation id" param="correlation" />
+        <Select label="Kind" param="kind" options={[['', 'All'], ...KINDS.split(' ')]} />
+      </div>
+      <Table
+        label="Entries"
+        paged={paged}
+        columns={columns}
+        href={({ index }: Entry) => entryLink(ledger, index)}
+        empty={nothingFound(paged, 'matches')}
+      />
+    </>
+  );
+}
+
+function OneEntry({ params: { ledger, index } }: ViewProps<'ledger' | 'index'>): View {
+  const entry = useData<Entry>(path`/ledgers/${ledger}/entries/${index}`);
+  const list = path`/ledger/${ledger}`;
+  const show = ({ kind, at, cause, summary, body, proof }: Entry): View => {
+    const related = cause !== null && (
+      <a class="mono" href={link(list, { correlation: cause })}>
+        {cause}
+      </a>
+    );
+    return (
+      <div class="stack">
+        <Facts of={{ Kind: kind, Written: <Time at={at} />, Correlation: related, Summary: visible(summary) }} />
+        {body !== null && (
+          <Panel title="Body">
+            <Json value={body} label="Body" />
+          </Panel>
+        )}
+        {proof != null && (
+          <Panel title="Inclusion proof">
+            <div class="stack">
+              <p class="dim">
+                {proof.checkpoint === null
+                  ? 'No signed checkpoint covers this entry yet.'
+                  : `It names a signed checkpoint of ${plural(proof.size, 'entry', 'entries')}.`}{' '}
+                This page shows the proof as it is stored, and does not check it.
+              </p>
+              <Json value={proof} label="Proof" />
+            </div>
+          </Panel>
+        )}
+      </div>
+    );
+  };
+  return (
+    <>
+      <PageHeader title={`Entry ${index}`} trail={[TRAIL, [visible(ledger), link(list)]]} />
+      <Load of={entry}>{show}</Load>
+    </>
+  );
+}

@@ -1,0 +1,163 @@
+/** Searches a memory, and shows the provenance of a result. */
+import {
+  type Area,
+  Badge,
+  Clipped,
+  Empty,
+  Facts,
+  link,
+  linkHere,
+  Load,
+  Notice,
+  type Page,
+  PageHeader,
+  path,
+  Search,
+  Select,
+  Split,
+  Table,
+  Time,
+  useData,
+  type View,
+  type ViewProps,
+  visible,
+  withQuery,
+} from '../ui.ts';
+import './memory.css';
+
+const LIMIT = 100;
+
+interface Memory {
+  readonly name: string | null;
+  readonly ledger: string | null;
+  readonly encrypted: boolean;
+}
+
+type Hit = Readonly<Record<'id' | 'text' | 'scope' | 'type' | 'author' | 'status' | 'why', string>> &
+  Readonly<Record<'confidence' | 'at' | 'changedAt', number>> &
+  Readonly<Record<'tags' | 'versions' | 'sources', readonly string[]>> &
+  Readonly<Record<'origin' | 'importedAuthor', string | null>> & { readonly from?: string; readonly contested: boolean };
+
+interface Found {
+  readonly items: readonly Hit[];
+  readonly gaps: readonly string[];
+  readonly scopes: readonly string[];
+}
+
+export const MEMORY: Area = { views: { '/memory': Memories } };
+
+function Memories({ query }: ViewProps): View {
+  const memories = useData<Page<Memory>>('/memories?limit=500');
+  const empty = (
+    <Empty title="No memories" command="skein memory learn 'TEXT'">
+      Agents add them with ctx.learn. The memory of a cluster is in the state directory of each node.
+    </Empty>
+  );
+  return (
+    <>
+      <PageHeader title="Memory" lede="What agents and people have learned, and where it came from." />
+      <Load of={memories} empty={empty}>
+        {({ items }: Page<Memory>) => <Results memories={items} query={query} />}
+      </Load>
+    </>
+  );
+}
+
+function Results({ memories, query }: { readonly memories: readonly Memory[]; readonly query: ViewProps['query'] }): View {
+  const name = query['memory'] ?? memories[0]!.name;
+  const memory = memories.find((one) => one.name === name);
+  const found = useData<Found>(
+    withQuery('/memories/search', { memory: name, q: query['q'], scope: query['scope'], limit: LIMIT }),
+  );
+  const current = found.data?.items.find(({ id }) => id === query['id']);
+  const columns = [
+    { title: 'Memory', kind: 'wide', cell: ({ text }: Hit) => visible(text.length > 200 ? `${text.slice(0, 200)}…` : text) },
+    { title: 'Author', kind: 'optional', cell: ({ author }: Hit) => visible(author) },
+    { title: 'Scope', kind: 'optional', cell: ({ scope }: Hit) => scope },
+    { title: 'Confidence', kind: 'number', cell: confidence },
+    { title: 'Learned', kind: 'optional', cell: ({ at }: Hit) => <Time at={at} /> },
+  ];
+  const results = ({ items, gaps }: Found): View => (
+    <Split label="Provenance" aside={current && <Provenance key={current.id} hit={current} />}>
+      {gaps.map((gap) => (
+        <Notice>{visible(gap)}</Notice>
+      ))}
+      <Table
+        label="Memories"
+        rows={items}
+        columns={columns}
+        href={({ id }: Hit) => linkHere({ id })}
+        isCurrent={(hit: Hit) => hit === current}
+        empty={<Empty title="Nothing found">Try other words or another scope.</Empty>}
+      />
+      {items.length === LIMIT && (
+        <p class="dim">These are the first {LIMIT} results. Add words or select a scope to see others.</p>
+      )}
+    </Split>
+  );
+  return (
+    <div class="stack">
+      <div class="row">
+        <Search label="Search memories" />
+        <Select label="Memory" param="memory" options={memories.map((one) => [one.name ?? '', one.name ?? 'Default'])} />
+        <Select label="Scope" param="scope" options={[['', 'All'], ...(found.data?.scopes ?? [])]} />
+        {memory?.encrypted === true && <Badge>encrypted</Badge>}
+        {memory?.ledger != null && <a href={link(path`/ledger/${memory.ledger}`)}>Ledger of this memory</a>}
+      </div>
+      <Load of={found}>{results}</Load>
+    </div>
+  );
+}
+
+function confidence(hit: Hit): View {
+  return (
+    <>
+      {hit.contested && (
+        <>
+          <Badge tone="review">contested</Badge>{' '}
+        </>
+      )}
+      {Math.round(hit.confidence / 10)} %
+    </>
+  );
+}
+
+function Provenance({ hit }: { readonly hit: Hit }): View {
+  const text = (value: string): View => (
+    <p class="memory-text">
+      <Clipped text={value} chars={1000} />
+    </p>
+  );
+  const facts = {
+    Id: <span class="mono">{hit.id}</span>,
+    Author: visible(hit.author),
+    'Adopted from': visible(hit.from ?? ''),
+    'Author before import': visible(hit.importedAuthor ?? ''),
+    Scope: hit.scope,
+    Kind: `${hit.type}, ${hit.status}`,
+    Confidence: confidence(hit),
+    Learned: <Time at={hit.at} />,
+    'Last changed': <Time at={hit.changedAt} />,
+    'Follows from': hit.sources.join(', '),
+    'Copied from': visible(hit.origin ?? ''),
+    Tags: visible(hit.tags.join(', ')),
+    Match: visible(hit.why),
+  };
+  return (
+    <div class="stack">
+      <div class="panel-head">
+        <h2>Provenance</h2>
+        <a href={linkHere({ id: null })}>Close</a>
+      </div>
+      {text(hit.text)}
+      <Facts of={facts} />
+      {hit.versions.length > 0 && (
+        <>
+          <h3>Concurrent versions</h3>
+          {hit.versions.map(text)}
+          <a href={link('/inbox')}>Resolve it in the inbox</a>
+        </>
+      )}
+    </div>
+  );
+}

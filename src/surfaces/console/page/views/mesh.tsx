@@ -1,0 +1,279 @@
+/** The mesh: a sentence, the map, the last operation, and what is wrong in the sector that was chosen. */
+import { act, Said } from '../act.tsx';
+import { Arrival, Formation } from '../charts.tsx';
+import { isDark } from '../color-scheme.ts';
+import type { Answer, Boot, Mesh } from '../data.ts';
+import { decode, MeshMap } from '../map.tsx';
+import { useStore } from '../store.ts';
+import {
+  Action,
+  type Area,
+  Badge,
+  clock,
+  Empty,
+  formatDuration,
+  Load,
+  PageHeader,
+  Panel,
+  percent,
+  setQuery,
+  Split,
+  Stats,
+  type Page,
+  useData,
+  useEffect,
+  useLive,
+  useQuery,
+  useRefusal,
+  useState,
+  type View,
+  whole,
+} from '../ui.ts';
+import { Members } from './mesh-members.tsx';
+import './mesh.css';
+
+const LOST = 4;
+const FLEETS_MS = 5000;
+const boot = JSON.parse(document.querySelector('#boot')!.textContent) as Boot;
+
+export const MESH: Area = { views: { '/mesh': MeshView } };
+
+interface FleetRow {
+  readonly name: string;
+  readonly kind: string;
+  readonly state: string;
+}
+
+function MeshView(): View {
+  const live = useLive<{ readonly mesh: Mesh | null }>('/mesh');
+  const mesh = live.data?.mesh ?? null;
+  const list = useData<Page<FleetRow>>('/fleets?limit=500', FLEETS_MS);
+  const fleets =
+    list.data?.items.filter(({ kind, state }) => kind !== 'flow' && state !== 'stopped').map(({ name }) => name) ?? [];
+  const none = (
+    <Empty title="No mesh is running" command="skein mesh up --agents 600">
+      The members of a running fleet appear here, and so does a numbered mesh.
+    </Empty>
+  );
+  return (
+    <>
+      {mesh === null && <PageHeader title="Mesh" lede="Agents and processes that can act at one target time." />}
+      <Load of={live}>{() => mesh !== null && <NumberedMesh mesh={mesh} />}</Load>
+      {live.data !== undefined && (
+        <Load of={list}>{() => (fleets.length > 0 ? <Members fleets={fleets} /> : mesh === null && none)}</Load>
+      )}
+    </>
+  );
+}
+
+function NumberedMesh({ mesh }: { readonly mesh: Mesh }): View {
+  const dark = useStore(isDark);
+  const { sector = '' } = useQuery();
+  const chosen = /^\d+$/.test(sector) ? Number(sector) : null;
+  const { status, moment, last } = mesh;
+  const there = status.active + status.degraded;
+  const next = status.underWay[0];
+  const strong = (text: string): View => <b>{text}</b>;
+  const lede =
+    next !== undefined && next.target > mesh.at
+      ? [
+          strong(next.operation.replace(/-[0-9a-f]{12}$/, '')),
+          ' in ',
+          strong(formatDuration(next.target - mesh.at)),
+          `, ${whole(next.ready)} are ready`,
+        ]
+      : last === null
+        ? ['No operations yet. Start one with skein broadcast, ask or delegate.']
+        : [
+            `Last operation: ${last.verb === 'sync' ? 'broadcast' : last.verb} `,
+            strong(last.text.slice(0, 60)),
+            ': ',
+            strong(`${percent(last.inWindow, last.invited)} %`),
+            last.timed === false ? ' completed' : ` committed within ${last.windowMs} ms of the target time T`,
+            `, ${formatDuration(mesh.at - last.target)} ago`,
+          ];
+  const notes = [
+    ...(status.openClusters > 0 ? [`${whole(status.openClusters)} clusters have an open circuit breaker`] : []),
+    ...(status.frozen.length > 0 ? [`frozen: ${status.frozen.slice(0, 4).join(', ')}`] : []),
+    ...status.restrictions,
+    ...mesh.asked.map(({ job, asked, text }) => `job ${job} is waiting for ${asked.join(' or ')}: ${text}`),
+  ];
+  const incidents = mesh.incidents.map(({ at, where, agents, done }) => (
+    <li key={at + where}>
+      <time>{clock(at)}</time>
+      <span>
+        <b>{where}</b> {done}, {whole(agents)} agents
+      </span>
+    </li>
+  ));
+  const aside = (
+    <>
+      {chosen === null ? (
+        <p class="dim">Select a sector on the map to see its clusters and what healing it would do.</p>
+      ) : (
+        <Sector key={chosen} sector={chosen} mesh={mesh} />
+      )}
+      <h2>Incidents</h2>
+      {incidents.length === 0 ? <p class="dim">No incidents.</p> : <ol class="feed">{incidents}</ol>}
+    </>
+  );
+  const stats = [
+    { label: 'Mean time to be ready', value: formatDuration(status.meanImpedanceMs) },
+    { label: 'Offline', value: whole(status.offline), tone: status.offline > 0 ? 'bad' : undefined },
+    { label: 'Conflicts, last hour', value: whole(status.conflictsHour), tone: status.conflictsHour > 0 ? 'review' : undefined },
+    last?.offUs != null &&
+      last.timed !== false && { label: 'Median delay after T', value: (last.offUs.p50 / 1000).toFixed(2), note: 'ms' },
+  ];
+  return (
+    <>
+      <PageHeader
+        title={`${whole(there)} of ${whole(status.agents)} ${mesh.synthetic === true ? 'synthetic agents' : 'agents'} active`}
+        status={<Badge tone={status.mode === 'FULL' ? 'ok' : 'bad'}>{status.mode}</Badge>}
+        lede={lede}
+      />
+      <Stats items={stats} />
+      {notes.length > 0 && (
+        <ul class="notice tone-bad notes">
+          {notes.map((note) => (
+            <li>{note}</li>
+          ))}
+        </ul>
+      )}
+      <Ask />
+      <Split label="Selected sector" aside={aside}>
+        <Panel title="Agents">
+          <ul class="legend">
+            {moment.counts.map(
+              (count, state) =>
+                count > 0 && (
+                  <li key={state}>
+                    <i class={`sw s${state}`} />
+                    {boot.states[state]} <b>{whole(count)}</b>
+                  </li>
+                ),
+            )}
+            <li class="hint">one cell per agent; a stronger colour means a slower agent</li>
+          </ul>
+          <MeshMap
+            moment={moment}
+            boot={boot}
+            dark={dark}
+            chosen={chosen}
+            choose={(index: number) => setQuery({ sector: index })}
+          />
+          {last !== null && last.timed !== false && (
+            <div class="strips">
+              <figure>
+                <figcaption>
+                  <b>Dispatch</b> when each class was sent the message, and when it was ready
+                </figcaption>
+                <Formation last={last} boot={boot} />
+              </figure>
+              <figure>
+                <figcaption>
+                  <b>Arrival</b> commit times relative to T; the {last.windowMs} ms window is shaded
+                </figcaption>
+                <Arrival last={last} />
+              </figure>
+            </div>
+          )}
+        </Panel>
+      </Split>
+    </>
+  );
+}
+
+function Ask(): View {
+  const [said, setSaid] = useState<Answer | null>(null);
+  const refusal = useRefusal('operator');
+  const ask = async (event: Event): Promise<void> => {
+    event.preventDefault();
+    const input = (event.target as HTMLFormElement).querySelector('input')!;
+    input.select(); // what is typed next replaces it
+    if (input.value.trim() !== '') setSaid(await act(['say', input.value.trim()]));
+  };
+  return (
+    <>
+      <div class="row">
+        <form class="search" onSubmit={ask}>
+          <input
+            type="search"
+            aria-label="Ask or command"
+            disabled={refusal !== ''}
+            placeholder={refusal || 'Ask or command: what is happening in sector 7?'}
+          />
+        </form>
+      </div>
+      {said !== null && (
+        <div class="answer">
+          <Said answer={said} />
+          <button type="button" class="button" onClick={() => setSaid(null)}>
+            Close
+          </button>
+        </div>
+      )}
+    </>
+  );
+}
+
+function Sector({ sector, mesh }: { readonly sector: number; readonly mesh: Mesh }): View {
+  const [plan, setPlan] = useState<Answer | null>(null);
+  const [done, setDone] = useState<Answer | null>(null);
+  const { clustersPerSector, agentsPerCluster, cells } = mesh.moment;
+  const size = clustersPerSector * agentsPerCluster;
+  const mine = decode(cells).subarray(sector * size, (sector + 1) * size);
+  const clusters = Array.from({ length: clustersPerSector }, (_, i) =>
+    mine.subarray(i * agentsPerCluster, (i + 1) * agentsPerCluster),
+  );
+  const lost = mine.reduce((sum, cell) => (cell !== 255 && (cell & 7) === LOST ? sum + 1 : sum), 0);
+  const all = mine.reduce((sum, cell) => (cell === 255 ? sum : sum + 1), 0);
+  const target = `sector/${sector}`;
+  const isFrozen = mesh.status.frozen.includes(target) || mesh.status.frozen.includes('mesh');
+  const mayPlan = useRefusal('operator') === '';
+  // The plan is shown beside the button before anybody presses it.
+  useEffect(() => void (mayPlan && act(['heal', target], true).then(setPlan)), [sector, lost > 0]);
+  const press = (verb: string) => async (): Promise<void> => setDone(await act([verb, target]));
+  return (
+    <>
+      <div class="panel-head">
+        <h2>Sector {sector}</h2>
+        <div class="row">
+          {isFrozen && <Badge>frozen</Badge>}
+          {lost > 0 && <Badge tone="bad">{lost} offline</Badge>}
+        </div>
+      </div>
+      <p class="dim">
+        {whole(all - lost)} of {whole(all)} agents active
+      </p>
+      <div class="clusters">
+        {clusters.map((cluster, i) => (
+          <div
+            key={i}
+            role="img"
+            aria-label={`cluster ${i}: ${cluster.filter((cell) => cell !== 255 && (cell & 7) !== LOST).length} active`}
+          >
+            {[...cluster].map((cell) => cell !== 255 && <i class={`sw s${cell & 7}`} />)}
+          </div>
+        ))}
+      </div>
+      {plan !== null && plan.says.length > 0 && (
+        <div class="notice said">
+          <b>Heal plan</b>
+          {plan.says.map((line) => (
+            <span>{line}</span>
+          ))}
+        </div>
+      )}
+      <div class="row">
+        <Action label="Heal" role="operator" run={press('heal')} disabled={lost === 0 && 'No agent of this sector is offline.'} />
+        <Action label="Freeze" role="operator" run={press('freeze')} disabled={isFrozen && 'This sector is frozen already.'} />
+      </div>
+      {done !== null && <Said answer={done} />}
+      {isFrozen && (
+        <p class="dim">
+          To thaw it, run in a terminal: <code>skein mesh thaw {target}</code>
+        </p>
+      )}
+    </>
+  );
+}

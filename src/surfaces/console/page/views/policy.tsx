@@ -1,0 +1,157 @@
+/** The policy decisions in a ledger, and the active policy. */
+import {
+  type Area,
+  Badge,
+  Clipped,
+  Code,
+  Empty,
+  Json,
+  Load,
+  type Page,
+  PageHeader,
+  Panel,
+  Select,
+  Table,
+  Tabs,
+  Time,
+  useData,
+  usePaged,
+  type View,
+  type ViewProps,
+  visible,
+  withQuery,
+} from '../ui.ts';
+import { entryLink, type Ledger, nothingFound, type Scanned } from './records.tsx';
+
+const TONES = { allowed: 'ok', denied: 'bad', held: 'review' } as const;
+const REASONS = new Map([
+  ['own-work', 'no rule objects'],
+  ['permitted', 'a rule permits it'],
+  ['forbidden', 'a rule forbids it'],
+  ['no-permit', 'no rule permits it'],
+]);
+
+type Decision = Readonly<Record<'ledger' | 'action' | 'reason', string>> & {
+  readonly index: number;
+  readonly at: number;
+  readonly verdict: keyof typeof TONES;
+  readonly agent: string | null;
+  readonly rules: readonly string[];
+};
+
+interface Change {
+  readonly at: number;
+  readonly kind: string;
+  readonly policy: string;
+  readonly by: readonly string[];
+}
+
+interface Policy {
+  readonly active: string | null;
+  readonly rules: readonly { readonly id: string; readonly text: string }[];
+  readonly packs: readonly unknown[];
+  readonly reviewers: readonly string[];
+  readonly history: readonly Change[];
+}
+
+export const POLICY: Area = { views: { '/policy': PolicyView } };
+
+function PolicyView({ query }: ViewProps): View {
+  const policy = useData<Policy>('/policy', 10_000);
+  const ledgers = useData<Page<Ledger>>('/ledgers?limit=500');
+  const active = policy.data?.active;
+  const status = active != null && <Badge tone="ok">{active.slice(0, 12)} active</Badge>;
+  const decisions = ({ items }: Page<Ledger>): View => {
+    const names = new Set(items.map(({ name }) => name.replace(/^(host\/flow\/[^/]+)\/\d+$/, '$1')));
+    names.delete('policy');
+    const rank = (name: string): number => (name.startsWith('host/flow/') ? 0 : name.startsWith('run/') ? 1 : 2);
+    if (names.size === 0) return <Empty title="No decisions" command="skein up fleet.ts" />;
+    return <Decisions names={[...names].toSorted((a, b) => rank(a) - rank(b))} query={query} />;
+  };
+  return (
+    <>
+      <PageHeader title="Policy" status={status} lede="What was allowed, denied or held for approval, and why." />
+      <Tabs
+        tabs={[
+          { id: 'decisions', label: 'Decisions' },
+          { id: 'rules', label: 'Active policy' },
+        ]}
+      />
+      {query['tab'] === 'rules' ? (
+        <Load key="rules" of={policy}>
+          {rules}
+        </Load>
+      ) : (
+        <Load of={ledgers}>{decisions}</Load>
+      )}
+    </>
+  );
+}
+
+function Decisions({ names, query }: { readonly names: readonly string[]; readonly query: ViewProps['query'] }): View {
+  const filter = { ledger: query['ledger'] ?? names[0], verdict: query['verdict'] };
+  const paged = usePaged<Decision, Scanned<Decision>>(withQuery('/policy/decisions', filter), { pace: 10_000 });
+  const columns = [
+    { title: 'Action', cell: ({ action }: Decision) => visible(action) },
+    { title: 'Verdict', cell: ({ verdict }: Decision) => <Badge tone={TONES[verdict]}>{verdict}</Badge> },
+    { title: 'Agent', kind: 'optional', cell: ({ agent }: Decision) => visible(agent ?? '–') },
+    { title: 'Rule', cell: (one: Decision) => visible(one.rules.join(', ') || '–') },
+    {
+      title: 'Reason',
+      kind: 'wide',
+      cell: ({ reason }: Decision) => <Clipped text={REASONS.get(reason) ?? reason} chars={200} />,
+    },
+    { title: 'When', kind: 'optional', cell: ({ at }: Decision) => <Time at={at} /> },
+  ];
+  return (
+    <div class="stack">
+      <div class="row">
+        <Select label="Ledger" param="ledger" options={names} />
+        <Select label="Verdict" param="verdict" options={[['', 'All'], ...Object.keys(TONES)]} />
+      </div>
+      <Table
+        label="Decisions"
+        paged={paged}
+        columns={columns}
+        href={(one: Decision) => entryLink(one.ledger, one.index)}
+        empty={nothingFound(paged, 'decisions')}
+      />
+    </div>
+  );
+}
+
+function rules(policy: Policy): View {
+  const own = 'The policy option of a fleet is part of its code. It applies too, and is not shown here.';
+  if (policy.active === null)
+    return (
+      <Empty title="No policy is active" command="skein policy activate --key FILE">
+        {own}
+      </Empty>
+    );
+  const columns = [
+    { title: 'Policy', cell: (one: Change) => <span class="mono">{one.policy.slice(0, 12)}</span> },
+    { title: 'Change', cell: ({ kind }: Change) => (kind === 'activate' ? 'activated' : 'restored') },
+    { title: 'Signed by', kind: 'wide', cell: ({ by }: Change) => visible(by.join(', ')) },
+    { title: 'When', cell: ({ at }: Change) => <Time at={at} /> },
+  ];
+  return (
+    <div class="stack">
+      <p class="dim">
+        Reviewers: {visible(policy.reviewers.join(', '))}. {own}
+      </p>
+      {policy.rules.map(({ id, text }) => (
+        <Panel title={visible(id)}>
+          <Code text={text} label={`Rule ${id}`} />
+        </Panel>
+      ))}
+      {policy.packs.length > 0 && (
+        <Panel title="Guardrail packs">
+          <Json value={policy.packs} label="Guardrail packs" />
+        </Panel>
+      )}
+      <Panel title="History">
+        <Table label="History" rows={policy.history} columns={columns} />
+      </Panel>
+    </div>
+  );
+}

@@ -1,0 +1,23 @@
+/** What the views of policy and ledgers share. */
+import { Empty, link, type Page, type Paged, path, plural, type View } from '../ui.ts';
+
+export interface Ledger {
+  readonly name: string;
+  readonly cluster: boolean;
+  readonly entries: number | null;
+  readonly problem: string | null;
+}
+
+export type Scanned<T> = Page<T> & { readonly scanned: number };
+
+export function entryLink(ledger: string, index: number): string {
+  return link(path`/ledger/${ledger}/${index}`);
+}
+
+/** A request searches only a part of a ledger, so an empty page need not be the last. */
+export function nothingFound({ data, next, previous }: Paged<unknown, Scanned<unknown>>, what: string): View {
+  if (next === null) return <Empty title={previous === null ? `No ${what}` : `No older ${what}`} />;
+  return (
+    <Empty title={`No ${what} among these ${plural(data!.scanned, 'entry', 'entries')}`}>Select Next to search older ones.</Empty>
+  );
+}

@@ -1,0 +1,235 @@
+/** One run: its figures, its next step, and its tasks as a graph or a list. */
+import {
+  Empty,
+  Graph,
+  link,
+  linkHere,
+  Load,
+  Notice,
+  PageHeader,
+  Panel,
+  path,
+  Search,
+  Select,
+  type Stat,
+  Stats,
+  Table,
+  Tabs,
+  Time,
+  useLive,
+  usePaged,
+  type View,
+  type ViewProps,
+  visible,
+  whole,
+  withQuery,
+} from '../ui.ts';
+import { AddTask, Land } from './runs-actions.tsx';
+import { badge, Checks, formatCost, labelOf, taskLink, toneOf, type Verdict } from './runs-labels.tsx';
+
+interface Run {
+  readonly phase: string;
+  readonly status: string;
+  readonly branch: string;
+  readonly startedAt: string;
+  readonly endedAt: string | null;
+  readonly agents: readonly string[];
+  readonly tasks: number;
+  readonly landed: number;
+  readonly states: Readonly<Record<string, number>>;
+  readonly cost: {
+    readonly spent: number;
+    readonly isEstimate?: true;
+    readonly unknownAttempts: number;
+    readonly limit: number | null;
+  };
+  readonly tokens: { readonly used: number; readonly limit: number | null };
+  readonly baseline: readonly Verdict[];
+  readonly alerts: readonly string[];
+  readonly next: readonly string[];
+}
+
+interface Row {
+  readonly id: string;
+  readonly title: string;
+  readonly state: string;
+  readonly detail: string;
+  readonly needs: readonly string[];
+  readonly attempts: number;
+}
+
+interface Nodes {
+  readonly items: readonly {
+    readonly id: string;
+    readonly title?: string;
+    readonly state: string;
+    readonly needs: readonly number[];
+  }[];
+}
+
+interface TasksProps {
+  readonly run: string;
+  readonly filter: Readonly<Record<string, string | undefined>>;
+}
+
+const TABS = [
+  { id: 'graph', label: 'Graph' },
+  { id: 'list', label: 'List' },
+];
+const NO_TASKS = <Empty title="No tasks to show" />;
+
+export function RunView({ params: { run }, query }: ViewProps<'run'>): View {
+  const found = useLive<Run>(path`/runs/${run}`);
+  const { data } = found;
+  const { state, q: search, around } = query;
+  const where = data && ` on ${data.branch}${data.agents.length > 0 ? ` with ${data.agents.join(', ')}` : ''}`;
+  const lede = data && (
+    <>
+      Started <Time at={data.startedAt} />
+      {where}
+    </>
+  );
+  const body = ({ alerts, states, baseline }: Run): View => {
+    const Tasks = query['tab'] === 'list' ? TaskList : TaskGraph;
+    const options = Object.entries(states).map(([name, count]) => [name, `${labelOf(name)} (${whole(count)})`]);
+    return (
+      <>
+        {alerts.map((text) => (
+          <Notice tone="bad">{visible(text)}</Notice>
+        ))}
+        <NextStep run={run} data={data} />
+        <Stats items={statsOf(data!)} />
+        <Tabs label="Tasks" tabs={TABS} />
+        <div class="row">
+          <Search label="Search tasks" />
+          <Select label="State" param="state" options={[['', 'Any'], ...options]} />
+          {around !== undefined && (
+            <span>
+              Next to <b>{around}</b>: <a href={linkHere({ around: null })}>show all</a>
+            </span>
+          )}
+        </div>
+        <Tasks run={run} filter={{ state, search, around }} />
+        {baseline.length > 0 && (
+          <Panel title="Checks before any change">
+            <Checks verdicts={baseline} />
+          </Panel>
+        )}
+      </>
+    );
+  };
+  return (
+    <>
+      <PageHeader title={`Run ${run}`} trail={[['Runs', link('/runs')]]} status={data && badge(data.phase)} lede={lede}>
+        {data && (
+          <>
+            <AddTask run={run} phase={data.phase} />
+            <Land run={run} landed={data.landed} />
+          </>
+        )}
+      </PageHeader>
+      <Load of={found}>{body}</Load>
+    </>
+  );
+}
+
+function NextStep({ run, data }: { readonly run: string; readonly data: Run }): View | null {
+  const { phase, status, endedAt, states, next } = data;
+  const held = states['held'] ?? 0;
+  const hasEnded = endedAt !== null || phase === 'interrupted';
+  if (!hasEnded && held === 0) return null;
+  const review = (
+    <a href={link(path`/runs/${run}`, { tab: 'list', state: 'held' })}>
+      Review {held === 1 ? 'the held change' : `${whole(held)} held changes`}
+    </a>
+  );
+  const steps = next.map((command) => (command.startsWith('skein review') ? review : <code>{command}</code>));
+  return (
+    <Notice tone={held > 0 ? 'review' : toneOf(phase)}>
+      <div class="said">
+        {hasEnded && <span>{visible(status)}</span>}
+        {steps.length > 0 && (
+          <span>
+            <b>Next: </b>
+            {steps.map((step, i) => [i > 0 && ', then ', step])}
+          </span>
+        )}
+      </div>
+    </Notice>
+  );
+}
+
+function statsOf({ tasks, landed, states, cost, tokens }: Run): Stat[] {
+  const count = (tone: string): number =>
+    Object.entries(states).reduce((sum, [state, n]) => sum + (toneOf(state) === tone ? n : 0), 0);
+  const against = (used: number, limit: number | null, format: (value: number) => string): Partial<Stat> =>
+    limit === null ? { note: 'no limit' } : { note: `of ${format(limit)}`, share: used / Math.max(1, limit) };
+  const [held, failed] = [count('review'), count('bad')];
+  return [
+    { label: 'Landed', value: whole(landed), ...against(landed, tasks, whole) },
+    { label: 'In progress', value: whole(count('busy')) },
+    { label: 'Needs review', value: whole(held), ...(held > 0 && { tone: 'review' }) },
+    { label: 'Not done', value: whole(failed), ...(failed > 0 && { tone: 'bad' }) },
+    {
+      label: cost.unknownAttempts === 0 ? 'Cost' : `Known cost (${whole(cost.unknownAttempts)} unreported)`,
+      value: formatCost(cost.spent) + (cost.isEstimate ? ' (estimated)' : ''),
+      ...against(cost.spent, cost.limit, formatCost),
+    },
+    { label: 'Tokens reported', value: whole(tokens.used), ...against(tokens.used, tokens.limit, whole) },
+  ];
+}
+
+function TaskGraph({ run, filter }: TasksProps): View {
+  const graph = useLive<Nodes>(withQuery(path`/runs/${run}/graph`, filter));
+  const draw = ({ items }: Nodes): View => {
+    const nodes = items.map(({ id, title, state }) => ({
+      id,
+      label: title === undefined ? `${id}: ${labelOf(state)}` : visible(title),
+      lines: [
+        <>
+          <span class="toned">{labelOf(state)}</span> · {id}
+        </>,
+      ],
+      tone: toneOf(state),
+      href: taskLink(run, id),
+    }));
+    const edges = items.flatMap(({ id, needs }) => needs.map((at) => ({ from: items[at]!.id, to: id })));
+    return (
+      <Graph
+        label="Task graph; the List tab has the same tasks"
+        nodes={nodes}
+        edges={edges}
+        width={220}
+        current={filter['around']}
+      />
+    );
+  };
+  return (
+    <Load of={graph} empty={NO_TASKS}>
+      {draw}
+    </Load>
+  );
+}
+
+function TaskList({ run, filter }: TasksProps): View {
+  const tasks = usePaged<Row>(withQuery(path`/runs/${run}/tasks`, filter), { pace: 'live' });
+  const needs = (row: Row): string =>
+    `${row.needs.slice(0, 3).join(', ')}${row.needs.length > 3 ? ` and ${row.needs.length - 3} more` : ''}`;
+  const columns = [
+    { title: 'Task', cell: ({ id }: Row) => id },
+    { title: 'State', cell: ({ state }: Row) => badge(state) },
+    {
+      title: 'Title',
+      kind: 'wide',
+      cell: ({ title, detail }: Row) => (
+        <>
+          {visible(title)}
+          <div class="dim">{visible(detail)}</div>
+        </>
+      ),
+    },
+    { title: 'Needs', kind: 'optional', cell: needs },
+    { title: 'Attempts', kind: 'number', cell: ({ attempts }: Row) => attempts },
+  ];
+  return <Table label="Task list" paged={tasks} columns={columns} empty={NO_TASKS} href={({ id }: Row) => taskLink(run, id)} />;
+}
