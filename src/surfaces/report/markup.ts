@@ -3,6 +3,7 @@
  * what they like: they become text. Controls that would drive a terminal or turn the reading direction are shown by their names.
  * Never takes markup from outside. Pure.
  */
+import { INVISIBLE } from '../../core/kernel/invisible-text.ts';
 
 /** Markup made by `markup`; nothing else can make one. */
 export class Markup {
@@ -38,15 +39,12 @@ function put(value: Value): string {
 }
 
 const ENTITIES: Readonly<Record<string, string>> = { '&': '&amp;', '<': '&lt;', '>': '&gt;', '"': '&quot;', "'": '&#39;' };
-// Control, format and separator characters, but for tab and newline; among them ESC and everything that turns direction.
-const HIDDEN = /[\p{Cc}\p{Cf}\u2028\u2029]/gu;
 const HIDDEN_MAX = 400; // names cost eight characters each: a binary file in a diff would grow eightfold
 
 function escape(text: string): string {
   const plain = text.replaceAll(/[&<>"']/g, (char) => ENTITIES[char]!);
   let named = 0;
-  return plain.replaceAll(HIDDEN, (char) => {
-    if (char === '\t' || char === '\n') return char;
+  return plain.replaceAll(INVISIBLE, (char) => {
     named += 1;
     if (named > HIDDEN_MAX) return '\u{fffd}';
     return char === '\u001b' ? '\u241b' : `\u27e8${char.codePointAt(0)!.toString(16).padStart(4, '0')}\u27e9`;

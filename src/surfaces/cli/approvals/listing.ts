@@ -1,4 +1,5 @@
 /** The waiting messages as `skein review` shows them. */
+import { spellOut } from '../../../core/kernel/invisible-text.ts';
 import { shellWord } from '../../../core/kernel/shell-quote.ts';
 import { isApprovalId } from '../../../operations/approvals.ts';
 import type { Target } from '../../../operations/index.ts';
@@ -42,9 +43,4 @@ export function messageLines({ approvals, unreadable }: NonNullable<Review['mess
       ];
     }),
   ];
-}
-
-/** Control and invisible characters are spelled out, so that the terminal shows everything that is being approved. */
-export function spellOut(line: string): string {
-  return line.replaceAll(/(?!\t)[\p{Cc}\p{Cf}\u2028\u2029]/gu, (char) => `\\u{${char.codePointAt(0)!.toString(16)}}`);
 }

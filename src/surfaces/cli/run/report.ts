@@ -18,6 +18,7 @@ import {
   type Task,
   type Verdict,
 } from '../../shared/summary-text.ts';
+import { spellOut } from '../../../core/kernel/invisible-text.ts';
 type Attempt = Task['attempts'][number];
 
 const WITHOUT_RULE: Record<Attempt['outcome'], string> = {
@@ -164,7 +165,7 @@ export function heldLines(task: Task, style: Style, max = Infinity): string[] {
     ...needsReview
       .slice(0, max)
       .flatMap(({ kind, detail }) =>
-        beside(style, `      ${style.paint('conflict', kind)}  `, 8 + kind.length, clean(detail), Math.min(max, 20)),
+        beside(style, `      ${style.paint('conflict', kind)}  `, 8 + kind.length, clean(spellOut(detail)), Math.min(max, 20)),
       ),
     ...(more > 0 ? quiet(style, `and ${more} more`) : []),
     ...changeNotes(task).flatMap((text) => quiet(style, text)),

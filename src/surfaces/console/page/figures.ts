@@ -1,5 +1,6 @@
 /** What the page says in figures, and what a part of it is. */
 import type { ComponentChildren, JSX } from 'preact';
+import { INVISIBLE } from '../../../core/kernel/invisible-text.ts';
 
 export type View = JSX.Element;
 const english = new Intl.NumberFormat('en');
@@ -27,10 +28,16 @@ export function plural(count: number, one: string, many = `${one}s`): string {
   return `${whole(count)} ${count === 1 ? one : many}`;
 }
 
-/** Shows control and text-direction characters as escapes, so that text cannot pass for other text. */
+/** What ordinary writing needs: wide and non-breaking spaces, and a single joiner or selector in an emoji or in a script that joins. */
+const ORDINARY =
+  /\r\n|\p{Zs}|(?<=\p{ExtPict})\ufe0f|\ufe0f\u20e3|(?<=\p{ExtPict}\ufe0f?|\p{EMod})\u200d\p{ExtPict}|(?<=[\u0620-\u0dff])(?:\u200c|\u200d)/uy;
+
+/** Shows invisible characters in prose as escapes, so that text cannot pass for other text. What is approved uses `Exact`. */
 export function visible(text: string): string {
-  return text.replaceAll(
-    /(?![\t\n]|\r\n)[\p{Cc}\u202a-\u202e\u2066-\u2069]/gu,
-    (char) => `\\u${char.charCodeAt(0).toString(16).padStart(4, '0')}`,
-  );
+  return text.replaceAll(INVISIBLE, (char: string, at: number) => {
+    ORDINARY.lastIndex = at;
+    if (ORDINARY.test(text)) return char;
+    const code = char.codePointAt(0)!.toString(16);
+    return code.length > 4 ? `\\u{${code}}` : `\\u${code.padStart(4, '0')}`;
+  });
 }

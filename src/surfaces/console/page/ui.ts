@@ -10,6 +10,7 @@ export { Graph, type GraphEdge, type GraphNode } from './components/graph.tsx';
 export { HoldButton } from './components/hold.tsx';
 export { Icon } from './components/icons.tsx';
 export { Badge, Facts, Notice, PageHeader, Panel, Split, type Stat, Stats, type Tab, Tabs } from './components/layout.tsx';
+export { ExternalLink, Markdown } from './components/markdown.tsx';
 export { Empty, Failure, Load } from './components/states.tsx';
 export { type Column, Pager, Table } from './components/table.tsx';
 export { type Bar, type Lane, Timeline } from './components/timeline.tsx';

@@ -1,7 +1,8 @@
 /** `skein review`: the messages and changes that wait for a person, with their reasons; for named tasks, with their diffs. */
 import type { Parsed } from '../../../shared/flags.ts';
 import { readReview, reviewDocument } from '../../../shared/review.ts';
-import { spellOut, homeWords, messageLines, reviewTarget } from '../../approvals/listing.ts';
+import { homeWords, messageLines, reviewTarget } from '../../approvals/listing.ts';
+import { spellOut } from '../../../../core/kernel/invisible-text.ts';
 import { shellWord } from '../../../../core/kernel/shell-quote.ts';
 import { operate } from '../../deployment.ts';
 import { heldLines, verdictRow } from '../report.ts';
@@ -43,7 +44,7 @@ export async function verb(flags: Parsed, surface: Surface): Promise<Reply> {
 
 function diffLines(diff: string, style: Style): string[] {
   return diff
-    .trimEnd()
+    .replace(/\n$/, '')
     .split('\n')
     .map((line) => style.paint(line.startsWith('+') ? 'strong' : line.startsWith('-') ? 'alarm' : 'dim', spellOut(line)));
 }

@@ -1,0 +1,29 @@
+/** Terminal output with its colours. Each colour becomes the theme's nearest readable one, so no sequence can hide text. */
+import Anser from 'anser';
+import { type View, visible } from '../figures.ts';
+import './code-colors.css';
+
+const HUES = ['', 'red', 'green', 'yellow', 'blue', 'magenta', 'cyan', ''];
+const GREY_SPREAD = 40;
+/* oxlint-disable no-control-regex -- terminal sequences start with ESC */
+const CURSOR_SEQUENCE = /\u001b\[[\d;?]*[A-HJKhl]/g;
+const OTHER_ESCAPE = /\u001b(?!\[[\d;]*m)/g;
+/* oxlint-enable no-control-regex */
+
+export function Ansi({ text }: { readonly text: string }): View {
+  // What a progress bar would overwrite stays, on a line of its own.
+  const colored = text.replaceAll(CURSOR_SEQUENCE, '').replaceAll(OTHER_ESCAPE, visible).replaceAll(/\r\n?/g, '\n');
+  const draw = ({ content, fg, bg, decorations }: Anser.AnserJsonEntry): View => {
+    const styles = [nearestHue(fg) || nearestHue(bg), ...decorations].filter(Boolean);
+    return <span class={styles.map((name) => `ansi-${name}`).join(' ') || undefined}>{visible(content)}</span>;
+  };
+  return <>{Anser.ansiToJson(colored, { remove_empty: true }).map(draw)}</>;
+}
+
+/** `color` is like `0, 187, 0`. Empty for a grey. */
+function nearestHue(color: string | null): string {
+  const channels = (color ?? '0').split(',').map(Number);
+  const [least, most] = [Math.min(...channels), Math.max(...channels)];
+  if (most - least < GREY_SPREAD) return '';
+  return HUES[channels.reduce((bits, value, i) => bits + (2 * value > least + most ? 2 ** i : 0), 0)] ?? '';
+}
