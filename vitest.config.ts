@@ -81,7 +81,7 @@ const LONG = [
   'test/surfaces/mcp/mcp.test.ts',
   'test/surfaces/{mcp/mcp,a2a/a2a}-fleet.test.ts',
   'test/surfaces/http/records.test.ts',
-  'test/surfaces/http/{client,cluster,masking,messages,progress}.test.ts',
+  'test/surfaces/http/{client,cluster,generated-client,masking,messages,progress}.test.ts',
   'test/surfaces/report/browser.test.ts',
   'test/surfaces/http/{guard,oidc}.test.ts',
   'test/{chaos,packed,real}/**/*.test.ts',

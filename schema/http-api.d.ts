@@ -1137,15 +1137,30 @@ export interface components {
             /** @enum {string} */
             readonly decision: "commit" | "abort";
             readonly reason: string;
+            readonly type: string;
+            readonly at: number | null;
+            readonly windowMs: number;
+            readonly unreachable: readonly string[];
             readonly counts: {
                 readonly invited: number;
+                readonly prepared: number;
                 readonly committed: number;
                 readonly insideWindow: number;
+                readonly uncertain: number;
+                readonly aborted: number;
+                readonly missed: number;
+                readonly failed: number;
+                readonly unknown: number;
+                readonly quarantined: number;
             };
             readonly members: readonly {
                 readonly name: string;
                 readonly node: string | null;
                 readonly outcome: string;
+                readonly reason?: string;
+                readonly lateMs?: number;
+                readonly prepareMs?: number;
+                readonly clockBoundMs?: number;
             }[];
         };
         readonly AddTaskRequest: {
@@ -1293,6 +1308,16 @@ export interface components {
             /** @description What no erasure reaches, such as earlier backups */
             readonly outOfReach: readonly string[];
         };
+        /** GatherAnswer */
+        readonly GatherAnswer: {
+            readonly member: string;
+            readonly node: string | null;
+            readonly latencyMs: number;
+            /** @constant */
+            readonly ok: true;
+            readonly value: unknown;
+            readonly hedged: boolean;
+        };
         readonly GatherRequest: {
             /** @description A type such as shop.event.ticket.v1, or the name in it */
             readonly contract: string;
@@ -1309,12 +1334,18 @@ export interface components {
         readonly GatherResponse: {
             readonly reached: boolean;
             readonly reason: string;
-            readonly answers: readonly {
-                readonly member: string;
-                readonly value: unknown;
-            }[];
+            readonly invited: number;
+            readonly needed: number;
+            readonly hedges: number;
+            readonly durationMs: number;
+            readonly answers: readonly components["schemas"]["GatherAnswer"][];
+            readonly agreed: readonly components["schemas"]["GatherAnswer"][];
             readonly failures: readonly {
                 readonly member: string;
+                readonly node: string | null;
+                readonly latencyMs: number;
+                /** @constant */
+                readonly ok: false;
                 readonly error: string;
             }[];
             readonly unanswered: readonly string[];
@@ -1522,7 +1553,12 @@ export interface components {
             /** @description Null if it is erased or encrypted */
             readonly body: unknown;
             /** @description The document of skein verify --proof; null for a store from before proofs */
-            readonly proof: unknown;
+            readonly proof: ({
+                readonly size: number;
+                readonly checkpoint: string | null;
+            } & {
+                readonly [key: string]: unknown;
+            }) | null;
         };
         readonly GetMeResponse: {
             /** @description As the ledger records it */
@@ -1535,23 +1571,7 @@ export interface components {
         };
         readonly GetMeshResponse: {
             /** @description Null while no numbered mesh runs */
-            readonly mesh: unknown;
-        };
-        readonly GetPolicyResponse: {
-            readonly active: string | null;
-            readonly rules: readonly {
-                readonly id: string;
-                readonly text: string;
-            }[];
-            /** @description The guardrail packs */
-            readonly packs: readonly unknown[];
-            readonly reviewers: readonly string[];
-            readonly history: readonly {
-                readonly at: number;
-                readonly kind: string;
-                readonly policy: string;
-                readonly by: readonly string[];
-            }[];
+            readonly mesh: components["schemas"]["NumberedMesh"] | null;
         };
         readonly GetResultResponse: {
             /** @description The message's own id after a send, and otherwise the id in the path */
@@ -1608,18 +1628,6 @@ export interface components {
             readonly alerts: readonly string[];
             /** @description The commands that continue the run, in order */
             readonly next: readonly string[];
-        };
-        readonly GetServerResponse: {
-            readonly version: string;
-            readonly home: string;
-            readonly repository: string | null;
-            /** @description The fleets that run as a cluster */
-            readonly cluster: readonly string[];
-            readonly person: {
-                readonly name: string;
-                readonly roles: readonly ("viewer" | "operator" | "approver")[];
-                readonly how: string;
-            };
         };
         readonly GetTaskGraphResponse: {
             readonly items: readonly {
@@ -1785,20 +1793,42 @@ export interface components {
             readonly earlier: boolean;
             readonly note: string | null;
         };
-        readonly HaltRequest: {
-            /**
-             * @description `global`, `host/flow/FLEET`, `agent/FLEET:AGENT`, `run/7`, or another halt scope
-             * @default global
-             */
-            readonly scope?: string;
-            /**
-             * @default HALTED
-             * @enum {string}
-             */
-            readonly level?: "FROZEN" | "REDUCING" | "HALTED";
-            readonly reason?: string;
+        /** Halt */
+        readonly Halt: {
+            readonly id: string;
+            /** @description The cluster and the state directory each number their own halts */
+            readonly cluster: boolean;
+            readonly scope: string;
+            /** @enum {string} */
+            readonly level: "KILLED" | "HALTED" | "REDUCING" | "FROZEN";
+            readonly by: string;
+            readonly reason: string;
+            readonly at: string | null;
+            readonly confirmed: readonly string[];
+            /** @description False if it is permanent, or must be lifted on another machine */
+            readonly resumable: boolean;
+            /** @description The command that lifts it; may be empty */
+            readonly next: string;
         };
-        readonly HaltResponse: {
+        /** HaltPlan */
+        readonly HaltPlan: {
+            /** @description Whether the order goes to every node of the cluster */
+            readonly cluster: boolean;
+            /** @description The hosts and supervisors that work in the scope, or in a cluster all nodes */
+            readonly participants: readonly {
+                readonly name: string;
+                readonly live: boolean;
+            }[];
+            /** @description The fleets, agents, runs and mesh that could be halted */
+            readonly scopes: readonly string[];
+            /** @description How many operators must confirm a resume */
+            readonly resumeNeeds: number;
+            readonly roles: readonly string[];
+            /** @description Whether the server's key counts as one of them */
+            readonly serverCanResume: boolean;
+        };
+        /** HaltReport */
+        readonly HaltReport: {
             readonly id: string;
             readonly cluster: boolean;
             readonly scope: string;
@@ -1817,6 +1847,16 @@ export interface components {
             }[];
             /** @description What the halt did not reach */
             readonly warnings: readonly string[];
+        };
+        readonly HaltRequest: {
+            /** @description `global`, `host/flow/FLEET`, `agent/FLEET:AGENT`, `run/7`, or another halt scope. Default: "global" */
+            readonly scope?: string;
+            /**
+             * @description Default: "HALTED"
+             * @enum {string}
+             */
+            readonly level?: "FROZEN" | "REDUCING" | "HALTED";
+            readonly reason?: string;
         };
         readonly LandRunRequest: {
             readonly plan: string;
@@ -1837,6 +1877,23 @@ export interface components {
                 readonly findings: number;
                 readonly durationMs: number;
             }[];
+        };
+        /** Ledger */
+        readonly Ledger: {
+            /** @description A name such as run/12 or host/flow/shop */
+            readonly name: string;
+            readonly cluster: boolean;
+            readonly entries: number | null;
+            readonly problem: string | null;
+        };
+        /** LedgerEntry */
+        readonly LedgerEntry: {
+            readonly index: number;
+            readonly kind: string;
+            readonly at: number;
+            readonly cause: string | null;
+            /** @description Ends with … after 300 characters */
+            readonly summary: string;
         };
         readonly ListApprovalsResponse: {
             readonly items: readonly {
@@ -2001,22 +2058,7 @@ export interface components {
             readonly notes: readonly string[];
         };
         readonly ListHaltsResponse: {
-            readonly items: readonly {
-                readonly id: string;
-                /** @description The cluster and the state directory each number their own halts */
-                readonly cluster: boolean;
-                readonly scope: string;
-                /** @enum {string} */
-                readonly level: "KILLED" | "HALTED" | "REDUCING" | "FROZEN";
-                readonly by: string;
-                readonly reason: string;
-                readonly at: string | null;
-                readonly confirmed: readonly string[];
-                /** @description False if it is permanent, or must be lifted on another machine */
-                readonly resumable: boolean;
-                /** @description The command that lifts it; may be empty */
-                readonly next: string;
-            }[];
+            readonly items: readonly components["schemas"]["Halt"][];
             readonly next: string | null;
             readonly total: number;
             /** @description The sources that could not be read, and why */
@@ -2075,22 +2117,7 @@ export interface components {
                 /** @description Unique within its kind */
                 readonly id: string;
                 readonly since: string | null;
-                readonly item: {
-                    readonly id: string;
-                    /** @description The cluster and the state directory each number their own halts */
-                    readonly cluster: boolean;
-                    readonly scope: string;
-                    /** @enum {string} */
-                    readonly level: "KILLED" | "HALTED" | "REDUCING" | "FROZEN";
-                    readonly by: string;
-                    readonly reason: string;
-                    readonly at: string | null;
-                    readonly confirmed: readonly string[];
-                    /** @description False if it is permanent, or must be lifted on another machine */
-                    readonly resumable: boolean;
-                    /** @description The command that lifts it; may be empty */
-                    readonly next: string;
-                };
+                readonly item: components["schemas"]["Halt"];
             } | {
                 /** @constant */
                 readonly kind: "approval";
@@ -2214,38 +2241,15 @@ export interface components {
             };
         };
         readonly ListLedgersResponse: {
-            readonly items: readonly {
-                /** @description A name such as run/12 or host/flow/shop */
-                readonly name: string;
-                readonly cluster: boolean;
-                readonly entries: number | null;
-                readonly problem: string | null;
-            }[];
+            readonly items: readonly components["schemas"]["Ledger"][];
             readonly next: string | null;
         };
         readonly ListMembersResponse: {
-            readonly items: readonly {
-                readonly name: string;
-                /** @enum {string} */
-                readonly kind: "agent" | "joined";
-                readonly node: string | null;
-                /** @enum {string} */
-                readonly state: "up" | "quarantined";
-                readonly labels: {
-                    readonly [key: string]: string;
-                };
-                readonly actions: readonly string[];
-                readonly offers: readonly string[];
-            }[];
+            readonly items: readonly components["schemas"]["Member"][];
             readonly next: string | null;
         };
         readonly ListMemoriesResponse: {
-            readonly items: readonly {
-                readonly name: string | null;
-                readonly ledger: string | null;
-                readonly open: boolean;
-                readonly encrypted: boolean;
-            }[];
+            readonly items: readonly components["schemas"]["Memory"][];
             readonly next: string | null;
         };
         readonly ListMemoryConflictsResponse: {
@@ -2287,18 +2291,7 @@ export interface components {
             readonly notes: readonly string[];
         };
         readonly ListPolicyDecisionsResponse: {
-            readonly items: readonly {
-                readonly ledger: string;
-                readonly index: number;
-                readonly at: number;
-                /** @enum {string} */
-                readonly verdict: "allowed" | "denied" | "held";
-                readonly action: string;
-                readonly agent: string | null;
-                readonly reason: string;
-                /** @description Empty if no rule matched, or if the rules were not recorded */
-                readonly rules: readonly string[];
-            }[];
+            readonly items: readonly components["schemas"]["PolicyDecision"][];
             readonly next: string | null;
             /** @description The entries that were searched. A page may be empty and still have a `next` */
             readonly scanned: number;
@@ -2355,21 +2348,147 @@ export interface components {
             readonly next: string | null;
             readonly total: number;
         };
-        readonly PlanHaltResponse: {
-            /** @description Whether the order goes to every node of the cluster */
-            readonly cluster: boolean;
-            /** @description The hosts and supervisors that work in the scope, or in a cluster all nodes */
-            readonly participants: readonly {
-                readonly name: string;
-                readonly live: boolean;
-            }[];
-            /** @description The fleets, agents, runs and mesh that could be halted */
-            readonly scopes: readonly string[];
-            /** @description How many operators must confirm a resume */
-            readonly resumeNeeds: number;
-            readonly roles: readonly string[];
-            /** @description Whether the server's key counts as one of them */
-            readonly serverCanResume: boolean;
+        /** Member */
+        readonly Member: {
+            readonly name: string;
+            /** @enum {string} */
+            readonly kind: "agent" | "joined";
+            readonly node: string | null;
+            /** @enum {string} */
+            readonly state: "up" | "quarantined";
+            readonly labels: {
+                readonly [key: string]: string;
+            };
+            readonly actions: readonly string[];
+            readonly offers: readonly string[];
+            readonly idempotent: boolean;
+            readonly impedanceMs: number | null;
+            readonly class: string | null;
+            readonly clockOffsetMs: number | null;
+            readonly clockBoundMs: number | null;
+        };
+        /** Memory */
+        readonly Memory: {
+            readonly name: string | null;
+            readonly ledger: string | null;
+            readonly open: boolean;
+            readonly encrypted: boolean;
+        };
+        /** MemoryHit */
+        readonly MemoryHit: {
+            readonly id: string;
+            readonly text: string;
+            readonly scope: string;
+            readonly type: string;
+            readonly author: string;
+            /** @description Whose statement the author adopted */
+            readonly from?: string;
+            /** @description How it is known, such as observed */
+            readonly status: string;
+            /** @description 0 to 1000, weighted by trust */
+            readonly confidence: number;
+            readonly at: number;
+            readonly contested: boolean;
+            /** @description Why it matched */
+            readonly why: string;
+            readonly tags: readonly string[];
+            readonly changedAt: number;
+            /** @description The concurrent versions, while it is contested */
+            readonly versions: readonly string[];
+            /** @description The ids of the memories that it follows from */
+            readonly sources: readonly string[];
+            readonly origin: string | null;
+            readonly importedAuthor: string | null;
+        };
+        /** NumberedMesh */
+        readonly NumberedMesh: {
+            readonly at: number;
+            readonly synthetic?: boolean;
+            readonly status: {
+                readonly agents: number;
+                readonly active: number;
+                readonly degraded: number;
+                readonly offline: number;
+                readonly quarantined: number;
+                readonly mode: string;
+                readonly frozen: readonly string[];
+                readonly restrictions: readonly string[];
+                readonly openClusters: number;
+                readonly conflictsHour: number;
+                readonly meanImpedanceMs: number;
+                readonly underWay: readonly ({
+                    readonly operation: string;
+                    readonly target: number;
+                    readonly ready: number;
+                } & {
+                    readonly [key: string]: unknown;
+                })[];
+            } & {
+                readonly [key: string]: unknown;
+            };
+            readonly incidents: readonly ({
+                readonly at: number;
+                readonly where: string;
+                readonly agents: number;
+                readonly done: string;
+            } & {
+                readonly [key: string]: unknown;
+            })[];
+            readonly asked: readonly ({
+                readonly job: number;
+                readonly text: string;
+                readonly asked: readonly string[];
+            } & {
+                readonly [key: string]: unknown;
+            })[];
+            readonly moment: {
+                readonly cells: string;
+                readonly clustersPerSector: number;
+                readonly agentsPerCluster: number;
+                readonly counts: readonly number[];
+            } & {
+                readonly [key: string]: unknown;
+            };
+            readonly last: ({
+                readonly verb: string;
+                readonly text: string;
+                readonly target: number;
+                readonly windowMs: number;
+                readonly timed?: boolean;
+                readonly invited: number;
+                readonly inWindow: number;
+                /** @description Commits in each half millisecond, from 10 ms before the target time */
+                readonly arrival: readonly number[];
+                readonly offUs: ({
+                    readonly p50: number;
+                    readonly p99: number;
+                } & {
+                    readonly [key: string]: unknown;
+                }) | null;
+                readonly classes: readonly ({
+                    readonly agentClass: number;
+                    readonly told: number;
+                    readonly tookMs: ({
+                        readonly p50: number;
+                        readonly p95: number;
+                    } & {
+                        readonly [key: string]: unknown;
+                    }) | null;
+                    /** @description A sample of agents, in milliseconds before the target time */
+                    readonly dots: readonly ({
+                        readonly toldMs: number;
+                        readonly readyMs: number | null;
+                    } & {
+                        readonly [key: string]: unknown;
+                    })[];
+                } & {
+                    readonly [key: string]: unknown;
+                })[];
+            } & {
+                readonly [key: string]: unknown;
+            }) | null;
+        } & {
+            readonly [key: string]: unknown;
         };
         readonly PlanLandingResponse: {
             readonly branch: string;
@@ -2380,6 +2499,38 @@ export interface components {
             readonly notes: readonly string[];
             readonly plan: string | null;
             readonly unfinished: number;
+        };
+        /** Policy */
+        readonly Policy: {
+            readonly active: string | null;
+            readonly rules: readonly {
+                readonly id: string;
+                readonly text: string;
+            }[];
+            /** @description The guardrail packs */
+            readonly packs: readonly unknown[];
+            readonly reviewers: readonly string[];
+            readonly history: readonly components["schemas"]["PolicyChange"][];
+        };
+        /** PolicyChange */
+        readonly PolicyChange: {
+            readonly at: number;
+            readonly kind: string;
+            readonly policy: string;
+            readonly by: readonly string[];
+        };
+        /** PolicyDecision */
+        readonly PolicyDecision: {
+            readonly ledger: string;
+            readonly index: number;
+            readonly at: number;
+            /** @enum {string} */
+            readonly verdict: "allowed" | "denied" | "held";
+            readonly action: string;
+            readonly agent: string | null;
+            readonly reason: string;
+            /** @description Empty if no rule matched, or if the rules were not recorded */
+            readonly rules: readonly string[];
         };
         readonly Problem: {
             readonly status: number;
@@ -2477,44 +2628,13 @@ export interface components {
             readonly done: "handed-in" | "dropped" | "noted";
         };
         readonly SearchLedgerResponse: {
-            readonly items: readonly {
-                readonly index: number;
-                readonly kind: string;
-                readonly at: number;
-                readonly cause: string | null;
-                /** @description Ends with … after 300 characters */
-                readonly summary: string;
-            }[];
+            readonly items: readonly components["schemas"]["LedgerEntry"][];
             readonly next: string | null;
             /** @description The entries that were searched. A page may be empty and still have a `next` */
             readonly scanned: number;
         };
         readonly SearchMemoryResponse: {
-            readonly items: readonly {
-                readonly id: string;
-                readonly text: string;
-                readonly scope: string;
-                readonly type: string;
-                readonly author: string;
-                /** @description Whose statement the author adopted */
-                readonly from?: string;
-                /** @description How it is known, such as observed */
-                readonly status: string;
-                /** @description 0 to 1000, weighted by trust */
-                readonly confidence: number;
-                readonly at: number;
-                readonly contested: boolean;
-                /** @description Why it matched */
-                readonly why: string;
-                readonly tags: readonly string[];
-                readonly changedAt: number;
-                /** @description The concurrent versions, while it is contested */
-                readonly versions: readonly string[];
-                /** @description The ids of the memories that it follows from */
-                readonly sources: readonly string[];
-                readonly origin: string | null;
-                readonly importedAuthor: string | null;
-            }[];
+            readonly items: readonly components["schemas"]["MemoryHit"][];
             readonly gaps: readonly string[];
             readonly scopes: readonly string[];
         };
@@ -2550,8 +2670,21 @@ export interface components {
                 readonly reason: string | null;
             };
         };
+        /** Server */
+        readonly Server: {
+            readonly version: string;
+            readonly home: string;
+            readonly repository: string | null;
+            /** @description The fleets that run as a cluster */
+            readonly cluster: readonly string[];
+            readonly person: {
+                readonly name: string;
+                readonly roles: readonly ("viewer" | "operator" | "approver")[];
+                readonly how: string;
+            };
+        };
         readonly SignalMessageRequest: {
-            /** @default {} */
+            /** @description Default: {} */
             readonly data?: unknown;
         };
         readonly SignalMessageResponse: {
@@ -2589,7 +2722,8 @@ export interface components {
             readonly correlation: string;
             readonly data: unknown;
         };
-        readonly VerifyLedgersResponse: {
+        /** Verification */
+        readonly Verification: {
             /** @enum {string} */
             readonly result: "verified" | "failed" | "incomplete";
             readonly startedAt: number;
@@ -2639,7 +2773,7 @@ export interface operations {
                     readonly [name: string]: unknown;
                 };
                 content: {
-                    readonly "application/json": components["schemas"]["GetServerResponse"];
+                    readonly "application/json": components["schemas"]["Server"];
                 };
             };
             readonly default: components["responses"]["Problem"];
@@ -2975,7 +3109,7 @@ export interface operations {
                     readonly [name: string]: unknown;
                 };
                 content: {
-                    readonly "application/json": components["schemas"]["HaltResponse"];
+                    readonly "application/json": components["schemas"]["HaltReport"];
                 };
             };
             readonly default: components["responses"]["Problem"];
@@ -2998,7 +3132,7 @@ export interface operations {
                     readonly [name: string]: unknown;
                 };
                 content: {
-                    readonly "application/json": components["schemas"]["PlanHaltResponse"];
+                    readonly "application/json": components["schemas"]["HaltPlan"];
                 };
             };
             readonly default: components["responses"]["Problem"];
@@ -3720,7 +3854,7 @@ export interface operations {
                     readonly [name: string]: unknown;
                 };
                 content: {
-                    readonly "application/json": components["schemas"]["GetPolicyResponse"];
+                    readonly "application/json": components["schemas"]["Policy"];
                 };
             };
             readonly default: components["responses"]["Problem"];
@@ -3844,7 +3978,7 @@ export interface operations {
                     readonly [name: string]: unknown;
                 };
                 content: {
-                    readonly "application/json": components["schemas"]["VerifyLedgersResponse"];
+                    readonly "application/json": components["schemas"]["Verification"];
                 };
             };
             readonly default: components["responses"]["Problem"];

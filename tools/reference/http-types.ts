@@ -6,7 +6,7 @@ import { ROUTES } from '../../src/surfaces/http/routes/index.ts';
 export const HTTP_TYPES_FILE = 'schema/http-api.d.ts';
 
 export async function generateHttpTypes(): Promise<string> {
-  const types = await generateClientTypes(openApiOf(ROUTES, '1'), { immutable: true, defaultNonNullable: false });
+  const types = await generateClientTypes(openApiOf(ROUTES, '1'), { immutable: true });
   return `// Generated from the routes in src/surfaces/http. Edit those and run: npm run generate\n${types}`;
 }
 

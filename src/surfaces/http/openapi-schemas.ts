@@ -9,7 +9,12 @@ export class NamedSchemas {
 
   /** A copy in which every schema with a title is a reference. `name` applies if the outermost has no title. */
   refer(given: object, name?: string): object {
-    const { patternProperties, ...schema } = given as Schema;
+    const { patternProperties, default: fallback, ...schema } = given as Schema;
+    // Generators make a property with a `default` required, also in a request.
+    if (fallback !== undefined)
+      schema['description'] = [schema['description'], `Default: ${JSON.stringify(fallback)}`]
+        .filter((part) => typeof part === 'string')
+        .join('. ');
     const patterns = Object.entries(patternProperties ?? {});
     // TypeBox writes a record as a pattern that every key matches, which most generators ignore.
     if (patterns.length === 1 && patterns[0]![0] === '^.*$') schema['additionalProperties'] = patterns[0]![1];

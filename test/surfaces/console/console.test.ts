@@ -84,7 +84,7 @@ describe.skipIf(noChromium)('the console in a browser (chromium)', { timeout: 12
       send(`${origin}/`, { headers: { host: 'evil.example' } }, ({ statusCode }) => resolve(statusCode)).end();
     });
     expect(status).toBe(421);
-    expect((await fetch(`${origin}/core/kernel/duration.ts`)).status).toBe(200);
+    expect((await fetch(`${origin}/page/app.js`)).status).toBe(200);
     expect((await fetch(`${origin}/core/kernel/index.ts`)).status).toBe(401);
   });
 });

@@ -96,20 +96,32 @@ export async function openConsole(url: string, contextOptions = {}) {
     await page.screenshot({ path: join(SHOTS, `${name}.png`) });
   }
 
+  /** Nothing is cut off: neither the page nor a table, a dialog or a side panel scrolls sideways. */
+  async function fits() {
+    const tooWide = () =>
+      page.evaluate(() =>
+        [...document.querySelectorAll('html, .table, dialog[open], .side')]
+          .filter((one) => one.scrollWidth > one.clientWidth + 1)
+          .map((one) => `${one.ariaLabel ?? one.tagName}: ${one.scrollWidth} of ${one.clientWidth} pixels`),
+      );
+    await expect.poll(tooWide, { timeout: 15_000 }).toEqual([]);
+  }
+
   /** Checks what is on screen now, such as a dialog or an empty state: both themes, and a phone's width. */
   async function checkScreen(name: string) {
+    await fits();
     await axe();
     await shot(name);
     await setTheme('dark');
     await axe('color-contrast');
     await shot(`${name}-dark`);
     await page.setViewportSize(PHONE);
+    await fits();
+    if (SHOTS !== undefined) await axe();
     await shot(`${name}-phone`);
-    expect(await page.evaluate(() => document.documentElement.scrollWidth), 'the width on a phone').toBeLessThanOrEqual(
-      PHONE.width,
-    );
-    await page.setViewportSize(DESKTOP);
     await setTheme('light');
+    await shot(`${name}-phone-light`);
+    await page.setViewportSize(DESKTOP);
   }
 
   async function settled() {

@@ -8,7 +8,8 @@ import { Load } from './components/states.tsx';
 import type { View } from './figures.ts';
 import { Brand, Frame, sectionsOf } from './frame.tsx';
 import { useData } from './resources.ts';
-import { type Session, session } from './session.ts';
+import { endpoint } from './routes.ts';
+import { session } from './session.ts';
 import { useStore } from './store.ts';
 import { beginSignIn, endSignIn, followAddress, setToken, token } from './token.ts';
 import * as registered from './views/index.ts';
@@ -22,7 +23,7 @@ function App(): View {
 }
 
 function SignedIn(): View {
-  const server = useData<Session>('/server', SESSION_MS);
+  const server = useData(endpoint('/server'), SESSION_MS);
   if (server.data === undefined)
     return (
       <main class="gate">

@@ -52,7 +52,11 @@ export function Frame({ areas }: Props): View {
   }, [path]);
   useShortcut('j', 'Next row', () => moveRow(1));
   useShortcut('k', 'Previous row', () => moveRow(-1));
-  useShortcut('/', 'Search', () => main.current!.querySelector<HTMLElement>('input[type=search]')?.focus());
+  useShortcut('/', 'Search', () =>
+    (
+      main.current!.querySelector<HTMLElement>('input[type=search]') ?? document.querySelector<HTMLElement>('.top input')
+    )?.focus(),
+  );
   useShortcut('Escape', 'Close a dialog, or go up one level', () =>
     main.current!.querySelector<HTMLElement>('.trail a:last-child')?.click(),
   );
@@ -167,6 +171,7 @@ function TopBar({ areas, isLost }: Props & { readonly isLost: boolean }): View {
       <span class="where" title={directory}>
         {directory.split('/').at(-1)}
       </span>
+      {areas.some(({ views }) => views?.['/search'] !== undefined) && <MessageSearch />}
       <span class={`connection tone-${isLost ? 'bad' : 'ok'}`} data-state={isLost ? 'disconnected' : 'connected'}>
         {isLost ? 'disconnected' : 'live'}
       </span>
@@ -219,6 +224,29 @@ function TopBar({ areas, isLost }: Props & { readonly isLost: boolean }): View {
         </Dialog>
       )}
     </header>
+  );
+}
+
+/** A phone has room only for the link. */
+function MessageSearch(): View {
+  const input = useRef<HTMLInputElement>(null);
+  const submit = (event: Event): void => {
+    event.preventDefault();
+    navigate(link('/search', { q: input.current!.value.trim() }));
+    input.current!.value = '';
+  };
+  return (
+    <form class="top-search" onSubmit={submit}>
+      <a class="tool" href={link('/search')} aria-label="Look up a message">
+        <Icon name="search" />
+      </a>
+      <input
+        ref={input}
+        aria-label="Find anywhere"
+        placeholder="Find a message by id, user, key or error"
+        enterkeyhint="search"
+      />
+    </form>
   );
 }
 

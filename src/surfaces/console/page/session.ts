@@ -1,15 +1,9 @@
 /** The server, and the person who is signed in. */
 import { Store, useStore } from './store.ts';
+import type { Schema } from './routes.ts';
 
-export type Role = 'viewer' | 'operator' | 'approver';
-
-export interface Session {
-  readonly version: string;
-  readonly home: string;
-  readonly repository: string | null;
-  readonly cluster: readonly string[];
-  readonly person: { readonly name: string; readonly roles: readonly Role[]; readonly how: string };
-}
+export type Role = Session['person']['roles'][number];
+export type Session = Schema<'Server'>;
 
 export const session = new Store<Session | null>(null);
 

@@ -9,18 +9,21 @@ import { Source, Texts } from './inbox-sources.ts';
 /** Most severe first. */
 export const LEVELS = ['KILLED', 'HALTED', 'REDUCING', 'FROZEN'] as const;
 
-export const Halt = Type.Object({
-  id: Type.String(),
-  cluster: Type.Boolean({ description: 'The cluster and the state directory each number their own halts' }),
-  scope: Type.String(),
-  level: Type.Enum([...LEVELS]),
-  by: Type.String(),
-  reason: Type.String(),
-  at: Type.Union([Type.String(), Type.Null()]),
-  confirmed: Texts,
-  resumable: Type.Boolean({ description: 'False if it is permanent, or must be lifted on another machine' }),
-  next: Type.String({ description: 'The command that lifts it; may be empty' }),
-});
+export const Halt = Type.Object(
+  {
+    id: Type.String(),
+    cluster: Type.Boolean({ description: 'The cluster and the state directory each number their own halts' }),
+    scope: Type.String(),
+    level: Type.Enum([...LEVELS]),
+    by: Type.String(),
+    reason: Type.String(),
+    at: Type.Union([Type.String(), Type.Null()]),
+    confirmed: Texts,
+    resumable: Type.Boolean({ description: 'False if it is permanent, or must be lifted on another machine' }),
+    next: Type.String({ description: 'The command that lifts it; may be empty' }),
+  },
+  { title: 'Halt' },
+);
 export type Halt = Static<typeof Halt>;
 
 export const HALTS = new Source<Halt>('the halts', 1000, async ({ deployments }, reading) => {

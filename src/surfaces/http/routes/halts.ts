@@ -29,16 +29,19 @@ const Scope = Type.Optional(
 );
 const Reason = Type.Optional(Type.String({ maxLength: 500 }));
 
-const HaltPlan = Type.Object({
-  cluster: Type.Boolean({ description: 'Whether the order goes to every node of the cluster' }),
-  participants: Type.Array(Type.Object({ name: Type.String(), live: Type.Boolean() }), {
-    description: 'The hosts and supervisors that work in the scope, or in a cluster all nodes',
-  }),
-  scopes: Type.Array(Type.String(), { description: 'The fleets, agents, runs and mesh that could be halted' }),
-  resumeNeeds: Type.Integer({ description: 'How many operators must confirm a resume' }),
-  roles: Texts,
-  serverCanResume: Type.Boolean({ description: "Whether the server's key counts as one of them" }),
-});
+const HaltPlan = Type.Object(
+  {
+    cluster: Type.Boolean({ description: 'Whether the order goes to every node of the cluster' }),
+    participants: Type.Array(Type.Object({ name: Type.String(), live: Type.Boolean() }), {
+      description: 'The hosts and supervisors that work in the scope, or in a cluster all nodes',
+    }),
+    scopes: Type.Array(Type.String(), { description: 'The fleets, agents, runs and mesh that could be halted' }),
+    resumeNeeds: Type.Integer({ description: 'How many operators must confirm a resume' }),
+    roles: Texts,
+    serverCanResume: Type.Boolean({ description: "Whether the server's key counts as one of them" }),
+  },
+  { title: 'HaltPlan' },
+);
 
 export const HALT_ROUTES: readonly Route[] = [
   route({
@@ -77,18 +80,21 @@ export const HALT_ROUTES: readonly Route[] = [
       { additionalProperties: false },
     ),
     statuses: [201],
-    response: Type.Object({
-      id: Text,
-      cluster: Type.Boolean(),
-      scope: Text,
-      level: Halt.properties.level,
-      by: Text,
-      everybody: Type.Boolean({ description: 'Whether all have acknowledged and nothing is left running' }),
-      answers: Type.Array(
-        Type.Object({ name: Text, state: Type.Enum(['acknowledged', 'silent']), stopped: Texts, left: Texts, detail: Text }),
-      ),
-      warnings: Type.Array(Text, { description: 'What the halt did not reach' }),
-    }),
+    response: Type.Object(
+      {
+        id: Text,
+        cluster: Type.Boolean(),
+        scope: Text,
+        level: Halt.properties.level,
+        by: Text,
+        everybody: Type.Boolean({ description: 'Whether all have acknowledged and nothing is left running' }),
+        answers: Type.Array(
+          Type.Object({ name: Text, state: Type.Enum(['acknowledged', 'silent']), stopped: Texts, left: Texts, detail: Text }),
+        ),
+        warnings: Type.Array(Text, { description: 'What the halt did not reach' }),
+      },
+      { title: 'HaltReport' },
+    ),
     async handle({ context, person, body }) {
       const reason = (body.reason ?? '').replaceAll('\0', ' ').trim();
       const request = { scope: checkedScope(body.scope), level: body.level ?? 'HALTED', reason, key: null };

@@ -7,21 +7,24 @@ import { type Route, route } from '../route.ts';
 import { Text } from './ledger-sources.ts';
 
 const texts = (description: string) => Type.Array(Type.String(), { description });
-const Verification = Type.Object({
-  result: Type.Enum(['verified', 'failed', 'incomplete']),
-  startedAt: Type.Number(),
-  ledgers: Type.Array(
-    Type.Object({
-      name: Type.String(),
-      sound: Type.Boolean(),
-      entries: Type.Integer(),
-      witnessed: Type.Integer(),
-      finding: Text,
-    }),
-  ),
-  findings: texts('Changes that concern no listed ledger, such as a missing one'),
-  unchecked: texts('What could not be checked'),
-});
+const Verification = Type.Object(
+  {
+    result: Type.Enum(['verified', 'failed', 'incomplete']),
+    startedAt: Type.Number(),
+    ledgers: Type.Array(
+      Type.Object({
+        name: Type.String(),
+        sound: Type.Boolean(),
+        entries: Type.Integer(),
+        witnessed: Type.Integer(),
+        finding: Text,
+      }),
+    ),
+    findings: texts('Changes that concern no listed ledger, such as a missing one'),
+    unchecked: texts('What could not be checked'),
+  },
+  { title: 'Verification' },
+);
 
 export const VERIFICATION_ROUTES: readonly Route[] = [
   route({

@@ -12,13 +12,16 @@ import { ScannedPage, scanPage, Text } from './ledger-sources.ts';
 
 const SUMMARY_CHARS = 300;
 const ledger = Type.String({ description: 'A name such as run/12 or host/flow/shop' });
-const Entry = Type.Object({
-  index: Type.Integer(),
-  kind: Type.String(),
-  at: Type.Number(),
-  cause: Text,
-  summary: Type.String({ description: `Ends with … after ${SUMMARY_CHARS} characters` }),
-});
+const Entry = Type.Object(
+  {
+    index: Type.Integer(),
+    kind: Type.String(),
+    at: Type.Number(),
+    cause: Text,
+    summary: Type.String({ description: `Ends with … after ${SUMMARY_CHARS} characters` }),
+  },
+  { title: 'LedgerEntry' },
+);
 
 export const LEDGER_ROUTES: readonly Route[] = [
   route({
@@ -29,7 +32,10 @@ export const LEDGER_ROUTES: readonly Route[] = [
     role: 'viewer',
     query: Type.Object(PAGE),
     response: Page(
-      Type.Object({ name: ledger, cluster: Type.Boolean(), entries: Type.Union([Type.Integer(), Type.Null()]), problem: Text }),
+      Type.Object(
+        { name: ledger, cluster: Type.Boolean(), entries: Type.Union([Type.Integer(), Type.Null()]), problem: Text },
+        { title: 'Ledger' },
+      ),
     ),
     async handle({ context, query }) {
       const { items, next } = paginate(await listLedgers(context.deployments), query, ({ name }) => orderOf(name));
@@ -72,7 +78,9 @@ export const LEDGER_ROUTES: readonly Route[] = [
     response: Type.Object({
       ...Entry.properties,
       body: Type.Unknown({ description: 'Null if it is erased or encrypted' }),
-      proof: Type.Unknown({ description: 'The document of skein verify --proof; null for a store from before proofs' }),
+      proof: Type.Union([Type.Object({ size: Type.Integer(), checkpoint: Text }, { additionalProperties: true }), Type.Null()], {
+        description: 'The document of skein verify --proof; null for a store from before proofs',
+      }),
     }),
     async handle({ context, params }) {
       const [source, index] = [await ledgerNamed(context, params.ledger), Number(params.index)];

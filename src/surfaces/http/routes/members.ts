@@ -16,6 +16,12 @@ const REQUEST = {
   timeoutMs: Type.Optional(Type.Integer({ minimum: 1, maximum: 300_000 })),
 };
 const Share = Type.Number({ exclusiveMinimum: 0, maximum: 1 });
+const [Count, Measure, Ms] = [Type.Integer(), Type.Union([Type.Number(), Type.Null()]), Type.Optional(Type.Number())];
+const REPLY = { member: Type.String(), node: Node, latencyMs: Type.Number() };
+const Answer = Type.Object(
+  { ...REPLY, ok: Type.Literal(true), value: Type.Unknown(), hedged: Type.Boolean() },
+  { title: 'GatherAnswer' },
+);
 
 export const MEMBER_ROUTES: readonly Route[] = [
   route({
@@ -28,15 +34,23 @@ export const MEMBER_ROUTES: readonly Route[] = [
     query: Type.Object(PAGE),
     live: 2000,
     response: Page(
-      Type.Object({
-        name: Type.String(),
-        kind: Type.Enum(['agent', 'joined']),
-        node: Node,
-        state: Type.Enum(['up', 'quarantined']),
-        labels: Labels,
-        actions: Names,
-        offers: Names,
-      }),
+      Type.Object(
+        {
+          name: Type.String(),
+          kind: Type.Enum(['agent', 'joined']),
+          node: Node,
+          state: Type.Enum(['up', 'quarantined']),
+          labels: Labels,
+          actions: Names,
+          offers: Names,
+          idempotent: Type.Boolean(),
+          impedanceMs: Measure,
+          class: Type.Union([Type.String(), Type.Null()]),
+          clockOffsetMs: Measure,
+          clockBoundMs: Measure,
+        },
+        { title: 'Member' },
+      ),
     ),
     handle: async ({ context, params, query }) =>
       paginate(await meshOf(await context.fleet(params.fleet)).members(), query, ({ name }) => [name]),
@@ -63,8 +77,33 @@ export const MEMBER_ROUTES: readonly Route[] = [
       id: Type.String(),
       decision: Type.Enum(['commit', 'abort']),
       reason: Type.String(),
-      counts: Type.Object({ invited: Type.Integer(), committed: Type.Integer(), insideWindow: Type.Integer() }),
-      members: Type.Array(Type.Object({ name: Type.String(), node: Node, outcome: Type.String() })),
+      type: Type.String(),
+      at: Measure,
+      windowMs: Type.Number(),
+      unreachable: Names,
+      counts: Type.Object({
+        invited: Count,
+        prepared: Count,
+        committed: Count,
+        insideWindow: Count,
+        uncertain: Count,
+        aborted: Count,
+        missed: Count,
+        failed: Count,
+        unknown: Count,
+        quarantined: Count,
+      }),
+      members: Type.Array(
+        Type.Object({
+          name: Type.String(),
+          node: Node,
+          outcome: Type.String(),
+          reason: Type.Optional(Type.String()),
+          lateMs: Ms,
+          prepareMs: Ms,
+          clockBoundMs: Ms,
+        }),
+      ),
     }),
     async handle({ context, params, headers, body: { contract, data, ...options }, signal }) {
       const fleet = await context.fleet(params.fleet);
@@ -92,8 +131,13 @@ export const MEMBER_ROUTES: readonly Route[] = [
     response: Type.Object({
       reached: Type.Boolean(),
       reason: Type.String(),
-      answers: Type.Array(Type.Object({ member: Type.String(), value: Type.Unknown() })),
-      failures: Type.Array(Type.Object({ member: Type.String(), error: Type.String() })),
+      invited: Count,
+      needed: Count,
+      hedges: Count,
+      durationMs: Type.Number(),
+      answers: Type.Array(Answer),
+      agreed: Type.Array(Answer),
+      failures: Type.Array(Type.Object({ ...REPLY, ok: Type.Literal(false), error: Type.String() })),
       unanswered: Names,
     }),
     async handle({ context, params, body: { contract, data, ...options }, signal }) {

@@ -7,25 +7,28 @@ import { type Route, route } from '../route.ts';
 
 const Text = Type.Union([Type.String(), Type.Null()]);
 const Texts = Type.Array(Type.String());
-const Hit = Type.Object({
-  id: Type.String(),
-  text: Type.String(),
-  scope: Type.String(),
-  type: Type.String(),
-  author: Type.String(),
-  from: Type.Optional(Type.String({ description: 'Whose statement the author adopted' })),
-  status: Type.String({ description: 'How it is known, such as observed' }),
-  confidence: Type.Integer({ description: '0 to 1000, weighted by trust' }),
-  at: Type.Number(),
-  contested: Type.Boolean(),
-  why: Type.String({ description: 'Why it matched' }),
-  tags: Texts,
-  changedAt: Type.Number(),
-  versions: Type.Array(Type.String(), { description: 'The concurrent versions, while it is contested' }),
-  sources: Type.Array(Type.String(), { description: 'The ids of the memories that it follows from' }),
-  origin: Text,
-  importedAuthor: Text,
-});
+const Hit = Type.Object(
+  {
+    id: Type.String(),
+    text: Type.String(),
+    scope: Type.String(),
+    type: Type.String(),
+    author: Type.String(),
+    from: Type.Optional(Type.String({ description: 'Whose statement the author adopted' })),
+    status: Type.String({ description: 'How it is known, such as observed' }),
+    confidence: Type.Integer({ description: '0 to 1000, weighted by trust' }),
+    at: Type.Number(),
+    contested: Type.Boolean(),
+    why: Type.String({ description: 'Why it matched' }),
+    tags: Texts,
+    changedAt: Type.Number(),
+    versions: Type.Array(Type.String(), { description: 'The concurrent versions, while it is contested' }),
+    sources: Type.Array(Type.String(), { description: 'The ids of the memories that it follows from' }),
+    origin: Text,
+    importedAuthor: Text,
+  },
+  { title: 'MemoryHit' },
+);
 
 export const MEMORY_ROUTES: readonly Route[] = [
   route({
@@ -35,7 +38,9 @@ export const MEMORY_ROUTES: readonly Route[] = [
     summary: 'List the memories of the state directory',
     role: 'viewer',
     query: Type.Object(PAGE),
-    response: Page(Type.Object({ name: Text, ledger: Text, open: Type.Boolean(), encrypted: Type.Boolean() })),
+    response: Page(
+      Type.Object({ name: Text, ledger: Text, open: Type.Boolean(), encrypted: Type.Boolean() }, { title: 'Memory' }),
+    ),
     handle({ context, query }) {
       const all = memoryTargets(context.home).map(({ options, stored }) => ({
         name: options.host ?? null,

@@ -1,9 +1,64 @@
 /** The numbered mesh of `skein mesh up`. */
+import type { Static, TProperties, TSchema } from 'typebox';
 import { callMesh, meshIsLive } from '../../../features/mesh/index.ts';
 import { meshPlace } from '../../../platform/index.ts';
 import { Type } from '../../../core/protocol/index.ts';
 import type { ApiContext } from '../context.ts';
 import { type Route, route } from '../route.ts';
+
+const [Text, Count, Flag] = [Type.String(), Type.Number(), Type.Optional(Type.Boolean())];
+const [Texts, Counts] = [Type.Array(Text), Type.Array(Count)];
+const orNull = <T extends TSchema>(schema: T) => Type.Union([schema, Type.Null()]);
+const open = <T extends TProperties>(fields: T) => Type.Object(fields, { additionalProperties: true });
+
+const Operation = open({
+  verb: Text,
+  text: Text,
+  target: Count,
+  windowMs: Count,
+  timed: Flag,
+  invited: Count,
+  inWindow: Count,
+  arrival: Type.Array(Count, { description: 'Commits in each half millisecond, from 10 ms before the target time' }),
+  offUs: orNull(open({ p50: Count, p99: Count })),
+  classes: Type.Array(
+    open({
+      agentClass: Count,
+      told: Count,
+      tookMs: orNull(open({ p50: Count, p95: Count })),
+      dots: Type.Array(open({ toldMs: Count, readyMs: orNull(Count) }), {
+        description: 'A sample of agents, in milliseconds before the target time',
+      }),
+    }),
+  ),
+});
+
+const NumberedMesh = Type.Object(
+  {
+    at: Count,
+    synthetic: Flag,
+    status: open({
+      agents: Count,
+      active: Count,
+      degraded: Count,
+      offline: Count,
+      quarantined: Count,
+      mode: Text,
+      frozen: Texts,
+      restrictions: Texts,
+      openClusters: Count,
+      conflictsHour: Count,
+      meanImpedanceMs: Count,
+      underWay: Type.Array(open({ operation: Text, target: Count, ready: Count })),
+    }),
+    incidents: Type.Array(open({ at: Count, where: Text, agents: Count, done: Text })),
+    asked: Type.Array(open({ job: Count, text: Text, asked: Texts })),
+    moment: open({ cells: Text, clustersPerSector: Count, agentsPerCluster: Count, counts: Counts }),
+    last: orNull(Operation),
+  },
+  { title: 'NumberedMesh', additionalProperties: true },
+);
+type NumberedMesh = Static<typeof NumberedMesh>;
 
 export const MESH_ROUTES: readonly Route[] = [
   route({
@@ -13,13 +68,13 @@ export const MESH_ROUTES: readonly Route[] = [
     summary: 'Read the state of the numbered mesh',
     role: 'viewer',
     live: 500,
-    response: Type.Object({ mesh: Type.Unknown({ description: 'Null while no numbered mesh runs' }) }),
+    response: Type.Object({ mesh: Type.Union([NumberedMesh, Type.Null()], { description: 'Null while no numbered mesh runs' }) }),
     handle: async ({ context }) => ({ mesh: await liveMesh(context) }),
   }),
 ];
 
-export async function liveMesh({ surface }: ApiContext): Promise<unknown> {
+export async function liveMesh({ surface }: ApiContext): Promise<NumberedMesh | null> {
   const place = meshPlace(surface.cwd);
   const live = meshIsLive(place) ? await callMesh(place, { verb: 'live' }) : null;
-  return live?.ok === true ? live.value.data : null;
+  return live?.ok === true ? (live.value.data as NumberedMesh) : null;
 }

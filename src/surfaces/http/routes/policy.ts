@@ -31,13 +31,18 @@ export const POLICY_ROUTES: readonly Route[] = [
     path: '/policy',
     summary: 'Read the active policy and its history',
     role: 'viewer',
-    response: Type.Object({
-      active: Text,
-      rules: Type.Array(Type.Object({ id: Type.String(), text: Type.String() })),
-      packs: Type.Array(Type.Unknown(), { description: 'The guardrail packs' }),
-      reviewers: Texts,
-      history: Type.Array(Type.Object({ at: Type.Number(), kind: Type.String(), policy: Type.String(), by: Texts })),
-    }),
+    response: Type.Object(
+      {
+        active: Text,
+        rules: Type.Array(Type.Object({ id: Type.String(), text: Type.String() })),
+        packs: Type.Array(Type.Unknown(), { description: 'The guardrail packs' }),
+        reviewers: Texts,
+        history: Type.Array(
+          Type.Object({ at: Type.Number(), kind: Type.String(), policy: Type.String(), by: Texts }, { title: 'PolicyChange' }),
+        ),
+      },
+      { title: 'Policy' },
+    ),
     handle: async ({ context }) =>
       (await context.deployments.of()).withPolicy(async ({ files }) => {
         const { active, changes } = unwrap(policyState(files));
@@ -63,16 +68,19 @@ export const POLICY_ROUTES: readonly Route[] = [
       verdict: Type.Optional(Verdict),
     }),
     response: ScannedPage(
-      Type.Object({
-        ledger: Type.String(),
-        index: Type.Integer(),
-        at: Type.Number(),
-        verdict: Verdict,
-        action: Type.String(),
-        agent: Text,
-        reason: Type.String(),
-        rules: Type.Array(Type.String(), { description: 'Empty if no rule matched, or if the rules were not recorded' }),
-      }),
+      Type.Object(
+        {
+          ledger: Type.String(),
+          index: Type.Integer(),
+          at: Type.Number(),
+          verdict: Verdict,
+          action: Type.String(),
+          agent: Text,
+          reason: Type.String(),
+          rules: Type.Array(Type.String(), { description: 'Empty if no rule matched, or if the rules were not recorded' }),
+        },
+        { title: 'PolicyDecision' },
+      ),
     ),
     async handle({ context, query }) {
       const all = await listLedgers(context.deployments);

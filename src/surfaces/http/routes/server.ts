@@ -10,13 +10,16 @@ export const SERVER_ROUTES: readonly Route[] = [
     path: '/server',
     summary: 'Describe the server and the caller',
     role: 'viewer',
-    response: Type.Object({
-      version: Type.String(),
-      home: Type.String(),
-      repository: Type.Union([Type.String(), Type.Null()]),
-      cluster: Type.Array(Type.String(), { description: 'The fleets that run as a cluster' }),
-      person: Type.Object({ name: Type.String(), roles: Type.Array(Type.Enum([...ROLES])), how: Type.String() }),
-    }),
+    response: Type.Object(
+      {
+        version: Type.String(),
+        home: Type.String(),
+        repository: Type.Union([Type.String(), Type.Null()]),
+        cluster: Type.Array(Type.String(), { description: 'The fleets that run as a cluster' }),
+        person: Type.Object({ name: Type.String(), roles: Type.Array(Type.Enum([...ROLES])), how: Type.String() }),
+      },
+      { title: 'Server' },
+    ),
     handle: async ({ context, person: { name, roles, how } }) => ({
       version: context.surface.versions.skein,
       home: context.home,

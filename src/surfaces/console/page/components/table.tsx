@@ -1,5 +1,5 @@
 /** Tables and paging. `j`, `k` and the arrow keys move between rows, and Enter opens one. */
-import { useState } from 'preact/hooks';
+import { useLayoutEffect, useRef, useState } from 'preact/hooks';
 import { type Content, type View, whole } from '../figures.ts';
 import type { Paged } from '../resources.ts';
 import { navigate } from '../router.ts';
@@ -11,7 +11,7 @@ const ROWS_PER_PAGE = 100;
 export interface Column<T> {
   readonly title: string;
   readonly cell: (row: T) => Content;
-  /** `number` aligns right, `wide` takes the spare width, and `optional` is hidden on a phone. */
+  /** `number` aligns right, `wide` takes the spare width, and `optional` is dimmed where rows are stacked. */
   readonly kind?: 'number' | 'wide' | 'optional';
 }
 
@@ -81,7 +81,7 @@ function grid<T>({ label, columns, rowKey, href, isCurrent }: TableProps<T>, row
     if (href !== undefined && !isControl && getSelection()?.isCollapsed !== false) navigate(href(row));
   };
   return (
-    <div class="table" role="group" aria-label={label} tabindex={0}>
+    <Fitted label={label}>
       <table>
         <thead>
           <tr>
@@ -101,13 +101,39 @@ function grid<T>({ label, columns, rowKey, href, isCurrent }: TableProps<T>, row
               aria-current={isCurrent?.(row)}
               onClick={(event: MouseEvent) => open(event, row)}
             >
-              {columns.map(({ cell, kind }, at) => (
-                <td class={kind}>{at === 0 && href ? <a href={href(row)}>{cell(row)}</a> : cell(row)}</td>
+              {columns.map(({ title, cell, kind }, at) => (
+                <td class={kind} data-title={title}>
+                  {at === 0 && href ? <a href={href(row)}>{cell(row)}</a> : cell(row)}
+                </td>
               ))}
             </tr>
           ))}
         </tbody>
       </table>
+    </Fitted>
+  );
+}
+
+/** No column is ever cut off: a table that is too wide wraps its cells, and if that is not enough, each row becomes a card. */
+function Fitted({ label, children }: { readonly label: string; readonly children: View }): View {
+  const box = useRef<HTMLDivElement>(null);
+  const fit = (): void => {
+    const element = box.current;
+    if (element === null) return;
+    for (const layout of ['columns', 'wrapped', 'stacked']) {
+      element.dataset['layout'] = layout;
+      if (element.scrollWidth <= element.clientWidth) return;
+    }
+  };
+  useLayoutEffect(fit);
+  useLayoutEffect(() => {
+    const observer = new ResizeObserver(() => requestAnimationFrame(fit));
+    observer.observe(box.current!);
+    return () => observer.disconnect();
+  }, []);
+  return (
+    <div ref={box} class="table" role="group" aria-label={label} tabindex={0}>
+      {children}
     </div>
   );
 }

@@ -2,19 +2,20 @@
 import { Store, useStore } from '../store.ts';
 import {
   Action,
-  api,
   type Area,
   Badge,
   type Content,
   Dialog,
+  endpoint,
   Failure,
   HoldButton,
   Icon,
   link,
   Load,
   Notice,
-  path,
   plural,
+  post,
+  type Schema,
   useAction,
   useData,
   useRefusal,
@@ -22,42 +23,12 @@ import {
   useState,
   type View,
   visible,
-  withQuery,
 } from '../ui.ts';
 import './halt.css';
 
-export interface Halt {
-  readonly id: string;
-  readonly cluster: boolean;
-  readonly scope: string;
-  readonly level: string;
-  readonly by: string;
-  readonly reason: string;
-  readonly confirmed: readonly string[];
-  readonly resumable: boolean;
-  readonly next: string;
-}
-
-interface Plan {
-  readonly cluster: boolean;
-  readonly participants: readonly { readonly name: string; readonly live: boolean }[];
-  readonly scopes: readonly string[];
-  readonly resumeNeeds: number;
-  readonly roles: readonly string[];
-  readonly serverCanResume: boolean;
-}
-
-interface Report extends Pick<Halt, 'id' | 'scope' | 'level'> {
-  readonly everybody: boolean;
-  readonly warnings: readonly string[];
-  readonly answers: readonly {
-    readonly name: string;
-    readonly state: string;
-    readonly stopped: readonly string[];
-    readonly left: readonly string[];
-    readonly detail: string;
-  }[];
-}
+export type Halt = Schema<'Halt'>;
+type Plan = Schema<'HaltPlan'>;
+type Report = Schema<'HaltReport'>;
 
 const BANNER_MS = 2000;
 const BANNER_HALTS = 3;
@@ -98,18 +69,14 @@ function scopeName(scope: string): string {
 
 export function Resume({ halt }: { readonly halt: Halt }): View {
   if (!halt.resumable) return halt.next === '' ? <span class="dim">This halt is permanent.</span> : <code>{halt.next}</code>;
-  type Resumed = {
-    readonly over: boolean;
-    readonly confirmed: readonly string[];
-    readonly needs: number;
-    readonly still: readonly string[];
-  };
+  type Resumed = Schema<'ResumeHaltResponse'>;
   const done = ({ over, confirmed, needs, still }: Resumed): string =>
     over
       ? `${halt.id} is lifted.${still.length === 0 ? '' : ` Still in force: ${still.join(', ')}.`}`
       : `${halt.id} is still active: ${confirmed.length} of ${needs} operators have confirmed. The others run ${halt.next} with their keys.`;
   const body = `${haltTitle(halt)} ${orderedBy(halt)}. Once the halt is lifted, work continues${halt.cluster ? ' on every node' : ''}.`;
-  const run = (reason: string): Promise<Resumed> => api.post(path`/halts/${halt.id}/resume`, { reason, cluster: halt.cluster });
+  const run = (reason: string): Promise<Resumed> =>
+    post('/halts/{halt}/resume', { halt: halt.id }, { reason, cluster: halt.cluster });
   return (
     <Action
       label="Resume…"
@@ -122,8 +89,7 @@ export function Resume({ halt }: { readonly halt: Halt }): View {
 }
 
 function HaltBanner(): View | null {
-  type Halts = { readonly items: readonly Halt[]; readonly total: number; readonly unreadable: readonly string[] };
-  const { items = [], total = 0, unreadable = [] } = useData<Halts>(`/halts?limit=${BANNER_HALTS}`, BANNER_MS).data ?? {};
+  const { items = [], total = 0, unreadable = [] } = useData(endpoint('/halts', { limit: BANNER_HALTS }), BANNER_MS).data ?? {};
   if (total + unreadable.length === 0) return null;
   const row = (halt: Halt): View => (
     <div class="row" key={`${halt.cluster} ${halt.id}`}>
@@ -165,15 +131,15 @@ function HaltButton(): View {
 /** The button does not wait for the plan: a halt must work while the plan cannot be read. */
 function HaltDialog({ first, close }: { readonly first: string; readonly close: () => void }): View {
   const [scope, setScope] = useState(first);
-  const [level, setLevel] = useState('HALTED');
+  const [level, setLevel] = useState<'REDUCING' | 'HALTED'>('HALTED');
   const [reason, setReason] = useState('');
   const [report, setReport] = useState<Report | null>(null);
-  const offered = useData<Plan>('/halts/plan?scope=global').data?.scopes ?? [];
-  const plan = useData<Plan>(withQuery('/halts/plan', { scope }));
+  const offered = useData(endpoint('/halts/plan', { scope: 'global' })).data?.scopes ?? [];
+  const plan = useData(endpoint('/halts/plan', { scope }));
   const { isPending, problem, start } = useAction();
   const refusal = useRefusal('operator');
   const valueOf = (event: Event): string => (event.target as HTMLInputElement).value;
-  const order = (): void => void start(async () => setReport(await api.post<Report>('/halts', { scope, level, reason })));
+  const order = (): void => void start(async () => setReport(await post('/halts', {}, { scope, level, reason })));
   const form = (
     <>
       <fieldset>

@@ -1,11 +1,13 @@
 /** The ledgers and their verification, a search of one ledger, and one entry with its proof. */
 import {
-  api,
   type Area,
   Badge,
+  type Column,
   Empty,
+  endpoint,
   Facts,
   Failure,
+  get,
   Json,
   link,
   Load,
@@ -14,6 +16,7 @@ import {
   Panel,
   path,
   plural,
+  type Schema,
   Search,
   Select,
   Table,
@@ -26,46 +29,25 @@ import {
   type ViewProps,
   visible,
   whole,
-  withQuery,
 } from '../ui.ts';
-import { entryLink, type Ledger, nothingFound, type Scanned } from './records.tsx';
+import { entryLink, type Ledger, nothingFound } from './records.tsx';
 
 const KINDS =
   'decision activity.intent activity.outcome effect cost halt config input.refused erasure checkpoint membership host.started host.stopped clock.stepped split-view';
-const TRAIL = ['Ledger', link('/ledger')];
+const TRAIL = ['Ledger', link('/ledger')] as const;
 
-interface Verification {
-  readonly result: 'verified' | 'failed' | 'incomplete';
-  readonly startedAt: number;
-  readonly ledgers: readonly {
-    readonly name: string;
-    readonly sound: boolean;
-    readonly entries: number;
-    readonly finding: string | null;
-  }[];
-  readonly findings: readonly string[];
-  readonly unchecked: readonly string[];
-}
-
-interface Entry {
-  readonly index: number;
-  readonly kind: string;
-  readonly at: number;
-  readonly cause: string | null;
-  readonly summary: string;
-  readonly body?: unknown;
-  readonly proof?: { readonly size: number; readonly checkpoint: string | null } | null;
-}
+type Verification = Schema<'Verification'>;
+type Entry = Schema<'LedgerEntry'>;
 
 export const LEDGER: Area = { views: { '/ledger': Ledgers, '/ledger/:ledger': Entries, '/ledger/:ledger/:index': OneEntry } };
 
 function Ledgers(): View {
-  const paged = usePaged<Ledger>('/ledgers', { pace: 10_000 });
+  const paged = usePaged(endpoint('/ledgers'), { pace: 10_000 });
   const [verification, setVerification] = useState<Verification | null>(null);
   const { isPending, problem, start } = useAction();
   const verify = async (): Promise<void> => {
     setVerification(null);
-    setVerification(await api.get<Verification>('/verification'));
+    setVerification(await get(endpoint('/verification')));
   };
   const state = ({ name, problem: unreadable }: Ledger): View => {
     if (unreadable !== null)
@@ -83,7 +65,7 @@ function Ledgers(): View {
       </>
     );
   };
-  const columns = [
+  const columns: readonly Column<Ledger>[] = [
     { title: 'Ledger', cell: ({ name }: Ledger) => visible(name) },
     { title: 'Stored in', kind: 'optional', cell: ({ cluster }: Ledger) => (cluster ? 'PostgreSQL' : 'state directory') },
     { title: 'Entries', kind: 'number', cell: ({ entries }: Ledger) => (entries === null ? '–' : whole(entries)) },
@@ -114,11 +96,13 @@ function Ledgers(): View {
 }
 
 function result({ result: verdict, startedAt, ledgers, findings, unchecked }: Verification): View {
-  const [tone, title] = {
-    verified: ['ok', `Verified ${plural(ledgers.length, 'ledger')}: none was changed, truncated or removed.`],
-    failed: ['bad', 'Verification failed: a ledger was changed or is missing.'],
-    incomplete: ['review', 'Verification is incomplete.'],
-  }[verdict];
+  const [tone, title] = (
+    {
+      verified: ['ok', `Verified ${plural(ledgers.length, 'ledger')}: none was changed, truncated or removed.`],
+      failed: ['bad', 'Verification failed: a ledger was changed or is missing.'],
+      incomplete: ['review', 'Verification is incomplete.'],
+    } as const
+  )[verdict];
   const lines = [
     ...ledgers.flatMap(({ name, finding }) => (finding === null ? [] : `${name}: ${finding}`)),
     ...findings,
@@ -141,8 +125,8 @@ function result({ result: verdict, startedAt, ledgers, findings, unchecked }: Ve
 }
 
 function Entries({ params: { ledger }, query: { q, kind, correlation } }: ViewProps<'ledger'>): View {
-  const paged = usePaged<Entry, Scanned<Entry>>(withQuery(path`/ledgers/${ledger}/entries`, { q, kind, correlation }));
-  const columns = [
+  const paged = usePaged(endpoint('/ledgers/{ledger}/entries', { ledger, q, kind, correlation }));
+  const columns: readonly Column<Entry>[] = [
     { title: 'Entry', kind: 'number', cell: ({ index }: Entry) => String(index) },
     { title: 'Kind', kind: 'optional', cell: (entry: Entry) => entry.kind },
     { title: 'Summary', kind: 'wide', cell: ({ summary }: Entry) => visible(summary) },
@@ -172,9 +156,9 @@ function Entries({ params: { ledger }, query: { q, kind, correlation } }: ViewPr
 }
 
 function OneEntry({ params: { ledger, index } }: ViewProps<'ledger' | 'index'>): View {
-  const entry = useData<Entry>(path`/ledgers/${ledger}/entries/${index}`);
+  const entry = useData(endpoint('/ledgers/{ledger}/entries/{index}', { ledger, index }));
   const list = path`/ledger/${ledger}`;
-  const show = ({ kind, at, cause, summary, body, proof }: Entry): View => {
+  const show = ({ kind, at, cause, summary, body, proof }: Schema<'GetLedgerEntryResponse'>): View => {
     const related = cause !== null && (
       <a class="mono" href={link(list, { correlation: cause })}>
         {cause}

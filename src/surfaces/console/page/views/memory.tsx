@@ -3,7 +3,9 @@ import {
   type Area,
   Badge,
   Clipped,
+  type Column,
   Empty,
+  endpoint,
   Facts,
   link,
   linkHere,
@@ -12,6 +14,7 @@ import {
   type Page,
   PageHeader,
   path,
+  type Schema,
   Search,
   Select,
   Split,
@@ -21,33 +24,19 @@ import {
   type View,
   type ViewProps,
   visible,
-  withQuery,
 } from '../ui.ts';
 import './memory.css';
 
 const LIMIT = 100;
 
-interface Memory {
-  readonly name: string | null;
-  readonly ledger: string | null;
-  readonly encrypted: boolean;
-}
-
-type Hit = Readonly<Record<'id' | 'text' | 'scope' | 'type' | 'author' | 'status' | 'why', string>> &
-  Readonly<Record<'confidence' | 'at' | 'changedAt', number>> &
-  Readonly<Record<'tags' | 'versions' | 'sources', readonly string[]>> &
-  Readonly<Record<'origin' | 'importedAuthor', string | null>> & { readonly from?: string; readonly contested: boolean };
-
-interface Found {
-  readonly items: readonly Hit[];
-  readonly gaps: readonly string[];
-  readonly scopes: readonly string[];
-}
+type Memory = Schema<'Memory'>;
+type Hit = Schema<'MemoryHit'>;
+type Found = Schema<'SearchMemoryResponse'>;
 
 export const MEMORY: Area = { views: { '/memory': Memories } };
 
 function Memories({ query }: ViewProps): View {
-  const memories = useData<Page<Memory>>('/memories?limit=500');
+  const memories = useData(endpoint('/memories', { limit: 500 }));
   const empty = (
     <Empty title="No memories" command="skein memory learn 'TEXT'">
       Agents add them with ctx.learn. The memory of a cluster is in the state directory of each node.
@@ -66,11 +55,9 @@ function Memories({ query }: ViewProps): View {
 function Results({ memories, query }: { readonly memories: readonly Memory[]; readonly query: ViewProps['query'] }): View {
   const name = query['memory'] ?? memories[0]!.name;
   const memory = memories.find((one) => one.name === name);
-  const found = useData<Found>(
-    withQuery('/memories/search', { memory: name, q: query['q'], scope: query['scope'], limit: LIMIT }),
-  );
+  const found = useData(endpoint('/memories/search', { memory: name, q: query['q'], scope: query['scope'], limit: LIMIT }));
   const current = found.data?.items.find(({ id }) => id === query['id']);
-  const columns = [
+  const columns: readonly Column<Hit>[] = [
     { title: 'Memory', kind: 'wide', cell: ({ text }: Hit) => visible(text.length > 200 ? `${text.slice(0, 200)}…` : text) },
     { title: 'Author', kind: 'optional', cell: ({ author }: Hit) => visible(author) },
     { title: 'Scope', kind: 'optional', cell: ({ scope }: Hit) => scope },

@@ -1,15 +1,20 @@
 /** The named members of a running fleet's mesh. */
-import { Badge, type Column, link, Panel, path, Select, Table, usePaged, useQuery, type View } from '../ui.ts';
+import {
+  Badge,
+  type Column,
+  endpoint,
+  link,
+  Panel,
+  path,
+  type Schema,
+  Select,
+  Table,
+  usePaged,
+  useQuery,
+  type View,
+} from '../ui.ts';
 
-interface Member {
-  readonly name: string;
-  readonly kind: 'agent' | 'joined';
-  readonly node: string | null;
-  readonly state: 'up' | 'quarantined';
-  readonly labels: Readonly<Record<string, string>>;
-  readonly actions: readonly string[];
-  readonly offers: readonly string[];
-}
+type Member = Schema<'Member'>;
 
 const names = (list: readonly string[]): View => (
   <>{list.length === 0 ? '–' : list.map((name) => <div class="mono">{name}</div>)}</>
@@ -27,7 +32,7 @@ const COLUMNS: readonly Column<Member>[] = [
 
 export function Members({ fleets }: { readonly fleets: readonly string[] }): View {
   const fleet = useQuery()['fleet'] ?? fleets[0]!;
-  const members = usePaged<Member>(path`/fleets/${fleet}/members`, { pace: 'live' });
+  const members = usePaged(endpoint('/fleets/{fleet}/members', { fleet }), { pace: 'live' });
   const title = (
     <>
       Members of <a href={link(path`/fleets/${fleet}`)}>{fleet}</a>

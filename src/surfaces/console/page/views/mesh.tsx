@@ -11,6 +11,7 @@ import {
   Badge,
   clock,
   Empty,
+  endpoint,
   formatDuration,
   Load,
   PageHeader,
@@ -18,8 +19,8 @@ import {
   percent,
   setQuery,
   Split,
+  type Stat,
   Stats,
-  type Page,
   useData,
   useEffect,
   useLive,
@@ -38,16 +39,10 @@ const boot = JSON.parse(document.querySelector('#boot')!.textContent) as Boot;
 
 export const MESH: Area = { views: { '/mesh': MeshView } };
 
-interface FleetRow {
-  readonly name: string;
-  readonly kind: string;
-  readonly state: string;
-}
-
 function MeshView(): View {
-  const live = useLive<{ readonly mesh: Mesh | null }>('/mesh');
+  const live = useLive(endpoint('/mesh'));
   const mesh = live.data?.mesh ?? null;
-  const list = useData<Page<FleetRow>>('/fleets?limit=500', FLEETS_MS);
+  const list = useData(endpoint('/fleets', { limit: 500 }), FLEETS_MS);
   const fleets =
     list.data?.items.filter(({ kind, state }) => kind !== 'flow' && state !== 'stopped').map(({ name }) => name) ?? [];
   const none = (
@@ -117,7 +112,7 @@ function NumberedMesh({ mesh }: { readonly mesh: Mesh }): View {
       {incidents.length === 0 ? <p class="dim">No incidents.</p> : <ol class="feed">{incidents}</ol>}
     </>
   );
-  const stats = [
+  const stats: readonly (Stat | false)[] = [
     { label: 'Mean time to be ready', value: formatDuration(status.meanImpedanceMs) },
     { label: 'Offline', value: whole(status.offline), tone: status.offline > 0 ? 'bad' : undefined },
     { label: 'Conflicts, last hour', value: whole(status.conflictsHour), tone: status.conflictsHour > 0 ? 'review' : undefined },

@@ -4,12 +4,15 @@ import {
   Badge,
   Clipped,
   Code,
+  type Column,
   Empty,
+  endpoint,
   Json,
   Load,
   type Page,
   PageHeader,
   Panel,
+  type Schema,
   Select,
   Table,
   Tabs,
@@ -19,9 +22,8 @@ import {
   type View,
   type ViewProps,
   visible,
-  withQuery,
 } from '../ui.ts';
-import { entryLink, type Ledger, nothingFound, type Scanned } from './records.tsx';
+import { entryLink, type Ledger, nothingFound } from './records.tsx';
 
 const TONES = { allowed: 'ok', denied: 'bad', held: 'review' } as const;
 const REASONS = new Map([
@@ -31,34 +33,15 @@ const REASONS = new Map([
   ['no-permit', 'no rule permits it'],
 ]);
 
-type Decision = Readonly<Record<'ledger' | 'action' | 'reason', string>> & {
-  readonly index: number;
-  readonly at: number;
-  readonly verdict: keyof typeof TONES;
-  readonly agent: string | null;
-  readonly rules: readonly string[];
-};
-
-interface Change {
-  readonly at: number;
-  readonly kind: string;
-  readonly policy: string;
-  readonly by: readonly string[];
-}
-
-interface Policy {
-  readonly active: string | null;
-  readonly rules: readonly { readonly id: string; readonly text: string }[];
-  readonly packs: readonly unknown[];
-  readonly reviewers: readonly string[];
-  readonly history: readonly Change[];
-}
+type Decision = Schema<'PolicyDecision'>;
+type Change = Schema<'PolicyChange'>;
+type Policy = Schema<'Policy'>;
 
 export const POLICY: Area = { views: { '/policy': PolicyView } };
 
 function PolicyView({ query }: ViewProps): View {
-  const policy = useData<Policy>('/policy', 10_000);
-  const ledgers = useData<Page<Ledger>>('/ledgers?limit=500');
+  const policy = useData(endpoint('/policy'), 10_000);
+  const ledgers = useData(endpoint('/ledgers', { limit: 500 }));
   const active = policy.data?.active;
   const status = active != null && <Badge tone="ok">{active.slice(0, 12)} active</Badge>;
   const decisions = ({ items }: Page<Ledger>): View => {
@@ -90,8 +73,8 @@ function PolicyView({ query }: ViewProps): View {
 
 function Decisions({ names, query }: { readonly names: readonly string[]; readonly query: ViewProps['query'] }): View {
   const filter = { ledger: query['ledger'] ?? names[0], verdict: query['verdict'] };
-  const paged = usePaged<Decision, Scanned<Decision>>(withQuery('/policy/decisions', filter), { pace: 10_000 });
-  const columns = [
+  const paged = usePaged(endpoint('/policy/decisions', filter), { pace: 10_000 });
+  const columns: readonly Column<Decision>[] = [
     { title: 'Action', cell: ({ action }: Decision) => visible(action) },
     { title: 'Verdict', cell: ({ verdict }: Decision) => <Badge tone={TONES[verdict]}>{verdict}</Badge> },
     { title: 'Agent', kind: 'optional', cell: ({ agent }: Decision) => visible(agent ?? '–') },
@@ -128,7 +111,7 @@ function rules(policy: Policy): View {
         {own}
       </Empty>
     );
-  const columns = [
+  const columns: readonly Column<Change>[] = [
     { title: 'Policy', cell: (one: Change) => <span class="mono">{one.policy.slice(0, 12)}</span> },
     { title: 'Change', cell: ({ kind }: Change) => (kind === 'activate' ? 'activated' : 'restored') },
     { title: 'Signed by', kind: 'wide', cell: ({ by }: Change) => visible(by.join(', ')) },

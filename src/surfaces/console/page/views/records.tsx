@@ -1,14 +1,8 @@
 /** What the views of policy and ledgers share. */
-import { Empty, link, type Page, type Paged, path, plural, type View } from '../ui.ts';
+import { Empty, link, type Page, type Paged, path, plural, type Schema, type View } from '../ui.ts';
 
-export interface Ledger {
-  readonly name: string;
-  readonly cluster: boolean;
-  readonly entries: number | null;
-  readonly problem: string | null;
-}
-
-export type Scanned<T> = Page<T> & { readonly scanned: number };
+export type Ledger = Schema<'Ledger'>;
+type Scanned<T> = Page<T> & { readonly scanned: number };
 
 export function entryLink(ledger: string, index: number): string {
   return link(path`/ledger/${ledger}/${index}`);
