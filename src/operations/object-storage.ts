@@ -1,14 +1,15 @@
 /** Reads and writes `s3://BUCKET/KEY` in any S3-compatible storage. The AWS SDK finds the endpoint, region and credentials. */
-import { createReadStream, createWriteStream } from 'node:fs';
-import { mkdtemp, rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { createReadStream, createWriteStream, mkdirSync } from 'node:fs';
+import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
+import { tmpdir } from 'node:os';
 import type * as S3 from '@aws-sdk/client-s3';
 import type * as Storage from '@aws-sdk/lib-storage';
 import { messageOf } from '../core/kernel/index.ts';
 import { failure } from '../platform/problem.ts';
+import { temporaryName } from '../runtime/embedded/process-identity.ts';
 
 const PART_BYTES = 16 * 2 ** 20;
 
@@ -54,7 +55,8 @@ export function downloading<T>(url: string, read: (file: string) => Promise<T>):
 }
 
 async function withTemporaryFile<T>(use: (file: string) => Promise<T>): Promise<T> {
-  const directory = await mkdtemp(join(tmpdir(), 'skein-s3-'));
+  const directory = join(tmpdir(), temporaryName());
+  mkdirSync(directory, { mode: 0o700 });
   try {
     return await use(join(directory, 'object'));
   } finally {

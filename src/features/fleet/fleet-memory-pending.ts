@@ -16,6 +16,7 @@ import type { RequestStore, StoredRequest } from './uncommitted-learns.ts';
 export class PendingLearns implements RequestStore {
   readonly #directory: string;
   readonly #fleetDirectory: string;
+  readonly #writing = new Set<Promise<void>>();
 
   constructor(home: string, fleet: string) {
     this.#directory = pendingDirectory(home, memoryHost(fleet));
@@ -24,7 +25,9 @@ export class PendingLearns implements RequestStore {
 
   /** Durable when it resolves. */
   put(key: string, request: PendingLearn): Promise<void> {
-    return this.#write(key, request).catch((cause: unknown) => {
+    const writing = this.#write(key, request).finally(() => this.#writing.delete(writing));
+    this.#writing.add(writing);
+    return writing.catch((cause: unknown) => {
       throw new StorageError(`cannot store the text to learn in ${this.#directory}: ${messageOf(cause)}`, { cause });
     });
   }
@@ -61,12 +64,14 @@ export class PendingLearns implements RequestStore {
     return (await pendingFiles(this.#directory)).map((name) => ({ key: name.split('.')[0]!, version: name }));
   }
 
-  /** `user` is a hash. */
+  /** `user` is a hash. It also removes what an interrupted `put` has left, which may be cut off before it names its user. */
   async discardOf(user: string): Promise<void> {
-    const discard = async ({ version }: StoredRequest): Promise<void> => {
-      if ((await this.get(version).catch(() => null))?.user === user) await this.remove(version);
+    const discard = async ({ key, version }: StoredRequest): Promise<void> => {
+      if (version !== key || (await this.get(version).catch(() => null))?.user === user) await this.remove(version);
     };
-    await Promise.all((await this.list()).map(discard));
+    const listed = await this.list();
+    await Promise.allSettled(this.#writing);
+    await Promise.all(listed.map(discard));
   }
 
   discard({ version }: StoredRequest): Promise<void> {

@@ -1,10 +1,10 @@
 /** Requests of any size over a command socket. One that does not fit the socket is passed as a file beside the socket's store. */
-import { randomUUID } from 'node:crypto';
 import { mkdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { askHost } from '../../platform/host-commands.ts';
 import type { ControlAnswer, ControlRequest } from '../../runtime/embedded/index.ts';
 import { INLINE_BYTES_MAX, REQUEST_FOLDER } from './wire.ts';
+import { temporaryName } from '../../runtime/embedded/process-identity.ts';
 
 /** Text if nothing answered. */
 export async function askSocket(
@@ -15,7 +15,7 @@ export async function askSocket(
 ): Promise<ControlAnswer | string> {
   const text = JSON.stringify(request);
   if (Buffer.byteLength(text) <= INLINE_BYTES_MAX) return askHost(store, { verb, request }, timeoutMs);
-  const [folder, file] = [join(dirname(store), REQUEST_FOLDER), randomUUID()];
+  const [folder, file] = [join(dirname(store), REQUEST_FOLDER), temporaryName()];
   await mkdir(folder, { recursive: true, mode: 0o700 });
   try {
     await writeFile(join(folder, file), text, { mode: 0o600 });

@@ -16,6 +16,7 @@ import { APPROVAL_TABLE, type ApprovalDecision, type ApprovalRecord, TOOL_TYPE }
 import { BUDGET_TABLE, type BudgetStatus, budgetStatus } from './core/budgets.ts';
 import { FLOW_ROOM } from './core/plan.ts';
 import { loadPayload, readPayloadSync } from './payloads.ts';
+import { BLOB_CACHE } from '../../runtime/embedded/blobs.ts';
 
 export type { ApprovalRequest };
 
@@ -83,7 +84,7 @@ export function setUpApprovals(options: ApprovalOptions): ApprovalSetup {
     }
   };
   const load = (stored: Json): Json =>
-    readPayloadSync(join(dirname(store()), clusterBlobs === undefined ? 'blobs' : 'blob-cache'), stored);
+    readPayloadSync(join(dirname(store()), clusterBlobs === undefined ? 'blobs' : BLOB_CACHE), stored);
   const requestFor = async (record: ApprovalRecord): Promise<ApprovalRequest> => {
     const { data } = record.message;
     return requestOf(

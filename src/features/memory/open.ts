@@ -101,14 +101,17 @@ export async function openMemory(given: MemoryOptions): Promise<Memory> {
     await vectors.scrub();
     await new Promise<void>((resolve, reject) => file!.scrub((error) => (error === null ? resolve() : reject(error))));
   };
+  const scrubSoon = (): void => {
+    if (due) return;
+    due = true;
+    hurry = new AbortController();
+    scrubbing = scrubbing.catch(() => {}).then(scrub);
+    scrubbing.catch(() => {}); // `erase` reports the error
+  };
+  const hasErased = (): boolean => records.scan(memory.ERASED_TABLE, { limit: 1 }).length > 0;
   const committed = (writes: readonly RecordWrite[], loaded: boolean): void => {
     if (link !== null && writes.some(({ table }) => table === 'log')) link.changed();
-    if (!due && !loaded && writes.some(({ table, value }) => table === memory.ERASED_TABLE && value !== null)) {
-      due = true;
-      hurry = new AbortController();
-      scrubbing = scrubbing.catch(() => {}).then(scrub);
-      scrubbing.catch(() => {}); // `erase` reports the error
-    }
+    if (!loaded && writes.some(({ table, value }) => table === memory.ERASED_TABLE && value !== null)) scrubSoon();
   };
   const scrubNow = (): Promise<void> => {
     hurry.abort();
@@ -183,8 +186,7 @@ export async function openMemory(given: MemoryOptions): Promise<Memory> {
   opened.resolve(host);
   const settled = async (): Promise<void> => {
     await vectors.close();
-    const erased = records.scan(memory.ERASED_TABLE, { limit: 1 }).length > 0;
-    if (!erased && !store.exposed) return;
+    if (!hasErased() && !store.exposed) return;
     await renew(options, identity, keys, store.exposed).catch((error: unknown) => {
       if ((error as { code?: string }).code !== 'busy') throw error; // the process that holds the store purges it on close
     });
@@ -214,6 +216,7 @@ export async function openMemory(given: MemoryOptions): Promise<Memory> {
     await vectors.close();
     throw error;
   }
+  if (hasErased()) scrubSoon(); // the last process may have been killed between an erasure and its scrub
   acceptStreams(remembered, streams);
   // Any holder of the realm's key can claim to be an instance of this agent, and would receive its private scope.
   if (host.register !== null && options.brief !== true && group?.protocol !== 'pbft')

@@ -44,7 +44,7 @@ import {
   setOwnRefs,
   unbundle,
 } from '../../features/run/adapters/index.ts';
-import { Archive, ArchiveError, beginNewLife, flushed, type Found, type Lock, lockFile, partKind, partsIn } from './io/index.ts';
+import { Archive, ArchiveError, beginNewLife, flushed, type Found, partKind, partsIn } from './io/index.ts';
 import { BUNDLE, type BackupSays, KEYS } from './backup.ts';
 import { Halts, openHome } from '../../platform/halt/halts.ts';
 import { AUTHOR } from '../../features/memory/keys.ts';
@@ -54,6 +54,7 @@ import { type BackupSite, siteOf } from './site.ts';
 import type { HaltRow } from '../../platform/halt/types.ts';
 import type { Outcome } from '../../platform/types.ts';
 import { GONE, verifyFleet } from '../ledger/verify-all.ts';
+import { type Lock, lockFile } from '../../runtime/embedded/file-lock.ts';
 
 const LOCK = 'restoring.db';
 const PLAN = 'restoring.plan';

@@ -1,8 +1,8 @@
 /** Blobs as files named by their SHA-256, written beside and renamed into place; the same bytes are stored once. */
-import { createHash } from 'node:crypto';
+import { createHash, randomBytes } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { mkdir, readFile, utimes } from 'node:fs/promises';
-import { dirname, join } from 'node:path';
+import { basename, dirname, join } from 'node:path';
 import { messageOf, StorageError } from '../../core/kernel/errors.ts';
 import type { BlobRef } from '../../core/ports/index.ts';
 import { syncPath, writeAtomic } from './atomic-file.ts';
@@ -19,6 +19,10 @@ export interface Blobs {
 /** Up to this size, reading takes less time than the four round trips to the thread pool that it would need. */
 const SYNC_BYTES_MAX = 256 * 1024;
 
+/** The name of a directory of copies. Their key never leaves this process, so nobody can read what a crash leaves of them. */
+export const BLOB_CACHE = 'blob-cache';
+let cacheKey: DataKey | null = null;
+
 export const blobPath = (directory: string, sha256: string): string => join(directory, sha256.slice(0, 2), sha256.slice(2));
 
 /** Blobs hold payloads, diffs and program output, so only their owner may read them. */
@@ -28,7 +32,7 @@ export function fileBlobs(directory: string): Blobs {
       const bytes = typeof content === 'string' ? Buffer.from(content, 'utf8') : content;
       const sha256 = hashOf(bytes);
       try {
-        await write(blobPath(directory, sha256), bytes, dataKeyOf(dirname(directory)));
+        await write(blobPath(directory, sha256), bytes, keyOf(directory));
       } catch (error) {
         throw new StorageError(`cannot store ${bytes.length} bytes in ${directory}: ${messageOf(error)}`, { cause: error });
       }
@@ -54,8 +58,12 @@ export function readBlobSync(directory: string, ref: BlobRef): Buffer {
   return verified(directory, ref, bytes);
 }
 
+function keyOf(directory: string): DataKey | null {
+  return basename(directory) === BLOB_CACHE ? (cacheKey ??= new DataKey(randomBytes(32))) : dataKeyOf(dirname(directory));
+}
+
 function verified(directory: string, ref: BlobRef, stored: Buffer): Buffer {
-  const bytes = dataKeyOf(dirname(directory))?.open(stored) ?? stored;
+  const bytes = keyOf(directory)?.open(stored) ?? stored;
   const found = hashOf(bytes);
   if (found === ref.sha256) return bytes;
   throw new StorageError(

@@ -3,7 +3,9 @@ export { schemaLibrary } from './checking.ts'; // loading this room is what prov
 export { type ActivityFunction, type ActivityIo, ActivityError, blameless, InterruptedError } from './activity.ts';
 export { type ActivitiesOptions, type ActivityTable, embeddedActivities, failureOf } from './activities.ts';
 export { syncPath, syncPathSync, writeAtomic, writeAtomicSync } from './atomic-file.ts';
-export { type Blobs, fileBlobs, blobPath, readBlobSync } from './blobs.ts';
+export { type Lock, lockFile } from './file-lock.ts';
+export { type Draft, draftBeside, removeAbandonedFiles } from './temporary-files.ts';
+export { BLOB_CACHE, type Blobs, fileBlobs, blobPath, readBlobSync } from './blobs.ts';
 export { type BusOptions, inProcessBus } from './bus/in-process-bus.ts';
 export { callAt, type ClockOptions, embeddedClock } from './clock.ts';
 export {
@@ -24,7 +26,7 @@ export { openAtRest, type OpenedCrypto, openCrypto, sealAtRest } from './crypto/
 export { type Account, direct, type Exec, type ExecOptions, type ExecResult, type Sandbox } from './exec.ts';
 export { LineFramer } from './line-framer.ts';
 export { cacheHome, cloneHome, type Places, placesOf, socketHome, witnessOf } from './places.ts';
-export { identityOf, isAlive, ownIdentity, type ProcessIdentity } from './process-identity.ts';
+export { identityOf, isAlive, ownIdentity, type ProcessIdentity, temporaryName } from './process-identity.ts';
 export {
   type LedgerFinding,
   type LedgerLine,

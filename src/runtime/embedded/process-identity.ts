@@ -4,6 +4,7 @@
  */
 import { execFileSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
+import { createHash, randomBytes } from 'node:crypto';
 
 export interface ProcessIdentity {
   readonly pid: number;
@@ -26,6 +27,21 @@ export function ownIdentity(): ProcessIdentity {
 
 export function isAlive(identity: ProcessIdentity): boolean {
   return identityOf(identity.pid)?.started === identity.started;
+}
+
+/** A new name for a temporary file or directory, which tells other processes whose it is. */
+export function temporaryName(): string {
+  return `skein-${tagOf(ownIdentity())}-${randomBytes(6).toString('hex')}.part`;
+}
+
+/** Whether this is a `temporaryName` of a process that has ended. */
+export function isAbandoned(name: string): boolean {
+  const [, tag, pid] = /^skein-((\d+)-[0-9a-f]{8})-[0-9a-f]{12}\.part$/.exec(name) ?? [];
+  return tag !== undefined && ![ownIdentity(), identityOf(Number(pid))].some((one) => one !== null && tagOf(one) === tag);
+}
+
+function tagOf({ pid, started }: ProcessIdentity): string {
+  return `${pid}-${createHash('sha256').update(started).digest('hex').slice(0, 8)}`;
 }
 
 let boot: string | null = null;

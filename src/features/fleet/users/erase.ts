@@ -25,7 +25,7 @@ import type {
 const STOP_MS = 10_000;
 const POLL_MS = 50;
 const OUT_OF_REACH = [
-  'backups, exports and proofs that were made earlier',
+  'backups, exports and proofs that were made earlier, and state directories that a restore has set aside',
   'logs, traces, and whatever subscribers, tools and model providers were sent',
 ];
 const OF_DATABASE =

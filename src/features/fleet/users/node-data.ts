@@ -8,6 +8,7 @@ import { PolicyFiles } from '../../../runtime/embedded/policy/files.ts';
 import type { Memory } from '../../memory/client.ts';
 import { mentionTest } from './ownership.ts';
 import type { ErasureNote, NodeTask, Subject } from './types.ts';
+import { removeLeftovers } from './leftovers.ts';
 
 /** Beside the fleet's store. It outlives a restore, which then repeats what it lists. */
 export const ERASURES_FILE = 'erasures.jsonl';
@@ -75,7 +76,8 @@ async function erase({ home, memories }: NodeData, subject: Subject): Promise<No
           reason === 'pending' ? [] : [`the memory ${id} was not erased: ${message}`],
         ),
         ...sameText.map((id) => `the common memory ${id} repeats one of theirs: skein memory forget ${id}`),
-      ]),
+      ])
+      .concat(removeLeftovers(home)),
   };
 }
 

@@ -1,11 +1,11 @@
 /** Writes memories as JSON Lines or Markdown, page by page. */
-import { randomBytes } from 'node:crypto';
 import { existsSync, realpathSync, statSync } from 'node:fs';
 import { checkArgument, checkOptions, InvalidOptionError, is, messageOf, StorageError } from '../../../core/kernel/index.ts';
 import { writeAtomic } from '../../../runtime/embedded/atomic-file.ts';
 import type { MemoryEntry } from './entries.ts';
 import { exportedItem, formatOfName, type TransferFormat } from './formats.ts';
 import type { TransferAccess } from './store.ts';
+import { draftBeside } from '../../../runtime/embedded/temporary-files.ts';
 
 /** The options of `export`. */
 export interface ExportOptions {
@@ -83,11 +83,13 @@ async function writeWhole(path: string, texts: AsyncIterable<string>, overwrite:
   if (exists && !overwrite)
     throw new InvalidOptionError(`${path} already exists: to replace it, pass --force (in a program, overwrite: true)`);
   const file = exists ? realpathSync(path) : path;
-  const temporary = `${file}.${randomBytes(4).toString('hex')}.partial`;
+  const draft = draftBeside(file);
   try {
-    await writeAtomic(file, texts, { mode: 0o600, flush: true, temporary });
+    await writeAtomic(file, texts, { mode: 0o600, flush: true, temporary: draft.path });
   } catch (cause) {
     if ((cause as NodeJS.ErrnoException).syscall === undefined) throw cause;
     throw new StorageError(`cannot export to ${path}: ${messageOf(cause).split(',')[0]}`, { cause });
+  } finally {
+    draft.remove();
   }
 }

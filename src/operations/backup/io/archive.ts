@@ -7,10 +7,11 @@
  */
 import { createHash } from 'node:crypto';
 import { constants } from 'node:fs';
-import { type FileHandle, link, mkdir, open, readdir, rename, rm } from 'node:fs/promises';
+import { type FileHandle, link, mkdir, open, readdir, rename } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { direct } from '../../../runtime/embedded/exec.ts';
 import { syncPath } from '../../../runtime/embedded/atomic-file.ts';
+import { type Draft, draftBeside } from '../../../runtime/embedded/temporary-files.ts';
 
 const BLOCK = 512;
 const CHUNK = 1024 * 1024;
@@ -58,22 +59,26 @@ const paddingOf = (bytes: number): number => (BLOCK - (bytes % BLOCK)) % BLOCK;
 
 export class ArchiveWriter {
   readonly #path: string;
-  readonly #beside: string;
+  readonly #draft: Draft;
   readonly #file: FileHandle;
   readonly #parts: Part[] = [];
   #bytes = 0;
 
-  private constructor(path: string, beside: string, file: FileHandle) {
+  private constructor(path: string, draft: Draft, file: FileHandle) {
     this.#path = path;
-    this.#beside = beside;
+    this.#draft = draft;
     this.#file = file;
   }
 
   /** Written beside `path`, for its owner alone, and put there when it is whole. */
   static async open(path: string): Promise<ArchiveWriter> {
-    const beside = `${path}.${process.pid}.part`;
-    await rm(beside, { force: true }); // of a process that was killed and had our number
-    return new ArchiveWriter(path, beside, await open(beside, 'wx', 0o600));
+    const draft = draftBeside(path);
+    try {
+      return new ArchiveWriter(path, draft, await open(draft.path, 'wx', 0o600));
+    } catch (error) {
+      draft.remove();
+      throw error;
+    }
   }
 
   /** In the order of names, by code units. Null: no header holds this name. A file that grows meanwhile is taken as long as it was. */
@@ -101,19 +106,19 @@ export class ArchiveWriter {
   /** Never over another file, where the disk knows links; a stick for all systems knows none. */
   async #place(): Promise<void> {
     try {
-      await link(this.#beside, this.#path);
-      await rm(this.#beside);
+      await link(this.#draft.path, this.#path);
     } catch (error) {
       if (!['EPERM', 'ENOTSUP', 'EOPNOTSUPP', 'ENOSYS'].includes((error as NodeJS.ErrnoException).code ?? '')) throw error;
-      await rename(this.#beside, this.#path);
+      await rename(this.#draft.path, this.#path);
     }
+    this.#draft.remove();
     await syncPath(dirname(this.#path));
   }
 
   /** Leaves nothing behind. */
   async abandon(): Promise<void> {
     await this.#file.close().catch(() => {});
-    await rm(this.#beside, { force: true });
+    this.#draft.remove();
   }
 
   async #write(path: string, from: string | Uint8Array): Promise<Part | null> {

@@ -28,6 +28,7 @@ const PARTS: readonly (readonly [PartKind, RegExp])[] = [
   ['file', /^(?:(?:reputation|skills)\/runs\/\d{1,15}-[1-9]\d{0,8}|reputation\/resets\/[0-9a-f]{16})\.json$/],
   ['file', /^skills\/(?:proposed|accepted|rejected)\/[a-z0-9-]{1,64}\/SKILL\.md$/],
   ['file', /^shard-payloads\/\d{1,15}-[0-9a-f]{8}-[0-9a-f]{64}\.json$/],
+  ['soft', /^policy\/decisions\.(?:lock|jsonl\.new)$/],
   ['file', /^(?:policy|mesh\/jobs\/\d{1,15})\/./],
   ['soft', /-(?:wal|shm|journal)$|\.[0-9a-f-]{36}$|\.(?:new|now|\d+)$/], // of databases, and of what is being written
   ['soft', /^(?:api\.token$|passkeys\/)/], // a restore must not bring back a revoked credential

@@ -4,13 +4,14 @@
  * `.skein/policy`: each set under its hash, and the last decisions. Owns names, bounds and durability; knows nothing of their meaning.
  */
 import { createPublicKey, sign, verify } from 'node:crypto';
-import { appendFileSync, existsSync, mkdirSync, readdirSync, readFileSync, statSync } from 'node:fs';
+import { appendFileSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { hex, SkeinError } from '../../../core/kernel/index.ts';
+import { hex, SkeinError, StorageError } from '../../../core/kernel/index.ts';
 import { KeysError } from '../../../core/ports/index.ts';
-import { writeAtomicSync } from '../atomic-file.ts';
+import { syncPathSync, writeAtomicSync } from '../atomic-file.ts';
 import { makeHome } from '../home.ts';
 import { openPersonalKey } from '../personal-key.ts';
+import { lockFile } from '../file-lock.ts';
 
 /** Of every stored set, proposal, capability and decision. One without a `format` has version 1. */
 const FORMAT = 1;
@@ -20,6 +21,9 @@ const CAPABILITIES_MAX = 10_000; // each is checked when a gate opens, some 50 u
 const DECISION_CHARS_MAX = 65_536; // an order has some 500; the text of a task may have thousands
 const DECISIONS_BYTES_MAX = 16 << 20; // some 20,000 decisions; then the older half goes
 
+/** What a killed rewrite leaves, in this release or an earlier one. */
+const DECISIONS_DRAFT = /^decisions\.jsonl\.(?:new|\d+\.part)$/;
+const LOCK_MS = 30_000;
 const DECISIONS_WAIT_MS = 20;
 const USUAL_MAX = 16; // of them meanwhile: the file holds those of half a minute then, not of two seconds
 /** Decisions that are not in their file yet, by its path: hosts of one process may share a home. */
@@ -260,9 +264,8 @@ export class PolicyFiles {
 
   /** `isChosen` gets each decision as JSON text. */
   removeDecisions(isChosen: (line: string) => boolean): void {
-    const lines = this.#lines('decisions.jsonl');
-    const kept = lines.filter((line) => !isChosen(line));
-    if (kept.length < lines.length) this.#write('decisions.jsonl', kept.map((line) => `${line}\n`).join(''));
+    this.#writeDecisions();
+    this.#rewriteDecisions((lines) => lines.filter((line) => !isChosen(line)));
   }
 
   /** Removes the decisions from before a time, whose inputs hold messages. Those about a run's work go with their run. */
@@ -275,11 +278,28 @@ export class PolicyFiles {
     const added = waiting.get(path);
     waiting.delete(path);
     if (added === undefined || !existsSync(this.#folder)) return; // a temporary home is gone with its host
-    if (existsSync(path) && statSync(path).size > DECISIONS_BYTES_MAX) {
-      const lines = this.#lines('decisions.jsonl');
-      this.#write('decisions.jsonl', `${lines.slice(lines.length >> 1).join('\n')}\n`);
-    }
+    if (existsSync(path) && statSync(path).size > DECISIONS_BYTES_MAX)
+      this.#rewriteDecisions((lines) => lines.slice(lines.length >> 1));
     appendFileSync(path, `${added.join('\n')}\n`, { mode: 0o600 });
+  }
+
+  /** Under a lock, because a process that read the log before an erasure would otherwise write the erased lines back. */
+  #rewriteDecisions(keep: (lines: readonly string[]) => readonly string[]): void {
+    if (!existsSync(this.#folder)) return;
+    const path = this.#decisions;
+    const lock = lockFile(join(this.#folder, 'decisions.lock'), LOCK_MS);
+    if (lock === null)
+      throw new StorageError(`cannot lock ${path}: another process is rewriting it, or its directory is read-only`);
+    try {
+      for (const name of readdirSync(this.#folder)) if (DECISIONS_DRAFT.test(name)) rmSync(join(this.#folder, name));
+      const lines = this.#lines('decisions.jsonl');
+      const kept = keep(lines);
+      if (kept.length === lines.length) return;
+      writeAtomicSync(path, kept.map((line) => `${line}\n`).join(''), { flush: true, mode: 0o600, temporary: `${path}.new` });
+      syncPathSync(this.#folder);
+    } finally {
+      lock.close();
+    }
   }
 
   get #decisions(): string {

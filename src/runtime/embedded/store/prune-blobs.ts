@@ -15,6 +15,8 @@ import { withSnapshot } from './reading.ts';
 import { isSealed } from './sealed-store.ts';
 import { storedEntries } from './segment.ts';
 
+/** What `writeAtomic` leaves if its process is killed. */
+const DRAFT = /[0-9a-f]{62}\.[0-9a-f-]{36}$/;
 const ASIDE = '.pruned.new'; // a backup skips names that end in `.new`
 
 export interface BlobSweep {
@@ -37,11 +39,14 @@ export function sweepBlobs({ path, before, assume, erased }: BlobSweep): SweptBl
   const directory = join(dirname(path), 'blobs');
   const swept = { blobs: 0, bytes: 0 };
   if (!existsSync(directory)) return swept;
-  const all = listBlobs(directory, assume === null);
+  const files = readdirSync(directory, { recursive: true, encoding: 'utf8' });
+  const all = listBlobs(directory, files, assume === null);
   const chosen = new Set(erased?.names);
   const isOld = (name: string, file: string): boolean =>
     (statSync(file, { throwIfNoEntry: false })?.mtimeMs ?? Infinity) <
     (chosen.has(name) ? Math.max(erased!.since, before) : before);
+  for (const draft of assume === null ? files.filter((file) => DRAFT.test(file)) : [])
+    if (isOld(draft, join(directory, draft))) rmSync(join(directory, draft), { force: true });
   const unused = new Set(all.filter((name) => isOld(name, blobPath(directory, name))));
   const kept = all.filter((name) => !unused.has(name));
   const mark = (text: string): void => {
@@ -81,9 +86,9 @@ export function blobNamesIn(text: string): readonly string[] {
 }
 
 /** `repair` puts back what a killed sweep had moved aside. */
-function listBlobs(directory: string, repair: boolean): readonly string[] {
+function listBlobs(directory: string, files: readonly string[], repair: boolean): readonly string[] {
   const names = new Set<string>();
-  for (const file of readdirSync(directory, { recursive: true, encoding: 'utf8' })) {
+  for (const file of files) {
     const [, head, tail, aside] = /^([0-9a-f]{2})\/([0-9a-f]{62})(\.pruned\.new)?$/.exec(file) ?? [];
     if (head === undefined || (aside !== undefined && !repair)) continue;
     if (aside !== undefined) renameSync(join(directory, file), blobPath(directory, head + tail));

@@ -2,14 +2,14 @@
  * A store file seen from outside: what was committed, when last, and by whom, without a live host and without writing to it.
  * Works on what a killed process left behind: its WAL is read, never folded into the file. Synchronous, for short programs.
  */
-import { copyFileSync, existsSync, mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { copyFileSync, existsSync, mkdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
+import { tmpdir } from 'node:os';
 import type { Millis } from '../../../core/kernel/index.ts';
 import type { StoredWrite, StoreQuery } from '../../../core/ports/index.ts';
 import { StoreError } from '../../../core/ports/store.ts';
-import { isAlive } from '../process-identity.ts';
+import { isAlive, temporaryName } from '../process-identity.ts';
 import { type HostRow, layoutOf, readRecords, storeError, type Tables } from './database.ts';
 import { decryptReads } from './encryption.ts';
 import { RecordReader } from './record-reader.ts';
@@ -110,7 +110,8 @@ export function readFrom<T>(path: string, look: (database: DatabaseSync) => T): 
     if (code !== READ_ONLY && code !== CANNOT_OPEN) throw storeError(path, error);
   }
   // SQLite reads a WAL only through a shared-memory file, which it cannot make in a directory it may not write to.
-  const beside = mkdtempSync(join(tmpdir(), 'skein-read-'));
+  const beside = join(tmpdir(), temporaryName());
+  mkdirSync(beside, { mode: 0o700 });
   try {
     const copy = join(beside, 'store.db');
     copyFileSync(path, copy);

@@ -1,6 +1,7 @@
 /** The control plane on a node: it mirrors halts and policy into the node's home, keeps the halt lease, and shares the budgets. */
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { rmSync } from 'node:fs';
 import { messageOf } from '../../../../core/kernel/index.ts';
 import { hostId } from '../../../../platform/host-address.ts';
 import type { HostCommands } from '../../../../platform/host-commands.ts';
@@ -22,6 +23,7 @@ import { mirrorPolicy, policyRevision } from './policy-mirror.ts';
 import { NodeBudgets, READ_MS } from './shared-budgets.ts';
 import { readAccounts } from './stored.ts';
 import { migrateControl } from './tables.ts';
+import { BLOB_CACHE } from '../../../../runtime/embedded/blobs.ts';
 
 const RENEW_MS_MAX = 200;
 const START_MS = 30_000;
@@ -98,22 +100,25 @@ export async function startControl(node: ClusterNode): Promise<NodeControl> {
   return {
     expose: (given) => (health = given),
     budgets: budgets.of,
-    govern: (host) => ({
-      ...host,
-      async open(held) {
-        // After an outage the node's own lease may return first. A gated message that was refused now would be a dead letter.
-        if (!isFresh()) throw new StoreError('busy', 'the node has no halt lease');
-        const directory = join(home, 'hosts', hostId('flow', host.name), 'blob-cache');
-        const backend = withBlobCache(held.backend, directory, held.lost);
-        const serve = (commands: HostCommands): (() => void) =>
-          held.backend.serve!({
-            ...commands,
-            // A decision counts by the operators of now, not by those of the last renewal.
-            approval: (request) => mirror.pull().then(() => commands['approval']!(request)),
-          });
-        return host.open({ ...held, backend: { ...backend, serve } });
-      },
-    }),
+    govern(host) {
+      const directory = join(home, 'hosts', hostId('flow', host.name), BLOB_CACHE);
+      rmSync(directory, { recursive: true, force: true }); // after a crash, the partition may never return to this node
+      return {
+        ...host,
+        async open(held) {
+          // After an outage the node's own lease may return first. A gated message that was refused now would be a dead letter.
+          if (!isFresh()) throw new StoreError('busy', 'the node has no halt lease');
+          const backend = withBlobCache(held.backend, directory, held.lost);
+          const serve = (commands: HostCommands): (() => void) =>
+            held.backend.serve!({
+              ...commands,
+              // A decision counts by the operators of now, not by those of the last renewal.
+              approval: (request) => mirror.pull().then(() => commands['approval']!(request)),
+            });
+          return host.open({ ...held, backend: { ...backend, serve } });
+        },
+      };
+    },
     async close() {
       stopping.abort();
       stopServing();

@@ -1,0 +1,54 @@
+/** Removes the copies of payloads that killed commands have left: large requests, and unfinished backups, restores and exports. */
+import { existsSync, readdirSync, rmSync, statSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join, resolve } from 'node:path';
+import { lockFile } from '../../../runtime/embedded/file-lock.ts';
+import { identityOf } from '../../../runtime/embedded/process-identity.ts';
+import { removeAbandonedFiles } from '../../../runtime/embedded/temporary-files.ts';
+import { REQUEST_FOLDER } from '../wire.ts';
+
+const REQUEST_AGE_MS_MAX = 600_000;
+
+/** Returns what has to stay, because a command may still need it. */
+export function removeLeftovers(home: string): string[] {
+  removeAbandonedFiles(tmpdir());
+  for (const host of namesIn(join(home, 'hosts'))) removeRequests(join(home, 'hosts', host, REQUEST_FOLDER));
+  return [...removeBackups(home), ...removeRestore(`${resolve(home)}.restore`)];
+}
+
+function removeRequests(folder: string): void {
+  removeAbandonedFiles(folder);
+  // Earlier releases did not name the process.
+  for (const path of namesIn(folder).map((name) => join(folder, name)))
+    if ((statSync(path, { throwIfNoEntry: false })?.mtimeMs ?? 0) < Date.now() - REQUEST_AGE_MS_MAX)
+      rmSync(path, { force: true });
+}
+
+function removeBackups(home: string): string[] {
+  return namesIn(home).flatMap((name) => {
+    const [pid, path] = [/^backup-(\d+)$/.exec(name)?.[1], join(home, name)];
+    if (pid === undefined) return [];
+    if (identityOf(Number(pid)) !== null)
+      return [`a backup has a copy in ${path}: wait for process ${pid}, or delete the copy if that is not skein backup`];
+    rmSync(path, { recursive: true, force: true });
+    return [];
+  });
+}
+
+/** One that has its mark may have committed, and is then the next state directory. */
+function removeRestore(path: string): string[] {
+  if (!existsSync(join(path, 'restoring.db'))) return [];
+  const lock = lockFile(join(path, 'restoring.db'), 0);
+  try {
+    if (lock === null || existsSync(join(path, 'restoring')))
+      return [`an unfinished restore has a copy in ${path}: complete it with skein restore, or delete the copy`];
+    rmSync(path, { recursive: true, force: true });
+    return [];
+  } finally {
+    lock?.close();
+  }
+}
+
+function namesIn(directory: string): string[] {
+  return existsSync(directory) ? readdirSync(directory) : [];
+}
