@@ -45,6 +45,7 @@ function escape(text: string): string {
   const plain = text.replaceAll(/[&<>"']/g, (char) => ENTITIES[char]!);
   let named = 0;
   return plain.replaceAll(INVISIBLE, (char) => {
+    if (char === '\u00a0') return char; // the report puts it between a number and its unit
     named += 1;
     if (named > HIDDEN_MAX) return '\u{fffd}';
     return char === '\u001b' ? '\u241b' : `\u27e8${char.codePointAt(0)!.toString(16).padStart(4, '0')}\u27e9`;
