@@ -311,6 +311,26 @@ export interface paths {
         readonly patch?: never;
         readonly trace?: never;
     };
+    readonly "/api/v1/fleets/{fleet}/series": {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path?: never;
+            readonly cookie?: never;
+        };
+        /**
+         * Read the throughput, latency, failures and spending of a fleet or one of its agents over time
+         * @description With `Accept: text/event-stream`, the same JSON arrives as a `snapshot` event, at once and on every change.
+         */
+        readonly get: operations["getFleetSeries"];
+        readonly put?: never;
+        readonly post?: never;
+        readonly delete?: never;
+        readonly options?: never;
+        readonly head?: never;
+        readonly patch?: never;
+        readonly trace?: never;
+    };
     readonly "/api/v1/shards": {
         readonly parameters: {
             readonly query?: never;
@@ -364,6 +384,26 @@ export interface paths {
          * @description With `Accept: text/event-stream`, the same JSON arrives as a `snapshot` event, at once and on every change.
          */
         readonly get: operations["getTimeline"];
+        readonly put?: never;
+        readonly post?: never;
+        readonly delete?: never;
+        readonly options?: never;
+        readonly head?: never;
+        readonly patch?: never;
+        readonly trace?: never;
+    };
+    readonly "/api/v1/fleets/{fleet}/messages/{id}/conversation": {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path?: never;
+            readonly cookie?: never;
+        };
+        /**
+         * Read a model call of a timeline as a conversation, also while its answer streams
+         * @description With `Accept: text/event-stream`, the same JSON arrives as a `snapshot` event, at once and on every change.
+         */
+        readonly get: operations["getModelConversation"];
         readonly put?: never;
         readonly post?: never;
         readonly delete?: never;
@@ -1210,6 +1250,12 @@ export interface components {
             /** @enum {string} */
             readonly applied: "now" | "on-next-start";
         };
+        /** CanaryTally */
+        readonly CanaryTally: {
+            readonly attempts: number;
+            readonly failed: number;
+            readonly late: number;
+        };
         readonly CancelMessageResponse: {
             /** @description The message's own id after a send, and otherwise the id in the path */
             readonly id: string;
@@ -1293,6 +1339,122 @@ export interface components {
                 readonly error?: string;
             }[];
             readonly next: string | null;
+        };
+        /** FleetAgent */
+        readonly FleetAgent: {
+            readonly name: string;
+            readonly inputs: readonly string[];
+            readonly outputs: readonly string[];
+            readonly queued: number;
+            readonly running: number;
+            /** @description For a timer, a signal or a call */
+            readonly waiting: number;
+            readonly approval: number;
+            readonly completed: number;
+            /** @description Messages that ever became dead letters */
+            readonly failed: number;
+            readonly failedAttempts: number;
+            readonly p50Ms: number | null;
+            readonly p95Ms: number | null;
+            readonly sloMs: number | null;
+            readonly budget: components["schemas"]["FleetBudget"] | null;
+            readonly canary: {
+                readonly version: string;
+                /** @enum {string} */
+                readonly state: "trying" | "promoted" | "rolled-back";
+                readonly percent: number;
+                readonly since: number;
+                readonly reason: string;
+                readonly stable: components["schemas"]["CanaryTally"];
+                readonly candidate: components["schemas"]["CanaryTally"];
+            } | null;
+        };
+        /** FleetBudget */
+        readonly FleetBudget: {
+            readonly limit: {
+                readonly tokens?: number;
+                readonly usd?: number;
+                readonly perMs?: number;
+            } | null;
+            readonly used: components["schemas"]["FleetSpend"];
+            readonly total: components["schemas"]["FleetSpend"];
+            readonly reserved?: components["schemas"]["FleetSpend"];
+            readonly exhausted: boolean;
+            readonly resumesAt: number | null;
+        };
+        /** FleetDetail */
+        readonly FleetDetail: {
+            readonly name: string;
+            /** @enum {string} */
+            readonly kind: "fleet" | "flow" | "cluster";
+            /** @enum {string} */
+            readonly state: "running" | "stopped" | "frozen" | "reducing" | "halted" | "partly halted";
+            readonly queued: number;
+            readonly running: number;
+            /** @description For a timer, a signal or a call */
+            readonly waiting: number;
+            readonly approval: number;
+            readonly completed: number;
+            /** @description Messages that ever became dead letters */
+            readonly failed: number;
+            readonly budget: components["schemas"]["FleetBudget"] | null;
+            readonly readAt: number;
+            readonly inputs: readonly string[];
+            readonly outputs: readonly string[];
+            readonly agents: readonly components["schemas"]["FleetAgent"][];
+            readonly nodes: readonly {
+                readonly name: string;
+                /** @enum {string} */
+                readonly state: "up" | "draining" | "dead";
+                readonly machine: string;
+                readonly labels: readonly string[];
+                readonly startedAt: number;
+            }[];
+            readonly partitions: readonly {
+                readonly name: string;
+                readonly node: string | null;
+                readonly open: number | null;
+                readonly deadLetters: number | null;
+            }[];
+            /** @description What is missing from this answer, in sentences */
+            readonly notes: readonly string[];
+        };
+        /** FleetList */
+        readonly FleetList: {
+            readonly items: readonly components["schemas"]["FleetRow"][];
+            readonly next: string | null;
+            /** @description What is missing from this answer, in sentences */
+            readonly notes: readonly string[];
+        };
+        /** FleetRow */
+        readonly FleetRow: {
+            readonly name: string;
+            /** @enum {string} */
+            readonly kind: "fleet" | "flow" | "cluster";
+            /** @enum {string} */
+            readonly state: "running" | "stopped" | "frozen" | "reducing" | "halted" | "partly halted";
+            readonly queued: number;
+            readonly running: number;
+            /** @description For a timer, a signal or a call */
+            readonly waiting: number;
+            readonly approval: number;
+            readonly completed: number;
+            /** @description Messages that ever became dead letters */
+            readonly failed: number;
+            readonly budget: components["schemas"]["FleetBudget"] | null;
+        };
+        /** FleetSeries */
+        readonly FleetSeries: {
+            readonly intervalMs: number;
+            readonly points: readonly components["schemas"]["SeriesPoint"][];
+            readonly total: components["schemas"]["SeriesPoint"];
+            /** @description What is missing from this answer, in sentences */
+            readonly notes: readonly string[];
+        };
+        /** FleetSpend */
+        readonly FleetSpend: {
+            readonly tokens: number;
+            readonly usd: number;
         };
         readonly ForgetUserRequest: {
             readonly user: string;
@@ -1390,13 +1552,7 @@ export interface components {
                 readonly reason: string;
                 readonly detail: string;
             }[];
-            readonly error?: {
-                readonly name: string;
-                readonly message: string;
-                readonly stack?: string;
-                /** @description Its cause, with the same fields */
-                readonly cause?: unknown;
-            };
+            readonly error?: components["schemas"]["ThrownError"];
             /** @description What a retry with this query would do, for a message of a fleet or flow */
             readonly retry?: {
                 /** @description The finished steps and calls that keep their results */
@@ -1431,117 +1587,6 @@ export interface components {
             }[];
             readonly next: string | null;
             readonly omitted: string | null;
-        };
-        readonly GetFleetResponse: {
-            readonly name: string;
-            /** @enum {string} */
-            readonly kind: "fleet" | "flow" | "cluster";
-            /** @enum {string} */
-            readonly state: "running" | "stopped" | "frozen" | "reducing" | "halted" | "partly halted";
-            readonly queued: number;
-            readonly running: number;
-            /** @description For a timer, a signal or a call */
-            readonly waiting: number;
-            readonly approval: number;
-            readonly completed: number;
-            /** @description Messages that ever became dead letters */
-            readonly failed: number;
-            readonly budget: {
-                readonly limit: {
-                    readonly tokens?: number;
-                    readonly usd?: number;
-                    readonly perMs?: number;
-                } | null;
-                readonly used: {
-                    readonly tokens: number;
-                    readonly usd: number;
-                };
-                readonly total: {
-                    readonly tokens: number;
-                    readonly usd: number;
-                };
-                readonly reserved?: {
-                    readonly tokens: number;
-                    readonly usd: number;
-                };
-                readonly exhausted: boolean;
-                readonly resumesAt: number | null;
-            } | null;
-            readonly readAt: number;
-            readonly inputs: readonly string[];
-            readonly outputs: readonly string[];
-            readonly agents: readonly {
-                readonly name: string;
-                readonly inputs: readonly string[];
-                readonly outputs: readonly string[];
-                readonly queued: number;
-                readonly running: number;
-                /** @description For a timer, a signal or a call */
-                readonly waiting: number;
-                readonly approval: number;
-                readonly completed: number;
-                /** @description Messages that ever became dead letters */
-                readonly failed: number;
-                readonly failedAttempts: number;
-                readonly p50Ms: number | null;
-                readonly p95Ms: number | null;
-                readonly sloMs: number | null;
-                readonly budget: {
-                    readonly limit: {
-                        readonly tokens?: number;
-                        readonly usd?: number;
-                        readonly perMs?: number;
-                    } | null;
-                    readonly used: {
-                        readonly tokens: number;
-                        readonly usd: number;
-                    };
-                    readonly total: {
-                        readonly tokens: number;
-                        readonly usd: number;
-                    };
-                    readonly reserved?: {
-                        readonly tokens: number;
-                        readonly usd: number;
-                    };
-                    readonly exhausted: boolean;
-                    readonly resumesAt: number | null;
-                } | null;
-                readonly canary: {
-                    readonly version: string;
-                    /** @enum {string} */
-                    readonly state: "trying" | "promoted" | "rolled-back";
-                    readonly percent: number;
-                    readonly since: number;
-                    readonly reason: string;
-                    readonly stable: {
-                        readonly attempts: number;
-                        readonly failed: number;
-                        readonly late: number;
-                    };
-                    readonly candidate: {
-                        readonly attempts: number;
-                        readonly failed: number;
-                        readonly late: number;
-                    };
-                } | null;
-            }[];
-            readonly nodes: readonly {
-                readonly name: string;
-                /** @enum {string} */
-                readonly state: "up" | "draining" | "dead";
-                readonly machine: string;
-                readonly labels: readonly string[];
-                readonly startedAt: number;
-            }[];
-            readonly partitions: readonly {
-                readonly name: string;
-                readonly node: string | null;
-                readonly open: number | null;
-                readonly deadLetters: number | null;
-            }[];
-            /** @description What is missing from this answer, in sentences */
-            readonly notes: readonly string[];
         };
         readonly GetLedgerEntryResponse: {
             readonly index: number;
@@ -1703,82 +1748,6 @@ export interface components {
                 readonly at: string;
             }[];
             readonly next: string;
-        };
-        readonly GetTimelineResponse: {
-            readonly correlation: string;
-            readonly type: string | null;
-            readonly idempotencyKey: string | null;
-            readonly traceId: string | null;
-            /** @enum {string} */
-            readonly state: "queued" | "running" | "waiting" | "approval" | "completed" | "failed" | "cancelled";
-            /** @description The signals that its handlers wait for */
-            readonly awaited: readonly string[];
-            readonly deadLetters: readonly {
-                readonly ledger: string;
-                readonly key: string;
-                readonly agent: string;
-                readonly type: string;
-                readonly detail: string;
-                readonly resumes: boolean;
-            }[];
-            readonly items: readonly {
-                readonly id: string;
-                /** @enum {string} */
-                readonly kind: "message" | "attempt" | "step" | "sleep" | "signal" | "call" | "approval" | "dead-letter" | "cancel";
-                readonly name: string;
-                readonly agent: string | null;
-                readonly message: string;
-                readonly at: number;
-                readonly durationMs: number | null;
-                readonly status: string;
-                readonly detail: string;
-                readonly error?: {
-                    readonly name: string;
-                    readonly message: string;
-                    readonly stack?: string;
-                    /** @description Its cause, with the same fields */
-                    readonly cause?: unknown;
-                };
-                readonly usage: {
-                    readonly tokens: number;
-                    readonly usd: number;
-                } | null;
-                readonly ledger: string;
-                readonly entry: number | null;
-                readonly value: ({
-                    /** @constant */
-                    readonly state: "shown";
-                    readonly json: unknown;
-                    /** @description The encrypted fields whose values were replaced */
-                    readonly hidden: readonly string[];
-                } | {
-                    /** @constant */
-                    readonly state: "large";
-                    readonly bytes: number;
-                } | {
-                    /** @constant */
-                    readonly state: "missing";
-                    readonly reason: string;
-                }) | null;
-            }[];
-            readonly next: string | null;
-            /** @description What is missing from this answer, in sentences */
-            readonly notes: readonly string[];
-        };
-        readonly GetTimelineValueResponse: {
-            /** @constant */
-            readonly state: "shown";
-            readonly json: unknown;
-            /** @description The encrypted fields whose values were replaced */
-            readonly hidden: readonly string[];
-        } | {
-            /** @constant */
-            readonly state: "large";
-            readonly bytes: number;
-        } | {
-            /** @constant */
-            readonly state: "missing";
-            readonly reason: string;
         };
         readonly GetTranscriptResponse: {
             readonly items: readonly {
@@ -2015,47 +1984,6 @@ export interface components {
             readonly next: string | null;
             /** @description The sources that could not be read, and why */
             readonly unreadable: readonly string[];
-        };
-        readonly ListFleetsResponse: {
-            readonly items: readonly {
-                readonly name: string;
-                /** @enum {string} */
-                readonly kind: "fleet" | "flow" | "cluster";
-                /** @enum {string} */
-                readonly state: "running" | "stopped" | "frozen" | "reducing" | "halted" | "partly halted";
-                readonly queued: number;
-                readonly running: number;
-                /** @description For a timer, a signal or a call */
-                readonly waiting: number;
-                readonly approval: number;
-                readonly completed: number;
-                /** @description Messages that ever became dead letters */
-                readonly failed: number;
-                readonly budget: {
-                    readonly limit: {
-                        readonly tokens?: number;
-                        readonly usd?: number;
-                        readonly perMs?: number;
-                    } | null;
-                    readonly used: {
-                        readonly tokens: number;
-                        readonly usd: number;
-                    };
-                    readonly total: {
-                        readonly tokens: number;
-                        readonly usd: number;
-                    };
-                    readonly reserved?: {
-                        readonly tokens: number;
-                        readonly usd: number;
-                    };
-                    readonly exhausted: boolean;
-                    readonly resumesAt: number | null;
-                } | null;
-            }[];
-            readonly next: string | null;
-            /** @description What is missing from this answer, in sentences */
-            readonly notes: readonly string[];
         };
         readonly ListHaltsResponse: {
             readonly items: readonly components["schemas"]["Halt"][];
@@ -2318,23 +2246,6 @@ export interface components {
             }[];
             readonly next: string | null;
         };
-        readonly ListShardsResponse: {
-            readonly items: readonly {
-                readonly name: string;
-                readonly group: string;
-                readonly state: string;
-                readonly role: string | null;
-                readonly capabilities: readonly string[];
-                readonly activeTasks: number;
-                readonly load: number | null;
-                readonly completed: number | null;
-                readonly failed: number | null;
-                readonly averageLatencyMs: number | null;
-            }[];
-            readonly next: string | null;
-            /** @description What is missing from this answer, in sentences */
-            readonly notes: readonly string[];
-        };
         readonly ListTasksResponse: {
             readonly items: readonly {
                 readonly id: string;
@@ -2399,6 +2310,69 @@ export interface components {
             readonly sources: readonly string[];
             readonly origin: string | null;
             readonly importedAuthor: string | null;
+        };
+        /** MessageTimeline */
+        readonly MessageTimeline: {
+            readonly correlation: string;
+            readonly type: string | null;
+            readonly idempotencyKey: string | null;
+            readonly traceId: string | null;
+            /** @enum {string} */
+            readonly state: "queued" | "running" | "waiting" | "approval" | "completed" | "failed" | "cancelled";
+            /** @description Its ordering key */
+            readonly key: string | null;
+            readonly user: string | null;
+            readonly attributes: {
+                readonly [key: string]: string | number | boolean;
+            };
+            /** @description The last value of `ctx.setStatus`, or null */
+            readonly status: unknown;
+            readonly cost: components["schemas"]["TimelineCost"];
+            readonly waits: readonly components["schemas"]["TimelineWait"][];
+            /** @description The signals that its handlers wait for */
+            readonly awaited: readonly string[];
+            readonly deadLetters: readonly {
+                readonly ledger: string;
+                readonly key: string;
+                readonly agent: string;
+                readonly type: string;
+                readonly detail: string;
+                readonly resumes: boolean;
+                /** @description What failed, which may be a step of a callee */
+                readonly event: components["schemas"]["TimelineEvent"] | null;
+                /** @description Its caller is a dead letter too, whose retry continues both */
+                readonly callee: boolean;
+            }[];
+            readonly items: readonly components["schemas"]["TimelineEvent"][];
+            readonly next: string | null;
+            /** @description What is missing from this answer, in sentences */
+            readonly notes: readonly string[];
+        };
+        /** ModelConversation */
+        readonly ModelConversation: {
+            readonly model: string;
+            readonly streaming: boolean;
+            /** @description The number of messages that the model got before these */
+            readonly earlier: number;
+            readonly messages: readonly {
+                /** @enum {string} */
+                readonly role: "system" | "user" | "assistant" | "tool";
+                readonly parts: readonly components["schemas"]["ModelPart"][];
+                readonly cost?: components["schemas"]["TimelineCost"];
+            }[];
+            /** @description What is missing from this answer, in sentences */
+            readonly notes: readonly string[];
+        };
+        /** ModelPart */
+        readonly ModelPart: {
+            /** @enum {string} */
+            readonly type: "text" | "reasoning" | "omitted";
+            readonly text: string;
+        } | {
+            /** @enum {string} */
+            readonly type: "tool-call" | "tool-result";
+            readonly name: string;
+            readonly value: unknown;
         };
         /** NumberedMesh */
         readonly NumberedMesh: {
@@ -2670,6 +2644,19 @@ export interface components {
                 readonly reason: string | null;
             };
         };
+        /** SeriesPoint */
+        readonly SeriesPoint: {
+            /** @description The start of the interval */
+            readonly at: number;
+            readonly completed: number;
+            /** @description Messages that became dead letters */
+            readonly failed: number;
+            readonly failedAttempts: number;
+            readonly tokens: number;
+            readonly usd: number;
+            readonly p50Ms: number | null;
+            readonly p95Ms: number | null;
+        };
         /** Server */
         readonly Server: {
             readonly version: string;
@@ -2682,6 +2669,26 @@ export interface components {
                 readonly roles: readonly ("viewer" | "operator" | "approver")[];
                 readonly how: string;
             };
+        };
+        /** ShardList */
+        readonly ShardList: {
+            readonly items: readonly components["schemas"]["ShardRow"][];
+            readonly next: string | null;
+            /** @description What is missing from this answer, in sentences */
+            readonly notes: readonly string[];
+        };
+        /** ShardRow */
+        readonly ShardRow: {
+            readonly name: string;
+            readonly group: string;
+            readonly state: string;
+            readonly role: string | null;
+            readonly capabilities: readonly string[];
+            readonly activeTasks: number;
+            readonly load: number | null;
+            readonly completed: number | null;
+            readonly failed: number | null;
+            readonly averageLatencyMs: number | null;
         };
         readonly SignalMessageRequest: {
             /** @description Default: {} */
@@ -2721,6 +2728,81 @@ export interface components {
             /** @description The id of the input that caused it */
             readonly correlation: string;
             readonly data: unknown;
+        };
+        /** ThrownError */
+        readonly ThrownError: {
+            readonly name: string;
+            readonly message: string;
+            readonly stack?: string;
+            /** @description Its cause, with the same fields */
+            readonly cause?: unknown;
+        };
+        /** TimelineCost */
+        readonly TimelineCost: {
+            readonly tokens: number;
+            readonly usd: number;
+            readonly outputTokens?: number;
+        };
+        /** TimelineEvent */
+        readonly TimelineEvent: {
+            readonly id: string;
+            /** @enum {string} */
+            readonly kind: "message" | "attempt" | "step" | "sleep" | "signal" | "call" | "approval" | "dead-letter" | "cancel";
+            readonly name: string;
+            readonly agent: string | null;
+            readonly message: string;
+            readonly at: number;
+            readonly durationMs: number | null;
+            readonly status: string;
+            readonly detail: string;
+            readonly error?: components["schemas"]["ThrownError"];
+            readonly usage: components["schemas"]["FleetSpend"] | null;
+            readonly ledger: string;
+            readonly entry: number | null;
+            readonly value: components["schemas"]["TimelineValue"] | null;
+            /** @description The id of the event that it belongs to */
+            readonly parent: string | null;
+            /** @description Of a run after a suspension: the first run of its attempt */
+            readonly continues?: string;
+            /** @description How long an attempt waited for its start */
+            readonly queuedMs?: number;
+            /** @description The end of a sleep, the deadline of a signal, or the retry of a step */
+            readonly until?: number;
+            readonly cost?: components["schemas"]["TimelineCost"];
+            /** @description Of an operation: its `part` of the message's stream */
+            readonly position?: number;
+            readonly input?: components["schemas"]["TimelineValue"];
+            /** @description The model that this step called. The step has a conversation */
+            readonly model?: string;
+        };
+        /** TimelineValue */
+        readonly TimelineValue: {
+            /** @constant */
+            readonly state: "shown";
+            readonly json: unknown;
+            /** @description The encrypted fields whose values were replaced */
+            readonly hidden: readonly string[];
+        } | {
+            /** @constant */
+            readonly state: "large";
+            readonly bytes: number;
+        } | {
+            /** @constant */
+            readonly state: "missing";
+            readonly reason: string;
+        };
+        /** TimelineWait */
+        readonly TimelineWait: {
+            readonly agent: string;
+            readonly message: string;
+            /** @enum {string} */
+            readonly kind: "sleep" | "signal" | "call" | "approval" | "retry" | "delay" | "debounce" | "key" | "concurrency" | "rate-limit" | "budget" | "breaker" | "backpressure" | "queue" | "halt" | "stopped";
+            readonly name: string;
+            readonly reason: string;
+            /** @description Null if no time ends it. For a rate limit it is an estimate */
+            readonly until: number | null;
+            /** @description The ids of the first five messages that hold it up */
+            readonly behind: readonly string[];
         };
         /** Verification */
         readonly Verification: {
@@ -3183,8 +3265,8 @@ export interface operations {
                     readonly [name: string]: unknown;
                 };
                 content: {
-                    readonly "application/json": components["schemas"]["ListFleetsResponse"];
-                    readonly "text/event-stream": components["schemas"]["ListFleetsResponse"];
+                    readonly "application/json": components["schemas"]["FleetList"];
+                    readonly "text/event-stream": components["schemas"]["FleetList"];
                 };
             };
             readonly default: components["responses"]["Problem"];
@@ -3207,8 +3289,35 @@ export interface operations {
                     readonly [name: string]: unknown;
                 };
                 content: {
-                    readonly "application/json": components["schemas"]["GetFleetResponse"];
-                    readonly "text/event-stream": components["schemas"]["GetFleetResponse"];
+                    readonly "application/json": components["schemas"]["FleetDetail"];
+                    readonly "text/event-stream": components["schemas"]["FleetDetail"];
+                };
+            };
+            readonly default: components["responses"]["Problem"];
+        };
+    };
+    readonly getFleetSeries: {
+        readonly parameters: {
+            readonly query?: {
+                readonly range?: "1h" | "24h" | "7d" | "30d";
+                readonly agent?: string;
+            };
+            readonly header?: never;
+            readonly path: {
+                readonly fleet: string;
+            };
+            readonly cookie?: never;
+        };
+        readonly requestBody?: never;
+        readonly responses: {
+            /** @description OK */
+            readonly 200: {
+                headers: {
+                    readonly [name: string]: unknown;
+                };
+                content: {
+                    readonly "application/json": components["schemas"]["FleetSeries"];
+                    readonly "text/event-stream": components["schemas"]["FleetSeries"];
                 };
             };
             readonly default: components["responses"]["Problem"];
@@ -3232,8 +3341,8 @@ export interface operations {
                     readonly [name: string]: unknown;
                 };
                 content: {
-                    readonly "application/json": components["schemas"]["ListShardsResponse"];
-                    readonly "text/event-stream": components["schemas"]["ListShardsResponse"];
+                    readonly "application/json": components["schemas"]["ShardList"];
+                    readonly "text/event-stream": components["schemas"]["ShardList"];
                 };
             };
             readonly default: components["responses"]["Problem"];
@@ -3332,14 +3441,14 @@ export interface operations {
                     readonly [name: string]: unknown;
                 };
                 content: {
-                    readonly "application/json": components["schemas"]["GetTimelineResponse"];
-                    readonly "text/event-stream": components["schemas"]["GetTimelineResponse"];
+                    readonly "application/json": components["schemas"]["MessageTimeline"];
+                    readonly "text/event-stream": components["schemas"]["MessageTimeline"];
                 };
             };
             readonly default: components["responses"]["Problem"];
         };
     };
-    readonly getTimelineValue: {
+    readonly getModelConversation: {
         readonly parameters: {
             readonly query: {
                 readonly event: string;
@@ -3359,7 +3468,35 @@ export interface operations {
                     readonly [name: string]: unknown;
                 };
                 content: {
-                    readonly "application/json": components["schemas"]["GetTimelineValueResponse"];
+                    readonly "application/json": components["schemas"]["ModelConversation"];
+                    readonly "text/event-stream": components["schemas"]["ModelConversation"];
+                };
+            };
+            readonly default: components["responses"]["Problem"];
+        };
+    };
+    readonly getTimelineValue: {
+        readonly parameters: {
+            readonly query: {
+                readonly event: string;
+                readonly field?: "value" | "input";
+            };
+            readonly header?: never;
+            readonly path: {
+                readonly fleet: string;
+                readonly id: string;
+            };
+            readonly cookie?: never;
+        };
+        readonly requestBody?: never;
+        readonly responses: {
+            /** @description OK */
+            readonly 200: {
+                headers: {
+                    readonly [name: string]: unknown;
+                };
+                content: {
+                    readonly "application/json": components["schemas"]["TimelineValue"];
                 };
             };
             readonly default: components["responses"]["Problem"];

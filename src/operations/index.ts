@@ -40,3 +40,4 @@ export { removeTokens, sourcesOf } from './watch/sources.ts';
 export { WATCH_DEFAULTS, watchFleet, type WatchOptions, withinRateLimits } from './watch/watch-fleet.ts';
 export { isObjectUrl, uploading, downloading, getObject, putObject } from './object-storage.ts';
 export { withUsers } from './users.ts';
+export { explainSubject, explainTimeline, readFleetSeries, readModelCall } from './timelines.ts';

@@ -28,7 +28,7 @@ import { hasNats, NatsServer } from '../runtime/nats/server.ts';
 import { hasPostgres, PostgresServer } from '../runtime/postgres/server.ts';
 
 const CHECKOUT = fileURLToPath(new URL('../..', import.meta.url));
-const SKEIN = ['--conditions=skein-source', join(CHECKOUT, 'src/surfaces/cli/bin.ts')];
+export const SKEIN = ['--conditions=skein-source', join(CHECKOUT, 'src/surfaces/cli/bin.ts')];
 
 export const hasCluster = hasPostgres && hasNats;
 

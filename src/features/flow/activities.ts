@@ -103,6 +103,7 @@ export class FlowActivities {
   constructor(agents: readonly PlannedAgent[], port: FlowPort, hooks: Hooks) {
     const offered = new Map(agents.flatMap(({ plan }) => plan.offers ?? []).map((one) => [one.type, one]));
     const offerers = offerersOf(agents.map(({ plan }) => plan));
+    const hasEncrypted = agents.some(({ plan }) => [...plan.takes, ...plan.says].some((one) => (one.encrypted?.length ?? 0) > 0));
     const services = (plan: FlowAgent): SharedServices => ({
       now: () => port.now(),
       after: (ms, callback) => port.after(ms, callback),
@@ -112,6 +113,7 @@ export class FlowActivities {
       reservationOf: (id) =>
         port.ask(FLOW_ROOM, { ask: 'reservation', key: `${plan.name}/${id}` }) as Promise<Reservation | null>,
       isSimulated: port.traceSource === undefined,
+      hasEncrypted,
       isFleet: offered.has(TOOL_TYPE),
       holds: hooks.holds,
       extendContext: hooks.extendContext,

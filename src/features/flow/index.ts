@@ -148,3 +148,5 @@ export {
 export { openStream } from './stream-reader.ts';
 export { openSigner, type Operator } from './signer.ts';
 export { aiUsage, type ModelUsage, type TokenPrice } from './usage.ts';
+export { type ModelMessage, type ModelNote, type ModelPart, modelParts, parseToolValue, roleOf } from './model-messages.ts';
+export { noteStepInput } from './step-runner.ts';

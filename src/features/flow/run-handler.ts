@@ -358,8 +358,14 @@ class HandlerRun implements SuspendedRun {
   #spend(report: SpendReport): void {
     const spend = acceptSpend(report);
     const { spends = 0, compensating } = this.#payload;
-    if (this.#operations.steps.scope === null && ((this.#spends += 1) <= spends || compensating === true)) return;
-    void this.#execution.send({ do: 'spend', spend });
+    const [{ scope }, { outputTokens }] = [this.#operations.steps, report];
+    if (scope === null && ((this.#spends += 1) <= spends || compensating === true)) return;
+    void this.#execution.send({
+      do: 'spend',
+      spend,
+      ...(scope && { at: scope.output.at }),
+      ...(outputTokens !== undefined && { outputTokens }),
+    });
     this.#environment.flow?.trace?.spend({ ...report, ...spend });
   }
 

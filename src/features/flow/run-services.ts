@@ -41,6 +41,8 @@ export interface FlowServices {
   readonly isSimulated: boolean;
   /** Whether it has the system agent for tool calls. */
   readonly isFleet: boolean;
+  /** A contract of the flow has encrypted fields. */
+  readonly hasEncrypted: boolean;
   /** Whether a budget covers the agent. */
   readonly hasBudget: boolean;
   /** What a step of this message has reserved. */

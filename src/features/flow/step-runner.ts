@@ -5,11 +5,12 @@ import { blobOf } from '../../core/protocol/index.ts';
 import { nextRetry, type RetryPolicy } from '../../core/structures/index.ts';
 import { currentBranch } from './call-sites.ts';
 import type { Step, StepOptions } from './context.ts';
-import type { AgentPayload, Logged, Operation, Spend, StoredError } from './core/index.ts';
+import type { AgentPayload, Logged, ModelNote, Operation, Spend, StepNote, StoredError } from './core/index.ts';
 import type { Begin } from './execution-types.ts';
 import type { Execution } from './execution.ts';
 import { asFinal, errorFrom, isFinal, isStorageFailure, storedError } from './failures.ts';
 import { loadPayload, staysInline, storePayload } from './payloads.ts';
+import { unrecorded } from './promise-graph.ts';
 import type { Publisher, StepOutput } from './publisher.ts';
 import { retryPolicy } from './retry-options.ts';
 import type { RunEnvironment } from './run-environment.ts';
@@ -19,6 +20,8 @@ import { decodeValue, encodeValue, readableValue } from './values.ts';
 const LEDGER_CHARS_MAX = 4_096; // for one step
 const LEDGER_RESULTS_MAX = 32;
 const CONTENDED_MS = 200; // after another node has reserved the same room, at most
+const NOTED_AFTER_MS = 1_000; // a quicker step appears in its timeline when it ends, and costs no further commit
+const NOTED_CHARS_MAX = 60_000;
 
 export type StepFunction = (step: Step) => unknown;
 
@@ -54,6 +57,12 @@ interface StepPlan extends StepOptions {
 }
 
 const scopes = new AsyncLocalStorage<StepScope>();
+
+/** Shows the input of the running step in its timeline. Not in a flow with encrypted fields, whose values it could quote. */
+export function noteStepInput(input: (() => unknown) | undefined, model?: ModelNote): void {
+  const scope = scopes.getStore();
+  scope?.runner.note({ at: scope.output.at, name: scope.name, tookMs: 0, ...(model && { model }) }, input);
+}
 
 export class StepRunner {
   /** The results that steps have asked to be recorded in the ledger. */
@@ -108,6 +117,14 @@ export class StepRunner {
     return false;
   }
 
+  /** The step neither waits for its note nor fails with it. */
+  note(note: Omit<StepNote, 'do'>, input?: () => unknown): void {
+    const { flow, io } = this.#options.environment();
+    if (flow?.isSimulated !== false || io.signal.aborted || this.#options.execution.isOver) return;
+    const text = input === undefined || flow.hasEncrypted ? '' : notedText(input);
+    void unrecorded(() => flow.link.request({ do: 'note', ...note, ...(text && { input: text }) }, text.length).catch(() => {}));
+  }
+
   /** Counting by name keeps a key the same when other steps are added before it, or start in another order. */
   #keyFor(name: string, branch: string, compensation: number | undefined): string {
     const { idempotencyKey, payload, execution } = this.#options;
@@ -157,15 +174,22 @@ export class StepRunner {
     const { idempotencyKey, retry } = plan;
     const what = resultName(plan.name);
     let result = flow?.unstored.get(idempotencyKey);
+    let tookMs = 0;
     if (result === undefined) {
       if (this.barrier !== null) await this.barrier;
       if (flow?.hasBudget === true ? !(await this.admit(operation, plan.reserve)) : execution.isOver) return;
       let value: unknown;
       const output: StepOutput = { at: operation.at, isOpen: true, hasWritten: false };
+      const startedAt = environment.now();
+      const elapsed = (): number => Math.max(0, environment.now() - startedAt);
+      const note = (): void => this.note({ at: operation.at, name: plan.name, tookMs: elapsed() });
+      const slow = flow?.isSimulated === false ? setTimeout(note, NOTED_AFTER_MS).unref() : undefined;
       this.running += 1;
       try {
         value = await this.#call(plan, environment, output);
+        tookMs = elapsed();
       } catch (thrown) {
+        tookMs = elapsed();
         // What a cancelled step has written stays, as the part of an answer does that a user has stopped.
         if (environment.io.signal.aborted) output.isOpen = false;
         else publisher.endStep(output, false);
@@ -174,14 +198,16 @@ export class StepRunner {
         const error = storedError(thrown);
         const failures = logged?.failures ?? 0;
         const ms = retry === null || error.isFinal === true ? null : pauseBeforeRetry(idempotencyKey, retry, failures, error);
-        if (ms !== null) void execution.send({ do: 'pause', ...operation, ms, error, attempt: failures + 1 }, errorChars(error));
+        if (ms !== null)
+          void execution.send({ do: 'pause', ...operation, ms, error, attempt: failures + 1, tookMs }, errorChars(error));
         else
           void execution.send(
-            { do: 'store', ...operation, error: retry === null ? error : { ...error, isExhausted: true } },
+            { do: 'store', ...operation, tookMs, error: retry === null ? error : { ...error, isExhausted: true } },
             errorChars(error),
           );
         return;
       } finally {
+        clearTimeout(slow);
         this.running -= 1;
       }
       try {
@@ -194,7 +220,7 @@ export class StepRunner {
       if (output.hasWritten) await publisher.flush();
     }
     const stored = result === null || staysInline(result) ? result : await storePayload(environment.blobs, result, what);
-    const request = { do: 'store', ...operation, ...(stored === null ? {} : { value: stored }) } as const;
+    const request = { do: 'store', ...operation, tookMs, ...(stored === null ? {} : { value: stored }) } as const;
     void execution.send(request, stored === result ? (result?.length ?? 0) : 0).then((isDurable) => {
       if (!isDurable) return;
       flow?.unstored.delete(idempotencyKey);
@@ -234,6 +260,16 @@ function pauseBeforeRetry(key: string, retry: RetryPolicy, failures: number, { r
   const failure = { failures: failures + 1, now: 0, deadline: Infinity, retryAfterMs: retryAfterMs ?? null };
   const next = nextRetry(retry, failure, seededRandom(`${key} ${failures}`));
   return next.ok ? next.waitMs : null;
+}
+
+/** Empty if the input has no JSON form. */
+function notedText(input: () => unknown): string {
+  try {
+    const text = JSON.stringify(input()) ?? '';
+    return text.length <= NOTED_CHARS_MAX ? text : `"The input has ${text.length} characters, which is too long to record."`;
+  } catch {
+    return '';
+  }
 }
 
 function resultName(step: string): string {

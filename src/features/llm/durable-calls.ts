@@ -6,9 +6,12 @@ import { AsyncLocalStorage } from 'node:async_hooks';
 import { checkArgument, checkOptions, is, type Json, messageOf, type OptionRule, SkeinError } from '../../core/kernel/index.ts';
 import type { ApprovalRequest } from '../flow/approval-store.ts';
 import type { AgentContext, Step, StepOptions } from '../flow/context.ts';
+import { parseToolValue } from '../flow/model-messages.ts';
 import { NonRetryableError } from '../flow/open.ts';
+import { noteStepInput } from '../flow/step-runner.ts';
 import { aiUsage, type ModelUsage, type TokenPrice } from '../flow/usage.ts';
 import { encodeValue } from '../flow/values.ts';
+import { PromptLog } from './prompt-log.ts';
 import { isModelRetryable, isToolRetryable, notRetried, STEP_DEFAULTS } from './retries.ts';
 
 const CHARS_PER_TOKEN = 4;
@@ -22,6 +25,8 @@ export interface DurableOptions {
   readonly price?: TokenPrice | ((model: string) => TokenPrice | undefined);
   /** Whether to stream from the model and write to the message's stream. Default: true. */
   readonly stream?: boolean;
+  /** Whether the journal keeps the new messages of each prompt, which the console shows to viewers. Default: true. */
+  readonly recordPrompts?: boolean;
   /** The options of each model call's step. Default: 8 attempts with pauses from 1 to 60 s, and a timeout of 10 minutes. */
   readonly modelStep?: StepOptions;
   /** The same for each tool, by its name. With `false` the tool is no step, and can use `ctx` to sleep, call or run another model. */
@@ -45,6 +50,8 @@ export interface ModelCall<T> {
   readonly provider?: string;
   /** Only measured, and only if the provider reports no usage. */
   readonly prompt: unknown;
+  /** The SDK's messages, with the instructions. */
+  readonly messages: readonly unknown[];
   readonly signal: AbortSignal | undefined;
   run(attempt: ModelAttempt): Promise<{ readonly output: T; readonly usage: ModelUsage }>;
 }
@@ -69,6 +76,7 @@ const aPrice = is.shape<TokenPrice>({
 export const DURABLE_RULES: Readonly<Record<keyof DurableOptions, OptionRule>> = {
   price: (value, name) => (typeof value === 'function' ? null : aPrice(value, name)),
   stream: is.boolean,
+  recordPrompts: is.boolean,
   modelStep: anObject,
   toolSteps: anObject,
 };
@@ -101,19 +109,23 @@ export class DurableCalls {
   readonly streams: boolean;
   readonly #ctx: DurableContext;
   readonly #options: DurableOptions;
+  readonly #prompts: PromptLog;
 
   constructor(owner: string, ctx: DurableContext, options: DurableOptions) {
     checkArgument(owner, 'ctx', ctx, aContext);
     checkOptions<DurableOptions>(owner, options, DURABLE_RULES);
     this.#ctx = ctx;
     this.#options = options;
+    this.#prompts = new PromptLog(ctx);
     this.streams = options.stream !== false;
   }
 
   /** Resolves with the call's output, which is all that the step stores. */
   async model<T>(call: ModelCall<T>): Promise<T> {
     const price = this.#priceOf(call.model);
+    const noted = this.#prompts.next(call.model, call.messages);
     const attempt = async ({ signal }: Step): Promise<T> => {
+      noteStepInput(this.#options.recordPrompts === false ? undefined : noted.messages, noted.model);
       let chars = 0;
       const write = (chunk: string | object): Promise<void> => {
         chars += typeof chunk === 'string' ? chunk.length : ((chunk as { delta?: string }).delta?.length ?? 0);
@@ -171,6 +183,7 @@ export class DurableCalls {
     const { toolSteps: byName = {} } = this.#options;
     const options = Object.hasOwn(byName, name) ? byName[name] : undefined;
     const attempt = async (step: Step): Promise<unknown> => {
+      noteStepInput(() => parseToolValue(toJson(call.input)));
       try {
         return storable(await toolSteps.run(step, run, either(step.signal, outer)));
       } catch (error) {

@@ -11,6 +11,7 @@ import { recallFrom } from '../../operations/memory/recall.ts';
 import { chooseMemory, learnFromRuns, selectMemories } from '../../operations/memory/targets.ts';
 import { namesMesh } from '../../operations/mesh-targets.ts';
 import { explainTarget, haltTarget, hostTarget, ledgerTarget } from '../../operations/targets.ts';
+import { explainSubject } from '../../operations/timelines.ts';
 import { locateHome } from '../../platform/home-location.ts';
 import { unwrap } from '../../platform/problem.ts';
 import {
@@ -103,7 +104,7 @@ export const TOOLS: readonly Tool[] = [
     'Lists every recorded step of a task or message and who decided it. Use it to find out why a task landed, was rejected or is still open.',
     Type.Object({ what: text('Id of a task or a message'), run }, closed),
     async ({ what, run: of = null }, context) =>
-      explanationDocument(what, await operate(context, explainTarget(what, of), (one) => one.explain(what, of))),
+      explanationDocument(what, await operate(context, explainTarget(what, of), (one) => explainSubject(one, what, of))),
   ),
   tool(
     'review',

@@ -49,7 +49,7 @@ describe.skipIf(noChromium)('with Chromium, the fleet views', { timeout: 120_000
     bank.isDown = false;
     await ui.press('Retry');
     await ui.see('completed', '.page-head');
-    await ui.see('message paid', 'tbody');
+    await ui.see('message paid', '.timeline');
   });
 
   it('send, signal, find and cancel a message', async () => {
@@ -66,7 +66,7 @@ describe.skipIf(noChromium)('with Chromium, the fleet views', { timeout: 120_000
     await ui.see('cannot be read as JSON', 'dialog');
     await ui.checkScreen('fleets-send');
     await send(JSON.stringify({ customer: 'c', text: 'wait'.padEnd(9000, '.') }), 'first');
-    await ui.see(/signal go\s+triage\s+waiting/, 'tbody');
+    await ui.see('Waits for the signal "go", without a deadline', '.message-waits');
     await ui.page.getByRole('button', { name: /^Load [\d,]+ bytes$/ }).click();
     await ui.see('"wait....', '.side');
     await ui.press('Signal…');

@@ -2,7 +2,7 @@
 import { boundedKey, isId, type Json } from '../../../core/kernel/index.ts';
 import { DEAD_TABLE, type DeadLetter, HOST_ROOM, messageIn } from '../../../core/contracts/host.ts';
 import type { MentionsPage, PlacedInput } from '../../../core/ports/history.ts';
-import type { LedgerEntry, Outcome } from '../../../core/ports/index.ts';
+import { handlerRequests, type LedgerEntry, type Outcome } from '../../../core/ports/index.ts';
 import type { Envelope } from '../../../core/protocol/index.ts';
 import { decodeLedgerHeader } from '../../../core/protocol/ledger.ts';
 import { fromHistory } from '../../../runtime/embedded/store/history.ts';
@@ -34,6 +34,12 @@ export interface StepFact extends Place {
   readonly step: flow.StepEntry;
 }
 
+/** What a handler has reported for its timeline: a running step, or a spending. */
+export interface ReportFact extends Place {
+  readonly id: string;
+  readonly report: Extract<flow.Report, { do: 'note' | 'spend' | 'checkpoint' }>;
+}
+
 export interface EntryFact extends Place {
   readonly index: number;
   readonly kind: string;
@@ -48,17 +54,28 @@ export class Facts {
   readonly messages: Map<string, MessageFact> = new Map();
   readonly envelopes: Map<string, Envelope> = new Map();
   readonly steps: Map<string, StepFact> = new Map();
+  readonly reports: Map<string, ReportFact> = new Map();
+  /** By `nameOf` the commit, the item and the position: how long a step ran, or the date that ends a wait. */
+  readonly timings: Map<string, { readonly tookMs?: number | undefined; readonly date?: number | undefined }> = new Map();
+  /** By message id: the operation that made the call. */
+  readonly callers: Map<string, NonNullable<flow.ItemRecord['caller']>> = new Map();
+  /** By message id: the newest ordering key, view and status of any of its items. */
+  readonly published: Map<string, Pick<flow.ItemRecord, 'view'> & { orderingKey?: string; status?: string }> = new Map();
   /** May include entries about other messages. */
   readonly entries: Map<string, EntryFact> = new Map();
   /** By `nameOf` the commit and the item. */
   readonly outcomes: Map<string, Outcome> = new Map();
   /** The keys of the dead letters that were ever made of them. */
   readonly letters: Map<string, PartitionReader> = new Map();
+  /** By the key of a dead letter: the message that its retry continues. */
+  readonly buried: Map<string, string> = new Map();
   /** False if a limit ended the search. */
   isComplete = true;
   readonly #partitions: readonly PartitionReader[];
   /** Further keys to look up: the envelopes of signals, and dead letters. */
   readonly #leads = new Set<string>();
+  /** One time for each commit, so that its reports and its writes stay in order. */
+  readonly #times = new Map<string, number>();
   #chars = 0;
 
   constructor({ partitions }: FleetSource) {
@@ -120,7 +137,35 @@ export class Facts {
       if (input.kind === 'message' && [this.correlations, this.#leads].some((set) => set.has(input.envelope.correlation)))
         this.#keep(this.envelopes, input.envelope.id, input.envelope);
       if (commits.size < commits.add(nameOf(place, '')).size) this.#addWrites(place, placed);
+      this.#addReports(place, placed);
     }
+  }
+
+  #atCommit(place: Place): Place {
+    const name = nameOf(place, '');
+    if (!this.#times.has(name)) this.#times.set(name, place.at);
+    return { ...place, at: this.#times.get(name)! };
+  }
+
+  #addReports(place: Place, { input, place: number }: PlacedInput): void {
+    for (const [index, report] of (handlerRequests(input) as unknown as readonly flow.Report[]).entries()) {
+      if (!this.ids.has(report.key.slice(-32))) continue;
+      if (report.do === 'store' || report.do === 'pause' || report.do === 'wait')
+        this.timings.set(
+          nameOf(place, `${report.key} ${report.at}`),
+          report.do === 'wait' ? { date: report.date } : { tookMs: report.tookMs },
+        );
+      if (report.do !== 'note' && report.do !== 'spend' && report.do !== 'checkpoint') continue;
+      const id = nameOf(place, `${input.kind === 'message' ? input.envelope.id : number}.${index}`);
+      if (!this.reports.has(id)) this.#chars += JSON.stringify(report).length;
+      this.reports.set(id, { ...this.#atCommit(place), id, report });
+    }
+  }
+
+  #addItem(id: string, { caller, orderingKey, view, remote }: flow.ItemRecord): void {
+    if (caller !== undefined) this.callers.set(id, caller);
+    if (remote === undefined)
+      this.published.set(id, { ...this.published.get(id), ...(orderingKey && { orderingKey }), ...(view && { view }) });
   }
 
   #keep<T>(map: Map<string, T>, key: string, value: T): void {
@@ -149,9 +194,13 @@ export class Facts {
       if (table === flow.STEP_TABLE) {
         const [item, index] = flow.parseStepKey(key);
         if (!this.ids.has(item.slice(-32)) || this.steps.has(nameOf(place, key))) continue;
-        this.steps.set(nameOf(place, key), { ...place, item, index, step: read() as flow.StepEntry });
+        this.steps.set(nameOf(place, key), { ...this.#atCommit(place), item, index, step: read() as flow.StepEntry });
         this.#chars += value.length;
       } else if (table === flow.PAYLOAD_TABLE) this.#addMessage(place, read() as Json, key.slice(0, -33));
+      else if (table === flow.ITEM_TABLE && this.ids.has(key.slice(-32)))
+        this.#addItem(key.slice(-32), read() as flow.ItemRecord);
+      else if (table === flow.VIEW_TABLE && key.split('/').length === 3 && this.ids.has(key.slice(0, 32)))
+        this.published.set(key.slice(0, 32), { ...this.published.get(key.slice(0, 32)), status: read() as string });
       else if (table === flow.OUTPUT_TABLE || table === flow.OUTBOUND_TABLE) {
         const { message, agent } = read() as { readonly message?: Json; readonly agent?: string };
         if (message !== undefined) this.#addMessage(place, message, agent);
@@ -173,6 +222,7 @@ export class Facts {
   #addLetter({ partition }: Place, letter: DeadLetter): void {
     if (letter.bytes === null || !this.correlations.has((JSON.parse(letter.bytes) as Envelope).correlation)) return;
     this.letters.set(letter.key, partition);
+    if (letter.resume !== undefined) this.buried.set(letter.key, letter.resume.message);
     this.#leads.add(messageIn(letter)!);
   }
 }

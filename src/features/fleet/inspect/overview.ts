@@ -2,16 +2,16 @@
 import { join } from 'node:path';
 import type { StoredRecord } from '../../../core/ports/index.ts';
 import { readStore } from '../../../runtime/embedded/store/reading.ts';
-import { FLOW_ROOM, type FlowStatus, readStatus, STATUS_TABLES } from '../../flow/core/index.ts';
+import { type FlowStatus, readStatus, STATUS_TABLES } from '../../flow/core/index.ts';
 import { type FlowHalt, haltOf } from '../../flow/halt-state.ts';
 import type { ClusterClient } from '../cluster/client.ts';
 import { type ClusterStatus, readClusterStatus } from '../cluster/control/status.ts';
 import { partitionDirectory } from '../names.ts';
 import { askSocket } from '../socket-request.ts';
+import { readTable } from './read-table.ts';
 import type { FleetSource, PartitionReader, StoredOutline } from './source.ts';
 
 const ANSWER_MS = 2000;
-const PAGE_RECORDS = 2000;
 
 export interface FleetOverview {
   readonly kind: 'fleet' | 'flow' | 'cluster';
@@ -41,14 +41,8 @@ export async function clusterOverview(link: ClusterClient): Promise<FleetOvervie
   return { kind: 'cluster', state, status: flow.status, cluster: { nodes, partitions } };
 }
 
-/** In pages, so that a long queue does not hold up the event loop. */
 async function storedStatus(partition: PartitionReader): Promise<FlowStatus> {
-  const records: Omit<StoredRecord, 'version'>[] = [];
-  for (const table of STATUS_TABLES)
-    for (let position = {}; ; position = { after: records.at(-1)!.key }) {
-      const page = await partition.records({ room: FLOW_ROOM, table, prefix: '', limit: PAGE_RECORDS, ...position });
-      records.push(...page.map((record) => ({ table, ...record })));
-      if (page.length < PAGE_RECORDS) break;
-    }
-  return readStatus(records as StoredRecord[])!.status;
+  const read = async (table: string): Promise<object[]> =>
+    Array.from(await readTable(partition, table), ([key, value]) => ({ table, key, value }));
+  return readStatus((await Promise.all(STATUS_TABLES.map(read))).flat() as StoredRecord[])!.status;
 }

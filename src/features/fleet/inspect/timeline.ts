@@ -1,14 +1,31 @@
 /** The history and the present state of one input and everything that it caused. */
 import { basename } from 'node:path';
 import { DEAD_TABLE, type DeadLetter, HOST_ROOM, resumes } from '../../../core/contracts/host.ts';
+import { canonicalJson, getField, type Json } from '../../../core/kernel/index.ts';
 import { fromHistory } from '../../../runtime/embedded/store/history.ts';
-import { FLOW_ROOM, ITEM_TABLE, OUTPUT_AGENT } from '../../flow/core/index.ts';
-import { Timeline, type TimelineEvent } from './events.ts';
+import { FLOW_ROOM, ITEM_TABLE, type ItemRecord, OUTPUT_AGENT } from '../../flow/core/index.ts';
+import { type Cost, Timeline, type TimelineEvent } from './events.ts';
 import { Facts } from './facts.ts';
 import { type MessageState, OPEN_STATES, rowOfItem } from './rows.ts';
-import type { FleetSource, StoredOutline } from './source.ts';
+import type { FleetSource, PartitionReader, StoredOutline } from './source.ts';
+import { withoutEncrypted } from './values.ts';
 
-export interface MessageHistory {
+/** An unfinished message at one agent. */
+export interface OpenItem {
+  readonly key: string;
+  readonly record: ItemRecord;
+  readonly partition: PartitionReader;
+}
+
+/** What identifies a message, and what its handler has published. Encrypted fields are masked. */
+export interface MessageLabels {
+  readonly key: string | null;
+  readonly user: string | null;
+  readonly attributes: Readonly<Record<string, string | number | boolean>>;
+  readonly status: unknown;
+}
+
+export interface MessageHistory extends MessageLabels {
   /** The id of the input. */
   readonly correlation: string;
   readonly type: string | null;
@@ -19,8 +36,16 @@ export interface MessageHistory {
   readonly awaited: readonly string[];
   /** Those that nobody has retried or dropped. */
   readonly deadLetters: readonly Readonly<
-    Record<'ledger' | 'key' | 'agent' | 'type' | 'detail', string> & { resumes: boolean }
+    Record<'ledger' | 'key' | 'agent' | 'type' | 'detail', string> & {
+      resumes: boolean;
+      /** The id of the step or attempt that failed, which may be that of a callee. */
+      event: string | null;
+      /** Its caller is a dead letter too, whose retry continues both. */
+      callee: boolean;
+    }
   >[];
+  readonly cost: Cost;
+  readonly open: readonly OpenItem[];
   readonly events: readonly TimelineEvent[];
   /** What is missing, in sentences. */
   readonly notes: readonly string[];
@@ -30,7 +55,7 @@ export interface MessageHistory {
 export async function readHistory(source: FleetSource, outline: StoredOutline, subject: string): Promise<MessageHistory | null> {
   const facts = new Facts(source);
   await facts.follow(subject, [OUTPUT_AGENT, ...outline.agents.map(({ name }) => name)]);
-  const { events, ended, resumed } = new Timeline(facts);
+  const { events, ended, resumed, cost } = new Timeline(facts);
   if (events.length === 0) return null;
   const unfinished = new Set([
     ...[...facts.messages].flatMap(([id, { receivers }]) => [...receivers].map((agent) => `${agent}/${id}`)),
@@ -41,6 +66,7 @@ export async function readHistory(source: FleetSource, outline: StoredOutline, s
     source.partitions.map(async (partition) => {
       const keys = [...facts.letters].flatMap(([key, owner]) => (owner === partition ? [key] : []));
       return {
+        partition,
         ledger: partition.ledger,
         items:
           unfinished.size === 0 ? [] : await partition.records({ room: FLOW_ROOM, table: ITEM_TABLE, keys: [...unfinished] }),
@@ -61,12 +87,30 @@ export async function readHistory(source: FleetSource, outline: StoredOutline, s
   const hasEnded = ({ agent, message }: TimelineEvent): boolean =>
     isCancelled || isCall(message) || ended.has(`${agent}/${message}`);
   for (const event of events) if (event.status === 'waiting' && !isOpen(event) && hasEnded(event)) event.status = 'abandoned';
-  const deadLetters = stored.flatMap(({ ledger, letters }) =>
-    letters.map(({ value }) => {
-      const { key, audience, type, detail } = value as unknown as DeadLetter;
-      return { ledger, key, agent: basename(audience), type, detail, resumes: resumes(value as unknown as DeadLetter) };
-    }),
+  const letters = stored.flatMap((one) =>
+    one.letters.map(({ value }) => ({ ledger: one.ledger, letter: value as unknown as DeadLetter })),
   );
+  const callerOf = ({ resume }: DeadLetter): string | undefined => facts.callers.get(resume?.message ?? '')?.key;
+  const itemOf = ({ audience, resume }: DeadLetter): string => `${basename(audience)}/${resume?.message}`;
+  const failures = Map.groupBy(
+    events.filter(({ status }) => status === 'failed'),
+    ({ agent, message }) => `${agent}/${message}`,
+  );
+  const causeOf = (letter: DeadLetter): TimelineEvent | undefined => {
+    const own = failures.get(itemOf(letter)) ?? [];
+    const step = own.findLast(({ name, position }) => position !== undefined && name === letter.resume?.step);
+    const callee =
+      step?.kind === 'call'
+        ? letters.find((one) => callerOf(one.letter) === itemOf(letter) && one.letter.type === step.name)
+        : undefined;
+    return (callee && causeOf(callee.letter)) ?? step ?? own.at(-1);
+  };
+  const failedCalls = new Set(letters.map(({ letter }) => `${itemOf(letter)} ${letter.resume?.step}`));
+  const deadLetters = letters.map(({ ledger, letter }) => {
+    const { key, audience, type, detail } = letter;
+    const cause = { event: causeOf(letter)?.id ?? null, callee: failedCalls.has(`${callerOf(letter)} ${type}`) };
+    return { ledger, key, agent: basename(audience), type, detail, resumes: resumes(letter), ...cause };
+  });
   const input = [...facts.correlations].find((id) => facts.messages.has(id));
   const prunedBefore = Math.max(...stored.map((one) => one.prunedBefore));
   const isPruned = prunedBefore > 0 && (input === undefined || events[0]!.at < prunedBefore);
@@ -86,6 +130,11 @@ export async function readHistory(source: FleetSource, outline: StoredOutline, s
     state: OPEN_STATES.find((state) => open.some((row) => row.state === state)) ?? final,
     awaited: [...new Set(events.flatMap(({ kind, status, name }) => (kind === 'signal' && status === 'waiting' ? [name] : [])))],
     deadLetters,
+    ...labelsOf(facts, facts.messages.has(subject) ? subject : correlation, outline),
+    cost,
+    open: stored.flatMap(({ partition, items }) =>
+      items.map((one) => ({ partition, key: one.key, record: one.value as unknown as ItemRecord })),
+    ),
     events,
     notes: [
       ...source.unread,
@@ -94,5 +143,19 @@ export async function readHistory(source: FleetSource, outline: StoredOutline, s
         ? []
         : ['This input caused more than one timeline can hold, so events are missing and its state may be wrong.']),
     ],
+  };
+}
+
+function labelsOf(facts: Facts, id: string, { encrypted = [], users = {} }: StoredOutline): MessageLabels {
+  const { orderingKey, view, status = 'null' } = facts.published.get(id) ?? {};
+  const { user, data = null } = facts.messages.get(id)?.message ?? {};
+  const textOf = (value: Json): string => (typeof value === 'string' ? value : canonicalJson(value));
+  const secrets = new Set(encrypted.map((name) => textOf((getField(data, name) ?? null) as Json)));
+  const shown = (text: string): string => (secrets.has(text) ? '[encrypted]' : text);
+  return {
+    key: orderingKey === undefined ? null : shown(textOf(JSON.parse(orderingKey) as Json)),
+    user: user === undefined ? null : Object.values(users).some((field) => encrypted.includes(field)) ? '[encrypted]' : user,
+    attributes: withoutEncrypted(view?.attributes ?? {}, encrypted) as MessageLabels['attributes'],
+    status: withoutEncrypted(JSON.parse(status) as Json, encrypted),
   };
 }

@@ -137,6 +137,11 @@ export class Budgets {
     this.#schedule(out);
   }
 
+  /** In this partition. */
+  spentBy(agent: string): Amount {
+    return this.#accounts.get(agent)?.total ?? ZERO;
+  }
+
   /** Whether the agent must not start a handler now. A timer wakes the actor when a window ends. */
   isPaused(agent: string, now: Millis, out: Effects): boolean {
     if (this.#accounts.size === 0) return false;

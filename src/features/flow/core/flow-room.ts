@@ -36,6 +36,7 @@ import { Rate, RATE_TABLE } from './rate.ts';
 import { receiptOf } from './receipt.ts';
 import { RETAINED_TABLE } from './retained.ts';
 import { Runs } from './runs.ts';
+import { SAMPLE_TABLE, SERIES_TABLE } from './series.ts';
 import { SPAN_TABLE, SPAN_TIMER, WANT_TABLE } from './spans.ts';
 import type { FlowMessage } from './speech.ts';
 import { STATE_TABLE, STATEFUL_TABLE } from './state.ts';
@@ -63,6 +64,7 @@ const COLD_TABLES = [
   CHUNK_TABLE,
   ATTRIBUTE_TABLE,
   USER_TABLE,
+  SAMPLE_TABLE,
 ];
 /** Only the flow's own process may send these. */
 const COMMANDS: readonly Contract[] = [
@@ -138,6 +140,7 @@ export class FlowRoom implements ColdRoom<FlowQuestion, FlowAnswer> {
       else if (table === WAIT_TABLE) work.waits.loadWait(key, value, out);
       else if (table === SIGNAL_TABLE) work.waits.loadSignal(value, now, out);
       else if (table === 'count') work.counters.load(key, value);
+      else if (table === SERIES_TABLE) work.series.load(key, value);
       else if (table === RELEASE_TABLE) releases.set(key, value as unknown as Release);
       else if (table === RATE_TABLE) rates.set(key, value);
       else if (table === RANGE_TABLE) work.archive.load(value);

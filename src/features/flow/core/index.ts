@@ -57,7 +57,19 @@ export {
 export { destinationOf, type Layout, orderingKeyOf, OUTPUT_PARTITION, ownerOf, spread } from './layout.ts';
 export type { SharedLimits } from './line.ts';
 export type { PartitionOptions } from './partition.ts';
-export { burstOf, type RateLimit } from './rate.ts';
+export { burstOf, RATE_TABLE, type RateLimit } from './rate.ts';
+export { allowanceOf, KEY_BUDGET_TABLE, type KeyAccount } from './key-budget.ts';
+export { KEY_RATE_TABLE } from './key-limits.ts';
+export {
+  type Histogram,
+  latencySketch,
+  type Sample,
+  SAMPLE_TABLE,
+  SERIES_RANGES,
+  SERIES_TABLE,
+  type SeriesHead,
+  type SeriesRange,
+} from './series.ts';
 export { OUTBOUND_TABLE, type StreamTotals, type TransferBatch, type TransferReceipt } from './streams.ts';
 export {
   type AgentPayload,
@@ -73,7 +85,7 @@ export type { ErasureRequest } from './erasure-request.ts';
 export { hashOfOwner, type LinkKind, USER_TABLE, userPrefix, writersPrefix } from './user-index.ts';
 export { userIn, userSession, withUser } from './users.ts';
 export { PARTS_MAX, STATE_TABLE, type StateChange, stateOwner, type StatePart, statePrefix, stateKey } from './state.ts';
-export { type AgentStatus, type Counts, type FlowStatus, readStatus, STATUS_TABLES } from './status.ts';
+export { type AgentStatus, type Counts, type FlowStatus, type OutlinedLimits, readStatus, STATUS_TABLES } from './status.ts';
 export {
   COMPENSATIONS,
   EMITTED,
@@ -88,13 +100,15 @@ export {
   parseStepKey,
   type Report,
   STEP_TABLE,
+  type ModelNote,
   type StepEntry,
+  type StepNote,
   type StepRequest,
   type StoredError,
   type StreamWrite,
 } from './steps.ts';
 export type { FlowRoomOptions } from './workload.ts';
-export { CALLBACK_PREFIX, type MessageWait, namesSignal } from './waits.ts';
+export { CALLBACK_PREFIX, type MessageWait, namesSignal, type Wait as StoredWait, WAIT_TABLE } from './waits.ts';
 export { answerIn, isReceiptForOther, receiptOf } from './receipt.ts';
 export type { SignalState } from './steps.ts';
 export { sessionOf } from './person.ts';

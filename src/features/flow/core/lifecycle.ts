@@ -11,6 +11,7 @@ import type { Item, Items } from './items.ts';
 import type { Line } from './line.ts';
 import type { Partition } from './partition.ts';
 import type { Retained, RetainedItems } from './retained.ts';
+import type { Series } from './series.ts';
 import type { FlowMessage } from './speech.ts';
 import type { Counters } from './status.ts';
 import type { Ending } from './steps.ts';
@@ -39,6 +40,7 @@ export interface Lifecycle {
   readonly approvals: Approvals;
   readonly archive: Archive;
   readonly counters: Counters;
+  readonly series: Series;
   readonly partition: Partition | undefined;
   readonly cancellation: {
     disown(owner: string): void;

@@ -65,6 +65,7 @@ export class Recovery {
     const { id, type, data, source, time, correlation, approvals } = message;
     const letter = context.nextId();
     if (message.user !== undefined) link(message.user, 'message', letter, out);
+    work.series.advance(agent, context.now, out);
     out.put('count', agent, work.counters.add(agent, 'given_up') as unknown as Json);
     const spoken = { id: letter, source, time, subject: agent, audience: work.sourceOf(agent), session: userSession(message) };
     const idempotencyKey = `again ${letter}${item?.record.resultId === undefined ? '' : ` ${item.record.resultId}`}`;

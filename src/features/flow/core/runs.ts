@@ -68,6 +68,7 @@ export class Runs {
       budget,
       work.options.partition?.budgets,
     );
+    work.series.spentBy = (agent) => this.budgets.spentBy(agent);
     work.onWithdrawn = ({ key }, out) => this.budgets.release(key, undefined, out);
   }
 
@@ -177,10 +178,7 @@ export class Runs {
     const work = this.#work;
     const { now } = context;
     const item = work.items.get(report.key);
-    if (report.do === 'spend') {
-      if (item !== undefined) this.#addUsage(item, report.spend, now, out);
-      return this.budgets.spend(report.key.slice(0, report.key.indexOf('/')), report.spend, now, out);
-    }
+    if (report.do === 'spend') return this.#spend(report.key.slice(0, report.key.indexOf('/')), item, report.spend, now, out);
     if (report.do === 'discard') return work.recovery.discardLetter(report.letter, now, out);
     if (item === undefined) return;
     if (report.do === 'write') return applyWrite(item, report, work.items, out);
@@ -194,6 +192,8 @@ export class Runs {
       case 'erase':
       case 'trace':
         return;
+      case 'note':
+        return work.items.save(item); // an input is journaled only with a commit
       case 'store': {
         const { value, error } = report;
         this.#release(item, report.at, out);
@@ -216,7 +216,7 @@ export class Runs {
         const { error, name: step, attempt } = report;
         this.#release(item, report.at, out);
         if (error !== undefined) {
-          out.put('count', item.record.agent, work.counters.add(item.record.agent, 'failed') as unknown as Json);
+          this.#countFailure(item.record.agent, now, out);
           work.event(item, 'failed', { detail: error.message, error: errorInfo(error), step, attempt }, out);
         }
         return work.waits.pause(item, report, now + report.ms, error, out);
@@ -392,8 +392,7 @@ export class Runs {
     // It has made progress, so other handlers need not wait until its long step has ended.
     record.crashes = undefined;
     this.#work.suspects.remove(item);
-    this.#addUsage(item, report.spend, now, out);
-    this.budgets.spend(agent, report.spend, now, out);
+    this.#spend(agent, item, report.spend, now, out);
   }
 
   #changeState(item: Item, change: StateChange, parts: number, out: ColdEffects): void {
@@ -403,7 +402,10 @@ export class Runs {
     if (this.#work.hasUsers || user !== undefined) linkState(owner, user, out);
   }
 
-  #addUsage(item: Item, spend: Spend, now: Millis, out: ColdEffects): void {
+  #spend(agent: string, item: Item | undefined, spend: Spend, now: Millis, out: ColdEffects): void {
+    this.#work.series.advance(agent, now, out);
+    this.budgets.spend(agent, spend, now, out);
+    if (item === undefined) return;
     const { tokens = 0, usd = 0 } = spend;
     this.#work.keyLimits.spend(item, spend, now, out);
     const before = item.record.usage ?? { tokens: 0, usd: 0 };
@@ -540,6 +542,7 @@ export class Runs {
       const input = type === until?.type ? work.followed.get(correlation) : undefined;
       if (input !== undefined) this.#measure(WHOLE, now - input.at, out);
     }
+    work.series.completed(agent, now - at, now, out);
     this.#measure(agent, now - at, out);
   }
 
@@ -553,7 +556,7 @@ export class Runs {
     const retry = isFinal ? null : nextRetry(agent.retry, failure, random);
     const isLast = retry?.ok !== true;
     const isFault = FAULTS.has(refusal.reason);
-    out.put('count', agent.name, work.counters.add(agent.name, 'failed') as unknown as Json);
+    this.#countFailure(agent.name, now, out);
     if (isFault) this.editions.judge(item, null, isLast, now, out);
     const fallsBack = isLast && isFault && this.editions.isTrial(item) && agent.kind !== 'once' && record.cancelled === undefined;
     if (isLast && !fallsBack) return work.recovery.giveUp(item, refusal, context, out);
@@ -571,6 +574,11 @@ export class Runs {
     if (!isLast) return out.timer(item.key, retry.at);
     record.returned = true;
     work.requeue(item);
+  }
+
+  #countFailure(agent: string, now: Millis, out: ColdEffects): void {
+    this.#work.series.advance(agent, now, out);
+    out.put('count', agent, this.#work.counters.add(agent, 'failed') as unknown as Json);
   }
 
   #measure(who: string, ms: number, out: ColdEffects): void {

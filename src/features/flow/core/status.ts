@@ -11,7 +11,7 @@ import { BUDGET_TABLE, type BudgetStatus, budgetStatus } from './budgets.ts';
 import { BREAKER_TABLE, type BreakerStatus } from './breaker.ts';
 import type { Release } from './canary.ts';
 import type { ItemRecord } from './items.ts';
-import { type FlowPlan, isSystemAgent, WHOLE } from './plan.ts';
+import { consumersOf, type FlowAgent, type FlowPlan, isSystemAgent, WHOLE } from './plan.ts';
 
 /** Of one agent, since its flow was first opened. */
 export interface Counts {
@@ -69,12 +69,22 @@ export interface Outline {
   readonly slo: number | null;
 }
 
+/** What the stored outline has of an agent in order to explain its waits. An infinite limit is null. */
+export interface OutlinedLimits extends Pick<FlowAgent, 'order' | 'rateLimit' | 'perKey' | 'scopes' | 'waitingMax'> {
+  readonly concurrency: number;
+  /** The agents whose full queues hold it back. */
+  readonly downstream: readonly string[];
+}
+
 /** The stored outline also has the contract types, from which the console draws the graph, and the encrypted fields. */
 export function outlineOf(title: string, { agents, takes, says }: FlowPlan, slo: number | null): Outline {
   const types = (contracts: FlowPlan['takes']): string[] =>
     contracts.flatMap(({ type }) => (type.startsWith('skein.') ? [] : [type]));
   const shown = agents.filter(({ name }) => !isSystemAgent(name));
   const contracts = [...takes, ...says, ...agents.flatMap((agent) => [...agent.takes, ...agent.says])];
+  const consumers = consumersOf(agents);
+  const limits = ({ name, order, rateLimit, perKey, scopes, atOnce: concurrency }: FlowAgent): object =>
+    JSON.parse(JSON.stringify({ order, rateLimit, perKey, scopes, concurrency, downstream: consumers.get(name)!.downstream }));
   const outline = {
     name: title,
     agents: shown.map((agent) => ({
@@ -84,6 +94,7 @@ export function outlineOf(title: string, { agents, takes, says }: FlowPlan, slo:
       inputs: types(agent.takes),
       offers: types(agent.offers ?? []),
       outputs: types(agent.says),
+      ...limits(agent),
     })),
     slo,
     inputs: types(takes),

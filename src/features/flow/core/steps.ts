@@ -104,13 +104,35 @@ export interface StreamWrite {
   readonly parts: readonly (readonly [at: number, count: number | null])[];
 }
 
+/** What the journal keeps of a model call beside its new messages. */
+export interface ModelNote {
+  readonly name: string;
+  /** The same for the calls of one tool loop of a handler. */
+  readonly thread: number;
+  /** The number of messages up to the model's last answer, which are not recorded again. */
+  readonly earlier: number;
+}
+
+/** Says that a step has been running for `tookMs`. It changes no record: timelines read it from the journal. */
+export interface StepNote {
+  readonly do: 'note';
+  readonly at: number;
+  readonly name: string;
+  readonly tookMs: number;
+  /** As JSON text. */
+  readonly input?: string;
+  readonly model?: ModelNote;
+}
+
+/** `tookMs`, and the fields of `spend` beside its amount, are likewise only for timelines. */
 export type StepRequest =
+  | StepNote
   | StreamWrite
   /** Not from a run. */
   | ErasureRequest
   /** Sends an input that does not depend on the handler's message. The operation ends with its id. */
   | (Operation & { readonly do: 'start'; readonly type: string; readonly data: Json; readonly options: InputOptions })
-  | (Operation & Ending & { readonly do: 'store' })
+  | (Operation & Ending & { readonly do: 'store'; readonly tookMs?: number })
   /** Either for `ms`, or `until` an earlier deadline or a `date`. A signal goes to the wait with the highest `rank`. */
   | (Operation & {
       readonly do: 'wait';
@@ -123,7 +145,13 @@ export type StepRequest =
   | (Operation & { readonly do: 'call'; readonly concurrency: number; readonly isRepeated?: true; readonly type?: string })
   /** Asks for room in the budgets. The operation is paused if there is none. */
   | (Operation & { readonly do: 'admit'; readonly reserve?: Spend })
-  | (Operation & { readonly do: 'pause'; readonly ms: number; readonly error?: StoredError; readonly attempt?: number })
+  | (Operation & {
+      readonly do: 'pause';
+      readonly ms: number;
+      readonly error?: StoredError;
+      readonly attempt?: number;
+      readonly tookMs?: number;
+    })
   /** Part of a list that may be too long for one message. The actor keeps it in memory until the list is used. */
   | { readonly do: 'stage'; readonly at: number; readonly list: readonly Json[] }
   /** `discarded`: why the signal that ended this wait is invalid. */
@@ -133,7 +161,7 @@ export type StepRequest =
   | (Operation & { readonly do: 'announce'; readonly inputs: readonly string[] })
   | { readonly do: 'blame'; readonly positions: readonly number[] }
   | { readonly do: 'patch'; readonly name: string }
-  | { readonly do: 'spend'; readonly spend: Spend }
+  | { readonly do: 'spend'; readonly spend: Spend; readonly at?: number; readonly outputTokens?: number }
   /** Of a metered agent. `parts`: the number of parts that its state has now. */
   | {
       readonly do: 'checkpoint';

@@ -20,7 +20,7 @@ const CLOCK_NOISE_MS = 100;
 const CLOCK_CHECK_MS = 5000;
 export const LINGER_MS = 1_000; // a gated message is briefly in no queue while it passes the gate
 
-interface Wait extends Operation {
+export interface Wait extends Operation {
   readonly until: Millis | null;
   /** `until` is a time on the wall clock. Otherwise it is host time, which continues when that clock is set back. */
   readonly isDate?: true;

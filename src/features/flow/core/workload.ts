@@ -25,6 +25,7 @@ import { Line } from './line.ts';
 import { Partition, type PartitionOptions } from './partition.ts';
 import { CALL_AGENT, consumersOf, FLOW_ROOM, type FlowPlan, offerersOf } from './plan.ts';
 import { failureOf, Recovery } from './recovery.ts';
+import { Series } from './series.ts';
 import type { FlowMessage } from './speech.ts';
 import { Counters } from './status.ts';
 import {
@@ -87,6 +88,7 @@ export class Workload implements Lifecycle {
   readonly delays: Delays = new Delays(this);
   readonly keyLimits: KeyLimits = new KeyLimits(this);
   readonly counters: Counters = new Counters();
+  readonly series: Series = new Series(this.counters);
   readonly partition: Partition | undefined;
   /** Recent inputs. */
   readonly followed: PassingMap<Id, Followed> = new PassingMap();

@@ -30,7 +30,7 @@ interface Extracted {
 }
 
 /** The options of `learnFacts`. */
-export interface LearnFactsOptions extends Pick<DurableOptions, 'price' | 'modelStep'> {
+export interface LearnFactsOptions extends Pick<DurableOptions, 'price' | 'modelStep' | 'recordPrompts'> {
   /** A model that supports structured output. */
   readonly model: LanguageModel;
   /** Replaces the description of what to extract, and must explain the fields `text`, `subject`, `value` and `since`. */

@@ -16,6 +16,7 @@ export function durableModel(calls: DurableCalls, given: LanguageModel): Languag
       model: model.modelId,
       provider: model.provider,
       prompt: [params.prompt, params.tools],
+      messages: params.prompt,
       signal: params.abortSignal,
       async run(attempt) {
         // Only a whole response says which part of its text is the structured output.

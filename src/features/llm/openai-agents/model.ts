@@ -20,6 +20,10 @@ export function durableModel(calls: DurableCalls, model: Model, name: string): M
       const stored = await calls.model<Response>({
         model: name,
         prompt: [request.systemInstructions, request.input, request.tools],
+        messages: [
+          { role: 'system', content: request.systemInstructions ?? '' },
+          ...(typeof request.input === 'string' ? [{ role: 'user', content: request.input }] : request.input),
+        ],
         signal: request.signal,
         async run(attempt) {
           const own = { ...request, signal: attempt.signal };

@@ -1,6 +1,7 @@
 /** `skein explain`: every step on the way from what was observed to what came of it, for a task, a message or a halt. */
 import { participantName } from '../../../operations/halt-text.ts';
 import { explainTarget } from '../../../operations/targets.ts';
+import { explainSubject } from '../../../operations/timelines.ts';
 import { failure } from '../../../platform/problem.ts';
 import { explanationDocument } from '../../shared/documents.ts';
 import type { Parsed } from '../../shared/flags.ts';
@@ -10,7 +11,7 @@ import { clean, clock } from '../../shared/terminal.ts';
 import { operateOnHistory } from '../deployment.ts';
 
 /** Lines that are in neither the ledger nor the journal. */
-const NOTES: ReadonlySet<string> = new Set(['outcome', 'pruned', 'incomplete']);
+const NOTES: ReadonlySet<string> = new Set(['outcome', 'pruned', 'incomplete', 'waiting']);
 
 export async function verb(flags: Parsed, surface: Surface): Promise<Reply> {
   const [subject, named] = [flags.words[0], flags.text('run')];
@@ -20,7 +21,9 @@ export async function verb(flags: Parsed, surface: Surface): Promise<Reply> {
       'skein explain requires a task id, a halt id, or the id or idempotency key of a message',
       'skein explain 3',
     );
-  const explained = await operateOnHistory(flags, surface, explainTarget(subject, named), (one) => one.explain(subject, named));
+  const explained = await operateOnHistory(flags, surface, explainTarget(subject, named), (one) =>
+    explainSubject(one, subject, named),
+  );
   const { run, lines, left } = explained;
   const [isHalt, start] = [subject.startsWith('halt/'), lines[0]!.at];
   const text: Reply['text'] = (style) => [

@@ -1,12 +1,13 @@
 /** The timelines of the messages of a fleet or flow, from what it has committed. */
 import { Type } from '../../../core/protocol/index.ts';
 import { loadValue, previewValue } from '../../../features/fleet/inspect/values.ts';
-import { readTimeline } from '../../../operations/index.ts';
+import { explainTimeline, readModelCall, readTimeline } from '../../../operations/index.ts';
 import { notFound } from '../errors.ts';
 import { PAGE, paginate } from '../pagination.ts';
 import { type Route, route } from '../route.ts';
-import { MessageTimeline, Value } from './fleets-schemas.ts';
+import { Conversation, MessageTimeline, Value } from './fleets-schemas.ts';
 
+const EventId = Type.String({ description: 'The id of the event' });
 const OfMessage = Type.Object({
   fleet: Type.String(),
   id: Type.String({ description: 'A message id, a chosen id, a correlation id or an idempotency key' }),
@@ -19,24 +20,46 @@ export const FLEET_MESSAGE_ROUTES: readonly Route[] = [
     path: '/fleets/:fleet/messages/:id/timeline',
     summary: 'Read the timeline of the input that a message belongs to',
     role: 'viewer',
-    live: 2000,
+    live: 1000,
     params: OfMessage,
     query: Type.Object(PAGE),
     response: MessageTimeline,
     async handle({ context, params, query }) {
-      const { history: whole, encrypted } = await readTimeline(
-        await context.deployments.of(params.fleet),
-        params.fleet,
-        params.id,
-      );
-      const { events, ...history } = whole;
+      const deployment = await context.deployments.of(params.fleet);
+      const { history: whole, encrypted, waits, notes } = await explainTimeline(deployment, params.fleet, params.id);
+      const { events, open: _, ...history } = whole;
       const { items, next } = paginate([...events.keys()], query, (index) => [index]);
-      const shown = items.map((index) => {
-        const { value, ...event } = events[index]!;
-        return { ...event, value: value && previewValue(value, encrypted) };
+      const shown = ({ value, input, model, ...event }: (typeof events)[number]) => ({
+        ...event,
+        ...(model === undefined ? input && { input: previewValue(input, encrypted) } : { model: model.name }),
+        value: value && previewValue(value, encrypted),
       });
-      return { ...history, items: shown, next };
+      const deadLetters = history.deadLetters.map((letter) => {
+        const event = events.find(({ id }) => id === letter.event);
+        return { ...letter, event: event === undefined ? null : shown(event) };
+      });
+      return {
+        ...history,
+        deadLetters,
+        waits,
+        items: items.map((index) => shown(events[index]!)),
+        next,
+        notes: [...history.notes, ...notes],
+      };
     },
+  }),
+  route({
+    id: 'getModelConversation',
+    method: 'GET',
+    path: '/fleets/:fleet/messages/:id/conversation',
+    summary: 'Read a model call of a timeline as a conversation, also while its answer streams',
+    role: 'viewer',
+    live: 500,
+    params: OfMessage,
+    query: Type.Object({ event: EventId }),
+    response: Conversation,
+    handle: async ({ context, params, query }) =>
+      readModelCall(await context.deployments.of(params.fleet), params.fleet, params.id, query.event),
   }),
   route({
     id: 'getTimelineValue',
@@ -45,11 +68,11 @@ export const FLEET_MESSAGE_ROUTES: readonly Route[] = [
     summary: 'Read the whole value of one event of a timeline',
     role: 'viewer',
     params: OfMessage,
-    query: Type.Object({ event: Type.String({ description: 'The id of the event' }) }),
+    query: Type.Object({ event: EventId, field: Type.Optional(Type.Enum(['value', 'input'], { default: 'value' })) }),
     response: Value,
     async handle({ context, params, query }) {
       const { history, encrypted } = await readTimeline(await context.deployments.of(params.fleet), params.fleet, params.id);
-      const value = history.events.find(({ id }) => id === query.event)?.value;
+      const value = history.events.find(({ id }) => id === query.event)?.[query.field ?? 'value'];
       if (value == null) throw notFound(`message ${params.id} has no event "${query.event}" with a value`);
       return loadValue(value, encrypted);
     },

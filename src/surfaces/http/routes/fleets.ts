@@ -1,13 +1,13 @@
 /** The fleets, flows and shards of the state directory and its cluster, running or stopped. */
 import type { AgentStatus } from '../../../features/flow/index.ts';
 import { messageOf, SkeinError } from '../../../core/kernel/index.ts';
-import { requireFleet, type StoredFleet } from '../../../operations/index.ts';
+import { readFleetSeries, requireFleet, type StoredFleet } from '../../../operations/index.ts';
 import { listHosts } from '../../../platform/index.ts';
 import { Type } from '../../../core/protocol/index.ts';
 import { hideLogins } from '../../shared/surface.ts';
 import { PAGE, paginate } from '../pagination.ts';
 import { type Route, route } from '../route.ts';
-import { FleetDetail, FleetList, ShardList } from './fleets-schemas.ts';
+import { FleetDetail, FleetList, FleetSeries, ShardList } from './fleets-schemas.ts';
 
 type Counts = Pick<FleetDetail, 'queued' | 'running' | 'waiting' | 'approval' | 'completed' | 'failed'>;
 
@@ -65,6 +65,22 @@ export const FLEET_ROUTES: readonly Route[] = [
     params: Type.Object({ fleet: Type.String() }),
     response: FleetDetail,
     handle: async ({ context, params }) => describe(await requireFleet(await context.deployments.of(params.fleet), params.fleet)),
+  }),
+  route({
+    id: 'getFleetSeries',
+    method: 'GET',
+    path: '/fleets/:fleet/series',
+    summary: 'Read the throughput, latency, failures and spending of a fleet or one of its agents over time',
+    role: 'viewer',
+    live: 5000,
+    params: Type.Object({ fleet: Type.String() }),
+    query: Type.Object({
+      range: Type.Optional(Type.Enum(['1h', '24h', '7d', '30d'], { default: '1h' })),
+      agent: Type.Optional(Type.String()),
+    }),
+    response: FleetSeries,
+    handle: async ({ context, params, query: { range = '1h', agent } }) =>
+      readFleetSeries(await context.deployments.of(params.fleet), params.fleet, range, agent),
   }),
   route({
     id: 'listShards',

@@ -1,14 +1,12 @@
 /** A directed graph in columns, from left to right. Edges that close a cycle are dashed. */
 import { useMemo } from 'preact/hooks';
-import { buildDag } from '../../../../core/structures/dag.ts';
-import { layered } from '../../../../core/structures/layered.ts';
 import { type Content, type Tone, type View, whole } from '../figures.ts';
+import { layOut, type Point } from './graph-layout.ts';
 import './graph.css';
 
 /** With more nodes than this, labels cannot be read, and a node is a small cell. */
 const NAMED_MAX = 240;
 const EDGES_MAX = 4000;
-const MARGIN = 16;
 
 export interface GraphNode {
   readonly id: string;
@@ -40,41 +38,32 @@ export interface GraphProps {
 export function Graph({ label, nodes, edges: given, current, width: namedWidth = 168 }: GraphProps): View {
   const known = new Set(nodes.map(({ id }) => id));
   const edges = given.filter(({ from, to }) => known.has(from) && known.has(to));
-  const { places, columns, rows } = useMemo(() => layOut(edges), [JSON.stringify(edges.map(({ from, to }) => [from, to]))]);
   const isNamed = nodes.length <= NAMED_MAX;
   const lines = nodes.reduce((most, node) => Math.max(most, node.lines?.length ?? 0), 0);
   const [width, height] = isNamed ? [namedWidth, 34 + 17 * lines] : [14, 14];
-  const [across, down] = isNamed ? [edges.some((edge) => edge.label !== undefined) ? 104 : 48, 16] : [26, 4];
-  const cornerOf = (id: string): [number, number] => {
-    const [column, row] = places.get(id)!;
-    return [MARGIN + column * (width + across), MARGIN + row * (height + down)];
-  };
-  const size = { width: columns * (width + across) - across + 2 * MARGIN, height: rows * (height + down) - down + 2 * MARGIN };
-  const line = (edge: GraphEdge): View => {
-    const [[fromX, fromY], [x2, toY]] = [cornerOf(edge.from), cornerOf(edge.to)];
-    const [x1, y1, y2] = [fromX + width, fromY + height / 2, toY + height / 2];
-    const isBack = x2 < x1;
-    const [middle, low] = [(x1 + x2) / 2, edge.from === edge.to ? fromY + height + 8 : size.height - 7];
-    const d = isBack
-      ? `M${x1} ${y1}h10V${low}H${x2 - 14}V${y2}H${x2}`
-      : `M${x1} ${y1}C${middle} ${y1} ${middle} ${y2} ${x2} ${y2}`;
+  const shape = JSON.stringify([width, height, edges.map((edge) => [edge.from, edge.to, edge.label])]);
+  const { centres, routes, ...size } = useMemo(() => layOut(edges, { width, height }, !isNamed), [shape]);
+  const line = ([i, edge]: readonly [number, GraphEdge]): View => {
+    const { points, isBack } = routes[i]!;
+    const arrow = points.at(-1)!.x < points.at(-2)!.x ? 'm5-4l-5 4 5 4' : 'm-5-4l5 4-5 4';
     return (
-      <>
-        <path
-          class={edge.strong === true ? 'strong' : ''}
-          stroke-dasharray={isBack ? '4 3' : undefined}
-          d={isNamed ? `${d}m-5-4l5 4-5 4` : d}
-        />
-        {isNamed && edge.label !== undefined && (
-          <text x={middle} y={isBack ? low + 4 : (y1 + y2) / 2 - 5} text-anchor="middle">
-            {edge.label}
-          </text>
-        )}
-      </>
+      <path
+        class={edge.strong === true ? 'strong' : ''}
+        stroke-dasharray={isBack ? '4 3' : undefined}
+        d={curveThrough(points) + (isNamed ? arrow : '')}
+      />
     );
   };
+  const caption = ([i, edge]: readonly [number, GraphEdge]): Content =>
+    edge.label &&
+    routes[i]!.label && (
+      <text {...routes[i]!.label} dy="4" text-anchor="middle">
+        {edge.label}
+      </text>
+    );
   const box = (node: GraphNode): View => {
-    const [left, top] = places.has(node.id) ? cornerOf(node.id) : [];
+    const centre = centres.get(node.id);
+    const corner = centre && { left: `${centre.x - width / 2}px`, top: `${centre.y - height / 2}px` };
     const Tag = node.href === undefined ? 'div' : 'a';
     return (
       <Tag
@@ -83,25 +72,26 @@ export function Graph({ label, nodes, edges: given, current, width: namedWidth =
         href={node.href}
         title={node.label}
         aria-current={node.id === current}
-        style={{ left, top, width, height }}
+        style={{ ...corner, width: `${width}px`, height: `${height}px` }}
       >
         {isNamed && <b>{node.label}</b>}
         {isNamed && node.lines?.map((text) => <span>{text}</span>)}
       </Tag>
     );
   };
-  const drawn = edges.filter((edge, i) => i < EDGES_MAX || edge.strong === true);
+  const drawn = [...edges.entries()].filter(([i, edge]) => i < EDGES_MAX || edge.strong === true);
   return (
     <div class={`graph ${isNamed ? '' : 'dense'}`} role="group" aria-label={label} tabindex={0}>
       {edges.length > 0 && (
-        <div class="graph-linked" style={size}>
+        <div class="graph-linked" style={{ width: `${size.width}px`, height: `${size.height}px` }}>
           <svg {...size} aria-hidden="true">
             {drawn.map(line)}
+            {isNamed && drawn.map(caption)}
           </svg>
-          {nodes.filter(({ id }) => places.has(id)).map(box)}
+          {nodes.filter(({ id }) => centres.has(id)).map(box)}
         </div>
       )}
-      <div class="graph-loose">{nodes.filter(({ id }) => !places.has(id)).map(box)}</div>
+      <div class="graph-loose">{nodes.filter(({ id }) => !centres.has(id)).map(box)}</div>
       {drawn.length < edges.length && (
         <p class="dim">
           {whole(drawn.length)} of {whole(edges.length)} edges are drawn.
@@ -111,30 +101,11 @@ export function Graph({ label, nodes, edges: given, current, width: namedWidth =
   );
 }
 
-/** The column and row of each node that has an edge. */
-function layOut(edges: readonly GraphEdge[]): { places: Map<string, [number, number]>; columns: number; rows: number } {
-  const ids = [...new Set(edges.flatMap(({ from, to }) => [from, to]))];
-  const index = new Map(ids.map((id, i) => [id, i]));
-  let pairs = edges.map(({ from, to }) => [index.get(from)!, index.get(to)!] as const).filter(([from, to]) => from !== to);
-  for (;;) {
-    const built = buildDag(
-      ids.length,
-      pairs.map(([from]) => from),
-      pairs.map(([, to]) => to),
-    );
-    if (built.ok) {
-      const { layer, row, rows, layers, sizes } = layered(built.dag);
-      return {
-        places: new Map(ids.map((id, i) => [id, [layer[i]!, row[i]! + (rows - sizes[layer[i]!]!) / 2]])),
-        columns: layers,
-        rows,
-      };
-    }
-    // In each cycle, leave out the edge that returns to its earliest node.
-    const closing = built.cycles.map((cycle) => {
-      const at = cycle.indexOf(Math.min(...cycle), 1);
-      return `${cycle[at - 1]} ${cycle[at]}`;
-    });
-    pairs = pairs.filter(([from, to]) => !closing.includes(`${from} ${to}`));
-  }
+function curveThrough(points: readonly Point[]): string {
+  return points
+    .map(({ x, y }, i) => {
+      const before = points[i - 1];
+      return before === undefined ? `M${x} ${y}` : `C${(before.x + x) / 2} ${before.y} ${(before.x + x) / 2} ${y} ${x} ${y}`;
+    })
+    .join('');
 }

@@ -1,10 +1,12 @@
-/** Bars on a common time axis, one lane for each row. */
-import { useState } from 'preact/hooks';
+/** A waterfall: nested lanes with bars on a common time axis. A long time in which everything waits is shortened, and marked. */
+import { useEffect, useState } from 'preact/hooks';
 import { formatDuration } from '../../../../core/kernel/duration.ts';
 import { type Tone, type View, whole } from '../figures.ts';
+import { timeScale } from './time-scale.ts';
 import './timeline.css';
 
 const LANES_PER_STEP = 200;
+const DEPTH_MAX = 8;
 
 export interface Bar {
   /** Epoch milliseconds. A null end means that it is still going on. */
@@ -12,61 +14,94 @@ export interface Bar {
   readonly to: number | null;
   readonly label?: string;
   readonly tone?: Tone;
-  readonly href?: string;
+  readonly isWait?: boolean;
+  /** A thin line that does not count for the lane's duration. */
+  readonly isAside?: boolean;
 }
 
 export interface Lane {
   readonly label: string;
+  /** Before and after the label. */
+  readonly kind?: string;
+  readonly note?: string;
+  readonly tone?: Tone;
   readonly href?: string;
-  /** Indents the label. */
+  /** The deeper lanes that follow are its children. */
   readonly depth?: number;
   readonly current?: boolean;
   readonly bars: readonly Bar[];
 }
 
 export function Timeline({ label, lanes }: { readonly label: string; readonly lanes: readonly Lane[] }): View {
-  const [shown, setShown] = useState(LANES_PER_STEP);
-  const now = Date.now();
+  const [wanted, setShown] = useState(LANES_PER_STEP);
+  const [folded, setFolded] = useState<readonly string[]>([]);
+  const [now, [, redraw]] = [Date.now(), useState(0)];
+  const isOpen = lanes.some(({ bars }) => bars.some(({ to }) => to === null));
+  useEffect(() => {
+    const timer = isOpen ? setInterval(() => document.hidden || redraw(Date.now()), 1000) : undefined;
+    return () => clearInterval(timer);
+  }, [isOpen]);
   const endOf = ({ from, to }: Bar): number => Math.max(from, to ?? now);
-  const extentOf = (bars: readonly Bar[]): [start: number, span: number] => {
-    const first = bars.reduce((least, { from }) => Math.min(least, from), Infinity);
-    return [first, bars.reduce((most, bar) => Math.max(most, endOf(bar) - first), 0)];
-  };
-  const [start, span] = extentOf(lanes.flatMap((lane) => lane.bars));
-  const share = (ms: number): string => `${(100 * ms) / (span || 1)}%`;
+  const { start, shareAt, timeAt, gaps } = timeScale(
+    lanes.flatMap(({ bars }) => bars.map((bar) => ({ ...bar, to: endOf(bar) }))),
+  );
+  const placed = (from: number, to: number) => ({
+    left: `${100 * shareAt(from)}%`,
+    width: `${100 * (shareAt(to) - shareAt(from))}%`,
+  });
   const draw = (bar: Bar): View => {
     const title = `${bar.label === undefined ? '' : `${bar.label}: `}${formatDuration(endOf(bar) - bar.from)}, from +${formatDuration(bar.from - start)}`;
-    const style = { left: share(bar.from - start), width: share(endOf(bar) - bar.from) };
-    const Tag = bar.href === undefined ? 'span' : 'a';
+    const shape = bar.isAside === true ? 'aside' : bar.isWait !== true ? 'work' : bar.to === bar.from ? 'instant' : 'wait';
+    return <span class={`bar bar-${shape} tone-${bar.tone ?? 'ok'}`} title={title} style={placed(bar.from, endOf(bar))} />;
+  };
+  const keyOf = (lane: Lane): string => lane.href ?? lane.label;
+  const row = ([i, lane]: readonly [number, Lane]): View => {
+    const { depth = 0, kind = '', bars } = lane;
+    const [key, name] = [keyOf(lane), `${kind} ${lane.label}`.trim()];
+    const timed = bars.filter(({ isAside, isWait, from, to }) => isAside !== true && !(isWait === true && from === to));
+    const toggle = (): void => setFolded(folded.includes(key) ? folded.filter((one) => one !== key) : [...folded, key]);
     return (
-      <Tag class={`bar tone-${bar.tone ?? 'ok'}`} href={bar.href} title={title} style={style}>
-        {bar.label}
-      </Tag>
+      <div key={key} class={`lane tone-${lane.tone ?? 'idle'}`} data-row aria-current={lane.current}>
+        <div class="lane-name" style={{ '--depth': Math.min(DEPTH_MAX, depth) }}>
+          {(lanes[i + 1]?.depth ?? 0) > depth && (
+            <button type="button" aria-label={`Parts of ${name}`} aria-expanded={!folded.includes(key)} onClick={toggle} />
+          )}
+          <a href={lane.href}>
+            <span class="dim">{kind}</span> {lane.label} <small class="toned">{lane.note}</small>
+          </a>
+        </div>
+        <div class="lane-track" onClick={({ currentTarget }) => currentTarget.parentElement!.querySelector('a')!.click()}>
+          {gaps.map(({ from, to }) => (
+            <span class="lane-gap" style={placed(from, to)} />
+          ))}
+          {bars.map(draw)}
+        </div>
+        <span class="dim">{timed.length > 0 && formatDuration(Math.max(...timed.map(endOf)) - timed[0]!.from)}</span>
+      </div>
     );
   };
+  let hiddenBelow = Infinity;
+  const unfolded = [...lanes.entries()].filter(([, lane]) => {
+    if ((lane.depth ?? 0) > hiddenBelow) return false;
+    hiddenBelow = folded.includes(keyOf(lane)) ? (lane.depth ?? 0) : Infinity;
+    return true;
+  });
+  const shown = Math.max(wanted, unfolded.findIndex(([, { current }]) => current) + 1);
   return (
     <div class="timeline" role="group" aria-label={label}>
       <div class="lane axis">
-        <span />
+        <span>{gaps.length > 0 && 'Shaded waits are not to scale'}</span>
         <div>
           {[0, 0.5, 1].map((part) => (
-            <span>{part === 0 ? '0' : formatDuration(span * part)}</span>
+            <span>{part === 0 ? '0' : formatDuration(timeAt(part) - start)}</span>
           ))}
         </div>
         <span />
       </div>
-      {lanes.slice(0, shown).map((lane) => (
-        <div class="lane" data-row aria-current={lane.current}>
-          <a href={lane.href} title={lane.label} style={{ paddingLeft: Math.min(8, lane.depth ?? 0) * 12 }}>
-            {lane.label}
-          </a>
-          <div>{lane.bars.map(draw)}</div>
-          <span class="dim">{lane.bars.length > 0 && formatDuration(extentOf(lane.bars)[1])}</span>
-        </div>
-      ))}
-      {lanes.length > shown && (
+      {unfolded.slice(0, shown).map(row)}
+      {unfolded.length > shown && (
         <button type="button" class="more" onClick={() => setShown(shown * 2)}>
-          Show more ({whole(lanes.length - shown)} left)
+          Show more ({whole(unfolded.length - shown)} left)
         </button>
       )}
     </div>

@@ -5,23 +5,34 @@ import {
   Graph,
   type GraphEdge,
   type GraphNode,
-  linkHere,
   Panel,
   percent,
+  type Schema,
   Table,
   Time,
   type View,
   whole,
 } from '../ui.ts';
-import { type Agent, badge, cost, type Counts, duration, type Fleet, shortType, type Tally } from './fleets-parts.tsx';
+import { Charts } from './fleets-charts.tsx';
+import {
+  type Agent,
+  badge,
+  cost,
+  type CountedState,
+  type Counts,
+  duration,
+  type Fleet,
+  messagesLink,
+  shortType,
+} from './fleets-parts.tsx';
 
 /** No agent can have these names. */
 const [INPUTS, OUTPUTS] = ['#inputs', '#outputs'];
 
-const messagesOf = ({ name }: Agent): string => linkHere({ tab: 'messages', agent: name, state: null, type: null });
 const isSlow = ({ p95Ms, sloMs }: Agent): boolean => (p95Ms ?? 0) > (sloMs ?? Infinity);
 
 export function Agents({ fleet, rateOf }: { readonly fleet: Fleet; readonly rateOf: (of: Counts) => string }): View {
+  const messagesOf = ({ name }: Agent): string => messagesLink(fleet.name, { agent: name });
   const edges = edgesOf(fleet);
   const nodes = fleet.agents.map((agent): GraphNode => {
     const { name, queued, running, approval, budget } = agent;
@@ -34,10 +45,14 @@ export function Agents({ fleet, rateOf }: { readonly fleet: Fleet; readonly rate
     { id: INPUTS, label: 'Inputs and calls' },
     { id: OUTPUTS, label: 'Outputs' },
   ].filter(({ id }) => edges.some(({ from, to }) => from === id || to === id));
-  const number = (title: string, field: Exclude<keyof Counts, 'name' | 'budget'>): Column<Agent> => ({
+  const number = (title: string, state: CountedState): Column<Agent> => ({
     title,
     kind: 'number',
-    cell: (agent) => whole(agent[field]),
+    cell: (agent) => (
+      <a class={agent[state] === 0 ? 'dim' : undefined} href={messagesLink(fleet.name, { agent: agent.name, state })}>
+        {whole(agent[state])}
+      </a>
+    ),
   });
   const columns: readonly Column<Agent>[] = [
     { title: 'Agent', cell: ({ name }) => name },
@@ -62,8 +77,11 @@ export function Agents({ fleet, rateOf }: { readonly fleet: Fleet; readonly rate
   const canaries = fleet.agents.filter(({ canary }) => canary !== null);
   return (
     <>
-      <Graph label="Agent graph" nodes={[...ends, ...nodes]} edges={edges} />
+      <Charts fleet={fleet} />
       <Table label="Agents" rows={fleet.agents} columns={columns} href={messagesOf} />
+      <Panel title="Message flow">
+        <Graph label="Agent graph" nodes={[...ends, ...nodes]} edges={edges} />
+      </Panel>
       {canaries.length > 0 && (
         <Panel title="Canaries">
           <Table label="Canaries" rows={canaries} columns={CANARY_COLUMNS} />
@@ -106,7 +124,7 @@ function budgetOf({ budget }: Agent): View | null {
   );
 }
 
-function failures({ failed, attempts }: Tally): string {
+function failures({ failed, attempts }: Schema<'CanaryTally'>): string {
   return attempts === 0 ? '–' : `${percent(failed, attempts)}% of ${whole(attempts)}`;
 }
 

@@ -7,7 +7,7 @@ import {
   Load,
   PageHeader,
   Panel,
-  path,
+  endpoint,
   type Stat,
   Stats,
   Table,
@@ -21,22 +21,12 @@ import {
 } from '../ui.ts';
 import { Agents } from './fleets-agents.tsx';
 import { Messages, SendMessage } from './fleets-messages.tsx';
-import {
-  badge,
-  type Budget,
-  type Counts,
-  count,
-  type Fleet,
-  fleetBadge,
-  type Node,
-  notices,
-  type Partition,
-} from './fleets-parts.tsx';
+import { badge, type CountedState, type Counts, count, type Fleet, fleetBadge, messagesLink, notices } from './fleets-parts.tsx';
 
 const RATE_WINDOW_MS = 10_000;
 
 export function FleetView({ params: { fleet: name }, query }: ViewProps<'fleet'>): View {
-  const fleet = useLive<Fleet>(path`/fleets/${name}`);
+  const fleet = useLive(endpoint('/fleets/{fleet}', { fleet: name }));
   const { data } = fleet;
   const rateOf = useRates(data);
   const tab = query['tab'];
@@ -45,19 +35,25 @@ export function FleetView({ params: { fleet: name }, query }: ViewProps<'fleet'>
     { id: 'messages', label: 'Messages' },
     ...(data?.kind === 'cluster' ? [{ id: 'cluster', label: 'Cluster' }] : []),
   ];
+  const counter = (label: string, state: CountedState, tone?: Stat['tone']): Stat => ({
+    label,
+    value: whole(data![state]),
+    href: messagesLink(name, { state }),
+    ...(tone && data![state] > 0 && { tone }),
+  });
   const figures = (one: Fleet): View => (
     <>
       {notices(one.notes)}
       <Stats
         items={[
-          { label: 'Throughput', value: rateOf(one), note: 'per second' },
-          { label: 'Queued', value: whole(one.queued) },
-          { label: 'Running', value: whole(one.running) },
-          { label: 'Waiting', value: whole(one.waiting) },
-          { label: 'Held for approval', value: whole(one.approval), tone: one.approval > 0 ? 'review' : undefined },
-          { label: 'Completed', value: whole(one.completed) },
-          { label: 'Failed', value: whole(one.failed), tone: one.failed > 0 ? 'bad' : undefined },
-          ...budgetStats(one.budget),
+          { label: 'Throughput', value: rateOf(one), note: 'per second', href: messagesLink(name, { state: 'completed' }) },
+          counter('Queued', 'queued'),
+          counter('Running', 'running'),
+          counter('Waiting', 'waiting'),
+          counter('Held for approval', 'approval', 'review'),
+          counter('Completed', 'completed'),
+          counter('Failed', 'failed', 'bad'),
+          ...budgetStats(one.budget).map((stat) => ({ ...stat, href: messagesLink(name) })),
         ]}
       />
     </>
@@ -94,7 +90,7 @@ function useRates(fleet: Fleet | undefined): (of: Counts) => string {
   };
 }
 
-function budgetStats(budget: Budget | null): Stat[] {
+function budgetStats(budget: Fleet['budget']): Stat[] {
   const { limit = null, used = { usd: 0, tokens: 0 }, total = used } = budget ?? {};
   const per = limit?.perMs === undefined ? '' : ` per ${formatDuration(limit.perMs)}`;
   const stat = (label: string, unit: 'usd' | 'tokens', format: (amount: number) => string): Stat => {
@@ -107,7 +103,7 @@ function budgetStats(budget: Budget | null): Stat[] {
 }
 
 function cluster({ nodes, partitions }: Fleet): View {
-  const nodeColumns: readonly Column<Node>[] = [
+  const nodeColumns: readonly Column<Fleet['nodes'][number]>[] = [
     { title: 'Node', cell: ({ name }) => name },
     { title: 'State', cell: ({ state }) => badge(state) },
     { title: 'Machine', cell: ({ machine }) => machine },
@@ -115,7 +111,7 @@ function cluster({ nodes, partitions }: Fleet): View {
     { title: 'Partitions', kind: 'number', cell: ({ name }) => partitions.filter(({ node }) => node === name).length },
     { title: 'Started', cell: ({ startedAt }) => <Time at={startedAt} /> },
   ];
-  const partitionColumns: readonly Column<Partition>[] = [
+  const partitionColumns: readonly Column<Fleet['partitions'][number]>[] = [
     { title: 'Partition', cell: ({ name }) => name },
     { title: 'Node', kind: 'wide', cell: ({ node }) => node ?? badge('no node', 'bad') },
     { title: 'Unfinished', kind: 'number', cell: ({ open }) => count(open) },

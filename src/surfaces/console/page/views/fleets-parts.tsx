@@ -1,61 +1,12 @@
 /** What the views of fleets share. */
-import { Badge, formatDollars, formatDuration, link, Notice, path, type Tone, type View, whole } from '../ui.ts';
+import { Badge, formatDollars, formatDuration, link, Notice, path, type Schema, type Tone, type View, whole } from '../ui.ts';
 
-export interface Spend {
-  readonly tokens: number;
-  readonly usd: number;
-}
-
-export interface Budget {
-  readonly limit: (Partial<Spend> & { readonly perMs?: number }) | null;
-  readonly used: Spend;
-  readonly total: Spend;
-  readonly exhausted: boolean;
-  readonly resumesAt: number | null;
-}
-
+export type FleetRow = Schema<'FleetRow'>;
+export type Fleet = Schema<'FleetDetail'>;
+export type Agent = Schema<'FleetAgent'>;
 /** Of a fleet, or of one of its agents. */
-export interface Counts extends Readonly<Record<'queued' | 'running' | 'waiting' | 'approval' | 'completed' | 'failed', number>> {
-  readonly name: string;
-  readonly budget: Budget | null;
-}
-
-export interface FleetRow extends Counts {
-  readonly kind: 'fleet' | 'flow' | 'cluster';
-  readonly state: string;
-}
-
-export type Tally = Readonly<Record<'attempts' | 'failed' | 'late', number>>;
-
-export interface Agent extends Counts, Readonly<Record<'p50Ms' | 'p95Ms' | 'sloMs', number | null>> {
-  readonly inputs: readonly string[];
-  readonly outputs: readonly string[];
-  readonly canary: {
-    readonly version: string;
-    readonly state: string;
-    readonly percent: number;
-    readonly reason: string;
-    readonly stable: Tally;
-    readonly candidate: Tally;
-  } | null;
-}
-
-export interface Node extends Readonly<Record<'name' | 'state' | 'machine', string>> {
-  readonly labels: readonly string[];
-  readonly startedAt: number;
-}
-
-export interface Partition extends Readonly<Record<'open' | 'deadLetters', number | null>> {
-  readonly name: string;
-  readonly node: string | null;
-}
-
-export interface Fleet extends FleetRow, Readonly<Record<'inputs' | 'outputs' | 'notes', readonly string[]>> {
-  readonly readAt: number;
-  readonly agents: readonly Agent[];
-  readonly nodes: readonly Node[];
-  readonly partitions: readonly Partition[];
-}
+export type Counts = Omit<FleetRow, 'kind' | 'state'>;
+export type CountedState = Exclude<keyof Counts, 'name' | 'budget'>;
 
 const TONES: readonly (readonly [Tone, RegExp])[] = [
   ['ok', /^(completed|approved|promoted|up|active)$/],
@@ -87,6 +38,14 @@ export function shortType(type: string): string {
 
 export function messageLink(fleet: string, id: string): string {
   return link(path`/fleets/${fleet}/messages/${id}`);
+}
+
+/** The list of the messages that a counter counts. */
+export function messagesLink(
+  fleet: string,
+  filter: { readonly state?: CountedState; readonly agent?: string | undefined } = {},
+): string {
+  return link(path`/fleets/${fleet}`, { tab: 'messages', ...filter });
 }
 
 export const count = (value: number | null): string => (value === null ? '–' : whole(value));

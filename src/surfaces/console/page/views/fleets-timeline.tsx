@@ -1,93 +1,71 @@
-/** The timeline of one input and everything that it caused. */
+/** The page of a message: what it waits for, and a waterfall of its input and everything that this caused. */
 import {
   Action,
-  api,
-  type Bar,
+  Badge,
   Clipped,
-  Code,
-  type Column,
-  Facts,
-  formatDollars,
-  Json,
-  type Lane,
+  type Content,
+  endpoint,
   link,
   linkHere,
   Load,
   Notice,
-  type Page,
   PageHeader,
   Pager,
   path,
+  post,
+  type Schema,
   Split,
-  Table,
   Time,
   Timeline,
   useData,
   usePaged,
-  useState,
   type View,
   type ViewProps,
-  whole,
-  withQuery,
+  visible,
 } from '../ui.ts';
-import { retryAction, stackTrace, type Thrown } from './retry-action.tsx';
 import { parseJson } from './fleets-messages.tsx';
-import { badge, duration, type FleetRow, notices, shortType, type Spend, toneOf, whyUnreachable } from './fleets-parts.tsx';
+import { badge, messageLink, messagesLink, notices, shortType, whyUnreachable } from './fleets-parts.tsx';
+import { EventDetails } from './message-event.tsx';
+import { deadline, formatCost, lanesOf, mergeRuns } from './message-waterfall.tsx';
+import { retryAction } from './retry-action.tsx';
+import './message.css';
 
-type Value =
-  | { readonly state: 'shown'; readonly json: unknown; readonly hidden: readonly string[] }
-  | { readonly state: 'large'; readonly bytes: number }
-  | { readonly state: 'missing'; readonly reason: string };
-
-interface Item extends Readonly<Record<'id' | 'kind' | 'name' | 'message' | 'status' | 'detail' | 'ledger', string>> {
-  readonly agent: string | null;
-  readonly at: number;
-  readonly durationMs: number | null;
-  readonly usage: Spend | null;
-  readonly entry: number | null;
-  readonly value: Value | null;
-  readonly error?: Thrown;
-}
-
-type Letter = Readonly<Record<'ledger' | 'key' | 'agent' | 'type' | 'detail', string> & { resumes: boolean }>;
-
-interface History extends Page<Item>, Readonly<Record<'type' | 'idempotencyKey' | 'traceId', string | null>> {
-  readonly correlation: string;
-  readonly state: string;
-  readonly awaited: readonly string[];
-  readonly deadLetters: readonly Letter[];
-  readonly notes: readonly string[];
-}
+type History = Schema<'MessageTimeline'>;
+type Letter = History['deadLetters'][number];
 
 const FINAL = ['completed', 'failed', 'cancelled'];
+const NEEDS_PERSON = ['approval', 'halt', 'stopped', 'breaker', 'budget'];
+const WAITS_SHOWN = 5;
 
 export function MessageView({ params: { fleet, id }, query }: ViewProps<'fleet' | 'id'>): View {
-  const base = path`/fleets/${fleet}/messages/${id}`;
-  const history = usePaged<Item, History>(`${base}/timeline`, { pace: 'live', limit: 100 });
-  const unreachable = whyUnreachable(useData<FleetRow>(path`/fleets/${fleet}`, 10_000).data);
+  const history = usePaged(endpoint('/fleets/{fleet}/messages/{id}/timeline', { fleet, id }), { pace: 'live', limit: 500 });
+  const unreachable = whyUnreachable(useData(endpoint('/fleets/{fleet}', { fleet }), 10_000).data);
   const { data } = history;
-  const trail = [
-    ['Fleets', link('/fleets')],
-    [fleet, link(path`/fleets/${fleet}`, { tab: 'messages' })],
-  ];
-  const body = ({ items, deadLetters, notes, correlation, type, idempotencyKey, traceId }: History): View => {
-    const current = items.find((item) => item.id === query['event']) ?? items.find((item) => item.id === id) ?? items[0];
-    const mono = (text: string | null): View | null => (text === null ? null : <span class="mono">{text}</span>);
-    const aside = current && <Details key={current.id} item={current} base={base} />;
+  const body = (all: History): View => {
+    const events = mergeRuns(all.items);
+    const letters = all.deadLetters.filter(({ callee }) => !callee);
+    const failures = letters.flatMap(({ event }) => event ?? []);
+    const current =
+      [...events, ...failures].find((event) => event.id === query['event']) ??
+      failures.find(({ message }) => message === id) ??
+      failures[0] ??
+      events.findLast(({ model }) => model !== undefined) ??
+      events.find((event) => event.id === id) ??
+      events[0];
+    const open = letters.find(({ event }) => event?.id === current?.id);
+    const aside = current && (
+      <EventDetails key={current.id} fleet={fleet} event={current} events={events}>
+        {open && retry(open, 'primary')}
+      </EventDetails>
+    );
     return (
-      <div class="stack">
-        {notices(notes)}
-        {deadLetters.map(retryNotice)}
-        <Facts of={{ Input: mono(correlation), Type: type, 'Idempotency key': mono(idempotencyKey), Trace: mono(traceId) }} />
-        <Timeline label="Agents over time" lanes={lanesOf(items)} />
+      <div class="stack message">
+        {notices(all.notes)}
+        {letters.map((letter) => failureNotice(letter, letter === open))}
+        {all.waits.length > 0 && waitNotice(fleet, all.waits)}
+        {summary(all)}
         <Split label="Event" aside={aside}>
-          <Table
-            label="Events"
-            rows={items}
-            columns={columnsFrom(items[0]?.at ?? 0)}
-            isCurrent={(item: Item) => item === current}
-            href={(item: Item) => linkHere({ event: item.id })}
-          />
+          <Timeline label="Waterfall" lanes={lanesOf(events, all.waits, current?.id)} />
           <Pager of={history} />
         </Split>
       </div>
@@ -97,7 +75,10 @@ export function MessageView({ params: { fleet, id }, query }: ViewProps<'fleet' 
     <>
       <PageHeader
         title={data?.type == null ? 'Message' : `Message: ${shortType(data.type)}`}
-        trail={trail}
+        trail={[
+          ['Fleets', link('/fleets')],
+          [fleet, messagesLink(fleet)],
+        ]}
         status={data && badge(data.state)}
       >
         {data && !FINAL.includes(data.state) && actions(fleet, data, unreachable)}
@@ -107,10 +88,114 @@ export function MessageView({ params: { fleet, id }, query }: ViewProps<'fleet' 
   );
 }
 
-function actions(fleet: string, { correlation, awaited }: History, disabled: string | false): View {
-  const base = path`/fleets/${fleet}/messages/${correlation}`;
-  const signal = (_: string, { name = '', data = '' }: Readonly<Record<string, string>>): Promise<unknown> =>
-    api.post(base + path`/signals/${name}`, data.trim() === '' ? {} : { data: parseJson(data) });
+function summary({ key, user, attributes, status, cost, correlation, idempotencyKey, traceId, items }: History): View {
+  const text = (value: unknown): Content =>
+    value !== null && <Clipped text={typeof value === 'string' ? value : JSON.stringify(value)} chars={120} />;
+  const mono = (value: string | null): Content => value !== null && <span class="mono">{text(value)}</span>;
+  const tags = Object.entries(attributes).map(([name, value]) => (
+    <span class="message-tag">
+      <span class="dim">{visible(name)}</span> {text(value)}
+    </span>
+  ));
+  const fields: Record<string, Content> = {
+    Key: text(key),
+    User: text(user),
+    Status: text(status),
+    Attributes: tags.length > 0 && tags,
+    Received: items[0]?.id === correlation && <Time at={items[0].at} />,
+    Cost: cost.usd + cost.tokens > 0 && formatCost(cost),
+    Input: mono(correlation),
+    'Idempotency key': mono(idempotencyKey),
+    Trace: mono(traceId),
+  };
+  return (
+    <dl class="panel message-summary">
+      {Object.entries(fields).map(
+        ([label, value]) =>
+          value && (
+            <div>
+              <dt>{label}</dt>
+              <dd>{value}</dd>
+            </div>
+          ),
+      )}
+    </dl>
+  );
+}
+
+function waitNotice(fleet: string, waits: History['waits']): View {
+  const line = ({ kind, agent, reason, until, behind }: History['waits'][number]): View => (
+    <p>
+      <Badge tone={NEEDS_PERSON.includes(kind) ? 'review' : 'idle'}>{agent}</Badge> <Clipped text={reason} chars={300} />
+      {until !== null && (
+        <>
+          , until {kind === 'rate-limit' && 'about '}
+          {deadline(until)}
+        </>
+      )}
+      {behind.map((id) => (
+        <>
+          {' '}
+          <a class="mono" href={messageLink(fleet, id)} title={id}>
+            …{id.slice(-8)}
+          </a>
+        </>
+      ))}
+      {kind === 'approval' && (
+        <>
+          {' '}
+          <a href={link('/inbox', { kind: 'approval' })}>Open the inbox</a>
+        </>
+      )}
+    </p>
+  );
+  return (
+    <Notice tone={waits.some(({ kind }) => NEEDS_PERSON.includes(kind)) ? 'review' : 'busy'}>
+      <div class="message-waits">
+        {waits.slice(0, WAITS_SHOWN).map(line)}
+        {waits.length > WAITS_SHOWN && (
+          <details>
+            <summary>{waits.length - WAITS_SHOWN} more</summary>
+            {waits.slice(WAITS_SHOWN).map(line)}
+          </details>
+        )}
+      </div>
+    </Notice>
+  );
+}
+
+/** While its failure is open, the button is beside that. */
+function failureNotice(letter: Letter, isOpen: boolean): View {
+  const { key, agent, type, detail, event } = letter;
+  return (
+    <Notice key={key} tone="bad">
+      <div class="row">
+        <span>
+          <b>
+            {agent} failed on {shortType(type)}:
+          </b>{' '}
+          <Clipped text={detail} chars={300} />
+        </span>
+        {event !== null && <a href={linkHere({ event: event.id })}>Show the failure</a>}
+        {!isOpen && retry(letter)}
+      </div>
+    </Notice>
+  );
+}
+
+function retry({ ledger, key, resumes }: Letter, kind?: 'primary'): View {
+  const retried = ({ done }: { done: string }): string =>
+    done === 'noted' ? 'It is retried when the fleet next starts' : 'Retried';
+  return retryAction({ address: path`/dead-letters/${ledger}/${key}`, repeats: !resumes, done: retried, kind });
+}
+
+function actions(fleet: string, { correlation: id, awaited }: History, disabled: string | false): View {
+  const signal = (_: string, { name = '', data = '' }: Readonly<Record<string, string>>): Promise<{ received: boolean }> =>
+    post(
+      '/fleets/{fleet}/messages/{id}/signals/{name}',
+      { fleet, id, name },
+      data.trim() === '' ? {} : { data: parseJson(data) },
+    );
   const signalled = ({ received }: { received: boolean }): string =>
     received ? 'Signal received' : 'Signal kept: nothing waits for it yet';
   const fields = (
@@ -145,112 +230,9 @@ function actions(fleet: string, { correlation, awaited }: History, disabled: str
         kind="danger"
         disabled={disabled}
         confirm={cancel}
-        run={() => api.post(`${base}/cancel`)}
+        run={() => post('/fleets/{fleet}/messages/{id}/cancel', { fleet, id })}
         done="Cancelled"
       />
     </>
-  );
-}
-
-function retryNotice({ ledger, key, agent, type, detail, resumes }: Letter): View {
-  const retried = ({ done }: { done: string }): string =>
-    done === 'noted' ? 'It is retried when the fleet next starts' : 'Retried';
-  return (
-    <Notice key={key} tone="bad">
-      <div class="row">
-        <span class="fleets-error">
-          <b>
-            {agent} failed on {shortType(type)}:
-          </b>{' '}
-          <Clipped text={detail} chars={300} />
-        </span>
-        {retryAction({ address: path`/dead-letters/${ledger}/${key}`, repeats: !resumes, done: retried })}
-      </div>
-    </Notice>
-  );
-}
-
-function titleOf({ kind, name }: Item): string {
-  return kind === 'attempt' ? name : `${kind.replace('-', ' ')} ${kind === 'step' ? name : shortType(name)}`.trim();
-}
-
-function columnsFrom(start: number): readonly Column<Item>[] {
-  return [
-    { title: 'Event', cell: titleOf },
-    { title: 'Agent', cell: ({ agent }) => agent },
-    { title: 'Status', cell: ({ status }) => badge(status) },
-    {
-      title: 'Detail',
-      kind: 'wide',
-      cell: ({ detail }) => (
-        <span class="fleets-error">
-          <Clipped text={detail} chars={160} />
-        </span>
-      ),
-    },
-    { title: 'Start', kind: 'number', cell: ({ at }) => `+${duration(at - start)}` },
-    { title: 'Duration', kind: 'number', cell: ({ durationMs }) => duration(durationMs) },
-  ];
-}
-
-/** One lane for each message at an agent, with its attempts and what it waited for between them. */
-function lanesOf(items: readonly Item[]): Lane[] {
-  const lanes = new Map<string, Lane & { readonly bars: Bar[] }>();
-  for (const item of items) {
-    const { kind, agent, message, at, durationMs, status } = item;
-    if (kind === 'step' || agent === null || (durationMs === null && status !== 'running' && status !== 'waiting')) continue;
-    const key = `${agent}/${message}`;
-    if (!lanes.has(key)) lanes.set(key, { label: agent, bars: [] });
-    const tone = kind === 'approval' ? 'review' : kind !== 'attempt' ? 'idle' : status === 'suspended' ? 'ok' : toneOf(status);
-    const { bars } = lanes.get(key)!;
-    const busyUntil = bars.length === 0 ? 0 : (bars.at(-1)!.to ?? Infinity);
-    const to = durationMs === null ? null : at + durationMs;
-    if (kind === 'attempt' || (to ?? Infinity) > busyUntil)
-      bars.push({ from: kind === 'attempt' ? at : Math.max(at, busyUntil), to, label: titleOf(item), tone });
-  }
-  return [...lanes.values()];
-}
-
-function Details({ item, base }: { readonly item: Item; readonly base: string }): View {
-  const { id, kind, agent, message, at, status, detail, usage, ledger, entry, value } = item;
-  const [isWanted, setWanted] = useState(false);
-  const loaded = useData<Value>(isWanted ? withQuery(`${base}/value`, { event: id }) : null);
-  const label = kind === 'message' || kind === 'signal' ? 'Data' : 'Result';
-  const show = (one: Value): View => {
-    if (one.state === 'missing') return <Notice tone="review">The value is not available: {one.reason}.</Notice>;
-    if (one.state === 'large')
-      return (
-        <button type="button" class="button" onClick={() => setWanted(true)}>
-          Load {whole(one.bytes)} bytes
-        </button>
-      );
-    return (
-      <>
-        <Json label={label} value={one.json} />
-        {one.hidden.length > 0 && <p class="dim">Encrypted fields are not shown: {one.hidden.join(', ')}.</p>}
-      </>
-    );
-  };
-  const facts = {
-    Agent: agent,
-    Status: badge(status),
-    Message: <span class="mono">{message}</span>,
-    Started: <Time at={at} />,
-    Cost: usage && `${formatDollars(usage.usd)}, ${whole(usage.tokens)} tokens`,
-    Ledger: entry !== null && <a href={link(path`/ledger/${ledger}/${entry}`)}>entry {entry}</a>,
-    Decision: kind === 'approval' && status === 'waiting' && <a href={link('/inbox', { kind: 'approval' })}>Open the inbox</a>,
-  };
-  return (
-    <div class="stack">
-      <h2>{titleOf(item)}</h2>
-      <Facts of={facts} />
-      {detail !== '' && kind !== 'message' && <Code label="Detail" text={detail} />} {stackTrace(item.error)}
-      {value !== null && (
-        <>
-          <h3>{label}</h3>
-          {isWanted ? <Load of={loaded}>{show}</Load> : show(value)}
-        </>
-      )}
-    </div>
   );
 }

@@ -1,0 +1,13 @@
+/** Explains a message that a client has queued while its fleet was down. It has no history until the fleet takes it. */
+import { fileBacklog } from '../backlog/file.ts';
+import { postgresBacklog } from '../backlog/postgres.ts';
+import type { ClusterClient } from '../cluster/client.ts';
+
+/** `place` is a state directory or a cluster. Null if the backlog has no such message. */
+export async function explainBacklogged(place: string | ClusterClient, fleet: string, id: string): Promise<string | null> {
+  const row = await (typeof place === 'string' ? fileBacklog(place, fleet) : await postgresBacklog(place)).find(id);
+  if (row === null) return null;
+  const state =
+    row.state === 'pending' ? 'and waits for it to be started with skein up' : `and was refused: ${await row.error()}`;
+  return `message ${id} has no history: it was queued while the fleet ${fleet} was down, ${state}`;
+}

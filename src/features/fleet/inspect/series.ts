@@ -1,0 +1,101 @@
+/** Throughput, latency, failures and spending over time, from the samples of all partitions. It reads no history. */
+import * as flow from '../../flow/core/index.ts';
+import { readTable } from './read-table.ts';
+import type { FleetSource, PartitionReader } from './source.ts';
+
+const FIELDS = ['done', 'failed', 'given_up', 'tokens', 'nanoUsd'] as const;
+
+export type SeriesRange = flow.SeriesRange;
+
+export interface SeriesPoint {
+  /** The start of the interval. */
+  readonly at: number;
+  readonly completed: number;
+  /** Messages that became dead letters. */
+  readonly failed: number;
+  readonly failedAttempts: number;
+  readonly tokens: number;
+  readonly usd: number;
+  readonly p50Ms: number | null;
+  readonly p95Ms: number | null;
+}
+
+export interface FleetSeries {
+  readonly intervalMs: number;
+  /** Oldest first. The last interval has not ended. */
+  readonly points: readonly SeriesPoint[];
+  readonly total: SeriesPoint;
+  readonly notes: readonly string[];
+}
+
+/** Without `agent`, all agents together. */
+export async function readSeries(
+  source: FleetSource,
+  range: flow.SeriesRange,
+  now: number,
+  agent?: string,
+): Promise<FleetSeries> {
+  const { intervalMs, slots } = flow.SERIES_RANGES[range];
+  const start = (Math.floor(now / intervalMs) - slots + 1) * intervalMs;
+  const read = await Promise.all(source.partitions.map((partition) => readChanges(partition, range, now, agent)));
+  const changes = read.flatMap((one) => one.changes).filter(({ at }) => at >= start);
+  // The clock of a node may be ahead of the reader's.
+  const bySlot = Map.groupBy(changes, ({ at }) => Math.min(slots - 1, Math.floor((at - start) / intervalMs)));
+  const isPartial = read.some(({ since }) => since > start);
+  return {
+    intervalMs,
+    points: Array.from({ length: slots }, (_, slot) => pointOf(start + slot * intervalMs, bySlot.get(slot) ?? [])),
+    total: pointOf(start, changes),
+    notes: [...source.unread, ...(isPartial ? ['Work that an earlier release of Skein did is not in the charts.'] : [])],
+  };
+}
+
+/** What each agent did in each interval. Work before `since` may have no samples. */
+async function readChanges(
+  partition: PartitionReader,
+  range: flow.SeriesRange,
+  now: number,
+  only: string | undefined,
+): Promise<{ readonly changes: flow.Sample[]; readonly since: number }> {
+  // The samples come first, so that none is newer than the totals.
+  const stored = await readTable<flow.Sample>(
+    partition,
+    flow.SAMPLE_TABLE,
+    only === undefined ? `${range}/` : `${range}/${only}/`,
+  );
+  const counts = await readTable<flow.Counts>(partition, 'count');
+  const accounts = await readTable<flow.Account>(partition, flow.BUDGET_TABLE);
+  const heads = await readTable<unknown>(partition, flow.SERIES_TABLE);
+  const headOf = (agent: string): flow.SeriesHead | undefined => heads.get(agent) as flow.SeriesHead | undefined;
+  const changes = [...Map.groupBy(stored, ([key]) => key.split('/')[1]!)].flatMap(([agent, records]) => {
+    const samples = records.map(([, sample]) => sample).toSorted((a, b) => a.at - b.at);
+    const latency = [...headOf(agent)!.latency, ...(heads.get(`${agent}/recent`) as flow.Histogram)];
+    const current = { ...samples.at(-1)!, ...counts.get(agent), ...accounts.get(agent)?.total, latency };
+    return samples.map((sample, index) => difference(samples[index + 1] ?? current, sample));
+  });
+  const agents = [...counts.keys()].filter((name) => name !== flow.WHOLE && !flow.isSystemAgent(name) && name === (only ?? name));
+  return { changes, since: Math.max(0, ...agents.map((name) => (heads.has(name) ? (headOf(name)!.since ?? 0) : now))) };
+}
+
+function difference(after: flow.Sample, before: flow.Sample): flow.Sample {
+  const buckets = new Map(before.latency.map(([bucket, count]) => [bucket, -count]));
+  for (const [bucket, count] of after.latency) buckets.set(bucket, (buckets.get(bucket) ?? 0) + count);
+  const change = { ...before, latency: [...buckets].filter(([, count]) => count > 0) };
+  for (const field of FIELDS) change[field] = Math.max(0, after[field] - before[field]);
+  return change;
+}
+
+function pointOf(at: number, changes: readonly flow.Sample[]): SeriesPoint {
+  const sum = (field: (typeof FIELDS)[number]): number => changes.reduce((total, one) => total + one[field], 0);
+  const sketch = flow.latencySketch(changes.flatMap(({ latency }) => latency));
+  return {
+    at,
+    completed: sum('done'),
+    failed: sum('given_up'),
+    failedAttempts: sum('failed'),
+    tokens: sum('tokens'),
+    usd: sum('nanoUsd') / 1e9,
+    p50Ms: sketch.quantile(500_000),
+    p95Ms: sketch.quantile(950_000),
+  };
+}

@@ -1,0 +1,284 @@
+/** Explains why unfinished messages do not run: for what they wait, until when, or behind what. It needs only committed records. */
+import { formatDuration } from '../../../core/kernel/duration.ts';
+import { HALT_MODES } from '../../../core/protocol/halt-levels.ts';
+import type { HaltRow } from '../../../platform/halt/types.ts';
+import * as flow from '../../flow/core/index.ts';
+import type { FleetOverview } from './overview.ts';
+import { readTable } from './read-table.ts';
+import type { FleetSource, StoredOutline } from './source.ts';
+import type { MessageHistory, OpenItem } from './timeline.ts';
+
+const EXPLAINED_MAX = 100;
+const QUEUE_RECORDS_MAX = 20_000; // of one agent in one partition
+const BEHIND_MAX = 5;
+
+type OwnWait = 'sleep' | 'signal' | 'call' | 'approval' | 'retry' | 'delay' | 'debounce';
+type QueueWait = 'key' | 'concurrency' | 'rate-limit' | 'budget' | 'breaker' | 'backpressure' | 'queue';
+
+export interface Wait {
+  readonly agent: string;
+  readonly message: string;
+  readonly kind: OwnWait | QueueWait | 'halt' | 'stopped';
+  /** The signal, step, contract, approval or halt; otherwise empty. */
+  readonly name: string;
+  /** A sentence, without the time. */
+  readonly reason: string;
+  /** Null if no time ends it. For a rate limit it is an estimate. */
+  readonly until: number | null;
+  /** The first of the messages that hold it up. */
+  readonly behind: readonly string[];
+}
+
+export interface FleetConditions {
+  readonly source: FleetSource;
+  readonly outline: StoredOutline;
+  readonly overview: FleetOverview;
+  readonly halts: readonly HaltRow[];
+  readonly now: number;
+}
+
+type Cause = Pick<Wait, 'kind' | 'reason'> & Partial<Pick<Wait, 'name' | 'until'>> & { readonly behind?: readonly OpenItem[] };
+
+export async function explainWaits(
+  history: MessageHistory,
+  fleet: FleetConditions,
+): Promise<{ readonly waits: Wait[]; readonly notes: string[] }> {
+  const reader = new WaitReader(history, fleet);
+  const open = history.open.filter(({ record }) => record.remote === undefined).toSorted((a, b) => a.record.at - b.record.at);
+  const waits: Wait[] = [];
+  for (const item of open.slice(0, EXPLAINED_MAX))
+    // oxlint-disable-next-line no-await-in-loop -- one read at a time
+    for (const { behind = [], ...cause } of await reader.causes(item))
+      waits.push({
+        agent: item.record.agent,
+        message: idOf(item),
+        name: '',
+        until: null,
+        ...cause,
+        behind: [...new Set(behind.map(idOf))].slice(0, BEHIND_MAX),
+      });
+  if (open.length > EXPLAINED_MAX)
+    reader.notes.add(`Waits are explained for the oldest ${EXPLAINED_MAX} of ${open.length} unfinished messages.`);
+  return { waits, notes: [...reader.notes] };
+}
+
+class WaitReader {
+  readonly notes = new Set<string>();
+  readonly #history: MessageHistory;
+  readonly #fleet: FleetConditions;
+  readonly #queues = new Map<string, readonly OpenItem[]>();
+
+  constructor(history: MessageHistory, fleet: FleetConditions) {
+    this.#history = history;
+    this.#fleet = fleet;
+  }
+
+  async causes(item: OpenItem): Promise<Cause[]> {
+    const { running, wait } = item.record;
+    const outages = this.#outages(item);
+    if (running || wait === 'suspended') return [...outages, ...(await this.#operations(item))];
+    const cause = this.#held(item) ?? (await this.#queued(item));
+    return cause.kind === 'queue' && outages.length > 0 ? outages : [...outages, cause];
+  }
+
+  #outages({ record: { agent, running }, partition: { ledger } }: OpenItem): Cause[] {
+    const { outline, overview, halts } = this.#fleet;
+    const own = [`agent/${agent}`, `agent/${outline.name}`, ledger, ...(this.#limits(agent).scopes ?? [])];
+    const scopes = new Set(['global', 'host/flow', `host/flow/${outline.name}`, ...own]);
+    const causes = halts
+      .filter(({ scope, level }) => scopes.has(scope) && (!running || HALT_MODES[level].abortsWork))
+      .map(({ id, scope, by, reason }): Cause => ({
+        kind: 'halt',
+        name: id,
+        reason: `Held by ${id} of ${scope}, ordered by ${by}${reason && `: ${reason}`}`,
+      }));
+    if (overview.state === 'stopped') causes.unshift({ kind: 'stopped', reason: 'Waits for the fleet to be started' });
+    else if (overview.cluster?.partitions.some(({ name, node }) => node === null && `host/flow/${name}` === ledger) === true)
+      causes.unshift({ kind: 'stopped', reason: 'Waits for a node to take over its partition' });
+    return causes;
+  }
+
+  /** What its handler has started and awaits. */
+  async #operations(item: OpenItem): Promise<Cause[]> {
+    const stored = await readTable<flow.StoredWait>(item.partition, flow.WAIT_TABLE, `${item.key}/`);
+    const causes = [...stored.values()].map(({ kind, name, until, isPause, reserve }): Cause => {
+      if (isPause === true && until === null)
+        return { ...(this.#budget(item, reserve) ?? { kind: 'budget', reason: 'Waits for room in a budget' }), name };
+      if (isPause === true) return { kind: 'retry', name, until, reason: `Waits to retry the step "${name}"` };
+      if (kind === 'sleep') return { kind, until, reason: 'Sleeps' };
+      const what = name.startsWith(flow.CALLBACK_PREFIX) ? 'a callback' : `the signal "${name}"`;
+      return { kind: 'signal', name, until, reason: `Waits for ${what}${until === null ? ', without a deadline' : ''}` };
+    });
+    const callees = this.#history.open.filter(({ record }) => record.caller?.key === item.key);
+    for (const [name, behind] of Map.groupBy(callees, ({ record }) => record.caller!.name ?? record.type))
+      causes.push({ kind: 'call', name, behind, reason: `Waits for ${counted(behind.length, 'call')} of ${name}` });
+    if (item.record.awaitsCallees === true) causes.push({ kind: 'call', reason: 'Waits for its cancelled calls to stop' });
+    return causes;
+  }
+
+  /** Why it is not in its agent's queue, or null if it is. */
+  #held(item: OpenItem): Cause | null {
+    const { delayed, deferred, from: until, wait, tries, unlisted = 0 } = item.record;
+    if (delayed?.since !== undefined)
+      return { kind: 'debounce', until, reason: 'Debounced: a newer message with its key replaces it' };
+    if (delayed !== undefined) return { kind: 'delay', until: delayed.date ?? until, reason: 'Delayed by its sender' };
+    if (deferred === true)
+      return { kind: 'concurrency', reason: "Waits for its turn within the concurrency of its caller's callAll" };
+    if (wait === 'approval') {
+      const { name = '', detail = '' } =
+        this.#history.events.findLast(({ kind, message }) => kind === 'approval' && message === idOf(item)) ?? {};
+      return { kind: 'approval', name, reason: `Waits for approval${detail && `: ${detail}`}` };
+    }
+    if (tries.length === 0 || until <= this.#fleet.now) return null;
+    return { kind: 'retry', until, reason: `Waits to retry after ${counted(tries.length + unlisted, 'failed attempt')}` };
+  }
+
+  /** The first limit that keeps it in the queue. */
+  async #queued(item: OpenItem): Promise<Cause> {
+    const { record, partition } = item;
+    const { agent } = record;
+    const { order, concurrency, rateLimit } = this.#limits(agent);
+    const others = (await this.#queue(agent)).filter(({ key }) => key !== item.key);
+    const sameKey = others.filter(
+      (one) => order === 'all' || (record.orderingKey !== undefined && one.record.orderingKey === record.orderingKey),
+    );
+    const earlier = sameKey.filter((one) => one.record.order < record.order);
+    if (earlier.length > 0 && record.run === undefined) {
+      const why = order === 'all' ? `, because ${agent} handles all in order` : ' with the same key';
+      return { kind: 'key', behind: earlier, reason: `Waits behind ${counted(earlier.length, 'earlier message')}${why}` };
+    }
+    if (record.permit === 'asked') return this.#keyLimit(item, others);
+    const blocked = this.#budget(item) ?? this.#breaker(item) ?? this.#backpressure(agent);
+    if (blocked !== null) return blocked;
+    const running = others.filter((one) => one.record.running);
+    const ahead = others.filter(
+      (one) => !one.record.running && one.record.wait === undefined && inQueueOrder(one, item) < 0,
+    ).length;
+    const place = ahead === 0 ? '' : `, with ${counted(ahead, 'queued message')} ahead`;
+    if (running.length >= (concurrency ?? Infinity))
+      return {
+        kind: 'concurrency',
+        behind: running,
+        reason: `Waits for a slot within the concurrency of ${agent}, which is ${concurrency}${place}`,
+      };
+    if (rateLimit === undefined || record.wait === 'resumed') return { kind: 'queue', reason: `Queued for ${agent}${place}` };
+    // A cluster keeps no record of the last start.
+    const last = (await readTable<{ readonly at: number }>(partition, flow.RATE_TABLE, agent)).get(agent)?.at ?? this.#fleet.now;
+    const until = this.#future(last + ((ahead + 1) * rateLimit.perMs) / rateLimit.max);
+    return { kind: 'rate-limit', until, reason: `Waits for the rate limit of ${agent}, ${formatRate(rateLimit)}${place}` };
+  }
+
+  async #keyLimit({ record: { agent, limitKey, wanted } }: OpenItem, others: readonly OpenItem[]): Promise<Cause> {
+    const { key = 'user', budget, rateLimit, concurrency = budget === undefined ? null : 1 } = this.#limits(agent).perKey ?? {};
+    const behind = others.filter(({ record }) => record.limitKey === limitKey && record.permit === 'granted');
+    if (behind.length >= (concurrency ?? Infinity))
+      return {
+        kind: 'concurrency',
+        behind,
+        reason: `Waits for a slot within the concurrency for each ${key}, which is ${concurrency}`,
+      };
+    const read = async <T>(table: string): Promise<T | undefined> => {
+      const found = await Promise.all(
+        this.#fleet.source.partitions.map((one) => readTable<T>(one, table, `${agent}/${limitKey}`)),
+      );
+      return found.flatMap((one) => [...one.values()])[0];
+    };
+    const account = budget && (await read<flow.KeyAccount>(flow.KEY_BUDGET_TABLE));
+    const held = behind.flatMap(({ record }) => record.allowance ?? []);
+    if (budget !== undefined && flow.allowanceOf(budget, account?.used ?? { tokens: 0, nanoUsd: 0 }, held, 1, wanted) === null)
+      return { kind: 'budget', behind, ...this.#renewal(`the budget for each ${key}`, budget) };
+    if (rateLimit === undefined) return { kind: 'queue', reason: `Queued for ${agent}` };
+    const next =
+      ((await read<number>(flow.KEY_RATE_TABLE)) ?? 0) - ((flow.burstOf(rateLimit) - 1) * rateLimit.perMs) / rateLimit.max;
+    return {
+      kind: 'rate-limit',
+      until: this.#future(next),
+      reason: `Waits for the rate limit for each ${key}, ${formatRate(rateLimit)}`,
+    };
+  }
+
+  #budget({ record: { agent } }: OpenItem, reserve: flow.Spend = {}): Cause | null {
+    if (flow.isSystemAgent(agent)) return null;
+    const accounts = [
+      [agent, this.#status(agent)?.budget],
+      ['the fleet', this.#fleet.overview.status.budget],
+    ] as const;
+    for (const [owner, account] of accounts)
+      if (account?.limit != null && !flow.hasRoom(account, reserve))
+        return { kind: 'budget', ...this.#renewal(`the budget of ${owner}`, account.limit) };
+    return null;
+  }
+
+  #renewal(what: string, { usd, tokens, perMs }: flow.Budget): Pick<Wait, 'reason' | 'until'> {
+    const limit = [usd != null && `$${usd}`, tokens != null && counted(tokens, 'token')].filter(Boolean).join(' and ');
+    const reason = `Waits for room in ${what}, ${limit}`;
+    if (perMs === undefined) return { reason: `${reason}, which does not renew`, until: null };
+    return { reason: `${reason} per ${formatDuration(perMs)}`, until: (Math.floor(this.#fleet.now / perMs) + 1) * perMs };
+  }
+
+  #breaker({ record: { agent, wait } }: OpenItem): Cause | null {
+    const { breaker } = this.#status(agent) ?? {};
+    if (breaker === undefined || wait === 'resumed') return null;
+    return {
+      kind: 'breaker',
+      reason: `Waits for a probe to close the circuit breaker of ${agent}, which opened after: ${breaker.error}`,
+    };
+  }
+
+  #backpressure(agent: string): Cause | null {
+    const name = this.#limits(agent).downstream?.find((one) => {
+      const { waiting = 0, running = 0 } = this.#status(one) ?? {};
+      return waiting + running >= (this.#limits(one).waitingMax ?? Infinity);
+    });
+    return name === undefined ? null : { kind: 'backpressure', name, reason: `Waits for room in the queue of ${name}` };
+  }
+
+  async #queue(agent: string): Promise<readonly OpenItem[]> {
+    if (this.#queues.has(agent)) return this.#queues.get(agent)!;
+    const parts = await Promise.all(
+      this.#fleet.source.partitions.map(async (partition) => {
+        const records = await readTable<flow.ItemRecord>(partition, flow.ITEM_TABLE, `${agent}/`, QUEUE_RECORDS_MAX);
+        if (records.size >= QUEUE_RECORDS_MAX)
+          this.notes.add(
+            `Only ${QUEUE_RECORDS_MAX} unfinished messages of ${agent} were read, so more may be ahead of this one.`,
+          );
+        return Array.from(records, ([key, record]) => ({ key, record, partition }));
+      }),
+    );
+    const queue = parts
+      .flat()
+      .filter(({ record }) => (record.remote ?? record.deferred ?? record.delayed) === undefined)
+      .toSorted((a, b) => a.record.order - b.record.order);
+    this.#queues.set(agent, queue);
+    return queue;
+  }
+
+  /** Empty if an earlier release opened the fleet last. */
+  #limits(agent: string): Partial<flow.OutlinedLimits> {
+    return (this.#fleet.outline.agents.find(({ name }) => name === agent) ?? {}) as Partial<flow.OutlinedLimits>;
+  }
+
+  #status(agent: string): flow.AgentStatus | undefined {
+    return this.#fleet.overview.status.agents.find(({ name }) => name === agent);
+  }
+
+  #future(time: number): number | null {
+    return time > this.#fleet.now ? Math.ceil(time) : null;
+  }
+}
+
+function inQueueOrder({ record: a }: OpenItem, { record: b }: OpenItem): number {
+  return (b.priority ?? 0) - (a.priority ?? 0) || a.at - b.at || a.order - b.order;
+}
+
+function idOf({ key }: OpenItem): string {
+  return key.slice(-32);
+}
+
+function counted(count: number, noun: string): string {
+  return `${count} ${noun}${count === 1 ? '' : 's'}`;
+}
+
+function formatRate({ max, perMs }: flow.RateLimit): string {
+  return `${max} per ${formatDuration(perMs)}`;
+}

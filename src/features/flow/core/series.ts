@@ -1,0 +1,99 @@
+/**
+ * The time series of each agent. Its counts and its spending are durable totals already, so the first activity in an interval only
+ * stores those totals, and a reader subtracts one sample from the next. Each range is a ring of records, so storage is bounded.
+ */
+import type { Json, Millis } from '../../../core/kernel/index.ts';
+import type { Effects } from '../../../core/ports/index.ts';
+import { QuantileSketch } from '../../../core/structures/quantile.ts';
+import { type Amount, ZERO } from './budgets.ts';
+import { isSystemAgent, WHOLE } from './plan.ts';
+import type { Counters } from './status.ts';
+
+/** Cold. `<range>/<agent>/<slot>`: a `Sample`. */
+export const SAMPLE_TABLE = 'sample';
+/** `<agent>`: its `SeriesHead`. `<agent>/recent`: the `Histogram` of the latencies since then. */
+export const SERIES_TABLE = 'series';
+
+const MINUTE = 60_000;
+const EAGER_SAVES = 8; // latencies of a minute that are stored one by one
+const SAVE_EVERY = 64; // at most this many later ones are lost by a restart
+
+export type SeriesRange = '1h' | '24h' | '7d' | '30d';
+
+/** Intervals are aligned to the Unix epoch. Part of the stored format. */
+export const SERIES_RANGES: Readonly<Record<SeriesRange, { readonly intervalMs: number; readonly slots: number }>> = {
+  '1h': { intervalMs: MINUTE, slots: 60 },
+  '24h': { intervalMs: 20 * MINUTE, slots: 72 },
+  '7d': { intervalMs: 120 * MINUTE, slots: 84 },
+  '30d': { intervalMs: 720 * MINUTE, slots: 60 },
+};
+
+/** The entries of a `latencySketch`. */
+export type Histogram = readonly (readonly [bucket: number, count: number])[];
+
+/** An agent's totals just before its activity at `at`. */
+export interface Sample extends Amount {
+  readonly at: Millis;
+  readonly done: number;
+  readonly failed: number;
+  readonly given_up: number;
+  readonly latency: Histogram;
+}
+
+export interface SeriesHead extends Pick<Sample, 'at' | 'latency'> {
+  /** The time of the first sample, if the agent has worked before under a release that took none. */
+  readonly since?: Millis;
+}
+
+/** Its quantiles are within 6.25 %. */
+export function latencySketch(entries: Histogram = []): QuantileSketch {
+  const sketch = new QuantileSketch(3, 40);
+  for (const [bucket, count] of entries) sketch.take(bucket, count);
+  return sketch;
+}
+
+export class Series {
+  /** What an agent has spent in this partition. */
+  spentBy: (agent: string) => Amount = () => ZERO;
+  readonly #counters: Counters;
+  readonly #heads = new Map<string, SeriesHead>();
+  readonly #recent = new Map<string, QuantileSketch>();
+
+  constructor(counters: Counters) {
+    this.#counters = counters;
+  }
+
+  load(key: string, value: Json): void {
+    const [agent, recent] = key.split('/');
+    if (recent === undefined) this.#heads.set(agent!, value as unknown as SeriesHead);
+    else this.#recent.set(agent!, latencySketch(value as unknown as Histogram));
+  }
+
+  /** Call before one of the agent's totals changes. */
+  advance(agent: string, now: Millis, out: Effects): void {
+    const before = this.#heads.get(agent);
+    const isNew = (ms: number): boolean => before === undefined || Math.floor(now / ms) > Math.floor(before.at / ms);
+    if (!isNew(MINUTE) || agent === WHOLE || isSystemAgent(agent)) return;
+    const latency = [...latencySketch([...(before?.latency ?? []), ...(this.#recent.get(agent)?.entries() ?? [])]).entries()];
+    const { done = 0, failed = 0, given_up = 0 } = this.#counters.counts.get(agent) ?? {};
+    const sample: Sample = { at: now, done, failed, given_up, ...this.spentBy(agent), latency };
+    for (const [range, { intervalMs, slots }] of Object.entries(SERIES_RANGES))
+      if (isNew(intervalMs))
+        out.put(SAMPLE_TABLE, `${range}/${agent}/${Math.floor(now / intervalMs) % slots}`, sample as unknown as Json);
+    const head = { ...(before ?? (done + failed + given_up > 0 ? { since: now } : {})), at: now, latency };
+    this.#heads.set(agent, head);
+    this.#recent.set(agent, latencySketch());
+    out.put(SERIES_TABLE, agent, head);
+    out.put(SERIES_TABLE, `${agent}/recent`, []);
+  }
+
+  /** Call before the completion is counted. */
+  completed(agent: string, latencyMs: Millis, now: Millis, out: Effects): void {
+    this.advance(agent, now, out);
+    const recent = this.#recent.get(agent);
+    if (recent === undefined) return;
+    recent.add(latencyMs);
+    if (recent.count <= EAGER_SAVES || recent.count % (recent.count < SAVE_EVERY ? EAGER_SAVES : SAVE_EVERY) === 0)
+      out.put(SERIES_TABLE, `${agent}/recent`, [...recent.entries()]);
+  }
+}

@@ -1,0 +1,52 @@
+/** Chooses what the journal keeps of each prompt: only what is new since the model's last answer, so that a long chat costs no more. */
+import { type ModelMessage, type ModelNote, type ModelPart, modelParts, roleOf } from '../flow/model-messages.ts';
+
+const PART_CHARS_MAX = 16_000;
+const PROMPT_CHARS_MAX = 48_000;
+
+/** By context: the number of its logs. */
+const threads = new WeakMap<object, number>();
+
+export class PromptLog {
+  readonly #thread: number;
+  #instructions = '';
+
+  constructor(ctx: object) {
+    this.#thread = (threads.get(ctx) ?? 0) + 1;
+    threads.set(ctx, this.#thread);
+  }
+
+  /** Call for each model call, also one that is replayed. `prompt` has the messages or items of either SDK. */
+  next(name: string, prompt: readonly unknown[]): { readonly model: ModelNote; readonly messages: () => ModelMessage[] } {
+    const { system = [], other = [] } = Object.groupBy(prompt, (item) => (roleOf(item) === 'system' ? 'system' : 'other'));
+    const earlier = other.findLastIndex((item) => roleOf(item) === 'assistant') + 1;
+    const instructions = JSON.stringify(modelParts(system));
+    const fresh = [...(earlier > 0 && instructions === this.#instructions ? [] : system), ...other.slice(earlier)];
+    this.#instructions = instructions;
+    return { model: { name, thread: this.#thread, earlier }, messages: () => bounded(fresh) };
+  }
+}
+
+/** Prefers the newest messages, and says what it leaves out. */
+function bounded(items: readonly unknown[]): ModelMessage[] {
+  const messages: ModelMessage[] = [];
+  let room = PROMPT_CHARS_MAX;
+  for (const [done, item] of items.toReversed().entries()) {
+    const message = { role: roleOf(item), parts: modelParts(item).flatMap(clipped) };
+    if ((room -= JSON.stringify(message).length) < 0)
+      return [{ role: message.role, parts: [omitted(`${items.length - done} of the messages`)] }, ...messages];
+    if (message.parts.length > 0) messages.unshift(message);
+  }
+  return messages;
+}
+
+function clipped(part: ModelPart): ModelPart[] {
+  const { length } = 'text' in part ? part.text : JSON.stringify(part.value);
+  if (length <= PART_CHARS_MAX) return [part];
+  if (!('text' in part)) return [omitted(`${length} characters from ${part.name}`)];
+  return [{ ...part, text: part.text.slice(0, PART_CHARS_MAX) }, omitted(`${length - PART_CHARS_MAX} more characters`)];
+}
+
+function omitted(what: string): ModelPart {
+  return { type: 'omitted', text: `Sent to the model, but too long to record: ${what}.` };
+}

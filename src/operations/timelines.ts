@@ -1,0 +1,105 @@
+/** What happened to a message and what it waits for, and how a fleet did over time. */
+import { SkeinError } from '../core/kernel/index.ts';
+import type { Conversation } from '../features/fleet/inspect/conversation.ts';
+import type { FleetSeries, SeriesRange } from '../features/fleet/inspect/series.ts';
+import type { MessageHistory } from '../features/fleet/inspect/timeline.ts';
+import type { Wait } from '../features/fleet/inspect/waits.ts';
+import { ProblemError } from '../platform/problem.ts';
+import type { Deployment } from './deployment.ts';
+import { readTimeline, requireFleet } from './history.ts';
+import type { Explained } from './types.ts';
+
+export interface ExplainedTimeline {
+  readonly history: MessageHistory;
+  readonly encrypted: readonly string[];
+  readonly waits: readonly Wait[];
+  /** What is missing from the waits. */
+  readonly notes: readonly string[];
+}
+
+/** A timeline, and why its unfinished messages do not run. */
+export async function explainTimeline(deployment: Deployment, name: string, id: string): Promise<ExplainedTimeline> {
+  const timeline = await readTimeline(deployment, name, id).catch(async (error: unknown) => {
+    const queued = error instanceof SkeinError && error.code === 'not-found' ? await findBacklogged(deployment, name, id) : null;
+    throw queued === null ? error : new SkeinError('not-found', queued);
+  });
+  if (timeline.history.open.length === 0) return { ...timeline, waits: [], notes: [] };
+  const { explainWaits } = await import('../features/fleet/inspect/waits.ts');
+  const fleet = await requireFleet(deployment, name);
+  const [overview, halts] = await Promise.all([fleet.overview(), deployment.halts.active()]);
+  const conditions = { source: fleet.source, outline: fleet.outline, overview, halts, now: Date.now() };
+  return { ...timeline, ...(await explainWaits(timeline.history, conditions)) };
+}
+
+/** Explains a task, a halt or a message. That of an unfinished message ends with a line for each of its waits. */
+export async function explainSubject(deployment: Deployment, subject: string, run: string | null): Promise<Explained> {
+  if (run !== null || subject.startsWith('halt/')) return deployment.explain(subject, run);
+  const explained = await deployment.explain(subject, run).catch(async (error: unknown) => {
+    if (!(error instanceof ProblemError) || error.problem.kind !== 'missing') throw error;
+    const { flows } = await deployment.flows().catch(() => ({ flows: [] })); // the first error says more
+    const what = (await Promise.all(flows.map(({ name }) => findBacklogged(deployment, name, subject)))).find(Boolean);
+    throw what == null ? error : new ProblemError({ kind: 'missing', what, details: [], next: 'skein status' });
+  });
+  if (explained.run !== null) return explained;
+  const line = (kind: string, who: string, what: string) => ({ ...explained.lines.at(-1)!, entry: null, kind, who, what });
+  // The history is worth showing without the waits.
+  const unread = (error: unknown): Explained['lines'] => {
+    if (!(error instanceof SkeinError || error instanceof ProblemError)) throw error;
+    return 'code' in error && error.code === 'not-found'
+      ? []
+      : [line('incomplete', 'explain', `waits cannot be read: ${error.message}`)];
+  };
+  const waitsIn = async (fleet: string): Promise<Explained['lines']> => {
+    const { waits, notes } = await explainTimeline(deployment, fleet, subject);
+    return [
+      ...waits.map((wait) => line('waiting', `agent ${wait.agent}`, formatWait(wait))),
+      ...notes.map((note) => line('incomplete', 'explain', note)),
+    ];
+  };
+  const added = await deployment
+    .flows()
+    .then(
+      ({ flows }) => Promise.all(flows.filter(({ status }) => status.open > 0).map(({ name }) => waitsIn(name).catch(unread))),
+      unread,
+    );
+  return { ...explained, lines: [...explained.lines, ...added.flat()] };
+}
+
+/** `event` is the id of a model call in the timeline of the message `id`. */
+export async function readModelCall(deployment: Deployment, fleet: string, id: string, event: string): Promise<Conversation> {
+  const { readConversation } = await import('../features/fleet/inspect/conversation.ts');
+  const [{ source }, { history, encrypted }] = await Promise.all([
+    requireFleet(deployment, fleet),
+    readTimeline(deployment, fleet, id),
+  ]);
+  const call = history.events.find((one) => one.id === event && one.model !== undefined);
+  const partition = source.partitions.find(({ ledger }) => ledger === call?.ledger);
+  if (call === undefined || partition === undefined)
+    throw new SkeinError('not-found', `message ${id} has no model call "${event}"`);
+  return readConversation(partition, history.events, call, encrypted);
+}
+
+/** Without `agent`, all agents together. */
+export async function readFleetSeries(
+  deployment: Deployment,
+  fleet: string,
+  range: SeriesRange,
+  agent?: string,
+): Promise<FleetSeries> {
+  const { readSeries } = await import('../features/fleet/inspect/series.ts');
+  const { source, outline } = await requireFleet(deployment, fleet);
+  if (agent !== undefined && !outline.agents.some(({ name }) => name === agent))
+    throw new SkeinError('not-found', `${fleet} has no agent "${agent}"`);
+  return readSeries(source, range, Date.now(), agent);
+}
+
+async function findBacklogged(deployment: Deployment, fleet: string, id: string): Promise<string | null> {
+  const { explainBacklogged } = await import('../features/fleet/inspect/backlogged.ts');
+  return explainBacklogged(deployment.kind === 'directory' ? deployment.home : await deployment.link(), fleet, id);
+}
+
+function formatWait({ kind, message, reason, until, behind }: Wait): string {
+  // A sleep may end after the last date that can be written.
+  const end = until === null ? '' : `, until ${kind === 'rate-limit' ? 'about ' : ''}${new Date(until).toJSON() ?? until}`;
+  return `${reason}${end}${behind.length === 0 ? '' : `: ${behind.join(', ')}`} (message ${message})`;
+}

@@ -1,0 +1,169 @@
+/** Places the nodes of a graph in columns and routes its edges. An edge changes height only between columns, so it crosses no node. */
+import { Graph, layout } from '@dagrejs/dagre';
+import { buildDag } from '../../../../core/structures/dag.ts';
+import { layered } from '../../../../core/structures/layered.ts';
+
+/** Dagre's time grows with the number of columns that edges span. Above this, a plain grid keeps the page responsive. */
+const DAGRE_SPANS_MAX = 600;
+const MARGIN = 16;
+const LABEL_CHAR_PX = 6.5;
+const LOOP_PX = 14;
+
+export type Point = Readonly<Record<'x' | 'y', number>>;
+type Size = Readonly<Record<'width' | 'height', number>>;
+
+interface Link {
+  readonly from: string;
+  readonly to: string;
+  readonly label?: string;
+}
+
+export interface Route {
+  readonly points: readonly Point[];
+  readonly label?: Point;
+  /** It closes a cycle. */
+  readonly isBack: boolean;
+}
+
+export interface GraphLayout extends Size {
+  /** The centre of each node that has an edge. */
+  readonly centres: ReadonlyMap<string, Point>;
+  /** In the order of the edges. */
+  readonly routes: readonly Route[];
+}
+
+export function layOut(edges: readonly Link[], node: Size, isDense: boolean): GraphLayout {
+  const cells = cellsOf(edges);
+  const spans = edges.reduce((sum, { from, to }) => sum + Math.abs(cells.get(to)!.x - cells.get(from)!.x), 0);
+  return isDense || spans === 0 || spans > DAGRE_SPANS_MAX ? inGrid(edges, cells, node, isDense) : withDagre(edges, node);
+}
+
+function withDagre(edges: readonly Link[], node: Size): GraphLayout {
+  const graph = new Graph({ multigraph: true });
+  graph.setGraph({ rankdir: 'LR', nodesep: 14, edgesep: 8, ranksep: 64, marginx: MARGIN, marginy: MARGIN });
+  const ids = [...new Set(edges.flatMap(({ from, to }) => [from, to]))];
+  // Dagre keeps nodes in plain objects, where a name such as `constructor` is taken.
+  const nameOf = (id: string): string => `n${ids.indexOf(id)}`;
+  const widthOf = ({ label = '' }: Link): number => label.length * LABEL_CHAR_PX;
+  const looped = new Set(edges.flatMap(({ from, to }) => (from === to ? [from] : [])));
+  for (const id of ids) graph.setNode(nameOf(id), { ...node, height: node.height + (looped.has(id) ? 2 * LOOP_PX : 0) });
+  for (const [i, edge] of edges.entries())
+    if (edge.from !== edge.to)
+      graph.setEdge(nameOf(edge.from), nameOf(edge.to), { width: widthOf(edge), height: 12, labelpos: 'c' }, `e${i}`);
+  layout(graph);
+  const centres = new Map(ids.map((id) => [id, graph.node(nameOf(id)) as Point]));
+  // By its centre: the width of each column of nodes or labels.
+  const columns = new Map(Array.from(centres.values(), ({ x }) => [x, node.width]));
+  for (const { x, width } of graph.edges().map((one) => graph.edge(one) as Point & Size))
+    columns.set(x, Math.max(width, columns.get(x) ?? 0));
+  const routes = edges.map((edge, i): Route => {
+    const [from, to] = [centres.get(edge.from)!, centres.get(edge.to)!];
+    if (from === to) return loop(from, node);
+    const { points, ...label } = graph.edge(nameOf(edge.from), nameOf(edge.to), `e${i}`) as Point & { points: Point[] };
+    const way = Math.sign(to.x - from.x);
+    const between = points.slice(1, -1).flatMap(({ x, y }) => {
+      const reach = way * (columns.get(x) ?? 0);
+      return reach === 0
+        ? []
+        : [
+            { x: x - reach / 2, y },
+            { x: x + reach / 2, y },
+          ];
+    });
+    return { ...connect(from, between, to, node), label };
+  });
+  const { width, height } = graph.graph() as Size;
+  // Dagre's size leaves out the edges that pass above or below all nodes.
+  const heights = routes.flatMap(({ points }) => points.map(({ y }) => y));
+  const shift = Math.max(0, MARGIN - Math.min(...heights));
+  const moved = ({ x, y }: Point): Point => ({ x, y: y + shift });
+  return {
+    width,
+    height: Math.max(height, Math.max(...heights) + MARGIN) + shift,
+    centres: new Map(Array.from(centres, ([id, centre]) => [id, moved(centre)])),
+    routes: routes.map(({ points, label, isBack }) => ({ points: points.map(moved), label: moved(label!), isBack })),
+  };
+}
+
+/** A long edge runs between two rows. */
+function inGrid(edges: readonly Link[], cells: ReadonlyMap<string, Point>, node: Size, isDense: boolean): GraphLayout {
+  const gap = isDense ? { x: 26, y: 4 } : { x: 56, y: 16 };
+  const centreOf = ({ x, y }: Point): Point => ({
+    x: MARGIN + node.width / 2 + x * (node.width + gap.x),
+    y: MARGIN + node.height / 2 + y * (node.height + gap.y),
+  });
+  const centres = new Map(Array.from(cells, ([id, cell]) => [id, centreOf(cell)]));
+  const routes = edges.map((edge): Route => {
+    const [from, to] = [centres.get(edge.from)!, centres.get(edge.to)!];
+    if (from === to) return loop(from, node);
+    const [reach, y] = [Math.sign(to.x - from.x) * (node.width / 2 + gap.x), to.y + (node.height + gap.y) / 2];
+    if (reach === 0)
+      return {
+        isBack: true,
+        points: [
+          { ...from, x: from.x + node.width / 2 },
+          ...[from, to].map((one) => ({ ...one, x: one.x + (node.width + gap.x) / 2 })),
+          { ...to, x: to.x + node.width / 2 },
+        ],
+      };
+    const isLong = Math.abs(to.x - from.x) > node.width + gap.x;
+    return connect(
+      from,
+      isLong
+        ? [
+            { x: from.x + reach, y },
+            { x: to.x - reach, y },
+          ]
+        : [],
+      to,
+      node,
+    );
+  });
+  const last = (axis: 'x' | 'y'): number => [...centres.values()].reduce((most, centre) => Math.max(most, centre[axis]), 0);
+  return { centres, routes, width: last('x') + node.width / 2 + MARGIN, height: last('y') + node.height / 2 + MARGIN };
+}
+
+/** An edge that leads back has ports of its own, so that its arrow is not taken for that of another. */
+function connect(from: Point, between: readonly Point[], to: Point, { width, height }: Size): Route {
+  const isBack = to.x < from.x;
+  const [side, down] = isBack ? [-width / 2, height / 4] : [width / 2, 0];
+  return { isBack, points: [{ x: from.x + side, y: from.y + down }, ...between, { x: to.x - side, y: to.y + down }] };
+}
+
+function loop({ x, y }: Point, { width, height }: Size): Route {
+  const [right, left, top] = [x + width / 2, x - width / 2, y - height / 2];
+  const [high, low] = [top - LOOP_PX / 2, top + 6];
+  const corners = [
+    [right, low],
+    [right + 8, low],
+    [right + 8, high],
+    [left - 10, high],
+    [left - 10, low],
+    [left, low],
+  ] as const;
+  return { isBack: true, label: { x, y: high }, points: corners.map((corner) => ({ x: corner[0], y: corner[1] })) };
+}
+
+/** The column and row of each node that has an edge. */
+function cellsOf(edges: readonly Link[]): Map<string, Point> {
+  const ids = [...new Set(edges.flatMap(({ from, to }) => [from, to]))];
+  const index = new Map(ids.map((id, i) => [id, i]));
+  let pairs = edges.map(({ from, to }) => [index.get(from)!, index.get(to)!] as const).filter(([from, to]) => from !== to);
+  for (;;) {
+    const built = buildDag(
+      ids.length,
+      pairs.map(([from]) => from),
+      pairs.map(([, to]) => to),
+    );
+    if (built.ok) {
+      const { layer, row } = layered(built.dag);
+      return new Map(ids.map((id, i) => [id, { x: layer[i]!, y: row[i]! }]));
+    }
+    // In each cycle, leave out the edge that returns to its earliest node.
+    const closing = built.cycles.map((cycle) => {
+      const at = cycle.indexOf(Math.min(...cycle), 1);
+      return `${cycle[at - 1]} ${cycle[at]}`;
+    });
+    pairs = pairs.filter(([from, to]) => !closing.includes(`${from} ${to}`));
+  }
+}

@@ -1,0 +1,49 @@
+/** The axis of a waterfall. It is linear, except that long idle times are shortened: a sleep of days would hide every step. */
+
+const GAP_MS_MIN = 2000;
+const GAPS_MAX = 20;
+
+type Interval = Readonly<Record<'from' | 'to', number>>;
+
+export interface TimeScale {
+  readonly start: number;
+  /** The shortened times. */
+  readonly gaps: readonly Interval[];
+  /** From 0 to 1. */
+  readonly shareAt: (time: number) => number;
+  readonly timeAt: (share: number) => number;
+}
+
+export function timeScale(bars: readonly (Interval & { readonly isWait?: boolean })[]): TimeScale {
+  const lengthOf = (intervals: readonly Interval[]): number => intervals.reduce((sum, { from, to }) => sum + to - from, 0);
+  const end = bars.reduce((most, { to }) => Math.max(most, to), 0);
+  const start = bars.reduce((least, { from }) => Math.min(least, from), end);
+  const idle: Interval[] = [];
+  let busyUntil = start;
+  for (const { from, to } of [...bars.filter(({ isWait }) => isWait !== true), { from: end, to: end }].toSorted(
+    (a, b) => a.from - b.from,
+  )) {
+    if (from > busyUntil) idle.push({ from: busyUntil, to: from });
+    busyUntil = Math.max(busyUntil, to);
+  }
+  const work = end - start - lengthOf(idle);
+  const long = idle.filter(({ from, to }) => work > 0 && to - from > Math.max(GAP_MS_MIN, 2 * work));
+  const gaps = long.length > GAPS_MAX ? [] : long;
+  // Together the gaps take a quarter of the axis.
+  const rest = end - start - lengthOf(gaps);
+  const [times, places] = [[start, ...gaps.flatMap(({ from, to }) => [from, to]), end], [0]];
+  for (let i = 1; i < times.length; i++)
+    places.push(places[i - 1]! + (i % 2 === 0 ? rest / 3 / gaps.length : times[i]! - times[i - 1]!));
+  const shares = places.map((place) => place / (places.at(-1) || 1));
+  return {
+    start,
+    gaps,
+    shareAt: (time) => interpolate(time, times, shares),
+    timeAt: (share) => interpolate(share, shares, times),
+  };
+}
+
+function interpolate(x: number, xs: readonly number[], ys: readonly number[]): number {
+  const i = xs.findIndex((one) => one >= x);
+  return i <= 0 ? ys.at(i)! : ys[i - 1]! + ((ys[i]! - ys[i - 1]!) * (x - xs[i - 1]!)) / (xs[i]! - xs[i - 1]!);
+}

@@ -1,0 +1,73 @@
+/** A model call as a conversation, which is followed while its answer streams. */
+import {
+  Badge,
+  Clipped,
+  endpoint,
+  Json,
+  Load,
+  Markdown,
+  plural,
+  type Schema,
+  useData,
+  useRef,
+  type View,
+  visible,
+} from '../ui.ts';
+import { formatCost, type Span } from './message-waterfall.tsx';
+
+export function Conversation({ fleet, event }: { readonly fleet: string; readonly event: Span }): View {
+  const route = endpoint('/fleets/{fleet}/messages/{id}/conversation', { fleet, id: event.message, event: event.id });
+  const resource = useData(route, event.status === 'running' ? 'live' : 'once');
+  // The streamed text stays until the final one has loaded.
+  const last = useRef(resource);
+  if (resource.state !== 'loading') last.current = resource;
+  const draw = ({ messages, streaming, earlier, notes }: Schema<'ModelConversation'>): View => (
+    <div class="chat" role="group" aria-label="Conversation">
+      {earlier > 0 && (
+        <p class="dim">The model also got {plural(earlier, 'earlier message')}, which this call does not record.</p>
+      )}
+      {notes.map((note) => (
+        <p class="dim">{note}</p>
+      ))}
+      {messages.map(({ role, parts, cost }, i) => (
+        <div class={`chat-turn chat-${role}`}>
+          <div class="chat-head">
+            <b>{role}</b>
+            {streaming && i === messages.length - 1 ? <Badge tone="busy">streaming</Badge> : cost && formatCost(cost)}
+          </div>
+          {parts.map((part) => drawPart(part, role === 'assistant'))}
+          {parts.length === 0 && !streaming && <p class="dim">No answer.</p>}
+        </div>
+      ))}
+    </div>
+  );
+  return <Load of={last.current}>{draw}</Load>;
+}
+
+/** A prompt is shown as the model got it, and an answer as its reader would see it. */
+function drawPart(part: Schema<'ModelPart'>, isAnswer: boolean): View {
+  if ('name' in part) {
+    const label = `${part.type === 'tool-call' ? 'Calls' : 'Result of'} ${visible(part.name)}`;
+    return (
+      <>
+        <code>{label}</code>
+        <Json label={label} value={part.value} />
+      </>
+    );
+  }
+  if (part.type === 'omitted') return <p class="dim">{part.text}</p>;
+  if (part.type === 'reasoning')
+    return (
+      <details>
+        <summary>Reasoning</summary>
+        <Markdown text={part.text} />
+      </details>
+    );
+  return isAnswer ? (
+    <Markdown text={part.text} />
+  ) : (
+    <p class="chat-text">
+      <Clipped text={part.text} chars={600} />
+    </p>
+  );
+}

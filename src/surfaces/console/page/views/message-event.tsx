@@ -1,0 +1,145 @@
+/** One event of a message: its times, cost, error, input and output. */
+import {
+  Code,
+  type Content,
+  endpoint,
+  Facts,
+  Json,
+  link,
+  Load,
+  Notice,
+  path,
+  type Schema,
+  Time,
+  useData,
+  useEffect,
+  useQuery,
+  useRef,
+  useState,
+  type View,
+  whole,
+} from '../ui.ts';
+import { badge, duration } from './fleets-parts.tsx';
+import { Conversation } from './message-conversation.tsx';
+import { deadline, formatCost, namesOf, type Span } from './message-waterfall.tsx';
+import { stackTrace } from './retry-action.tsx';
+
+interface EventProps {
+  readonly fleet: string;
+  readonly event: Span;
+}
+
+/** `children` are its actions. */
+export function EventDetails({
+  fleet,
+  event,
+  events,
+  children,
+}: EventProps & { readonly events: readonly Span[]; readonly children: Content }): View {
+  const {
+    id,
+    kind,
+    agent,
+    at,
+    durationMs,
+    queuedMs,
+    until,
+    status,
+    detail,
+    error,
+    usage,
+    cost = usage,
+    ledger,
+    entry,
+    model,
+  } = event;
+  const head = useRef<HTMLDivElement>(null);
+  const isChosen = useQuery()['event'] === id;
+  // On a narrow screen the panel is below the waterfall.
+  useEffect(() => void (isChosen && head.current?.scrollIntoView({ block: 'nearest' })), [isChosen]);
+  const sent = events.filter((one) => (kind === 'call' ? one.parent === id : one.id === event.message));
+  const showsMessage =
+    sent.length === 1 &&
+    model === undefined &&
+    event.input === undefined &&
+    (kind === 'call' || kind === 'attempt' || status === 'failed');
+  const names = namesOf(event);
+  const facts = {
+    [kind === 'message' ? 'From' : 'Agent']: agent,
+    Type: kind === 'message' && event.name,
+    Sent: kind === 'message' && detail,
+    Id: kind === 'message' && <span class="mono">{event.message}</span>,
+    Started: <Time at={at} />,
+    Queued: queuedMs !== undefined && duration(queuedMs),
+    Duration: durationMs !== null && duration(durationMs),
+    [kind === 'step' ? 'Next attempt' : kind === 'sleep' ? 'Until' : 'Deadline']: until !== undefined && deadline(until),
+    Cost: cost && formatCost(cost),
+    Ledger: entry !== null && <a href={link(path`/ledger/${ledger}/${entry}`)}>entry {entry}</a>,
+  };
+  return (
+    <div class="stack">
+      <div class="panel-head" ref={head}>
+        <div class="row">
+          <h2>
+            {names.kind} {names.label}
+          </h2>
+          {badge(status)}
+        </div>
+        <div class="row">{children}</div>
+      </div>
+      <Facts of={facts} />
+      {detail !== '' && kind !== 'message' && detail !== error?.message && <Code label="Detail" text={detail} />}
+      {error && (
+        <div class="message-value">
+          <h3>Error</h3>
+          {stackTrace(error as Parameters<typeof stackTrace>[0])}
+        </div>
+      )}
+      {showsMessage && <Value fleet={fleet} event={sent[0]!} label={kind === 'step' ? 'Input of the handler' : 'Input'} />}
+      <Value fleet={fleet} event={event} field="input" label="Input" />
+      {model === undefined ? (
+        <Value
+          fleet={fleet}
+          event={event.runs?.at(-1) ?? event}
+          label={kind === 'message' || kind === 'signal' ? 'Data' : 'Output'}
+        />
+      ) : (
+        <Conversation fleet={fleet} event={event} />
+      )}
+    </div>
+  );
+}
+
+function Value({
+  fleet,
+  event,
+  label,
+  field = 'value',
+}: EventProps & { readonly label: string; readonly field?: 'value' | 'input' }): View | null {
+  const [isWanted, setWanted] = useState(false);
+  const loaded = useData(
+    isWanted ? endpoint('/fleets/{fleet}/messages/{id}/value', { fleet, id: event.message, event: event.id, field }) : null,
+  );
+  const show = (one: Schema<'TimelineValue'>): View => {
+    if (one.state === 'missing') return <Notice tone="review">The value is not available: {one.reason}.</Notice>;
+    if (one.state === 'large')
+      return (
+        <button type="button" class="button" onClick={() => setWanted(true)}>
+          Load {whole(one.bytes)} bytes
+        </button>
+      );
+    return (
+      <>
+        <Json label={label} value={one.json} />
+        {one.hidden.length > 0 && <p class="dim">Encrypted fields are not shown: {one.hidden.join(', ')}.</p>}
+      </>
+    );
+  };
+  const value = event[field];
+  return value == null ? null : (
+    <div class="message-value">
+      <h3>{label}</h3>
+      {isWanted ? <Load of={loaded}>{show}</Load> : show(value)}
+    </div>
+  );
+}

@@ -1,0 +1,95 @@
+/** Turns the events of a timeline into the nested lanes of a waterfall. */
+/// <reference lib="es2024.collection" />
+import { type Bar, formatDollars, type Lane, linkHere, plural, type Schema, Time, type View, visible } from '../ui.ts';
+import { shortType, toneOf } from './fleets-parts.tsx';
+
+type Cost = Schema<'TimelineCost'>;
+/** An attempt has one run, and one more after each suspension. */
+export type Span = Schema<'TimelineEvent'> & { readonly runs?: readonly Schema<'TimelineEvent'>[] };
+
+const UNREMARKABLE = ['completed', 'sent', 'received', 'decided'];
+
+/** Makes one span of the runs of each attempt. */
+export function mergeRuns(events: readonly Span[]): Span[] {
+  return Array.from(
+    Map.groupBy(events, ({ id, continues }) => continues ?? id),
+    ([id, runs]) => {
+      const [first, last] = [runs[0]!, runs.at(-1)!];
+      if (runs.length === 1) return { ...first, id };
+      const sum = (field: 'usd' | 'tokens'): number => runs.reduce((total, { cost }) => total + (cost?.[field] ?? 0), 0);
+      const cost = runs.some((run) => run.cost) ? { usd: sum('usd'), tokens: sum('tokens') } : undefined;
+      const durationMs = last.durationMs === null ? null : last.at + last.durationMs - first.at;
+      return { ...first, ...last, id, name: first.name, at: first.at, durationMs, cost, runs };
+    },
+  );
+}
+
+export function lanesOf(spans: readonly Span[], waits: readonly Schema<'TimelineWait'>[], current: string | undefined): Lane[] {
+  const ids = new Set(spans.map(({ id }) => id));
+  const children = Map.groupBy(spans, ({ parent }) => (ids.has(parent ?? '') ? parent : null));
+  const lanes = (span: Span, depth: number): Lane[] => {
+    const { id, kind, status, cost } = span;
+    const below = children.get(id) ?? [];
+    const notes = [!UNREMARKABLE.includes(status) && status.replace('-', ' '), (cost?.usd ?? 0) > 0 && formatDollars(cost!.usd)];
+    const isUnstarted = kind === 'message' && below.length === 0 && waits.some(({ message }) => message === id);
+    const lane: Lane = {
+      ...namesOf(span),
+      depth,
+      note: notes.filter(Boolean).join(' · '),
+      tone: toneOf(status),
+      href: linkHere({ event: id }),
+      current: id === current,
+      bars: isUnstarted ? [{ from: span.at, to: null, tone: 'idle', isWait: true }] : barsOf(span),
+    };
+    return [lane, ...below.flatMap((one) => lanes(one, depth + 1))];
+  };
+  return (children.get(null) ?? []).flatMap((span) => lanes(span, 0));
+}
+
+export function namesOf({ kind, name, agent, model }: Span): { readonly kind: string; readonly label: string } {
+  if (model !== undefined) return { kind: 'model', label: visible(model) };
+  if (kind === 'attempt')
+    return { kind: 'agent', label: name === 'attempt 1' ? agent! : `${agent}, ${name.replace('attempt 1, ', '')}` };
+  return {
+    kind: kind.replace('-', ' '),
+    label:
+      kind === 'approval' || (kind === 'dead-letter' && name.includes('/'))
+        ? ''
+        : visible(kind === 'step' ? name : shortType(name)),
+  };
+}
+
+export function formatCost({ usd, tokens, outputTokens }: Cost): string {
+  const output = outputTokens === undefined ? '' : ` (${outputTokens.toLocaleString('en')} output)`;
+  return [usd > 0 && formatDollars(usd), plural(tokens, 'token') + output].filter(Boolean).join(' · ');
+}
+
+export function deadline(at: number): View {
+  return (
+    <>
+      <b>{new Date(at).toLocaleString(undefined, { dateStyle: 'medium', timeStyle: 'medium' })}</b> (<Time at={at} />)
+    </>
+  );
+}
+
+function barsOf(span: Span): Bar[] {
+  const { kind, at, status, queuedMs = 0, until, runs = [span] } = span;
+  const endOf = (one: Span): number | null =>
+    one.durationMs === null && (one.status === 'running' || one.status === 'waiting') ? null : one.at + (one.durationMs ?? 0);
+  const [to, tone] = [endOf(span), status === 'suspended' ? 'ok' : toneOf(status)];
+  if (kind !== 'attempt' && kind !== 'step') return [{ from: at, to, tone: kind === 'approval' ? 'review' : tone, isWait: true }];
+  const pause = (label: string, from: number, end: number | null): Bar => ({
+    label,
+    from,
+    to: end,
+    tone: 'idle',
+    isWait: true,
+    isAside: true,
+  });
+  return [
+    ...(queuedMs > 0 ? [pause('Queued', at - queuedMs, at)] : []),
+    ...(runs.length > 1 ? [pause('With its waits', at, to)] : []),
+    ...(until !== undefined && to !== null ? [pause('Backoff', to, until > Date.now() ? null : until)] : []),
+    ...runs.map((run) => ({ from: run.at, to: endOf(run), tone })),
+  ];
+}
