@@ -271,6 +271,97 @@ export interface paths {
         readonly patch?: never;
         readonly trace?: never;
     };
+    readonly "/api/v1/dead-letters/groups": {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path?: never;
+            readonly cookie?: never;
+        };
+        /**
+         * Count the dead letters that match by cause, the largest group first
+         * @description With `Accept: text/event-stream`, the same JSON arrives as a `snapshot` event, at once and on every change.
+         */
+        readonly get: operations["groupDeadLetters"];
+        readonly put?: never;
+        readonly post?: never;
+        readonly delete?: never;
+        readonly options?: never;
+        readonly head?: never;
+        readonly patch?: never;
+        readonly trace?: never;
+    };
+    readonly "/api/v1/dead-letters/messages": {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path?: never;
+            readonly cookie?: never;
+        };
+        /**
+         * List the messages of the dead letters that match, newest first
+         * @description With `Accept: text/event-stream`, the same JSON arrives as a `snapshot` event, at once and on every change.
+         */
+        readonly get: operations["searchDeadLetters"];
+        readonly put?: never;
+        readonly post?: never;
+        readonly delete?: never;
+        readonly options?: never;
+        readonly head?: never;
+        readonly patch?: never;
+        readonly trace?: never;
+    };
+    readonly "/api/v1/dead-letters/plan": {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path?: never;
+            readonly cookie?: never;
+        };
+        /** List the dead letters that match, and say what retrying them would run */
+        readonly get: operations["planDeadLetters"];
+        readonly put?: never;
+        readonly post?: never;
+        readonly delete?: never;
+        readonly options?: never;
+        readonly head?: never;
+        readonly patch?: never;
+        readonly trace?: never;
+    };
+    readonly "/api/v1/dead-letters/retry": {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path?: never;
+            readonly cookie?: never;
+        };
+        readonly get?: never;
+        readonly put?: never;
+        /** Retry exactly these dead letters, through the same policy and halt checks, and report on each */
+        readonly post: operations["retryDeadLetters"];
+        readonly delete?: never;
+        readonly options?: never;
+        readonly head?: never;
+        readonly patch?: never;
+        readonly trace?: never;
+    };
+    readonly "/api/v1/dead-letters/drop": {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path?: never;
+            readonly cookie?: never;
+        };
+        readonly get?: never;
+        readonly put?: never;
+        /** Delete exactly these dead letters, and report on each */
+        readonly post: operations["dropDeadLetters"];
+        readonly delete?: never;
+        readonly options?: never;
+        readonly head?: never;
+        readonly patch?: never;
+        readonly trace?: never;
+    };
     readonly "/api/v1/fleets": {
         readonly parameters: {
             readonly query?: never;
@@ -351,6 +442,26 @@ export interface paths {
         readonly patch?: never;
         readonly trace?: never;
     };
+    readonly "/api/v1/messages": {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path?: never;
+            readonly cookie?: never;
+        };
+        /**
+         * Search the messages of all fleets and flows
+         * @description With `Accept: text/event-stream`, the same JSON arrives as a `snapshot` event, at once and on every change.
+         */
+        readonly get: operations["searchMessages"];
+        readonly put?: never;
+        readonly post?: never;
+        readonly delete?: never;
+        readonly options?: never;
+        readonly head?: never;
+        readonly patch?: never;
+        readonly trace?: never;
+    };
     readonly "/api/v1/fleets/{fleet}/messages": {
         readonly parameters: {
             readonly query?: never;
@@ -359,13 +470,47 @@ export interface paths {
             readonly cookie?: never;
         };
         /**
-         * List unfinished and then finished messages, newest first. With a filter, a short or empty page may have a next one
+         * Search the messages of a fleet: the unfinished and then the finished ones, newest first
          * @description With `Accept: text/event-stream`, the same JSON arrives as a `snapshot` event, at once and on every change.
          */
         readonly get: operations["listMessages"];
         readonly put?: never;
         /** Send a message, and optionally wait for its result */
         readonly post: operations["sendMessage"];
+        readonly delete?: never;
+        readonly options?: never;
+        readonly head?: never;
+        readonly patch?: never;
+        readonly trace?: never;
+    };
+    readonly "/api/v1/fleets/{fleet}/cancel-plan": {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path?: never;
+            readonly cookie?: never;
+        };
+        /** List the unfinished messages that match, in order to cancel them */
+        readonly get: operations["planCancel"];
+        readonly put?: never;
+        readonly post?: never;
+        readonly delete?: never;
+        readonly options?: never;
+        readonly head?: never;
+        readonly patch?: never;
+        readonly trace?: never;
+    };
+    readonly "/api/v1/fleets/{fleet}/cancel": {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path?: never;
+            readonly cookie?: never;
+        };
+        readonly get?: never;
+        readonly put?: never;
+        /** Cancel exactly these messages, and report on each */
+        readonly post: operations["cancelMessages"];
         readonly delete?: never;
         readonly options?: never;
         readonly head?: never;
@@ -1260,6 +1405,21 @@ export interface components {
             /** @description The message's own id after a send, and otherwise the id in the path */
             readonly id: string;
         };
+        readonly CancelMessagesRequest: {
+            readonly ids: readonly string[];
+        };
+        /** CancelPlan */
+        readonly CancelPlan: {
+            readonly ids: readonly string[];
+            readonly groups: readonly {
+                readonly agent: string;
+                readonly state: string;
+                readonly count: number;
+            }[];
+            readonly summary: string;
+            /** @description What is missing from this answer, in sentences */
+            readonly notes: readonly string[];
+        };
         readonly CancelTaskResponse: {
             readonly run: string;
             readonly task: {
@@ -1268,9 +1428,79 @@ export interface components {
                 readonly detail: string;
             };
         };
+        /** CancelledMessages */
+        readonly CancelledMessages: {
+            readonly cancelled: readonly string[];
+            /** @description They were not open any more */
+            readonly gone: readonly string[];
+            readonly failed: readonly {
+                readonly id: string;
+                readonly error: string;
+            }[];
+        };
         readonly CompleteCallbackResponse: {
             /** @constant */
             readonly received: true;
+        };
+        /** DeadLetterAddress */
+        readonly DeadLetterAddress: {
+            readonly host: string;
+            readonly key: string;
+        };
+        /** DeadLetterGroup */
+        readonly DeadLetterGroup: {
+            readonly id: string;
+            readonly fleet: string | null;
+            /** @description The fleet, or else the run or host */
+            readonly place: string;
+            readonly agent: string;
+            readonly step: string | null;
+            /** @description The class of the error, or else the reason of the refusal */
+            readonly errorClass: string;
+            /** @description The error, with `*` for the parts that vary */
+            readonly pattern: string;
+            /** @description The error of the newest */
+            readonly example: string;
+            readonly count: number;
+            readonly users: number;
+            /** @description Those that are retried when their stopped host opens */
+            readonly retryPending: number;
+            readonly firstAt: number;
+            readonly lastAt: number;
+        };
+        /** DeadLetterGroupList */
+        readonly DeadLetterGroupList: {
+            readonly items: readonly components["schemas"]["DeadLetterGroup"][];
+            readonly next: string | null;
+            /** @description The number of dead letters that match */
+            readonly total: number;
+            /** @description The sources that could not be read, and why */
+            readonly unreadable: readonly string[];
+        };
+        /** DeadLetterMessageList */
+        readonly DeadLetterMessageList: {
+            readonly items: readonly components["schemas"]["MessageRow"][];
+            readonly next: string | null;
+            /** @description The number of dead letters that match */
+            readonly total: number;
+            /** @description The sources that could not be read, and why */
+            readonly unreadable: readonly string[];
+        };
+        /** DeadLetterPlan */
+        readonly DeadLetterPlan: {
+            readonly letters: readonly components["schemas"]["DeadLetterAddress"][];
+            readonly effects: readonly {
+                /** @description The fleet, or else the run or host */
+                readonly place: string;
+                readonly agent: string;
+                /** @description What the retry of each keeps and runs */
+                readonly summary: string;
+                /** @description Finished steps may run again */
+                readonly repeats: boolean;
+                readonly keys: readonly string[];
+            }[];
+            /** @description The sources that could not be read, and why */
+            readonly unreadable: readonly string[];
         };
         readonly DescribeMessageResponse: {
             readonly id: string;
@@ -1300,6 +1530,9 @@ export interface components {
              * @enum {string}
              */
             readonly done: "handed-in" | "dropped" | "noted";
+        };
+        readonly DropDeadLettersRequest: {
+            readonly letters: readonly components["schemas"]["DeadLetterAddress"][];
         };
         readonly ExportUserRequest: {
             readonly user: string;
@@ -2204,20 +2437,6 @@ export interface components {
             /** @description The sources that could not be read, and why */
             readonly unreadable: readonly string[];
         };
-        readonly ListMessagesResponse: {
-            readonly items: readonly {
-                readonly id: string;
-                readonly agent: string | null;
-                readonly type: string | null;
-                /** @enum {string} */
-                readonly state: "queued" | "running" | "waiting" | "approval" | "completed" | "failed" | "cancelled";
-                readonly at: number;
-                readonly error: string | null;
-            }[];
-            readonly next: string | null;
-            /** @description What is missing from this answer, in sentences */
-            readonly notes: readonly string[];
-        };
         readonly ListPolicyDecisionsResponse: {
             readonly items: readonly components["schemas"]["PolicyDecision"][];
             readonly next: string | null;
@@ -2310,6 +2529,46 @@ export interface components {
             readonly sources: readonly string[];
             readonly origin: string | null;
             readonly importedAuthor: string | null;
+        };
+        /** MessageList */
+        readonly MessageList: {
+            readonly items: readonly components["schemas"]["MessageRow"][];
+            readonly next: string | null;
+            /** @description What is missing from this answer, in sentences */
+            readonly notes: readonly string[];
+        };
+        /** MessageRow */
+        readonly MessageRow: {
+            /** @description Null only for a dead letter of a run or another host */
+            readonly fleet: string | null;
+            readonly id: string;
+            readonly agent: string;
+            readonly type: string;
+            /** @enum {string} */
+            readonly state: "queued" | "running" | "waiting" | "approval" | "completed" | "failed" | "cancelled";
+            /** @description When it finished, or else when it reached the agent, in milliseconds since the epoch */
+            readonly at: number;
+            /** @description The id of the input that caused it, or its own */
+            readonly correlation: string;
+            /** @description The id that its sender chose */
+            readonly name: string | null;
+            /** @description The ordering key */
+            readonly key: string | null;
+            /** @description Of an input. One that a cluster has moved to another partition has it only if the filter names it */
+            readonly idempotencyKey: string | null;
+            /** @description The end user */
+            readonly user: string | null;
+            readonly attributes: {
+                readonly [key: string]: string | number | boolean;
+            };
+            /** @description The last error */
+            readonly error: string | null;
+            /** @description Of a failed message */
+            readonly errorClass: string | null;
+            /** @description The step that failed */
+            readonly step: string | null;
+            /** @description Null once it is retried or dropped */
+            readonly deadLetter: components["schemas"]["DeadLetterAddress"] | null;
         };
         /** MessageTimeline */
         readonly MessageTimeline: {
@@ -2601,6 +2860,9 @@ export interface components {
              */
             readonly done: "handed-in" | "dropped" | "noted";
         };
+        readonly RetryDeadLettersRequest: {
+            readonly letters: readonly components["schemas"]["DeadLetterAddress"][];
+        };
         readonly SearchLedgerResponse: {
             readonly items: readonly components["schemas"]["LedgerEntry"][];
             readonly next: string | null;
@@ -2669,6 +2931,22 @@ export interface components {
                 readonly roles: readonly ("viewer" | "operator" | "approver")[];
                 readonly how: string;
             };
+        };
+        /** SettledDeadLetters */
+        readonly SettledDeadLetters: {
+            readonly settled: readonly {
+                readonly host: string;
+                readonly key: string;
+                /** @enum {string} */
+                readonly done: "handed-in" | "dropped" | "noted";
+            }[];
+            /** @description They were no dead letters any more */
+            readonly gone: readonly components["schemas"]["DeadLetterAddress"][];
+            readonly failed: readonly {
+                readonly host: string;
+                readonly key: string;
+                readonly error: string;
+            }[];
         };
         /** ShardList */
         readonly ShardList: {
@@ -3247,6 +3525,164 @@ export interface operations {
             readonly default: components["responses"]["Problem"];
         };
     };
+    readonly groupDeadLetters: {
+        readonly parameters: {
+            readonly query?: {
+                readonly cursor?: string;
+                readonly limit?: number;
+                readonly q?: string;
+                readonly id?: string;
+                readonly key?: string;
+                readonly user?: string;
+                readonly attribute?: readonly string[];
+                readonly error?: string;
+                readonly agent?: string;
+                readonly type?: string;
+                readonly since?: string;
+                readonly until?: string;
+                readonly fleet?: string;
+                readonly cause?: string;
+            };
+            readonly header?: never;
+            readonly path?: never;
+            readonly cookie?: never;
+        };
+        readonly requestBody?: never;
+        readonly responses: {
+            /** @description OK */
+            readonly 200: {
+                headers: {
+                    readonly [name: string]: unknown;
+                };
+                content: {
+                    readonly "application/json": components["schemas"]["DeadLetterGroupList"];
+                    readonly "text/event-stream": components["schemas"]["DeadLetterGroupList"];
+                };
+            };
+            readonly default: components["responses"]["Problem"];
+        };
+    };
+    readonly searchDeadLetters: {
+        readonly parameters: {
+            readonly query?: {
+                readonly cursor?: string;
+                readonly limit?: number;
+                readonly q?: string;
+                readonly id?: string;
+                readonly key?: string;
+                readonly user?: string;
+                readonly attribute?: readonly string[];
+                readonly error?: string;
+                readonly agent?: string;
+                readonly type?: string;
+                readonly since?: string;
+                readonly until?: string;
+                readonly fleet?: string;
+                readonly cause?: string;
+            };
+            readonly header?: never;
+            readonly path?: never;
+            readonly cookie?: never;
+        };
+        readonly requestBody?: never;
+        readonly responses: {
+            /** @description OK */
+            readonly 200: {
+                headers: {
+                    readonly [name: string]: unknown;
+                };
+                content: {
+                    readonly "application/json": components["schemas"]["DeadLetterMessageList"];
+                    readonly "text/event-stream": components["schemas"]["DeadLetterMessageList"];
+                };
+            };
+            readonly default: components["responses"]["Problem"];
+        };
+    };
+    readonly planDeadLetters: {
+        readonly parameters: {
+            readonly query?: {
+                readonly q?: string;
+                readonly id?: string;
+                readonly key?: string;
+                readonly user?: string;
+                readonly attribute?: readonly string[];
+                readonly error?: string;
+                readonly agent?: string;
+                readonly type?: string;
+                readonly since?: string;
+                readonly until?: string;
+                readonly fleet?: string;
+                readonly cause?: string;
+            };
+            readonly header?: never;
+            readonly path?: never;
+            readonly cookie?: never;
+        };
+        readonly requestBody?: never;
+        readonly responses: {
+            /** @description OK */
+            readonly 200: {
+                headers: {
+                    readonly [name: string]: unknown;
+                };
+                content: {
+                    readonly "application/json": components["schemas"]["DeadLetterPlan"];
+                };
+            };
+            readonly default: components["responses"]["Problem"];
+        };
+    };
+    readonly retryDeadLetters: {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path?: never;
+            readonly cookie?: never;
+        };
+        readonly requestBody: {
+            readonly content: {
+                readonly "application/json": components["schemas"]["RetryDeadLettersRequest"];
+            };
+        };
+        readonly responses: {
+            /** @description OK */
+            readonly 200: {
+                headers: {
+                    readonly [name: string]: unknown;
+                };
+                content: {
+                    readonly "application/json": components["schemas"]["SettledDeadLetters"];
+                };
+            };
+            readonly default: components["responses"]["Problem"];
+        };
+    };
+    readonly dropDeadLetters: {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path?: never;
+            readonly cookie?: never;
+        };
+        readonly requestBody: {
+            readonly content: {
+                readonly "application/json": components["schemas"]["DropDeadLettersRequest"];
+            };
+        };
+        readonly responses: {
+            /** @description OK */
+            readonly 200: {
+                headers: {
+                    readonly [name: string]: unknown;
+                };
+                content: {
+                    readonly "application/json": components["schemas"]["SettledDeadLetters"];
+                };
+            };
+            readonly default: components["responses"]["Problem"];
+        };
+    };
     readonly listFleets: {
         readonly parameters: {
             readonly query?: {
@@ -3348,14 +3784,58 @@ export interface operations {
             readonly default: components["responses"]["Problem"];
         };
     };
+    readonly searchMessages: {
+        readonly parameters: {
+            readonly query?: {
+                readonly cursor?: string;
+                readonly limit?: number;
+                readonly q?: string;
+                readonly id?: string;
+                readonly key?: string;
+                readonly user?: string;
+                readonly attribute?: readonly string[];
+                readonly error?: string;
+                readonly agent?: string;
+                readonly type?: string;
+                readonly since?: string;
+                readonly until?: string;
+                readonly state?: "queued" | "running" | "waiting" | "approval" | "completed" | "failed" | "cancelled" | "open";
+            };
+            readonly header?: never;
+            readonly path?: never;
+            readonly cookie?: never;
+        };
+        readonly requestBody?: never;
+        readonly responses: {
+            /** @description OK */
+            readonly 200: {
+                headers: {
+                    readonly [name: string]: unknown;
+                };
+                content: {
+                    readonly "application/json": components["schemas"]["MessageList"];
+                    readonly "text/event-stream": components["schemas"]["MessageList"];
+                };
+            };
+            readonly default: components["responses"]["Problem"];
+        };
+    };
     readonly listMessages: {
         readonly parameters: {
             readonly query?: {
                 readonly cursor?: string;
                 readonly limit?: number;
-                readonly state?: "queued" | "running" | "waiting" | "approval" | "completed" | "failed" | "cancelled";
+                readonly q?: string;
+                readonly id?: string;
+                readonly key?: string;
+                readonly user?: string;
+                readonly attribute?: readonly string[];
+                readonly error?: string;
                 readonly agent?: string;
                 readonly type?: string;
+                readonly since?: string;
+                readonly until?: string;
+                readonly state?: "queued" | "running" | "waiting" | "approval" | "completed" | "failed" | "cancelled" | "open";
             };
             readonly header?: never;
             readonly path: {
@@ -3371,8 +3851,8 @@ export interface operations {
                     readonly [name: string]: unknown;
                 };
                 content: {
-                    readonly "application/json": components["schemas"]["ListMessagesResponse"];
-                    readonly "text/event-stream": components["schemas"]["ListMessagesResponse"];
+                    readonly "application/json": components["schemas"]["MessageList"];
+                    readonly "text/event-stream": components["schemas"]["MessageList"];
                 };
             };
             readonly default: components["responses"]["Problem"];
@@ -3415,6 +3895,68 @@ export interface operations {
                 };
                 content: {
                     readonly "application/json": components["schemas"]["SendMessageResponse"];
+                };
+            };
+            readonly default: components["responses"]["Problem"];
+        };
+    };
+    readonly planCancel: {
+        readonly parameters: {
+            readonly query?: {
+                readonly q?: string;
+                readonly id?: string;
+                readonly key?: string;
+                readonly user?: string;
+                readonly attribute?: readonly string[];
+                readonly error?: string;
+                readonly agent?: string;
+                readonly type?: string;
+                readonly since?: string;
+                readonly until?: string;
+                readonly state?: "queued" | "running" | "waiting" | "approval" | "completed" | "failed" | "cancelled" | "open";
+            };
+            readonly header?: never;
+            readonly path: {
+                readonly fleet: string;
+            };
+            readonly cookie?: never;
+        };
+        readonly requestBody?: never;
+        readonly responses: {
+            /** @description OK */
+            readonly 200: {
+                headers: {
+                    readonly [name: string]: unknown;
+                };
+                content: {
+                    readonly "application/json": components["schemas"]["CancelPlan"];
+                };
+            };
+            readonly default: components["responses"]["Problem"];
+        };
+    };
+    readonly cancelMessages: {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path: {
+                readonly fleet: string;
+            };
+            readonly cookie?: never;
+        };
+        readonly requestBody: {
+            readonly content: {
+                readonly "application/json": components["schemas"]["CancelMessagesRequest"];
+            };
+        };
+        readonly responses: {
+            /** @description OK */
+            readonly 200: {
+                headers: {
+                    readonly [name: string]: unknown;
+                };
+                content: {
+                    readonly "application/json": components["schemas"]["CancelledMessages"];
                 };
             };
             readonly default: components["responses"]["Problem"];

@@ -1,6 +1,6 @@
-/** Dead letters: finding one, planning its retry, and retrying all. */
+/** Dead letters: finding one, planning its retry, and settling many. */
 import type { DeadLetter } from '../core/contracts/host.ts';
-import type { Json } from '../core/kernel/index.ts';
+import { type Json, messageOf } from '../core/kernel/index.ts';
 import type { FleetSource, RetryPlan } from '../features/fleet/index.ts';
 import type { DeadLetterDone, Outcome } from '../platform/index.ts';
 import { failure } from '../platform/problem.ts';
@@ -45,11 +45,16 @@ export interface FoundLetter {
   readonly letter: DeadLetter;
 }
 
-export interface RetriedLetters {
-  readonly retried: readonly { readonly run: string; readonly key: string; readonly done: DeadLetterDone }[];
-  readonly failed: readonly { readonly run: string; readonly key: string; readonly error: string }[];
-  /** One sentence for each letter that repeats finished steps. */
-  readonly repeating: readonly string[];
+export interface LetterAddress {
+  readonly host: string;
+  readonly key: string;
+}
+
+export interface SettledLetters {
+  readonly settled: readonly (LetterAddress & { readonly done: DeadLetterDone })[];
+  /** They were no dead letters any more: somebody else, or the retry of their caller, has settled them. */
+  readonly gone: readonly LetterAddress[];
+  readonly failed: readonly (LetterAddress & { readonly error: string })[];
 }
 
 export function allStores({ main, hosts }: LetterStores): readonly LetterStore[] {
@@ -79,24 +84,25 @@ export async function planRetry({ store, letter }: FoundLetter, from?: string): 
   return plan;
 }
 
-/** Oldest first in each host. A letter that cannot be retried does not stop the others. */
-export async function retryLetters(stores: LetterStores): Promise<RetriedLetters> {
-  const retried: RetriedLetters['retried'][number][] = [];
-  const failed: RetriedLetters['failed'][number][] = [];
-  const repeating: string[] = [];
-  for (const store of allStores(stores))
-    for (const letter of store.letters) {
-      const [{ key, resume }, run] = [letter, store.host];
-      // oxlint-disable-next-line no-await-in-loop -- in order
-      const plan = resume === undefined || resume.isMismatch === true ? await planRetry({ store, letter }) : null;
-      // oxlint-disable-next-line no-await-in-loop -- in order
-      const settled = await store.settle(key, 'retry');
-      if (settled.ok && plan !== null) repeating.push(`${key}: ${plan.summary}`);
-      if (settled.ok) retried.push({ run, key, done: settled.value });
-      // A caller that was retried before it has taken it up.
-      else if (resume !== undefined && settled.problem.what.includes('does not exist'))
-        retried.push({ run, key, done: 'handed-in' });
-      else failed.push({ run, key, error: settled.problem.what });
+/** Retries or drops exactly these letters, in this order. One that fails does not stop the others. */
+export async function settleLetters(
+  { stores, unreadable }: { readonly stores: readonly LetterStore[]; readonly unreadable: readonly string[] },
+  letters: readonly LetterAddress[],
+  action: 'retry' | 'drop',
+  how: Pick<SettleOptions, 'person'> = {},
+): Promise<SettledLetters> {
+  const result: { [List in keyof SettledLetters]: SettledLetters[List][number][] } = { settled: [], gone: [], failed: [] };
+  const byHost = new Map(stores.map((store) => [store.host, { store, keys: new Set(store.letters.map(({ key }) => key)) }]));
+  for (const { host, key } of letters)
+    try {
+      const { store, keys } = byHost.get(host) ?? {};
+      if (store === undefined) throw new Error([`${host} was not found`, ...unreadable].join('; '));
+      const outcome = keys!.delete(key) ? await store.settle(key, action, how) : null; // oxlint-disable-line no-await-in-loop -- in order
+      if (outcome?.ok === true) result.settled.push({ host, key, done: outcome.value });
+      else if (outcome === null || outcome.problem.what.includes(`${key} does not exist`)) result.gone.push({ host, key });
+      else result.failed.push({ host, key, error: outcome.problem.what });
+    } catch (error) {
+      result.failed.push({ host, key, error: messageOf(error) });
     }
-  return { retried, failed, repeating };
+  return result;
 }

@@ -1,9 +1,8 @@
-/** The recorded history of a deployment: verifying, explaining, searching and pruning it. */
+/** The recorded history of a deployment: verifying, explaining and pruning it. */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { InvalidOptionError, SkeinError } from '../core/kernel/index.ts';
-import type { MessageHistory, MessagePosition } from '../features/fleet/index.ts';
-import type * as Fleets from '../features/fleet/index.ts';
+import type { MessageHistory } from '../features/fleet/index.ts';
 import type { MessageProof } from '../features/fleet/inspect/proof.ts';
 import { ProblemError } from '../platform/problem.ts';
 import type { Deployment, StoredFleet } from './deployment.ts';
@@ -80,17 +79,6 @@ export async function requireFleet(deployment: Deployment, name: string): Promis
   const found = await deployment.fleet(name);
   if (found === null) throw new SkeinError('not-found', `there is no fleet or flow "${name}" in ${deployment.home}`);
   return found;
-}
-
-/** One page of the unfinished and then the finished messages, newest first. */
-export async function searchMessages(
-  deployment: Deployment,
-  fleet: string,
-  filter: Parameters<typeof Fleets.listMessages>[1],
-  { limit, position }: { readonly limit: number; readonly position?: MessagePosition | undefined },
-): ReturnType<typeof Fleets.listMessages> {
-  const { listMessages } = await import('../features/fleet/inspect/messages.ts');
-  return listMessages((await requireFleet(deployment, fleet)).source, filter, limit, position);
 }
 
 /** The events of the input that a message belongs to, and the names of the fields that are not to be shown. */

@@ -55,12 +55,17 @@ export function conformsAsDeployment(kind, start) {
       await send(5, 'small');
       await expect.poll(() => attention(deployment)).toContain('dead-letters');
       const stores = await deployment.deadLetters({ host: 'till', isWord: true });
-      const [{ key }] = operations.allStores(stores).flatMap(({ letters }) => letters);
+      const [{ key }] = operations.allStores(stores).flatMap((store) => store.letters);
       expect(operations.findLetter(stores, key).letter.detail).toContain('the bank is closed');
       expect(() => operations.findLetter(stores, 'absent')).toThrow('has no dead letter "absent"');
       expect((await operations.searchMessages(deployment, 'till', { state: 'failed' }, { limit: 10 })).items).toHaveLength(1);
       state.isBroken = false;
-      expect(await operations.retryLetters(stores)).toMatchObject({ retried: [{ key, done: 'handed-in' }], failed: [] });
+      const all = { stores: operations.allStores(stores), unreadable: [] };
+      const { letters } = await operations.planLetters(await operations.selectLetters(all.stores, { error: 'bank is closed' }));
+      expect(await operations.settleLetters(all, letters, 'retry')).toMatchObject({
+        settled: [{ key, done: 'handed-in' }],
+        failed: [],
+      });
       await expect.poll(() => state.handled).toEqual([5]);
 
       expect((await operations.readTimeline(deployment, 'till', 'small')).history.events).not.toEqual([]);

@@ -23,6 +23,7 @@ import { FleetShard } from './fleet-shard.ts';
 import { metricsOf, readinessOf, storeFailures } from './monitoring.ts';
 import { partitionDirectory } from './names.ts';
 import { runTimetable } from './schedule-timer.ts';
+import { keepIndexed } from './search/keeper.ts';
 import type { FleetDefinition, OpenFleetOptions } from './types.ts';
 import { askOpenPartition, askOwnNode, finishErasures, userFields, userMethods } from './users/methods.ts';
 import type { Holders } from './users/types.ts';
@@ -41,6 +42,7 @@ export async function embeddedBackend(context: BackendContext): Promise<FleetBac
   const memory = new FleetMemory(home, name, definition.memoryOptions());
   const shard = new FleetShard(home, definition, host.client, stopping.signal);
   let opened: Flow | null = null;
+  let stopIndexing: (() => Promise<void>) | null = null;
   return {
     mesh: { calls: host.client, clock: how.clock },
     async start(mesh) {
@@ -76,6 +78,7 @@ export async function embeddedBackend(context: BackendContext): Promise<FleetBac
         how.onEvent,
       );
       opened = flow;
+      stopIndexing = keepIndexed(home, name, join(directory, 'store.db'));
       void memory.pending.sweep({ host: flow.host, stopping: stopping.signal });
       await finishErasures(directory, holders, warn);
       await shard.serveOffers();
@@ -98,7 +101,7 @@ export async function embeddedBackend(context: BackendContext): Promise<FleetBac
       };
     },
     async close() {
-      await opened?.close();
+      await Promise.all([opened?.close(), stopIndexing?.()]);
       host.log.wake();
       await Promise.all([shard.close(), memory.close()]);
     },

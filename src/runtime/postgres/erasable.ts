@@ -10,6 +10,7 @@ import { type Block, journalBlock, ledgerBlock } from './history-index.ts';
 import { decrypted, inSnapshot, type Span, type StoredHost, WHOLE_LOG } from './history-rows.ts';
 import { sweepBlobs } from './prune-blobs.ts';
 import { readRecords } from './records.ts';
+import { postgresSearch } from './search-tables.ts';
 
 const PAGE_ROWS = 5000;
 
@@ -46,6 +47,7 @@ export async function postgresErasable(
     async eraseParts(parts) {
       for (const one of parts) await database.transaction((transaction) => eraseRow(transaction, host, one)); // oxlint-disable-line no-await-in-loop -- one connection
     },
+    unindex: (ids) => postgresSearch(database, host).erase(ids),
     async sweepBlobs(names, since) {
       await sweepBlobs(database, { fleet: owner, before: since, erased: { names, since }, keys: { cipher: async () => cipher } });
     },

@@ -31,7 +31,24 @@ const STEPS = [
   ${VIEWS}`,
 ];
 
+/** The message index. It has a version of its own, so that nodes of the previous release can still open the history. */
+const SEARCH_STEPS = [
+  `CREATE TABLE skein.search_head (
+    host integer PRIMARY KEY, revision bigint NOT NULL, at bigint NOT NULL, pruned bigint NOT NULL, state text
+  );
+  CREATE TABLE skein.search_message (
+    host integer NOT NULL, position bigint NOT NULL, id text COLLATE "C" NOT NULL, letter text COLLATE "C",
+    terms bigint[] NOT NULL, value text NOT NULL, PRIMARY KEY (host, position)
+  );
+  CREATE INDEX search_message_id ON skein.search_message (id);
+  CREATE INDEX search_message_letter ON skein.search_message (letter) WHERE letter IS NOT NULL;
+  CREATE TABLE skein.search_term (
+    term bigint NOT NULL, host integer NOT NULL, position bigint NOT NULL, PRIMARY KEY (term, host, position)
+  )`,
+];
+
 export async function migrateHistory(database: Database): Promise<void> {
   await migrateStore(database);
   await migrate(database, 'history', STEPS);
+  await migrate(database, 'search', SEARCH_STEPS);
 }

@@ -29,6 +29,7 @@ export { pruneThroughOwner, pruneWithoutOwner } from './prune-request.ts';
 export { nodeWitnessPath, witnessLedgers } from './witness.ts';
 export { type ImportedStore, importStore, sourceOf } from './import.ts';
 export { byteaArray } from './array-parameter.ts';
+export { postgresSearch } from './search-tables.ts';
 export { PostgresHistory } from './history.ts';
 export { originOf, proveEntry, recordedKeys } from './ledger-proofs.ts';
 export { type KeptNote, verifyBlobs, verifyLedger } from './ledger-verify.ts';

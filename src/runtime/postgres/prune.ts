@@ -21,6 +21,7 @@ import {
   WHOLE_LOG,
 } from './history-rows.ts';
 import { IS_ERASURE } from './history-tables.ts';
+import { postgresSearch } from './search-tables.ts';
 
 const STATEMENT_ROWS = 2000;
 const KEPT_KINDS = [LEDGER_KINDS.erasure, LEDGER_KINDS.membership].join(', ');
@@ -66,6 +67,7 @@ export async function applyPrunings(database: Database, host: StoredHost, signal
     const isSound = row.body !== null && wrongBytes(storedEntry(host, row)) === null;
     const record = isSound ? parsePruneRecord(row.body, row.index) : null;
     if (record === null) continue;
+    await postgresSearch(database, host).prune(record.before); // first, so that no indexer steps over the gap
     await pruneLedger(database, host, record, signal);
     await pruneJournal(database, host, record, signal);
     await finish(database, host, (done = row.index), record);

@@ -11,13 +11,23 @@ import { formatTimeLimit } from '../../core/kernel/duration.ts';
 
 /** null = it is meant. `loosens`: in a person's words. */
 export async function refusalToLoosen(flags: Parsed, surface: Surface, loosens: readonly string[]): Promise<Problem | null> {
-  if (flags.on('yes') || flags.text('key') !== null) return null;
-  const lines = loosens.map((line) => `${clean(line)}\n`).join('');
+  return flags.text('key') === null ? refusalToConfirm(flags, surface, 'relaxes a restriction', loosens) : null;
+}
+
+/** Null if `--yes` or a person has confirmed the plan. `does` completes "this command". */
+export async function refusalToConfirm(
+  flags: Parsed,
+  surface: Surface,
+  does: string,
+  plan: readonly string[],
+): Promise<Problem | null> {
+  if (flags.on('yes')) return null;
+  const lines = plan.map((line) => `${clean(line)}\n`).join('');
   const answer = await surface.ask(`${lines}Continue? Type yes or no: `);
   if (answer?.trim().toLowerCase() === 'yes') return null;
   if (answer !== null) return { kind: 'refused', what: 'nothing was changed', details: [], next: '' };
-  const what = 'this command relaxes a restriction and needs confirmation, but there is no terminal';
-  return { kind: 'usage', what, details: loosens, next: flags.commandLine('--yes') };
+  const what = `this command ${does} and needs confirmation, but there is no terminal`;
+  return { kind: 'usage', what, details: plan, next: flags.commandLine('--yes') };
 }
 
 const NAMES: Readonly<Record<string, string>> = {

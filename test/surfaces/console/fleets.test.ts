@@ -40,7 +40,7 @@ describe.skipIf(noChromium)('with Chromium, the fleet views', { timeout: 120_000
     await ui.checkView('/fleets/desk?tab=messages', { name: 'fleets-messages', shows: 'the bank declined' });
     await ui.page.getByLabel(/^\s*State/).selectOption('failed');
     await ui.until(async () => expect(await ui.page.locator('tbody tr').count()).toBe(1));
-    await ui.page.locator('tbody a').press('Enter');
+    await ui.page.locator('tbody td:first-child a').press('Enter');
     await ui.see(`pay failed on refund`, '.view');
     await ui.checkView((await ui.hash()).slice(1), { name: 'fleets-timeline', shows: MARKUP });
     expect(
@@ -76,6 +76,8 @@ describe.skipIf(noChromium)('with Chromium, the fleet views', { timeout: 120_000
     await ui.goto('/fleets/desk?tab=messages');
     await field('Find a message').fill('approval');
     await field('Find a message').press('Enter');
+    await ui.until(async () => expect(await ui.page.locator('tbody tr').count()).toBe(2));
+    await ui.page.locator('tbody td:first-child a').last().click();
     await ui.see('held for approval', '.page-head');
     await ui.press('Cancel message…');
     await ui.press('Cancel message');

@@ -1,7 +1,6 @@
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
-import { embeddedSource, listMessages } from '../../../src/features/fleet/index.ts';
 import { partitionDirectory } from '../../../src/features/fleet/names.ts';
 import { pruneHosts } from '../../../src/operations/ledger/index.ts';
 import { agent, defineContract, openFlow, openShard, Type } from '../../../src/index.ts';
@@ -80,30 +79,6 @@ describe('a running fleet', () => {
     );
     expect(await list('agent=nobody%00')).toEqual([]);
     for (const limit of [1, 3, 4]) expect(await allPages(api, `/fleets/desk/messages?limit=${limit}`)).toEqual(rows);
-  });
-
-  it('reads a bounded amount for each page, and misses nothing', async () => {
-    const real = embeddedSource(api.home, 'desk').partitions[0];
-    let read = 0;
-    const counting = { ...real, entries: (from, count) => ((read += count), real.entries(from, count)) };
-    for (const filter of [{}, { state: 'failed' }, { state: 'queued' }]) {
-      const rows = [];
-      let [position, pages] = [undefined, 0];
-      for (; position !== null; pages++) {
-        read = 0;
-        const page = await listMessages({ partitions: [counting], unread: [] }, filter, 1, position, {
-          groupSize: 2,
-          scanMax: 4,
-        });
-        expect(read).toBeLessThanOrEqual(6);
-        rows.push(...page.items);
-        position = page.next;
-      }
-      const expected = await list(new URLSearchParams(filter).toString());
-      expect(rows).toHaveLength(expected.length);
-      expect(rows).toEqual(expect.arrayContaining(expected));
-      if (filter.state === 'failed') expect(pages).toBeGreaterThan(2);
-    }
   });
 
   it('shows everything that an input caused, with values, costs and ledger entries', async () => {

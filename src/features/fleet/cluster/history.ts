@@ -12,6 +12,8 @@ import { applyPrunings, planPrune } from '../../../runtime/postgres/prune.ts';
 import { sweepBlobs } from '../../../runtime/postgres/prune-blobs.ts';
 import { pruneThroughOwner } from '../../../runtime/postgres/prune-request.ts';
 import { nodeWitnessPath, witnessLedgers } from '../../../runtime/postgres/witness.ts';
+import { clusterPartition } from '../inspect/source.ts';
+import { indexInBackground } from '../search/indexer.ts';
 import type { ClusterNode, NodePlugin } from './types.ts';
 
 const CLOSING_MS = 5000;
@@ -43,6 +45,14 @@ export async function startHistory(
       await applyPrunings(head.database, head, signal); // one that was interrupted
     }
   };
+  const searchable = new Map<string, number>();
+  const indexMessages = async (): Promise<void> => {
+    for (const head of (await heads()).filter(isHeld)) {
+      if (searchable.get(head.name) === head.length) continue;
+      await indexInBackground(clusterPartition(fleet.name, head), signal);
+      searchable.set(head.name, head.length);
+    }
+  };
   const retain = async (maxAgeMs: number): Promise<void> => {
     const before = Math.max(0, Math.floor(Date.now() - maxAgeMs));
     const all = await heads();
@@ -72,7 +82,10 @@ export async function startHistory(
   };
 
   const signing = repeat('signing the ledgers', fleet.leaseMs, () => witness(isHeld));
-  const others = [repeat('indexing the history', fleet.leaseMs, index)];
+  const others = [
+    repeat('indexing the history', fleet.leaseMs, index),
+    repeat('indexing the messages', fleet.leaseMs, indexMessages),
+  ];
   if (retention !== undefined) {
     const intervalMs = Math.min(Math.max(retention.maxAgeMs / 10, RETENTION_MS.min), RETENTION_MS.max);
     others.push(repeat('applying the retention', intervalMs, () => retain(retention.maxAgeMs)));

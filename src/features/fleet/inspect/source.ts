@@ -14,6 +14,8 @@ import { SqliteHistory } from '../../../runtime/embedded/store/history.ts';
 import { keyFile } from '../../../runtime/embedded/store/host-key.ts';
 import { type EntryProof, proveEntry } from '../../../runtime/embedded/store/proof.ts';
 import { queryStore, readStore } from '../../../runtime/embedded/store/reading.ts';
+import { searchFile } from '../../../runtime/embedded/store/search-file.ts';
+import type { SearchTables } from '../../../runtime/embedded/store/search-tables.ts';
 import * as postgres from '../../../runtime/postgres/index.ts';
 import { proveEntry as proveStoredEntry, recordedKeys } from '../../../runtime/postgres/ledger-proofs.ts';
 import { FLOW_ROOM } from '../../flow/core/index.ts';
@@ -38,6 +40,8 @@ export interface PartitionReader {
   prove(index: number): Promise<EntryProof | null>;
   /** The public keys that have signed its checkpoints, as lines of `host.pub`. */
   keys(): Promise<readonly string[]>;
+  /** Its message index, which the caller closes. */
+  openSearch(): SearchTables;
 }
 
 export interface FleetSource {
@@ -76,6 +80,7 @@ export function embeddedSource(home: string, name: string): FleetSource | null {
     cipher: null,
     prove: (index) => nextTurn().then(() => proveEntry(path, index)),
     keys: async () => keyFile(path).split('\n').filter(Boolean),
+    openSearch: () => searchFile(path),
   };
   return { partitions: [partition], unread: [] };
 }
@@ -84,31 +89,34 @@ export async function clusterSource(link: ClusterClient): Promise<FleetSource> {
   const { databases, unreached } = await link.stores();
   await Promise.all(databases.map(postgres.migrateHistory));
   const heads = await postgres.locatedHeads(databases, link.fleet.name, link);
-  const partitions = heads.map((head): PartitionReader => {
-    const { database, id, cipher } = head;
-    const decrypt = (text: string): string => cipher?.decrypt(text) ?? text;
-    return {
-      ledger: postgres.ledgerName(head),
-      host: `flow/${head.host}`,
-      history: new postgres.PostgresHistory(database, head, { withWrites: true }),
-      blobs: postgres.postgresBlobs(database, link.fleet.name, AbortSignal.abort(), cipher),
-      records: async (query) =>
-        (await postgres.readRecords(database, id, query)).map(({ key, value }) => ({
-          key,
-          value: JSON.parse(decrypt(value)) as Json,
-        })),
-      ledgerLength: async () => (await postgres.headOf(database, head))?.length ?? 0,
-      entries: async (index, count) =>
-        (await postgres.readLedger(database, id, { index, count }))
-          .filter(({ header }) => header.length > 0)
-          .map((entry) => ({ ...entry, body: entry.body && postgres.decrypted(head, entry.body) })),
-      decrypt,
-      cipher: cipher ?? null,
-      prove: async (index) => proveStoredEntry(database, (await postgres.headOf(database, head)) ?? head, index),
-      keys: async () => (await recordedKeys(database, head)).map((key) => noteKey(key, sha256)),
-    };
-  });
+  const partitions = heads.map((head) => clusterPartition(link.fleet.name, head));
   return { partitions, unread: unreached.map(({ problem }) => problem) };
+}
+
+export function clusterPartition(fleet: string, head: postgres.LocatedHead): PartitionReader {
+  const { database, id, cipher } = head;
+  const decrypt = (text: string): string => cipher?.decrypt(text) ?? text;
+  return {
+    ledger: postgres.ledgerName(head),
+    host: `flow/${head.host}`,
+    history: new postgres.PostgresHistory(database, head, { withWrites: true }),
+    blobs: postgres.postgresBlobs(database, fleet, AbortSignal.abort(), cipher),
+    records: async (query) =>
+      (await postgres.readRecords(database, id, query)).map(({ key, value }) => ({
+        key,
+        value: JSON.parse(decrypt(value)) as Json,
+      })),
+    ledgerLength: async () => (await postgres.headOf(database, head))?.length ?? 0,
+    entries: async (index, count) =>
+      (await postgres.readLedger(database, id, { index, count }))
+        .filter(({ header }) => header.length > 0)
+        .map((entry) => ({ ...entry, body: entry.body && postgres.decrypted(head, entry.body) })),
+    decrypt,
+    cipher: cipher ?? null,
+    prove: async (index) => proveStoredEntry(database, (await postgres.headOf(database, head)) ?? head, index),
+    keys: async () => (await recordedKeys(database, head)).map((key) => noteKey(key, sha256)),
+    openSearch: () => postgres.postgresSearch(database, head),
+  };
 }
 
 /** Null if the flow was never opened. */

@@ -110,6 +110,7 @@ class PartitionEraser {
     for (const batch of batches(erased)) await this.#record({ erased: batch }); // oxlint-disable-line no-await-in-loop -- in order
     for (const batch of batches(parts, PARTS_PER_ENTRY, ({ length }) => length)) await this.#record({ parts: batch }); // oxlint-disable-line no-await-in-loop -- in order
     await this.#store.eraseParts(parts);
+    await this.#store.unindex([...this.#data.ids, ...this.#subject.cause]);
     const journaled = parts.reduce((sum, { length }) => sum + length - 3, 0);
     return { records, journaled, entries: erased.length, blobs: [...this.#blobs], unreached: [...this.#unreached] };
   }

@@ -32,6 +32,7 @@ const PARTS: readonly (readonly [PartKind, RegExp])[] = [
   ['file', /^(?:policy|mesh\/jobs\/\d{1,15})\/./],
   ['soft', /-(?:wal|shm|journal)$|\.[0-9a-f-]{36}$|\.(?:new|now|\d+)$/], // of databases, and of what is being written
   ['soft', /^(?:api\.token$|passkeys\/)/], // a restore must not bring back a revoked credential
+  ['soft', /^hosts\/[0-9a-f]{12}\/search\.db$/], // derived from the journal
   ['soft', /\/socket-directory$/], // of an open host
   [
     'soft',

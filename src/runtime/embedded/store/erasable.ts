@@ -23,6 +23,7 @@ import {
 } from './journal-rows.ts';
 import { queryStore, withSnapshot } from './reading.ts';
 import { LIVE_BLOB_AGE_MS_MIN } from './retention.ts';
+import { changeSearchFile } from './search-file.ts';
 import { entriesOf, ownBytes, Segments } from './segment.ts';
 import type { SqliteStore } from './sqlite-store.ts';
 
@@ -41,6 +42,8 @@ export interface ErasableStore {
   entries(mayMatch: (bodies: Buffer) => boolean): AsyncIterable<readonly Pick<LedgerEntry, 'index' | 'header' | 'body'>[]>;
   /** Call it after `journal`, once the ledger records these parts. It can be repeated. */
   eraseParts(parts: ErasedParts): Promise<void>;
+  /** Removes these messages from the search index. Call it after `eraseParts`, or they would be indexed again. */
+  unindex(ids: readonly string[]): Promise<void>;
   /** Deletes those of these blobs that nothing refers to and that were not stored again since then, and abandoned ones. */
   sweepBlobs(erased: readonly string[], since: number): Promise<void>;
   /** Resolves when no file of the store holds what was deleted. */
@@ -84,6 +87,7 @@ export function sqliteErasable(path: string, store: Pick<SqliteStore, 'scrub' | 
         database.close();
       }
     },
+    unindex: (ids) => changeSearchFile(path, (tables) => tables.erase(ids)),
     async sweepBlobs(names, since) {
       // Nothing will refer to a blob that an earlier process stored and did not commit.
       const before = Math.max(store.openedAt, Date.now() - LIVE_BLOB_AGE_MS_MIN);

@@ -226,6 +226,24 @@ export function packWrites(writes: readonly RecordWrite[]): Uint8Array {
   );
 }
 
+/** Only the writes to tables with these ASCII names, in any room. The others are skipped without being decoded. */
+export function unpackWritesTo(tables: readonly string[], packed: Uint8Array): RecordWrite[] {
+  const bytes = Buffer.from(packed.buffer, packed.byteOffset, packed.byteLength);
+  const writes: RecordWrite[] = [];
+  for (let at = 0, end = 0; at < bytes.length; at = end) {
+    const tableAt = at + WRITE_BYTES + bytes.readUInt32LE(at + 4);
+    const keyAt = tableAt + bytes.readUInt32LE(at + 8);
+    const [valueAt, size] = [keyAt + bytes.readUInt32LE(at + 12), bytes.readUInt32LE(at + 16)];
+    end = valueAt + (size === DELETE ? 0 : size);
+    const table = tables.find((name) => name.length === keyAt - tableAt && name === bytes.toString('latin1', tableAt, keyAt));
+    if (table === undefined) continue;
+    const [room, key] = [bytes.toString('utf8', at + WRITE_BYTES, tableAt), bytes.toString('utf8', keyAt, valueAt)];
+    const value = size === DELETE ? null : bytes.toString('utf8', valueAt, end);
+    writes.push({ version: bytes.readUInt32LE(at), room, table, key, value });
+  }
+  return writes;
+}
+
 function writeAt(bytes: Buffer, from: number): readonly [PackedWrite, end: number] {
   let at = from + WRITE_BYTES;
   const { buffer, byteOffset } = bytes;

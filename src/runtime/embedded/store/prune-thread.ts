@@ -1,12 +1,14 @@
-/** Entry of the thread that plans a pruning or sweeps blobs: one request in, one answer out. */
+/** Entry of the thread that plans a pruning, sweeps blobs or scrubs a search index: one request in, one answer out. */
 import { parentPort, workerData } from 'node:worker_threads';
 import type { StoreError } from '../../../core/ports/store.ts';
 import { storeError } from './database.ts';
 import { type BlobSweep, sweepBlobs } from './prune-blobs.ts';
 import { planPrune } from './prune-plan.ts';
+import { scrubSearchFile } from './search-scrub.ts';
 
 export type PruneRequest =
   | { readonly kind: 'plan'; readonly path: string; readonly before: number }
+  | { readonly kind: 'search'; readonly path: string }
   | ({ readonly kind: 'blobs' } & BlobSweep);
 
 export type PruneAnswer =
@@ -16,7 +18,10 @@ export type PruneAnswer =
 const request = workerData as PruneRequest;
 let answer: PruneAnswer;
 try {
-  answer = { ok: true, value: request.kind === 'plan' ? planPrune(request.path, request.before) : sweepBlobs(request) };
+  if (request.kind === 'search') {
+    scrubSearchFile(request.path);
+    answer = { ok: true, value: null };
+  } else answer = { ok: true, value: request.kind === 'plan' ? planPrune(request.path, request.before) : sweepBlobs(request) };
 } catch (error) {
   const { code, message } = storeError(request.path, error);
   answer = { ok: false, code, message };

@@ -5,6 +5,7 @@ import type { PrunePlan } from '../../../core/ports/history.ts';
 import type { AuditEntry } from '../../../core/ports/index.ts';
 import { StoreError } from '../../../core/ports/store.ts';
 import type { ControlAnswer, ControlRequest } from '../control/server.ts';
+import { prunedBefore } from './history-blocks.ts';
 import { onPruneThread } from './history.ts';
 import { isPruneRecord } from './prune-record.ts';
 import { lookAtStore, withSnapshot } from './reading.ts';
@@ -64,7 +65,7 @@ export async function awaitPruning(path: string, entry: number, signal?: AbortSi
   for (;;) {
     const isAlive = lookAtStore(path)?.opened?.alive === true;
     const row = withSnapshot(path, (database) => database.prepare(PROGRESS).get(entry)!);
-    if (row['done'] === 1) return;
+    if (row['done'] === 1) return pruneSearch(path);
     const state = JSON.stringify(row);
     if (state !== progress.state) progress = { state, at: Date.now() };
     if (!isAlive || Date.now() - progress.at > STALL_MS_MAX) {
@@ -74,6 +75,11 @@ export async function awaitPruning(path: string, entry: number, signal?: AbortSi
     // oxlint-disable-next-line no-await-in-loop -- polling
     await sleep(POLL_MS, undefined, signal === undefined ? {} : { signal, ref: false });
   }
+}
+
+async function pruneSearch(path: string): Promise<void> {
+  const { changeSearchFile } = await import('./search-file.ts');
+  await changeSearchFile(path, (tables) => tables.prune(withSnapshot(path, prunedBefore)));
 }
 
 const PROGRESS = `

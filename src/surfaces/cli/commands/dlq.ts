@@ -1,5 +1,5 @@
 /** `skein dlq`: what a host gave up on, that of a run or another one; one letter whole; hand it in again, through the same gates, or drop it. */
-import { findLetter, type LetterStores, planRetry, retryLetters } from '../../../operations/dead-letters.ts';
+import { findLetter, type LetterStores, planRetry } from '../../../operations/dead-letters.ts';
 import type { host } from '../../../core/contracts/index.ts';
 import { hostTarget } from '../../../operations/targets.ts';
 import type { RetryPlan } from '../../../features/fleet/index.ts';
@@ -7,13 +7,15 @@ import { displayName } from '../../../platform/host-address.ts';
 import { failure, unwrap } from '../../../platform/problem.ts';
 import { errorLines } from '../../shared/error-text.ts';
 import { operate } from '../deployment.ts';
+import { filterFrom } from '../fleet/filter-flags.ts';
+import { listGroups, nameOf, narrowed, nextOpening, settleAll } from './dlq-groups.ts';
 import type { Parsed } from '../../shared/flags.ts';
 import { hint } from '../../shared/nearest.ts';
 import { iso } from '../../shared/summary.ts';
 import type { Surface, Reply } from '../../shared/surface.ts';
 import { type Cell, clean, plural, type Style, table } from '../../shared/terminal.ts';
 
-const ACTIONS = ['list', 'show', 'retry', 'drop'];
+const ACTIONS = ['list', 'groups', 'show', 'retry', 'drop'];
 const SHOWN_MAX = 200; // beyond it a person reads the JSON
 const BYTES_SHOWN_MAX = 4000;
 
@@ -23,18 +25,24 @@ export async function verb(flags: Parsed, surface: Surface): Promise<Reply> {
   const from = flags.on('restart') ? '' : (flags.text('from') ?? undefined);
   if (!ACTIONS.includes(action))
     throw failure('usage', `unknown dlq action "${action}"${hint(action, ACTIONS)}`, `skein dlq [${ACTIONS.join('|')}] [letter]`);
-  if (isAll && (action !== 'retry' || word !== undefined))
-    throw failure('usage', '--all is for retry, in place of a key', 'skein dlq retry --all');
-  if (action !== 'list' && word === undefined && !isAll)
+  const isListing = action === 'list' || action === 'groups';
+  const filter = filterFrom(flags);
+  const isFiltered = Object.keys(filter).length > 0;
+  if (isAll && (!['retry', 'drop'].includes(action) || word !== undefined))
+    throw failure('usage', '--all is for retry and drop, in place of a key', 'skein dlq retry --all');
+  if (isFiltered && !isListing && !isAll) throw failure('usage', 'filters are for list, groups and --all', 'skein help dlq');
+  if (!isListing && word === undefined && !isAll)
     throw failure('usage', `skein dlq ${action} requires the key of a dead letter, or a unique suffix of it`, 'skein dlq list');
-  if ((from !== undefined || isDryRun) && (action !== 'retry' || isAll))
-    throw failure('usage', '--restart, --from and --dry-run are for the retry of one dead letter', 'skein help dlq');
+  if (from !== undefined && (action !== 'retry' || isAll))
+    throw failure('usage', '--restart and --from are for the retry of one dead letter', 'skein help dlq');
+  if (isDryRun && action !== 'retry' && !isAll) throw failure('usage', '--dry-run is for retry and --all', 'skein help dlq');
   if (flags.text('from') !== null && from === '')
     throw failure('usage', 'pass either --restart, or --from with the name of a step', 'skein help dlq');
   return operate(flags, surface, hostTarget(flags.text('run')), async (deployment) => {
     const stores = await deployment.deadLetters({ host: flags.text('run'), isWord: true });
-    if (isAll) return retryAll(stores);
-    if (action === 'list') return list(stores);
+    if (isAll) return settleAll(stores, filter, action === 'retry' ? 'retry' : 'drop', flags, surface);
+    if (action === 'groups') return listGroups(stores, filter);
+    if (action === 'list') return list(isFiltered ? await narrowed(stores, filter) : stores, isFiltered);
     const found = findLetter(stores, word!);
     const plan = action === 'drop' ? null : await planRetry(found, from);
     const [{ store, letter }, run, retry] = [found, found.store.host, plan && { retry: plan }];
@@ -57,50 +65,25 @@ export async function verb(flags: Parsed, surface: Surface): Promise<Reply> {
   });
 }
 
-function list({ main, hosts, unreadable }: LetterStores): Reply {
+function list({ main, hosts, unreadable }: LetterStores, isFiltered: boolean): Reply {
   const letters =
     main === null
       ? hosts.flatMap(({ host: run, letters: own }) => own.map((one) => ({ run, ...withTimes(one) })))
       : main.letters.map(withTimes);
   const counts = hosts.map(({ host: run, letters: own }) => ({ run, count: own.length }));
   const more = hosts.length + unreadable.length === 0 ? {} : { hosts: counts, unreadable };
-  const shown = [...(main === null ? [] : [main]), ...hosts.filter((one) => one.letters.length > 0)];
+  const shown = [
+    ...(main === null || (isFiltered && main.letters.length === 0) ? [] : [main]),
+    ...hosts.filter((one) => one.letters.length > 0),
+  ];
   return {
     document: { schema: 'skein.dead-letters.v1', run: main?.host ?? null, letters, ...more },
     text: (style) => [
-      ...(shown.length === 0 ? ['there are no dead letters'] : []),
+      ...(shown.length === 0 ? [isFiltered ? 'no dead letter matches' : 'there are no dead letters'] : []),
       ...shown.flatMap((one) => listText(one.host, one.letters, style)),
       ...unreadable.map((line) => style.paint('alarm', clean(line))),
     ],
   };
-}
-
-async function retryAll(stores: LetterStores): Promise<Reply> {
-  const [{ retried, failed, repeating }, { unreadable }] = [await retryLetters(stores), stores];
-  const problems = [...failed.map(({ key, error }) => `${key} was not retried: ${error}`), ...unreadable];
-  const counts = [...Map.groupBy(retried, ({ run, done }) => `${run} ${done}`).values()].map((group) => {
-    const { run, done } = group[0]!;
-    return `${nameOf(run)}: ${plural(group.length, 'dead letter')} ${done === 'noted' ? `will be retried when ${nextOpening(run)}` : 'resubmitted'}`;
-  });
-  const repeats = repeating.length === 0 ? {} : { repeating };
-  return {
-    document: { schema: 'skein.dead-letters-retried.v1', retried, failed, unreadable, ...repeats },
-    text: (style) => [
-      ...(counts.length + problems.length === 0 ? ['there are no dead letters'] : counts.map(clean)),
-      ...repeating.map(clean),
-      ...problems.map((line) => style.paint('alarm', clean(line))),
-    ],
-    exit: problems.length === 0 ? 0 : 1,
-  };
-}
-
-function nextOpening(run: string): string {
-  return run.startsWith('host/') ? `${displayName(run)} is opened again` : `the run resumes: skein resume ${run}`;
-}
-
-/** A host that is no run is called as `skein verify --all` calls it. */
-function nameOf(run: string): string {
-  return run.startsWith('host/') ? displayName(run) : `run ${run}`;
 }
 
 function withTimes(letter: host.DeadLetter): object {

@@ -7,7 +7,7 @@ import { type Parsed, usage } from '../../shared/flags.ts';
 import { iso } from '../../shared/summary.ts';
 import { type ExitCode, type Surface, wantsJson, type Reply, conclude } from '../../shared/surface.ts';
 import { operateOnHistory } from '../deployment.ts';
-import { parseAge } from './age.ts';
+import { parseAge } from '../../../operations/age.ts';
 import { formatPostmortem } from './postmortem-markdown.ts';
 
 const EXAMPLE = 'skein postmortem --since 2h --markdown';

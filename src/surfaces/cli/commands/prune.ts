@@ -8,7 +8,7 @@ import { iso } from '../../shared/summary.ts';
 import type { Surface, Reply } from '../../shared/surface.ts';
 import { bytes, clean, plural, type Style } from '../../shared/terminal.ts';
 import { operateOnHistory } from '../deployment.ts';
-import { parseAge } from './age.ts';
+import { parseAge } from '../../../operations/age.ts';
 
 const EXAMPLE = 'skein prune --older-than 30d --dry-run';
 

@@ -2,6 +2,7 @@
 import { HOME } from '../../shared/flags.ts';
 import { ON_CLUSTER_FLEET } from './cluster-flags.ts';
 import type { Commands } from './command.ts';
+import { MESSAGE_FILTER } from './filter-flags.ts';
 
 export const AUDIT: Commands = {
   verify: {
@@ -111,7 +112,7 @@ export const AUDIT: Commands = {
     load: () => import('../commands/fork.ts'),
   },
   dlq: {
-    usage: '[list | show | retry | drop] [letter]',
+    usage: '[list | groups | show | retry | drop] [letter]',
     argumentsMax: 2,
     summary: 'List, show, retry or drop dead letters',
     description: [
@@ -119,6 +120,7 @@ export const AUDIT: Commands = {
     ],
     subcommands: [
       ['list', 'List the dead letters (default)'],
+      ['groups', 'Count the dead letters by cause'],
       ['show <letter>', 'Show the content and the failed attempts'],
       ['retry <letter>', 'Deliver it again; a message of a fleet continues at its failed step'],
       ['drop <letter>', 'Discard it, and record that in the ledger'],
@@ -130,10 +132,13 @@ export const AUDIT: Commands = {
         help: 'A run, a fleet or flow, or a host as `host/REALM/NAME`',
         default: 'the newest run and all hosts',
       },
-      all: { type: 'boolean', help: 'With `retry`: every dead letter, oldest first' },
+      all: { type: 'boolean', help: 'With `retry` or `drop`: every dead letter that matches, oldest first' },
+      cause: { type: 'string', value: 'ID', help: 'Only this cause, as `groups` prints it' },
+      ...MESSAGE_FILTER,
+      yes: { type: 'boolean', help: 'With `--all`: do not ask for confirmation' },
       restart: { type: 'boolean', help: 'With `retry`: start again, and repeat all finished steps' },
       from: { type: 'string', value: 'STEP', help: 'With `retry`: repeat this step and those after it' },
-      'dry-run': { type: 'boolean', help: 'With `retry`: only say what would repeat' },
+      'dry-run': { type: 'boolean', help: 'With `retry` or `--all`: only say what would happen' },
       ...HOME,
       ...ON_CLUSTER_FLEET,
     },
@@ -141,6 +146,7 @@ export const AUDIT: Commands = {
       ['skein dlq list --run orders', 'List the dead letters of a fleet or flow'],
       ['skein dlq retry 3f9a1c07d2b4', 'Retry one'],
       ['skein dlq retry --all --run orders', 'Retry all of a flow'],
+      ['skein dlq retry --all --error timeout --since 2h', 'Retry those that match, after a confirmation'],
     ],
     guide: 'guides/durable-execution.md#dead-letters',
     load: () => import('../commands/dlq.ts'),

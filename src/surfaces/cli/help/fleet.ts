@@ -2,6 +2,7 @@
 import { ACCESS, type Flags, HOME } from '../../shared/flags.ts';
 import { CLUSTER } from './cluster-flags.ts';
 import type { Commands } from './command.ts';
+import { MESSAGE_FILTER, MESSAGE_STATE } from './filter-flags.ts';
 
 const RUNNING_FLEET: Flags = {
   fleet: { type: 'string', value: 'NAME', help: 'Fleet to address', default: 'the only one running' },
@@ -135,15 +136,47 @@ export const FLEET: Commands = {
     guide: 'guides/fleets.md',
     load: () => import('../fleet/commands/signal.ts'),
   },
+  messages: {
+    usage: '[text]',
+    argumentsMax: 1,
+    summary: 'Search the messages of fleets',
+    description: [
+      'Lists unfinished and then finished messages, newest first, also of a stopped fleet. The text is short for `--search`. A message must match every filter.',
+    ],
+    flags: {
+      ...MESSAGE_FILTER,
+      ...MESSAGE_STATE,
+      limit: { type: 'string', value: 'N', help: 'Number of messages to list', default: '50' },
+      fleet: { type: 'string', value: 'NAME', help: 'Fleet or flow to search', default: 'all' },
+      ...CLUSTER,
+      ...HOME,
+    },
+    examples: [
+      ['skein messages ann@example.com', "Find a customer's messages"],
+      ['skein messages --state failed --attribute plan=pro --since 2h', 'Combine filters'],
+    ],
+    guide: 'guides/messages.md#search-messages',
+    load: () => import('../fleet/commands/messages.ts'),
+  },
   cancel: {
-    usage: '<id>',
+    usage: '<id> | --all',
     argumentsMax: 1,
     summary: 'Cancel a message of a running fleet',
     description: [
       'Aborts its handler, or removes it from the queue. Exits with 1 if the message has already ended or is unknown.',
     ],
-    flags: RUNNING_FLEET,
-    examples: [['skein cancel 4f1c09d2a7b34e6f8a5d0c1b2e3f4a5b', 'Cancel a message by the id that skein send printed']],
+    flags: {
+      all: { type: 'boolean', help: 'Cancel every unfinished message that matches, after a confirmation' },
+      ...MESSAGE_FILTER,
+      ...MESSAGE_STATE,
+      'dry-run': { type: 'boolean', help: 'With `--all`: only say what would be cancelled' },
+      yes: { type: 'boolean', help: 'With `--all`: do not ask for confirmation' },
+      ...RUNNING_FLEET,
+    },
+    examples: [
+      ['skein cancel 4f1c09d2a7b34e6f8a5d0c1b2e3f4a5b', 'Cancel a message by the id that skein send printed'],
+      ['skein cancel --all --key acme --state queued', 'Empty the queue of one key'],
+    ],
     guide: 'guides/fleets.md',
     load: () => import('../fleet/commands/cancel.ts'),
   },

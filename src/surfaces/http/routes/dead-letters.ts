@@ -174,7 +174,7 @@ async function findLetter(context: ApiContext, host: string, key: string): Promi
   throw reading.missing(404, 'not-found', `${host} has no dead letter ${key}: it may already have been retried or dropped`);
 }
 
-async function readStores(context: ApiContext, only: string | null): Promise<Reading<LetterStore>> {
+export async function readStores(context: ApiContext, only: string | null): Promise<Reading<LetterStore>> {
   const reading = new Reading<LetterStore>();
   await reading.addAll(context, async (deployment) => {
     const { hosts, unreadable } = await deployment.deadLetters({ host: only, isWord: false });

@@ -4,6 +4,7 @@ import { ME_ROUTES } from '../access/me.ts';
 import type { Route } from '../route.ts';
 import { CALLBACK_ROUTES } from './callbacks.ts';
 import { CODING_AGENT_ROUTES } from './coding-agents.ts';
+import { LETTER_GROUP_ROUTES } from './dead-letter-groups.ts';
 import { EVENT_ROUTES } from './events.ts';
 import { FLEET_ROUTES } from './fleets.ts';
 import { FLEET_MESSAGE_ROUTES } from './fleets-messages.ts';
@@ -22,6 +23,7 @@ export const ROUTES: readonly Route[] = [
   // One area on each line.
   ...SERVER_ROUTES,
   ...INBOX_ROUTES,
+  ...LETTER_GROUP_ROUTES,
   ...FLEET_ROUTES,
   ...MESSAGE_SEARCH_ROUTES,
   ...FLEET_MESSAGE_ROUTES,

@@ -1,54 +1,108 @@
-/** Searching the messages of fleets and flows. */
+/** Searching the messages of fleets and flows, and cancelling those that match. */
 import { Type } from '../../../core/protocol/index.ts';
-import { searchMessages } from '../../../operations/index.ts';
+import type { SearchOptions } from '../../../features/fleet/index.ts';
+import {
+  cancelMessages,
+  type MessagePage,
+  parseFilter,
+  planCancel,
+  searchEverywhere,
+  searchMessages,
+} from '../../../operations/index.ts';
+import { hideLogins } from '../../shared/surface.ts';
+import { InFleet } from '../fleet-requests.ts';
 import { decodeCursor, encodeCursor, Page, PAGE, PAGE_SIZE } from '../pagination.ts';
 import { type Route, route } from '../route.ts';
 import { MessageState } from './fleets-schemas.ts';
+import { FILTER, MessageRow, Notes } from './message-search-schemas.ts';
 
-const [Text, Count] = [Type.String(), Type.Number()];
-const MaybeText = Type.Union([Text, Type.Null()]);
-const Notes = Type.Array(Text, { description: 'What is missing from this answer, in sentences' });
+/** After this a search answers with what is indexed, and says so. */
+const INDEX_WAIT_MS = 10_000;
 
-export const MessageList = Type.Object({
-  ...Page(Type.Object({ id: Text, agent: MaybeText, type: MaybeText, state: MessageState, at: Count, error: MaybeText }))
-    .properties,
-  notes: Notes,
-});
-
+const Text = Type.String();
 const closed = { additionalProperties: false } as const;
-const Ends = Type.Unsafe<Record<string, number>>(Type.Object({}, { additionalProperties: Type.Integer({ minimum: 0 }) }));
-const Position = Type.Union([
-  Type.Object(
-    {
-      after: Type.String(),
-      upTo: Type.Optional(Type.String()),
-      last: Type.Optional(Type.Object({ at: Type.Number(), key: Type.String() })),
-    },
-    closed,
-  ),
-  Type.Object({ ends: Type.Union([Ends, Type.Null()]) }, closed),
-]);
+const state = Type.Optional(Type.Enum([...MessageState.enum, 'open'], { description: '`open`: any unfinished state' }));
+const Query = Type.Object({ ...PAGE, ...FILTER, state });
+const Position = Type.Object({ position: Type.Integer({ minimum: 0, maximum: Number.MAX_SAFE_INTEGER }), ledger: Text }, closed);
+const MessageList = Type.Object({ ...Page(MessageRow).properties, notes: Notes }, { title: 'MessageList' });
 
 export const MESSAGE_SEARCH_ROUTES: readonly Route[] = [
+  route({
+    id: 'searchMessages',
+    method: 'GET',
+    path: '/messages',
+    summary: 'Search the messages of all fleets and flows',
+    role: 'viewer',
+    live: 2000,
+    query: Query,
+    response: MessageList,
+    handle: async ({ context, query: { cursor, limit, ...filter } }) =>
+      toResponse(await searchEverywhere(context.deployments, parseFilter(filter), searchOptions(cursor, limit))),
+  }),
   route({
     id: 'listMessages',
     method: 'GET',
     path: '/fleets/:fleet/messages',
-    summary: 'List unfinished and then finished messages, newest first. With a filter, a short or empty page may have a next one',
+    summary: 'Search the messages of a fleet: the unfinished and then the finished ones, newest first',
     role: 'viewer',
     live: 2000,
-    params: Type.Object({ fleet: Type.String() }),
-    query: Type.Object({
-      ...PAGE,
-      state: Type.Optional(MessageState),
-      agent: Type.Optional(Type.String()),
-      type: Type.Optional(Type.String()),
-    }),
+    params: InFleet,
+    query: Query,
     response: MessageList,
-    async handle({ context, params, query: { cursor, limit = PAGE_SIZE, ...filter } }) {
-      const position = decodeCursor(cursor, Position);
-      const page = await searchMessages(await context.deployments.of(params.fleet), params.fleet, filter, { limit, position });
-      return { ...page, next: page.next && encodeCursor(page.next) };
-    },
+    handle: async ({ context, params: { fleet }, query: { cursor, limit, ...filter } }) =>
+      toResponse(
+        await searchMessages(await context.deployments.of(fleet), fleet, parseFilter(filter), searchOptions(cursor, limit)),
+      ),
+  }),
+  route({
+    id: 'planCancel',
+    method: 'GET',
+    path: '/fleets/:fleet/cancel-plan',
+    summary: 'List the unfinished messages that match, in order to cancel them',
+    role: 'viewer',
+    params: InFleet,
+    query: Type.Object({ ...FILTER, state }),
+    response: Type.Object(
+      {
+        ids: Type.Array(Text),
+        groups: Type.Array(Type.Object({ agent: Text, state: Text, count: Type.Integer() })),
+        summary: Text,
+        notes: Notes,
+      },
+      { title: 'CancelPlan' },
+    ),
+    handle: async ({ context, params: { fleet }, query }) =>
+      planCancel(await context.deployments.of(fleet), fleet, parseFilter(query)),
+  }),
+  route({
+    id: 'cancelMessages',
+    method: 'POST',
+    path: '/fleets/:fleet/cancel',
+    summary: 'Cancel exactly these messages, and report on each',
+    role: 'operator',
+    params: InFleet,
+    body: Type.Object({ ids: Type.Array(Type.String({ minLength: 1, maxLength: 200 })) }, closed),
+    bodyBytesMax: 8 * 2 ** 20,
+    response: Type.Object(
+      {
+        cancelled: Type.Array(Text),
+        gone: Type.Array(Text, { description: 'They were not open any more' }),
+        failed: Type.Array(Type.Object({ id: Text, error: Text })),
+      },
+      { title: 'CancelledMessages' },
+    ),
+    handle: async ({ context, params, body, person }) => cancelMessages(await context.fleet(params.fleet), body.ids, person.name),
   }),
 ];
+
+function searchOptions(cursor: string | undefined, limit: number = PAGE_SIZE): SearchOptions {
+  return { limit, position: decodeCursor(cursor, Position), waitMs: INDEX_WAIT_MS };
+}
+
+function toResponse({
+  items,
+  next,
+  notes,
+}: MessagePage): Pick<MessagePage, 'items' | 'notes'> & { readonly next: string | null } {
+  return { items, next: next && encodeCursor(next), notes: notes.map(hideLogins) };
+}

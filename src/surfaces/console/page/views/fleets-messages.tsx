@@ -1,149 +1,78 @@
 /** The messages of a fleet, and the form that sends one. */
 import {
   Action,
-  api,
-  Clipped,
-  type Column,
   Empty,
+  endpoint,
   Json,
+  link,
   Load,
   navigate,
-  type Page,
-  path,
+  post,
   Select,
-  Table,
-  Time,
   useData,
-  useEffect,
   usePaged,
   useState,
   type View,
   type ViewProps,
-  withQuery,
 } from '../ui.ts';
-import { badge, type Fleet, messageLink, notices, shortType, whyUnreachable } from './fleets-parts.tsx';
+import { CancelMessages, SettleLetters } from './bulk-actions.tsx';
+import { type Fleet, messageLink, notices, shortType, whyUnreachable } from './fleets-parts.tsx';
+import { FilterBar, StateFilter, useFilter } from './search-filters.tsx';
+import { MessageTable, userLink } from './search-results.tsx';
 
-interface Message extends Readonly<Record<'agent' | 'type' | 'error', string | null>> {
-  readonly id: string;
-  readonly state: string;
-  readonly at: number;
-}
+const FINAL_STATES: ReadonlySet<string> = new Set(['completed', 'failed', 'cancelled']);
 
-interface Contract {
-  readonly type: string;
-  readonly roles: readonly string[];
-  readonly schema: unknown;
-}
-
-const STATES = [
-  ['', 'Any'],
-  'queued',
-  'running',
-  'waiting',
-  ['approval', 'held for approval'],
-  'completed',
-  'failed',
-  'cancelled',
-];
-/** A filter may read far back for each answer. */
-const FILTERED_POLL_MS = 10_000;
-
-const COLUMNS: readonly Column<Message>[] = [
-  {
-    title: 'Message',
-    cell: ({ id }) => (
-      <span class="mono" title={id}>
-        {id.slice(0, 6)}…{id.slice(-6)}
-      </span>
-    ),
-  },
-  { title: 'State', cell: ({ state }) => badge(state) },
-  { title: 'Agent', cell: ({ agent }) => agent },
-  { title: 'Type', kind: 'optional', cell: ({ type }) => type && <span title={type}>{shortType(type)}</span> },
-  {
-    title: 'Last error',
-    kind: 'wide',
-    cell: ({ error }) =>
-      error && (
-        <span class="fleets-error">
-          <Clipped text={error} chars={160} />
-        </span>
-      ),
-  },
-  { title: 'When', cell: ({ at }) => <Time at={at} /> },
-];
-
-export function Messages(props: { readonly name: string; readonly fleet?: Fleet; readonly query: ViewProps['query'] }): View {
-  const { name, fleet, query } = props;
-  const filter = { state: query['state'], agent: query['agent'], type: query['type'] };
-  const isFiltered = Object.values(filter).some(Boolean);
-  const messages = usePaged<Message, Page<Message> & { readonly notes: string[] }>(
-    withQuery(path`/fleets/${name}/messages`, filter),
-    {
-      pace: isFiltered ? FILTERED_POLL_MS : 'live',
-    },
-  );
-  const { data, next } = messages;
-  const [isSearching, setSearching] = useState(false);
-  useEffect(() => {
-    if (!isSearching || data === undefined) return;
-    if (data.items.length === 0 && next !== null) next();
-    else setSearching(false);
-  }, [isSearching, data]);
+export function Messages({
+  name,
+  fleet,
+}: {
+  readonly name: string;
+  readonly fleet?: Fleet;
+  readonly query?: ViewProps['query'];
+}): View {
+  const filter = useFilter('state');
+  const { state: _, ...ofLetters } = { ...filter, fleet: name };
+  const messages = usePaged(endpoint('/fleets/{fleet}/messages', { ...filter, fleet: name }), { pace: 'live' });
+  const rows = messages.data?.items ?? [];
   const agents = fleet?.agents ?? [];
   const types = [...new Set(agents.flatMap(({ inputs }) => inputs))].toSorted();
-  const open = (event: Event): void => {
-    event.preventDefault();
-    const id = (new FormData(event.target as HTMLFormElement).get('id') as string).trim();
-    if (id !== '') navigate(messageLink(name, id));
-  };
-  const empty =
-    next === null ? (
-      <Empty title={messages.previous !== null ? 'No more messages' : isFiltered ? 'No message matches' : 'No messages yet'} />
-    ) : (
-      <Empty title="No match in this part of the history">
-        <button type="button" class="button" onClick={() => setSearching(true)}>
-          Search until one matches
-        </button>
-      </Empty>
-    );
+  const typeLabel = new Set(types.map(shortType)).size === types.length ? shortType : String;
+  const actions = (
+    <>
+      {filter.user !== undefined && <a href={userLink(name, filter.user)}>Export or erase this user</a>}
+      {(filter.state === 'failed' || rows.some(({ deadLetter }) => deadLetter !== null)) && (
+        <>
+          <a href={link('/dead-letters', ofLetters)}>Group by cause</a>
+          <SettleLetters action="retry" label="Retry matching…" filter={ofLetters} />
+        </>
+      )}
+      {rows.some(({ state }) => !FINAL_STATES.has(state)) && (
+        <CancelMessages fleet={name} filter={filter} disabled={whyUnreachable(fleet)} />
+      )}
+    </>
+  );
   return (
     <>
-      <div class="row fleets-filters">
-        <form class="search" onSubmit={open}>
-          <input
-            name="id"
-            type="search"
-            aria-label="Find a message"
-            placeholder="Message id, correlation id or idempotency key"
-          />
-        </form>
-        <Select label="State" param="state" options={STATES} />
+      <FilterBar filter={filter} shown={['agent', 'type']} actions={actions}>
+        <StateFilter />
         <Select label="Agent" param="agent" options={[['', 'Any'], ...agents.map((agent) => agent.name)]} />
-        <Select label="Type" param="type" options={[['', 'Any'], ...types]} />
-        {isSearching && (
-          <button type="button" class="button" onClick={() => setSearching(false)}>
-            Stop searching
-          </button>
-        )}
-      </div>
-      {notices(data?.notes)}
-      <Table
-        label="Messages"
+        <Select label="Type" param="type" options={[['', 'Any'], ...types.map((type) => [type, typeLabel(type)] as const)]} />
+      </FilterBar>
+      {notices(messages.data?.notes)}
+      <MessageTable
         paged={messages}
-        columns={COLUMNS}
-        empty={empty}
-        href={({ id }: Message) => messageLink(name, id)}
+        empty={<Empty title={Object.keys(filter).length > 0 ? 'No message matches' : 'No messages yet'} />}
       />
     </>
   );
 }
 
 export function SendMessage({ fleet }: { readonly fleet: Fleet }): View {
-  const send = async (_: string, { contract, data = '', key = '' }: Readonly<Record<string, string>>): Promise<void> => {
+  const send = async (_: string, { contract = '', data = '', key = '' }: Readonly<Record<string, string>>): Promise<void> => {
     const body = { contract, data: parseJson(data) };
-    const { id } = await api.post<{ id: string }>(
-      path`/fleets/${fleet.name}/messages`,
+    const { id } = await post(
+      '/fleets/{fleet}/messages',
+      { fleet: fleet.name },
       body,
       key === '' ? {} : { 'idempotency-key': key },
     );
@@ -164,9 +93,9 @@ export function SendMessage({ fleet }: { readonly fleet: Fleet }): View {
 }
 
 function SendFields({ fleet }: { readonly fleet: string }): View {
-  const contracts = useData<Page<Contract>>(path`/fleets/${fleet}/contracts?limit=500`);
+  const contracts = useData(endpoint('/fleets/{fleet}/contracts', { fleet, limit: 500 }));
   const [chosen, choose] = useState('');
-  const fields = ({ items }: Page<Contract>): View => {
+  const fields = ({ items }: NonNullable<typeof contracts.data>): View => {
     const accepted = items.filter(({ roles }) => roles.includes('input') || roles.includes('offer'));
     const current = accepted.find(({ type }) => type === chosen) ?? accepted[0];
     return (

@@ -1,19 +1,12 @@
 /** The list of fleets, flows and shards, and the views below it. */
-import { type Area, type Column, Empty, link, type Page, PageHeader, Panel, path, Table, usePaged, type View } from '../ui.ts';
+import { type Area, type Column, Empty, endpoint, link, PageHeader, Panel, path, Table, usePaged, type View } from '../ui.ts';
 import { FleetView } from './fleets-fleet.tsx';
 import { badge, cost, count, duration, fleetBadge, type FleetRow, notices } from './fleets-parts.tsx';
 import { MessageView } from './fleets-timeline.tsx';
 import './fleets.css';
 
-interface Shard extends Readonly<Record<'load' | 'completed' | 'failed' | 'averageLatencyMs' | 'activeTasks', number | null>> {
-  readonly name: string;
-  readonly group: string;
-  readonly state: string;
-  readonly role: string | null;
-  readonly capabilities: readonly string[];
-}
-
-type Noted<T> = Page<T> & { readonly notes: readonly string[] };
+const SHARDS = endpoint('/shards');
+type Shard = NonNullable<typeof SHARDS.response>['items'][number];
 
 export const FLEETS: Area = {
   views: { '/fleets': FleetList, '/fleets/:fleet': FleetView, '/fleets/:fleet/messages/:id': MessageView },
@@ -23,9 +16,13 @@ const FLEET_COLUMNS: readonly Column<FleetRow>[] = [
   { title: 'Name', cell: ({ name }) => name },
   { title: 'State', cell: ({ state }) => fleetBadge(state) },
   { title: 'Kind', kind: 'wide', cell: ({ kind }) => kind },
-  { title: 'Unfinished', kind: 'number', cell: (one) => count(one.queued + one.running + one.waiting + one.approval) },
-  { title: 'Completed', kind: 'number', cell: ({ completed }) => count(completed) },
-  { title: 'Failed', kind: 'number', cell: ({ failed }) => count(failed) },
+  {
+    title: 'Unfinished',
+    kind: 'number',
+    cell: (one) => counter(one, 'open', one.queued + one.running + one.waiting + one.approval),
+  },
+  { title: 'Completed', kind: 'number', cell: (one) => counter(one, 'completed', one.completed) },
+  { title: 'Failed', kind: 'number', cell: (one) => counter(one, 'failed', one.failed) },
   { title: 'Cost', kind: 'number', cell: cost },
 ];
 
@@ -41,13 +38,21 @@ const SHARD_COLUMNS: readonly Column<Shard>[] = [
   { title: 'Latency', kind: 'number', cell: ({ averageLatencyMs }) => duration(averageLatencyMs) },
 ];
 
+function counter({ name }: FleetRow, state: string, value: number): View {
+  return <a href={link(path`/fleets/${name}`, { tab: 'messages', state })}>{count(value)}</a>;
+}
+
 function FleetList(): View {
-  const fleets = usePaged<FleetRow, Noted<FleetRow>>('/fleets', { pace: 'live' });
-  const shards = usePaged<Shard, Noted<Shard>>('/shards', { pace: 'live', param: 'shards' });
+  const fleets = usePaged(endpoint('/fleets'), { pace: 'live' });
+  const shards = usePaged(SHARDS, { pace: 'live', param: 'shards' });
   const empty = <Empty title="No fleets yet" command="skein init --fleet && skein up" />;
   return (
     <>
-      <PageHeader title="Fleets" />
+      <PageHeader title="Fleets">
+        <a class="button" href={link('/dead-letters')}>
+          Dead letters
+        </a>
+      </PageHeader>
       {notices(fleets.data?.notes)}
       {notices(shards.data?.notes)}
       <Table

@@ -9,6 +9,7 @@ export { RUNS } from './runs.tsx';
 
 // Fleets
 export { FLEETS } from './fleets.tsx';
+export { SEARCH } from './search.tsx';
 
 // Memory, policy and ledger
 export { LEDGER } from './ledger.tsx';

@@ -1,5 +1,5 @@
 /** The buttons that retry a dead letter, and the error behind it. A retry that would repeat finished steps is confirmed first. */
-import { Action, api, Code, Load, useData, type View } from '../ui.ts';
+import { Action, call, Code, type Endpoint, Load, type Schema, useData, type View } from '../ui.ts';
 
 export interface Thrown {
   readonly name: string;
@@ -7,6 +7,8 @@ export interface Thrown {
   readonly stack?: string;
   readonly cause?: Thrown;
 }
+
+type Retried = Schema<'RetryDeadLetterResponse'>;
 
 interface RetryProps {
   /** The path of the dead letter. */
@@ -19,7 +21,7 @@ interface RetryProps {
 
 export function retryAction({ address, repeats, done, kind, disabled }: RetryProps): View {
   const confirm = repeats ? { title: 'Start this message again?', body: <RetryPlan address={address} /> } : undefined;
-  const run = (): Promise<unknown> => api.post(`${address}/retry`);
+  const run = (): Promise<Retried> => retry(`${address}/retry`);
   return (
     <Action
       label={repeats ? 'Retry…' : 'Retry'}
@@ -35,7 +37,7 @@ export function retryAction({ address, repeats, done, kind, disabled }: RetryPro
 
 export function restartAction({ address, done, disabled }: Omit<RetryProps, 'repeats'>): View {
   const confirm = { title: 'Start this message again?', body: <RetryPlan address={`${address}?restart=true`} /> };
-  const run = (): Promise<unknown> => api.post(`${address}/retry?restart=true`);
+  const run = (): Promise<Retried> => retry(`${address}/retry?restart=true`);
   return <Action label="Start again…" role="operator" disabled={disabled} confirm={confirm} run={run} done={done} />;
 }
 
@@ -49,8 +51,11 @@ export function stackTrace(error: Thrown | undefined): View | false {
   return error !== undefined && <Code label="Stack trace" text={textOf(error)} />;
 }
 
+function retry(path: string): Promise<Retried> {
+  return call(`/api/v1${path}`, { method: 'POST', body: {} });
+}
+
 function RetryPlan({ address }: { readonly address: string }): View {
-  type Letter = { readonly retry?: { readonly summary: string } };
-  const letter = useData<Letter>(address);
-  return <Load of={letter}>{({ retry }: Letter) => <p>{retry?.summary ?? 'It is delivered again.'}</p>}</Load>;
+  const letter = useData(address as Endpoint<Schema<'GetDeadLetterResponse'>>);
+  return <Load of={letter}>{(found) => <p>{found.retry?.summary ?? 'It is delivered again.'}</p>}</Load>;
 }

@@ -1,0 +1,107 @@
+/** Applies commits to the rows of the message index that they concern, and collects the changes. Pure. */
+import type { DeadLetter } from '../../../core/contracts/host.ts';
+import {
+  type IndexChange,
+  type IndexRow,
+  OPEN_POSITION,
+  POSITIONS_PER_MS,
+} from '../../../runtime/embedded/store/search-tables.ts';
+import { isListed } from '../inspect/rows.ts';
+import type { MessageCommit } from './commits.ts';
+import { type Entry, hashTerm, letterAgent, letterEntry, type Secret, termsOf } from './entry.ts';
+
+export interface Indexed extends Omit<IndexRow, 'value'> {
+  readonly entry: Entry;
+}
+
+export function parseRow({ position, id, letter, value }: IndexRow): Indexed {
+  return { position, id, letter, entry: JSON.parse(value) as Entry };
+}
+
+export class Batch {
+  /** The last position that was given out, without `OPEN_POSITION`. */
+  position: number;
+  /** All by item. */
+  readonly #stored: ReadonlyMap<string, Indexed>;
+  readonly #rows: Map<string, Indexed>;
+  readonly #itemOfLetter = new Map<string | null, string>();
+
+  /** `stored` has the rows of all messages and dead letters that the commits name. */
+  constructor(stored: readonly IndexRow[], position: number) {
+    this.position = position;
+    this.#stored = new Map(stored.map(parseRow).map((row) => [`${row.entry.agent}/${row.id}`, row]));
+    this.#rows = new Map(this.#stored);
+    for (const [item, { letter }] of this.#stored) this.#itemOfLetter.set(letter, item);
+  }
+
+  apply({ at, items, letters, returned, views }: MessageCommit): void {
+    this.position = Math.max(this.position, at * POSITIONS_PER_MS);
+    const ended: Indexed[] = [];
+    for (const [item, entry] of items) {
+      const known = this.#rows.get(item);
+      if (entry !== null) this.#update(item, entry, known);
+      else if (known !== undefined && known.position >= OPEN_POSITION) {
+        const { isCancelled, attributes } = known.entry;
+        const state = returned.has(item) && isCancelled !== true ? 'completed' : 'cancelled';
+        const last = { state, attributes: views.get(item)?.attributes ?? attributes, isCancelled: undefined } as const;
+        this.#rows.set(item, { ...known, position: this.#next(), entry: { ...known.entry, ...last } });
+        ended.push(known);
+      }
+    }
+    for (const [key, letter] of letters) {
+      const item = this.#itemOfLetter.get(key) ?? '';
+      const known = this.#rows.get(item);
+      if (known?.letter === key) this.#rows.set(item, { ...known, letter: letter && key });
+      else if (letter !== null && letterAgent(letter) !== undefined) this.#fail(letter, ended);
+    }
+  }
+
+  changes(secret: Secret, prunedBefore: number): Pick<IndexChange, 'removed' | 'added'> {
+    const hashes = new Map<string, number>();
+    const hash = (term: string): number => hashes.get(term) ?? hashes.set(term, hashTerm(secret, term)).get(term)!;
+    const isKept = ({ position, letter, entry }: Indexed): boolean =>
+      position >= OPEN_POSITION || letter !== null || (position >= prunedBefore * POSITIONS_PER_MS && isListed(entry));
+    return {
+      removed: [...this.#stored].filter(([item, row]) => this.#rows.get(item) !== row).map(([, row]) => row.position),
+      added: [...this.#rows]
+        .filter(([item, row]) => this.#stored.get(item) !== row && isKept(row))
+        .map(([, { position, id, letter, entry }]) => ({
+          position,
+          id,
+          letter,
+          value: JSON.stringify(entry),
+          terms: [...new Set(termsOf(entry).map(hash))],
+        })),
+    };
+  }
+
+  #update(item: string, given: Entry, known: Indexed | undefined): void {
+    const idempotencyKey = given.idempotencyKey ?? known?.entry.idempotencyKey;
+    const entry = idempotencyKey === given.idempotencyKey ? given : { ...given, idempotencyKey };
+    if (entry.isForwarded === true && idempotencyKey === undefined) return void this.#rows.delete(item);
+    const wasOpen = known !== undefined && known.position >= OPEN_POSITION;
+    const position = entry.isForwarded === true ? this.#next() : wasOpen ? known.position : OPEN_POSITION + this.#next();
+    this.#rows.set(item, { position, id: item.slice(-32), letter: null, entry });
+  }
+
+  #fail(letter: DeadLetter, ended: readonly Indexed[]): void {
+    const { id: own, entry: failure } = letterEntry(letter);
+    // The letters of earlier releases do not name their message, which ended in the same commit.
+    const candidates = (letter.resume === undefined ? ended : [])
+      .map(({ id, entry }) => this.#rows.get(`${entry.agent}/${id}`)!)
+      .filter(({ id, entry }) => entry.agent === failure.agent && (entry.correlation ?? id) === failure.correlation)
+      .filter(({ entry }) => entry.state !== 'failed');
+    // A handler that returned an invalid result has failed too.
+    const source =
+      candidates.find(({ entry }) => entry.state === 'cancelled') ?? (letter.reason === 'invalid' ? candidates[0] : undefined);
+    const id = source?.id ?? own;
+    const item = `${failure.agent}/${id}`;
+    const entry = { ...this.#rows.get(item)?.entry, ...failure };
+    this.#rows.set(item, { position: this.#next(), id, letter: letter.key, entry });
+    this.#itemOfLetter.set(letter.key, item);
+  }
+
+  #next(): number {
+    return (this.position += 1);
+  }
+}

@@ -1,0 +1,96 @@
+/** Reads from a journaled commit what it did to messages. It understands the journals of every release. Pure. */
+import { DEAD_TABLE, type DeadLetter, HOST_ROOM } from '../../../core/contracts/host.ts';
+import type { Json } from '../../../core/kernel/index.ts';
+import type { Envelope } from '../../../core/protocol/index.ts';
+import { type JournalRow, parseInputs } from '../../../runtime/embedded/store/journal-rows.ts';
+import { unpackWritesTo } from '../../../runtime/embedded/store/packing.ts';
+import {
+  type EndedView,
+  FLOW_ROOM,
+  type FlowMessage,
+  ITEM_TABLE,
+  type ItemRecord,
+  STATUS_SUFFIX,
+  VIEW_TABLE,
+} from '../../flow/core/index.ts';
+import { rowOfItem } from '../inspect/rows.ts';
+import type { Entry } from './entry.ts';
+
+const TABLES = [ITEM_TABLE, VIEW_TABLE, DEAD_TABLE];
+
+/** Items are named by their keys, `<agent>/<message id>`. Null stands for a deletion. */
+export interface MessageCommit {
+  /** 0 if it has no input. */
+  at: number;
+  readonly items: (readonly [item: string, entry: Entry | null])[];
+  readonly letters: (readonly [key: string, letter: DeadLetter | null])[];
+  /** The items whose handlers returned. */
+  readonly returned: Set<string>;
+  /** Of ended items. A handler's last attributes may be in no record of its item. */
+  readonly views: Map<string, EndedView>;
+}
+
+export function readCommits(rows: readonly JournalRow[], decrypt: (text: string) => string): MessageCommit[] {
+  const commits = Map.groupBy(rows, ({ incarnation, sequence }) => `${incarnation} ${sequence}`);
+  return Array.from(commits.values(), (parts) => readCommit(parts, decrypt));
+}
+
+function readCommit(rows: readonly JournalRow[], decrypt: (text: string) => string): MessageCommit {
+  const commit: MessageCommit = { at: 0, items: [], letters: [], returned: new Set(), views: new Map() };
+  const keys = new Map<string, string | undefined>();
+  for (const { inputs, at } of rows.map(parseInputs)) {
+    commit.at = Math.max(commit.at, Math.floor(at ?? inputs.at(-1)?.at ?? 0));
+    for (const { input } of inputs)
+      if (input.kind === 'message') keys.set(input.envelope.id, chosenKey(input.envelope));
+      else if (input.kind === 'activity' && input.outcome.status === 'done' && 'said' in Object(input.outcome.value))
+        commit.returned.add(input.key);
+  }
+  for (const { room, table, key, value } of rows.flatMap((row) => unpackWritesTo(TABLES, row.writes))) {
+    if (room !== (table === DEAD_TABLE ? HOST_ROOM : FLOW_ROOM)) continue;
+    const record: unknown = value === null ? null : JSON.parse(decrypt(value));
+    if (table === DEAD_TABLE) commit.letters.push([key, record as DeadLetter | null]);
+    else if (table === ITEM_TABLE) commit.items.push([key, record === null ? null : itemEntry(key, record as Json, keys)]);
+    else if (record !== null && !key.slice(33).endsWith(STATUS_SUFFIX))
+      commit.views.set(`${key.slice(33)}/${key.slice(0, 32)}`, record as EndedView);
+  }
+  return commit;
+}
+
+function itemEntry(item: string, value: Json, keys: ReadonlyMap<string, string | undefined>): Entry {
+  const { agent, type, orderingKey, user, view, cancelled, message, correlation } = value as unknown as ItemRecord & {
+    message?: FlowMessage;
+  };
+  const [id, row, cause] = [item.slice(-32), rowOfItem(item, value), message?.correlation ?? correlation];
+  const idempotencyKey = keys.get(id) === `id/${view?.name}` ? undefined : keys.get(id);
+  if (row === null) return { agent, type, state: 'completed', idempotencyKey, isForwarded: true };
+  const key = orderingKey === undefined ? undefined : unquoted(orderingKey);
+  return {
+    agent,
+    type: row.type,
+    state: row.state,
+    correlation: cause === id ? undefined : cause,
+    name: view?.name,
+    key: key === id ? undefined : key,
+    idempotencyKey,
+    user,
+    attributes: view?.attributes,
+    error: row.error ?? undefined,
+    isCancelled: cancelled,
+  };
+}
+
+/** The key that a sender passed, or the value of the field that the contract names. */
+function chosenKey({ id, idempotencyKey: key, type, data }: Envelope): string | undefined {
+  if (key === id || key.startsWith(`again ${id}`)) return undefined;
+  const wrapped = (data as { readonly type?: unknown } | null)?.type;
+  const prefix = [type, wrapped].find((one): one is string => typeof one === 'string' && key.startsWith(`${one}/`));
+  return prefix === undefined ? key : unquoted(key.slice(prefix.length + 1));
+}
+
+function unquoted(json: string): string {
+  try {
+    return json.startsWith('"') ? (JSON.parse(json) as string) : json;
+  } catch {
+    return json;
+  }
+}

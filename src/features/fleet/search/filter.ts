@@ -1,0 +1,91 @@
+/** The filter of a search: which messages match it, and the index terms that lead to them. Pure. */
+import { boundedKey, type Json } from '../../../core/kernel/index.ts';
+import { userKey } from '../../../core/protocol/user-key.ts';
+import type { Attributes } from '../../flow/core/index.ts';
+import { isFinal, MESSAGE_STATES, type MessageState } from '../inspect/rows.ts';
+import { withoutEncrypted } from '../inspect/values.ts';
+import { type Entry, errorWords, fold, splitWords, TERMS, typeNames, valuesOf } from './entry.ts';
+
+/** A message must match every field that is given. */
+export interface MessageFilter {
+  /** Any whole value, a state, `name=value` of an attribute, or words of the error. Ignores case. */
+  readonly q?: string;
+  /** Its own id, the one that its sender chose, or that of the input that caused it. */
+  readonly id?: string;
+  /** The ordering key or the idempotency key. */
+  readonly key?: string;
+  readonly user?: string;
+  /** Values are compared as text. */
+  readonly attributes?: readonly (readonly [name: string, value: string])[];
+  /** Consecutive words of the error, its class or its step. Ignores case. */
+  readonly error?: string;
+  /** `open`: any unfinished state. */
+  readonly state?: MessageState | 'open';
+  readonly agent?: string;
+  readonly type?: string;
+  /** In milliseconds since the epoch. `until` is excluded. */
+  readonly since?: number;
+  readonly until?: number;
+}
+
+/** Pass an entry that is `masked`, so that no filter can test a guess at an encrypted value. */
+export function matches(filter: MessageFilter, id: string, at: number, entry: Entry): boolean {
+  const { q, key, user, error, state = entry.state, attributes = [], since = 0, until = Infinity } = filter;
+  const own = new Map(Object.entries(entry.attributes ?? {}).map(([name, value]) => [name, String(value)]));
+  return (
+    at >= since &&
+    at < until &&
+    (state === 'open' ? !isFinal(entry.state) : state === entry.state) &&
+    (filter.agent ?? entry.agent) === entry.agent &&
+    typeNames(entry.type).includes(filter.type ?? entry.type) &&
+    [id, entry.name, entry.correlation].includes(filter.id ?? id) &&
+    (key === undefined || key === entry.key || boundedKey(key) === entry.idempotencyKey) &&
+    (user === undefined || user === entry.user || userKey(user) === entry.user) &&
+    attributes.every(([name, value]) => own.get(name) === value) &&
+    (error === undefined || hasPhrase(entry, error)) &&
+    (q === undefined ||
+      hasPhrase(entry, q) ||
+      hasValue([id, entry.state, ...valuesOf(entry), ...Array.from(own, (pair) => pair.join('='))], q))
+  );
+}
+
+export function masked(entry: Entry, encrypted: readonly string[]): Entry {
+  if (encrypted.length === 0) return entry;
+  // As a list, because an encrypted field may have the name of one of these.
+  const parts: Json = [entry.attributes ?? null, entry.key ?? null, entry.error ?? null];
+  const [attributes, key, error] = withoutEncrypted(parts, encrypted) as [Attributes | null, string | null, string | null];
+  return { ...entry, attributes: attributes ?? undefined, key: key ?? undefined, error: error ?? undefined };
+}
+
+/** A message that matches has all terms of one of these lists, unless it matches by its own id or a forwarded key. */
+export function termLists({ q, id, key, user, attributes = [], error, state, agent, type }: MessageFilter): string[][] {
+  const anyForm = (text: string): string[][] => storedForms(text).map((form) => [TERMS.value(form)]);
+  const phrase = (text: string): string[][] => [splitWords(text).map(TERMS.word)].filter(({ length }) => length > 0);
+  const conditions = [id, agent, type, ...attributes.map(([, value]) => value)].flatMap((value) =>
+    value === undefined ? [] : [[[TERMS.value(value)]]],
+  );
+  for (const text of [key, user]) if (text !== undefined) conditions.push(anyForm(text));
+  if (state !== undefined && state !== 'open') conditions.push([[TERMS.state(state)]]);
+  if (error !== undefined) conditions.push(phrase(error));
+  if (q !== undefined) {
+    const asAttribute = q.includes('=') ? anyForm(q.slice(q.indexOf('=') + 1)) : [];
+    const asState = MESSAGE_STATES.filter((one) => one === fold(q)).map((one) => [TERMS.state(one)]);
+    conditions.push([...anyForm(q), ...phrase(q), ...asAttribute, ...asState]);
+  }
+  return conditions.reduce((lists, options) => lists.flatMap((list) => options.map((terms) => list.concat(terms))), [[]]);
+}
+
+/** Long user ids and idempotency keys are stored as hashes. */
+export function storedForms(text: string): string[] {
+  return [...new Set([text, userKey(text), boundedKey(text)])];
+}
+
+function hasValue(values: readonly string[], text: string): boolean {
+  const wanted = new Set(storedForms(text).map(fold));
+  return values.some((value) => wanted.has(fold(value)));
+}
+
+function hasPhrase(entry: Entry, text: string): boolean {
+  const words = splitWords(text);
+  return words.length > 0 && ` ${errorWords(entry).join(' ')} `.includes(` ${words.join(' ')} `);
+}

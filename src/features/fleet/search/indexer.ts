@@ -1,0 +1,115 @@
+/** Advances a partition's message index along its journal: in the background while the fleet runs, and before every search. */
+import { randomInt } from 'node:crypto';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { DEAD_TABLE, HOST_ROOM } from '../../../core/contracts/host.ts';
+import { POSITIONS_PER_MS, type SearchTables } from '../../../runtime/embedded/store/search-tables.ts';
+import { FLOW_ROOM, ITEM_TABLE, RETAINED_TABLE } from '../../flow/core/index.ts';
+import type { PartitionReader } from '../inspect/source.ts';
+import { Batch } from './batch.ts';
+import { type MessageCommit, readCommits } from './commits.ts';
+import type { Secret } from './entry.ts';
+
+/** While a partition commits, background indexing rests this many times as long as it has worked. */
+const REST_PER_WORK = 9;
+const REST_MS_MAX = 5000;
+
+interface IndexerState {
+  /** The key of the terms' hashes. */
+  readonly secret: Secret;
+  readonly cursor: string | null;
+  readonly position: number;
+}
+
+export interface IndexProgress {
+  readonly secret: Secret;
+  /** The time of the last commit that is indexed. */
+  readonly at: number;
+  readonly isCurrent: boolean;
+  readonly prunedBefore: number;
+}
+
+/** By index: the last step that this process has queued. Concurrent steps would compute the same change. */
+const steps = new Map<string, Promise<unknown>>();
+
+/** Indexes what is committed, or as much as it can until `deadline`, a time of `performance.now()`. */
+export async function catchUp(partition: PartitionReader, tables: SearchTables, deadline: number): Promise<IndexProgress> {
+  for (;;) {
+    const progress = await queueStep(partition, tables); // oxlint-disable-line no-await-in-loop -- page by page
+    if (progress !== null && (progress.isCurrent || performance.now() >= deadline)) return progress;
+  }
+}
+
+/** Like `catchUp`, but gives way to the partition's own work. */
+export async function indexInBackground(partition: PartitionReader, signal?: AbortSignal): Promise<void> {
+  const tables = partition.openSearch();
+  try {
+    /* oxlint-disable no-await-in-loop -- page by page */
+    for (let length = await partition.ledgerLength(); ; signal?.throwIfAborted()) {
+      const [before, started] = [length, performance.now()];
+      const progress = await queueStep(partition, tables);
+      const restMs = Math.min(REST_MS_MAX, (performance.now() - started) * REST_PER_WORK);
+      length = await partition.ledgerLength();
+      if (length > before) await sleep(restMs, null, { signal });
+      if (progress?.isCurrent === true) return;
+    }
+    /* oxlint-enable no-await-in-loop */
+  } finally {
+    tables.close();
+  }
+}
+
+function queueStep(partition: PartitionReader, tables: SearchTables): Promise<IndexProgress | null> {
+  const run = (): Promise<IndexProgress | null> => indexPage(partition, tables);
+  const step = (steps.get(tables.name) ?? Promise.resolve()).then(run, run);
+  steps.set(tables.name, step);
+  return step.finally(() => steps.get(tables.name) === step && steps.delete(tables.name));
+}
+
+/** Null if the index was changed meanwhile. The head is read first, so that an erasure voids a page from before it. */
+async function indexPage(partition: PartitionReader, tables: SearchTables): Promise<IndexProgress | null> {
+  const { revision, prunedBefore, ...head } = await tables.head();
+  const { secret, cursor, position }: IndexerState =
+    head.state === null
+      ? { secret: [randomInt(2 ** 32), randomInt(2 ** 32)], cursor: null, position: 0 }
+      : (JSON.parse(head.state) as IndexerState);
+  const page = await tables.journal(cursor);
+  if (page.prunedBefore > prunedBefore) return tables.prune(page.prunedBefore).then(() => null);
+  const progress = { secret, at: head.at, isCurrent: page.isLast, prunedBefore };
+  if (page.cursor === cursor) return progress;
+
+  const commits = await withoutPruned(
+    partition,
+    readCommits(page.rows, (text) => partition.decrypt(text)),
+    prunedBefore,
+  );
+  const letters = commits.flatMap((commit) => commit.letters);
+  const ids = new Set(commits.flatMap(({ items }) => items.map(([item]) => item.slice(-32))));
+  for (const [, letter] of letters) if (letter?.resume !== undefined) ids.add(letter.resume.message);
+  const ofLetters = letters.length === 0 ? [] : await tables.lookUp('letter', letters.map(([key]) => key).filter(isOwnLetter));
+  const batch = new Batch([...ofLetters, ...(await tables.lookUp('id', [...ids]))], position);
+  for (const commit of commits) batch.apply(commit);
+
+  const state = JSON.stringify({ secret, cursor: page.cursor, position: batch.position } satisfies IndexerState);
+  const at = Math.floor(batch.position / POSITIONS_PER_MS);
+  return (await tables.write({ revision, at, state, ...batch.changes(secret, prunedBefore) })) ? { ...progress, at } : null;
+}
+
+/** Only these can be of a handler. The key of a timer's letter is arbitrary text. */
+export function isOwnLetter(key: string): boolean {
+  return key.startsWith('own/');
+}
+
+/** A commit that a pruning kept for an open message also has writes of others, whose ends are gone from the journal. */
+async function withoutPruned(partition: PartitionReader, commits: MessageCommit[], before: number): Promise<MessageCommit[]> {
+  const old = commits.filter(({ at }) => at < before);
+  if (old.length === 0) return commits;
+  const keysOf = (part: 'items' | 'letters'): string[] => old.flatMap((commit) => commit[part].map(([key]) => key));
+  const records = await Promise.all([
+    ...[ITEM_TABLE, RETAINED_TABLE].map((table) => partition.records({ room: FLOW_ROOM, table, keys: keysOf('items') })),
+    partition.records({ room: HOST_ROOM, table: DEAD_TABLE, keys: keysOf('letters') }),
+  ]);
+  const live = new Set(records.flat().map(({ key }) => key));
+  const isKept = ([key, value]: readonly [string, unknown]): boolean => value === null || live.has(key);
+  for (const commit of old) Object.assign(commit, { items: commit.items.filter(isKept), letters: commit.letters.filter(isKept) });
+  return commits;
+}

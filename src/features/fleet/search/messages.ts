@@ -1,0 +1,157 @@
+/** Searches a fleet's messages: the unfinished ones, and then the finished ones, each newest first. */
+import type { DeadLetter } from '../../../core/contracts/host.ts';
+import { isId } from '../../../core/kernel/index.ts';
+import { OPEN_POSITION, POSITIONS_PER_MS } from '../../../runtime/embedded/store/search-tables.ts';
+import type { Attributes } from '../../flow/core/index.ts';
+import { isFinal, isListed, type MessageRow } from '../inspect/rows.ts';
+import { type FleetSource, readOutline } from '../inspect/source.ts';
+import { type Indexed, parseRow } from './batch.ts';
+import { type Entry, fold, letterEntry } from './entry.ts';
+import { masked, matches, type MessageFilter, termLists } from './filter.ts';
+import { isOwnLetter } from './indexer.ts';
+import { forwardedKeys, type OpenIndex, rowsWith, withIndexes } from './open-index.ts';
+
+const [READ_MIN, READ_MAX] = [50, 1000];
+
+export interface FoundMessage extends MessageRow {
+  readonly correlation: string;
+  readonly name: string | null;
+  readonly key: string | null;
+  readonly idempotencyKey: string | null;
+  readonly user: string | null;
+  readonly attributes: Attributes;
+  readonly errorClass: string | null;
+  readonly step: string | null;
+  /** Null once it is retried or dropped. */
+  readonly deadLetter: { readonly host: string; readonly key: string } | null;
+}
+
+/** The place of a message in the order of all partitions and fleets. */
+export interface MessagePosition {
+  readonly position: number;
+  readonly ledger: string;
+}
+
+export interface SearchOptions {
+  readonly limit: number;
+  /** Of the last message of the previous page. */
+  readonly position?: MessagePosition | undefined;
+  /** How long to wait for an index that is behind. Default: until it is current. */
+  readonly waitMs?: number;
+}
+
+export interface Hits {
+  /** In no order. They include the first `limit` matches. */
+  readonly hits: readonly (MessagePosition & { readonly message: FoundMessage })[];
+  /** What is missing, in sentences. */
+  readonly notes: readonly string[];
+  /** False if a region could not be read, or an index is behind. */
+  readonly isComplete: boolean;
+}
+
+export function findMessages(
+  source: FleetSource,
+  encrypted: readonly string[],
+  filter: MessageFilter,
+  { limit, position: after, waitMs = Infinity }: SearchOptions,
+): Promise<Hits> {
+  return withIndexes(source.partitions, waitMs, async (indexes) => {
+    const keys = await forwardedKeys(indexes, filter);
+    const ids = [...[filter.id ?? '', fold(filter.q ?? '')].filter(isId), ...keys.keys()];
+    const search = async (index: OpenIndex): Promise<Hits['hits']> => {
+      const { ledger, tables } = index;
+      const end = after === undefined ? Infinity : after.position + Number(ledger > after.ledger);
+      const hits = new Map<string, Hits['hits'][number]>();
+      const take = (row: Indexed): boolean => {
+        const { id, position } = row;
+        const [entry, at] = [shownEntry(row, keys, encrypted), Math.floor((position % OPEN_POSITION) / POSITIONS_PER_MS)];
+        const isHit = position < end && entry.isForwarded !== true && isListed(entry) && matches(filter, id, at, entry);
+        if (isHit) hits.set(`${entry.agent}/${id}`, { position, ledger, message: foundMessage({ ...row, entry }, at, ledger) });
+        return isHit;
+      };
+      const scan = async (terms: readonly string[]): Promise<void> => {
+        let count = 0;
+        for (const [from, below] of rangesOf(filter)) {
+          const range = { from, below: Math.min(below, end), limit: Math.min(READ_MAX, Math.max(READ_MIN, limit)) };
+          for await (const row of rowsWith(index, terms, range)) if (take(row) && (count += 1) === limit) return; // oxlint-disable-line no-await-in-loop -- in order
+        }
+      };
+      if (ids.length > 0) for (const row of await tables.lookUp('id', ids)) take(parseRow(row));
+      await Promise.all(termLists(filter).map(scan));
+      return [...hits.values()];
+    };
+    return {
+      hits: (await Promise.all(indexes.map(search))).flat(),
+      notes: [...source.unread, ...notesOn(indexes)],
+      isComplete: source.unread.length === 0 && indexes.every(({ isCurrent }) => isCurrent),
+    };
+  });
+}
+
+/** The messages of those dead letters that match. `source` is null for a host that is no fleet or flow. */
+export async function matchLetters<T extends { readonly host: string; readonly letter: DeadLetter }>(
+  source: FleetSource | null,
+  letters: readonly T[],
+  filter: MessageFilter,
+): Promise<(T & { readonly message: FoundMessage })[]> {
+  const encrypted = (source && (await readOutline(source)))?.encrypted ?? [];
+  return withIndexes(source?.partitions ?? [], Infinity, async (indexes) => {
+    const keys = await forwardedKeys(indexes, filter);
+    const reads = indexes.map(({ ledger, tables }) => {
+      const own = letters.filter(({ host }) => host === ledger).map(({ letter }) => letter.key);
+      return tables.lookUp('letter', own.filter(isOwnLetter));
+    });
+    const rows = new Map((await Promise.all(reads)).flat().map((row) => [row.letter, parseRow(row)]));
+    return letters.flatMap((one) => {
+      const { key, at } = one.letter;
+      const row = rows.get(key) ?? { ...letterEntry(one.letter), letter: key, position: 0 };
+      const entry = shownEntry(row, keys, encrypted);
+      return matches(filter, row.id, at, entry) ? [{ ...one, message: foundMessage({ ...row, entry }, at, one.host) }] : [];
+    });
+  });
+}
+
+function shownEntry({ id, entry }: Indexed, keys: ReadonlyMap<string, string>, encrypted: readonly string[]): Entry {
+  return masked({ ...entry, idempotencyKey: entry.idempotencyKey ?? keys.get(id) }, encrypted);
+}
+
+function foundMessage({ id, letter, entry }: Indexed, at: number, host: string): FoundMessage {
+  const { agent, type, state, correlation = id, name = null, key = null, idempotencyKey = null, user = null } = entry;
+  const { attributes = {}, error = null, errorClass = null, step = null } = entry;
+  const deadLetter = letter === null ? null : { host, key: letter };
+  return {
+    id,
+    agent,
+    type,
+    state,
+    at,
+    correlation,
+    name,
+    key,
+    idempotencyKey,
+    user,
+    attributes,
+    error,
+    errorClass,
+    step,
+    deadLetter,
+  };
+}
+
+function rangesOf({ state, since = 0, until = Infinity }: MessageFilter): (readonly [from: number, below: number])[] {
+  const offset = (time: number): number => Math.max(0, Math.min(OPEN_POSITION - 1, Math.ceil(time) * POSITIONS_PER_MS));
+  if (state === undefined && since === 0 && until === Infinity) return [[0, OPEN_POSITION + offset(until)]];
+  const bases = state === undefined ? [OPEN_POSITION, 0] : [isFinal(state) ? 0 : OPEN_POSITION];
+  return bases.map((base) => [base + offset(since), base + offset(until)]);
+}
+
+function notesOn(indexes: readonly OpenIndex[]): string[] {
+  const notes: string[] = [];
+  const behind = indexes.filter(({ isCurrent }) => !isCurrent).map(({ at }) => at);
+  const { problem } = indexes.find((index) => index.problem !== undefined) ?? {};
+  if (behind.length > 0)
+    notes.push(`The search index is catching up: changes since ${new Date(Math.min(...behind)).toISOString()} may be missing.`);
+  if (problem !== undefined) notes.push(`The search index could not be used, so the history was read instead: ${problem}`);
+  if (indexes.some(({ prunedBefore }) => prunedBefore > 0)) notes.push('Older messages were pruned.');
+  return notes;
+}

@@ -1,0 +1,70 @@
+/** Opens the message indexes of a fleet's partitions for one search, and brings them up to date. */
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import { StoreError } from '../../../core/ports/store.ts';
+import { searchInMemory } from '../../../runtime/embedded/store/search-file.ts';
+import { type IndexQuery, OPEN_POSITION, type SearchTables } from '../../../runtime/embedded/store/search-tables.ts';
+import type { PartitionReader } from '../inspect/source.ts';
+import { type Indexed, parseRow } from './batch.ts';
+import { hashTerm, TERMS } from './entry.ts';
+import { type MessageFilter, storedForms } from './filter.ts';
+import { catchUp, type IndexProgress } from './indexer.ts';
+
+export interface OpenIndex extends IndexProgress {
+  readonly ledger: string;
+  readonly tables: SearchTables;
+  /** Why the stored index could not be used. */
+  readonly problem?: string;
+}
+
+export async function withIndexes<T>(
+  partitions: readonly PartitionReader[],
+  waitMs: number,
+  use: (indexes: readonly OpenIndex[]) => Promise<T>,
+): Promise<T> {
+  const deadline = performance.now() + waitMs;
+  const opened: SearchTables[] = [];
+  const update = async (partition: PartitionReader, tables: SearchTables): Promise<OpenIndex> => {
+    opened.push(tables);
+    return { ...(await catchUp(partition, tables, deadline)), ledger: partition.ledger, tables };
+  };
+  const opening = partitions.map(async (partition) => {
+    const stored = partition.openSearch();
+    try {
+      return await update(partition, stored);
+    } catch (error) {
+      if (!(error instanceof StoreError)) throw error;
+      // The reader may lack the permission to write, or the disk may be full. If the store has failed, this fails too.
+      return { ...(await update(partition, searchInMemory(stored))), problem: error.message };
+    }
+  });
+  try {
+    return await use(await Promise.all(opening));
+  } finally {
+    await Promise.allSettled(opening);
+    for (const tables of opened) tables.close();
+  }
+}
+
+/** The rows in a range that have all of these terms, highest position first. `limit` is the size of each read. */
+export async function* rowsWith(
+  { tables, secret }: OpenIndex,
+  terms: readonly string[],
+  { from, below, limit }: Omit<IndexQuery, 'terms'>,
+): AsyncGenerator<Indexed> {
+  const hashes = [...new Set(terms.map((term) => hashTerm(secret, term)))];
+  for (let end = below; end > from;) {
+    const rows = await tables.find({ terms: hashes, from, below: end, limit }); // oxlint-disable-line no-await-in-loop -- page by page
+    yield* rows.map(parseRow);
+    if (rows.length < limit) return;
+    end = rows.at(-1)!.position;
+    await nextTurn(); // oxlint-disable-line no-await-in-loop -- a fleet may share this thread
+  }
+}
+
+/** By message id: the idempotency keys that a filter asks for, of inputs that entered one partition and were handled in another. */
+export async function forwardedKeys(indexes: readonly OpenIndex[], { q, key }: MessageFilter): Promise<Map<string, string>> {
+  const texts = indexes.length === 1 ? [] : [q ?? [], key ?? []].flat().flatMap(storedForms);
+  const range = { from: 0, below: OPEN_POSITION, limit: 100 };
+  const reads = indexes.flatMap((index) => texts.map((text) => Array.fromAsync(rowsWith(index, [TERMS.forwarded(text)], range))));
+  return new Map((await Promise.all(reads)).flat().map(({ id, entry }) => [id, entry.idempotencyKey!]));
+}

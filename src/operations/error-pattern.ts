@@ -1,0 +1,32 @@
+/** Reduces the text of an error to what all failures of one cause have in common. Pure. */
+const ANY = '*';
+const CHARS_MAX = 500; // causes differ at the start, and the rest is often a response body
+const VALUE_CHARS_MIN = 3;
+const TOKEN = /[\p{L}\p{N}_]+(?:[-.:,+][\p{L}\p{N}_]+)*/gu;
+/** What comes before an HTTP status or an exit code, which tell causes apart. */
+const BEFORE_STATUS = /(?:^|\b(?:status|http|code|error|answered|returned|responded|got|with)[\s:=("]*)$/i;
+
+/** Replaces ids, numbers, addresses, quoted text and the message's own `values` with `*`. */
+export function errorPattern(text: string, values: readonly (string | null)[] = []): string {
+  let pattern = text.slice(0, 4 * CHARS_MAX);
+  for (const value of values)
+    if (value !== null && value.length >= VALUE_CHARS_MIN)
+      pattern = pattern.replaceAll(value, (found, at: number, whole: string) =>
+        /[\p{L}\p{N}]/u.test((whole[at - 1] ?? '') + (whole[at + found.length] ?? '')) || /^\d+$/.test(found) ? found : ANY,
+      );
+  pattern = pattern
+    .replaceAll(/(?<![^\s"'<(])[^\s"'<(@]+@[\p{L}\p{N}*-]+(?:\.[\p{L}\p{N}*-]+)+/gu, ANY)
+    .replaceAll(/(\bhttps?:\/\/[^\s/"']+)\/[^\s"')]*[^\s"'),.:]/g, `$1/${ANY}`)
+    .replaceAll(/(?<![\p{L}\p{N}])(["'`])(.*?)\1/gu, (quoted, mark: string, _, at: number, whole: string) =>
+      // The names of properties and steps are part of the cause, and so are the words in a JSON body.
+      /(?:reading |setting |property |step |[{,]|": ?)$/.test(whole.slice(Math.max(0, at - 9), at)) ? quoted : mark + ANY + mark,
+    )
+    .replaceAll(TOKEN, (token, at: number, whole: string) => {
+      const isStatus = /^(?:[45]\d\d|\d)$/.test(token) && BEFORE_STATUS.test(whole.slice(Math.max(0, at - 20), at));
+      const isCount = token.length === 1 && !/(?:code|status)\W*$/i.test(whole.slice(Math.max(0, at - 20), at));
+      return !/\d/.test(token) || (isStatus && !isCount) || /^[a-z.-]+\.v\d+$/.test(token) ? token : ANY;
+    })
+    .replaceAll(/\s+/g, ' ')
+    .trim();
+  return pattern.length > CHARS_MAX ? `${pattern.slice(0, CHARS_MAX).toWellFormed()}…` : pattern;
+}

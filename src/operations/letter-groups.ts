@@ -1,0 +1,121 @@
+/** Selects dead letters by a filter, groups them by cause, and says what retrying them will run. */
+import { resumes } from '../core/contracts/host.ts';
+import { sha256Hex } from '../core/kernel/index.ts';
+import type { FoundMessage, MessageFilter } from '../features/fleet/index.ts';
+import { type FoundLetter, type LetterAddress, type LetterStore, planRetry } from './dead-letters.ts';
+import { errorPattern } from './error-pattern.ts';
+
+export interface LetterFilter extends MessageFilter {
+  readonly fleet?: string;
+  /** The id of a group. */
+  readonly cause?: string;
+}
+
+export interface Cause {
+  readonly id: string;
+  readonly fleet: string | null;
+  /** The fleet, or else the run or host. */
+  readonly place: string;
+  readonly agent: string;
+  readonly step: string | null;
+  /** The class of the error, or else the reason of the refusal. */
+  readonly errorClass: string;
+  /** The error, with `*` for the parts that vary. */
+  readonly pattern: string;
+}
+
+export interface SelectedLetter extends FoundLetter {
+  readonly message: FoundMessage;
+  readonly cause: Cause;
+}
+
+export interface LetterGroup extends Cause {
+  readonly count: number;
+  readonly users: number;
+  /** Those that are retried when their stopped host opens. */
+  readonly retryPending: number;
+  readonly firstAt: number;
+  readonly lastAt: number;
+  /** The error of the newest. */
+  readonly example: string;
+}
+
+export interface LetterPlan {
+  readonly letters: readonly LetterAddress[];
+  /** The letters whose retries do the same, those that repeat finished steps first. */
+  readonly effects: readonly {
+    readonly place: string;
+    readonly agent: string;
+    readonly summary: string;
+    readonly repeats: boolean;
+    readonly keys: readonly string[];
+  }[];
+}
+
+/** Oldest first. */
+export async function selectLetters(stores: readonly LetterStore[], filter: LetterFilter): Promise<SelectedLetter[]> {
+  const { matchLetters } = await import('../features/fleet/search/messages.ts');
+  const wanted = stores.filter(({ fleet, letters }) => letters.length > 0 && (filter.fleet ?? fleet) === fleet);
+  const select = async ([place, partitions]: readonly [string, LetterStore[]]): Promise<SelectedLetter[]> => {
+    const source = await partitions[0]!.source();
+    const letters = partitions.flatMap((one) => {
+      const store: LetterStore = { ...one, source: async () => source };
+      return store.letters.map((letter) => ({ host: store.host, store, letter }));
+    });
+    return (await matchLetters(source, letters, filter)).map((one) => Object.assign(one, { cause: findCause(place, one) }));
+  };
+  const all = await Promise.all(
+    Array.from(
+      Map.groupBy(wanted, ({ fleet, host }) => fleet ?? host),
+      select,
+    ),
+  );
+  return all
+    .flat()
+    .filter(({ cause }) => (filter.cause ?? cause.id) === cause.id)
+    .toSorted((a, b) => a.letter.at - b.letter.at);
+}
+
+/** The largest first. */
+export function groupLetters(letters: readonly SelectedLetter[]): LetterGroup[] {
+  const groups = Array.from(Map.groupBy(letters, ({ cause }) => cause.id).values(), (all) => ({
+    ...all[0]!.cause,
+    count: all.length,
+    users: new Set(all.flatMap(({ message }) => message.user ?? [])).size,
+    retryPending: all.filter(({ letter }) => letter.retry === true).length,
+    firstAt: all[0]!.letter.at,
+    lastAt: all.at(-1)!.letter.at,
+    example: all.at(-1)!.message.error ?? '',
+  }));
+  return groups.toSorted((a, b) => b.count - a.count);
+}
+
+/** Changes nothing. Pass its `letters` to `settleLetters`, so that one which fails meanwhile is not retried unseen. */
+export async function planLetters(letters: readonly SelectedLetter[]): Promise<LetterPlan> {
+  const effects = new Map<string, LetterPlan['effects'][number] & { readonly keys: string[] }>();
+  for (const found of letters) {
+    const plan = await planRetry(found); // oxlint-disable-line no-await-in-loop -- one read at a time
+    const [{ place, agent }, summary] = [found.cause, plan?.summary ?? 'It is delivered again.'];
+    const name = JSON.stringify([place, agent, summary]);
+    if (!effects.has(name))
+      effects.set(name, { place, agent, summary, repeats: plan !== null && !resumes(found.letter), keys: [] });
+    effects.get(name)!.keys.push(found.letter.key);
+  }
+  return {
+    letters: letters.map(({ store, letter }) => ({ host: store.host, key: letter.key })),
+    effects: [...effects.values()].toSorted((a, b) => Number(b.repeats) - Number(a.repeats) || b.keys.length - a.keys.length),
+  };
+}
+
+function findCause(place: string, { store, letter, message }: Omit<SelectedLetter, 'cause'>): Cause {
+  const { agent, user, key, name, idempotencyKey } = message;
+  const own = [user, key, name, idempotencyKey];
+  const parts = {
+    place,
+    agent,
+    step: message.step && errorPattern(message.step, own),
+    errorClass: message.errorClass ?? letter.reason,
+    pattern: errorPattern(message.error ?? '', own),
+  };
+  return { id: sha256Hex(JSON.stringify(parts)).slice(0, 12), fleet: store.fleet, ...parts };
+}

@@ -1,0 +1,72 @@
+/** Cancels the unfinished messages that match a filter: first a plan that names them, then exactly those. */
+import { messageOf, SkeinError } from '../core/kernel/index.ts';
+import type { FleetConnection, MessageFilter } from '../features/fleet/index.ts';
+import { failure } from '../platform/problem.ts';
+import type { Deployment } from './deployment.ts';
+import { searchMessages } from './message-search.ts';
+
+const PLAN_MAX = 100_000;
+const AT_ONCE = 16;
+
+export interface CancelPlan {
+  /** The newest first, so that cancelling one does not start the next of its key. */
+  readonly ids: readonly string[];
+  /** A message that several agents receive counts for each. */
+  readonly groups: readonly { readonly agent: string; readonly state: string; readonly count: number }[];
+  readonly summary: string;
+  /** Why some matching messages may be missing from `ids`. */
+  readonly notes: readonly string[];
+}
+
+export interface CancelledMessages {
+  readonly cancelled: readonly string[];
+  /** They had ended already, by themselves or with another message that was cancelled. */
+  readonly gone: readonly string[];
+  readonly failed: readonly { readonly id: string; readonly error: string }[];
+}
+
+/** Changes nothing. */
+export async function planCancel(deployment: Deployment, fleet: string, filter: MessageFilter): Promise<CancelPlan> {
+  const { isFinal } = await import('../features/fleet/inspect/rows.ts');
+  const { state = 'open' } = filter;
+  if (isFinal(state))
+    throw failure('usage', `a ${state} message cannot be cancelled`, state === 'failed' ? 'skein dlq drop --all' : '');
+  const { items, next, notes, isComplete } = await searchMessages(deployment, fleet, { ...filter, state }, { limit: PLAN_MAX });
+  const groups = Map.groupBy(items, (one) => `${one.agent} ${one.state}`);
+  const more = next === null ? [] : [`More than ${PLAN_MAX} messages match: repeat this for the older ones.`];
+  return {
+    ids: [...new Set(items.map(({ id }) => id))],
+    groups: Array.from(groups.values(), (all) => ({ agent: all[0]!.agent, state: all[0]!.state, count: all.length })),
+    summary:
+      'Each is cancelled at every agent that has it, with the work that it has caused. Running handlers are aborted, and their compensations run.',
+    notes: [...(isComplete ? [] : notes), ...more],
+  };
+}
+
+/** The ledger records each with `person`. One that fails does not stop the others, unless the fleet has stopped. */
+export async function cancelMessages(
+  fleet: FleetConnection,
+  ids: readonly string[],
+  person?: string,
+): Promise<CancelledMessages> {
+  const result: { [List in keyof CancelledMessages]: CancelledMessages[List][number][] } = {
+    cancelled: [],
+    gone: [],
+    failed: [],
+  };
+  let stopped: SkeinError | null = null;
+  const queue = new Set(ids).values();
+  const work = async (): Promise<void> => {
+    for (const id of queue)
+      try {
+        if (stopped !== null) throw stopped;
+        const wasOpen = await fleet.request({ op: 'cancel', id, ...(person !== undefined && { person }) }); // oxlint-disable-line no-await-in-loop -- bounded concurrency
+        result[wasOpen === true ? 'cancelled' : 'gone'].push(id);
+      } catch (error) {
+        if (error instanceof SkeinError && ['not-running', 'closed'].includes(error.code)) stopped = error;
+        result.failed.push({ id, error: messageOf(error) });
+      }
+  };
+  await Promise.all(Array.from({ length: AT_ONCE }, work));
+  return result;
+}

@@ -1,0 +1,197 @@
+/** The message index of a store file, in a database beside it, so that indexing never holds up a commit. */
+import { closeSync, existsSync, openSync, rmSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { DatabaseSync } from 'node:sqlite';
+import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
+import { StoreError } from '../../../core/ports/store.ts';
+import { codeOf, SQLITE_BUSY, transaction } from '../transaction.ts';
+import { layoutOf, storeError } from './database.ts';
+import { type DataKey, dataKeyOf } from './encryption.ts';
+import { prunedBefore } from './history-blocks.ts';
+import { type Cursor, onPruneThread, rowsAfter } from './history.ts';
+import { START } from './journal-rows.ts';
+import { withSnapshot } from './reading.ts';
+import type { IndexChange, IndexHead, IndexQuery, IndexRow, JournalPage, SearchTables } from './search-tables.ts';
+import { POSITIONS_PER_MS } from './search-tables.ts';
+
+const SEARCH_FILE = 'search.db';
+const FORMAT = 1;
+const BUSY_MS = 120_000; // another process may be rewriting the file after an erasure
+const DELETES_MAX = 2000; // between two turns of the event loop
+const DAMAGE_CODES: ReadonlySet<number> = new Set([11, 26]);
+const ALL_TIME = { from: 0, to: Number.MAX_SAFE_INTEGER };
+// FTS5 appends sorted segments, whereas a B-tree of terms would dirty a page for each.
+const TABLES = `
+  CREATE TABLE head (revision INTEGER NOT NULL, at INTEGER NOT NULL, pruned INTEGER NOT NULL, state TEXT) STRICT;
+  INSERT INTO head VALUES (0, 0, 0, NULL);
+  CREATE TABLE message (position INTEGER PRIMARY KEY, id TEXT NOT NULL, letter TEXT, value TEXT NOT NULL) STRICT;
+  CREATE INDEX message_id ON message (id);
+  CREATE INDEX message_letter ON message (letter) WHERE letter IS NOT NULL;
+  CREATE VIRTUAL TABLE term USING fts5 (terms, content = '', contentless_delete = 1, detail = none, tokenize = ascii);
+  PRAGMA user_version = ${FORMAT}`;
+
+/** The index of the store at `store`. Its file is created on first use. */
+export function searchFile(store: string): SearchTables {
+  const journal = (cursor: string | null): Promise<JournalPage> => nextTurn().then(() => readJournal(store, cursor));
+  return new SqliteSearch(join(dirname(store), SEARCH_FILE), journal, dataKeyOf(dirname(store)));
+}
+
+/** An index of the same journal for a reader that cannot write. It lasts until it is closed. */
+export function searchInMemory(stored: SearchTables): SearchTables {
+  return new SqliteSearch(':memory:', (cursor) => stored.journal(cursor), null);
+}
+
+/** Does nothing if the store has no index. */
+export async function changeSearchFile(store: string, change: (tables: SearchTables) => Promise<void>): Promise<void> {
+  const path = join(dirname(store), SEARCH_FILE);
+  if (!existsSync(path)) return;
+  const tables = searchFile(store);
+  try {
+    await change(tables);
+  } catch (error) {
+    if (existsSync(path)) throw error; // a damaged file was deleted, with everything that it held
+  } finally {
+    tables.close();
+  }
+}
+
+class SqliteSearch implements SearchTables {
+  readonly name: string;
+  readonly journal: SearchTables['journal'];
+  readonly #key: DataKey | null;
+  #database: DatabaseSync | null = null;
+
+  constructor(path: string, journal: SearchTables['journal'], key: DataKey | null) {
+    [this.name, this.journal, this.#key] = [path, journal, key];
+  }
+
+  head(): Promise<IndexHead> {
+    return this.#use((database) => {
+      const head = database.prepare('SELECT revision, at, pruned AS prunedBefore, state FROM head').get() as unknown as IndexHead;
+      return { ...head, state: head.state && (this.#key?.openText(head.state) ?? head.state) };
+    });
+  }
+
+  find({ terms, from, below, limit }: IndexQuery): Promise<readonly IndexRow[]> {
+    // FTS5 uses a bound on the rowid only if it is an integer, and numbers are bound as reals.
+    const bounds = [from, below, limit].map(BigInt);
+    const range = 'rowid >= ? AND rowid < ? ORDER BY rowid DESC LIMIT ?';
+    if (terms.length === 0) return this.#select(range, ...bounds);
+    const matching = `position IN (SELECT rowid FROM term WHERE term MATCH ? AND ${range}) ORDER BY position DESC`;
+    return this.#select(matching, terms.join(' '), ...bounds);
+  }
+
+  lookUp(column: 'id' | 'letter', values: readonly string[]): Promise<readonly IndexRow[]> {
+    return this.#select(`${column} IN (SELECT value FROM json_each(?))`, JSON.stringify(values));
+  }
+
+  write({ revision, at, state, removed, added }: IndexChange): Promise<boolean> {
+    const seal = (text: string): string => this.#key?.sealText(text) ?? text;
+    return this.#change((database) => {
+      const advance = database.prepare('UPDATE head SET revision = revision + 1, at = ?, state = ? WHERE revision = ?');
+      if (advance.run(at, seal(state), revision).changes === 0) return false;
+      removeRows(database, 'position IN (SELECT value FROM json_each(?))', JSON.stringify(removed));
+      const insertRow = database.prepare('INSERT INTO message VALUES (?, ?, ?, ?)');
+      const insertTerms = database.prepare('INSERT INTO term (rowid, terms) VALUES (?, ?)');
+      const sorted = added.toSorted((a, b) => a.position - b.position);
+      for (const { position, id, letter, value } of sorted) insertRow.run(position, id, letter, seal(value));
+      for (const { position, terms } of sorted) insertTerms.run(BigInt(position), terms.join(' '));
+      return true;
+    });
+  }
+
+  async prune(before: number): Promise<void> {
+    const head = await this.head();
+    if (head.prunedBefore >= before) return;
+    const expired = `position < ? AND letter IS NULL LIMIT ${DELETES_MAX}`;
+    const step = (database: DatabaseSync): boolean => {
+      if (database.prepare('UPDATE head SET at = 0, state = NULL WHERE at < ?').run(before).changes > 0)
+        database.exec(`DELETE FROM message; INSERT INTO term (term) VALUES ('delete-all')`);
+      database.exec('UPDATE head SET revision = revision + 1');
+      return removeRows(database, expired, before * POSITIONS_PER_MS) > 0;
+    };
+    while (await this.#change(step)) await nextTurn(); // oxlint-disable-line no-await-in-loop -- in short transactions
+    if (head.revision > 0) await this.#scrub();
+    await this.#change((database) => database.prepare('UPDATE head SET pruned = max(pruned, ?)').run(before));
+  }
+
+  async erase(ids: readonly string[]): Promise<void> {
+    await this.#change((database) => {
+      database.exec('UPDATE head SET revision = revision + 1');
+      removeRows(database, 'id IN (SELECT value FROM json_each(?))', JSON.stringify(ids));
+    });
+    await this.#scrub();
+  }
+
+  close(): void {
+    this.#database?.close();
+    this.#database = null;
+  }
+
+  async #scrub(): Promise<void> {
+    if (this.name !== ':memory:') await onPruneThread({ kind: 'search', path: this.name });
+  }
+
+  #select(condition: string, ...values: readonly (string | bigint)[]): Promise<readonly IndexRow[]> {
+    return this.#use((database) => {
+      const rows = database.prepare(`SELECT * FROM message WHERE ${condition}`).all(...values) as unknown as IndexRow[];
+      return rows.map((row) => Object.assign(row, { value: this.#key?.openText(row.value) ?? row.value }));
+    });
+  }
+
+  #change<T>(change: (database: DatabaseSync) => T): Promise<T> {
+    return this.#use((database) => transaction(database, () => change(database)));
+  }
+
+  /** Waits for a lock without blocking the thread, which a fleet may share. */
+  async #use<T>(use: (database: DatabaseSync) => T): Promise<T> {
+    for (const deadline = performance.now() + BUSY_MS; ;) {
+      try {
+        return use((this.#database ??= open(this.name)));
+      } catch (error) {
+        if (DAMAGE_CODES.has(codeOf(error))) {
+          this.close();
+          for (const suffix of ['-wal', '-shm', '']) rmSync(this.name + suffix, { force: true });
+          throw new StoreError('corrupt', `the search index ${this.name} was damaged, and the next search rebuilds it`);
+        }
+        if (codeOf(error) !== SQLITE_BUSY || performance.now() > deadline) throw storeError(this.name, error);
+      }
+      await sleep(10); // oxlint-disable-line no-await-in-loop -- polling
+    }
+  }
+}
+
+function open(path: string): DatabaseSync {
+  // Closing a descriptor drops all of this process's locks on the file, so an existing one is left to SQLite.
+  if (path !== ':memory:' && !existsSync(path)) closeSync(openSync(path, 'a', 0o600));
+  const database = new DatabaseSync(path);
+  try {
+    const format = (): number => Number(database.prepare('PRAGMA user_version').get()!['user_version']);
+    database.exec('PRAGMA journal_mode = WAL; PRAGMA synchronous = NORMAL');
+    if (format() === 0) transaction(database, () => format() === 0 && database.exec(TABLES));
+    if (format() === FORMAT) return database;
+    throw new StoreError('failed', `${path} has format ${format()}, this version reads ${FORMAT}: delete it, and it is rebuilt`);
+  } catch (error) {
+    database.close();
+    throw error;
+  }
+}
+
+function removeRows(database: DatabaseSync, condition: string, value: string | number): number {
+  const rows = database.prepare(`SELECT position FROM message WHERE ${condition}`).all(value);
+  for (const table of ['message', 'term']) {
+    const remove = database.prepare(`DELETE FROM ${table} WHERE rowid = ?`);
+    for (const { position } of rows) remove.run(BigInt(position as number));
+  }
+  return rows.length;
+}
+
+function readJournal(store: string, cursor: string | null): JournalPage {
+  const after = cursor === null ? { ...START, group: 0 } : (JSON.parse(cursor) as Cursor);
+  return withSnapshot(store, (database) => {
+    const { rows, next } = layoutOf(database, store) < 2 ? { rows: [], next: null } : rowsAfter(database, ALL_TIME, after);
+    const { incarnation, sequence } = rows.at(-1) ?? after;
+    const end: Cursor = { incarnation, sequence, group: (next ?? after).group };
+    return { rows, cursor: JSON.stringify(end), isLast: next === null, prunedBefore: prunedBefore(database) };
+  });
+}

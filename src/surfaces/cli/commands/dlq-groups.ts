@@ -1,0 +1,124 @@
+/** The parts of `skein dlq` that cover many dead letters: filters, groups, and `--all`. */
+import {
+  allStores,
+  type LetterStore,
+  type LetterStores,
+  type SettledLetters,
+  settleLetters,
+} from '../../../operations/dead-letters.ts';
+import {
+  groupLetters,
+  type LetterFilter,
+  type LetterPlan,
+  planLetters,
+  selectLetters,
+} from '../../../operations/letter-groups.ts';
+import { displayName } from '../../../platform/host-address.ts';
+import { ProblemError } from '../../../platform/problem.ts';
+import type { Parsed } from '../../shared/flags.ts';
+import { iso } from '../../shared/summary.ts';
+import type { Reply, Surface } from '../../shared/surface.ts';
+import { clean, plural } from '../../shared/terminal.ts';
+import { refusalToConfirm } from '../confirmation.ts';
+
+type Action = 'retry' | 'drop';
+
+const PAST = { retry: 'retried', drop: 'dropped' } as const;
+
+/** The same stores, with only the letters that match. */
+export async function narrowed(stores: LetterStores, filter: LetterFilter): Promise<LetterStores> {
+  const matching = new Set((await selectLetters(allStores(stores), filter)).map(({ letter }) => letter));
+  const narrow = (store: LetterStore): LetterStore => ({ ...store, letters: store.letters.filter((one) => matching.has(one)) });
+  return { ...stores, main: stores.main && narrow(stores.main), hosts: stores.hosts.map(narrow) };
+}
+
+export async function listGroups(stores: LetterStores, filter: LetterFilter): Promise<Reply> {
+  const found = groupLetters(await selectLetters(allStores(stores), filter));
+  const groups = Array.from(found, (one) => ({ ...one, firstAt: iso(one.firstAt), lastAt: iso(one.lastAt) }));
+  return {
+    document: { schema: 'skein.dead-letter-groups.v1', groups, unreadable: stores.unreadable },
+    text: (style) => [
+      ...groups.flatMap(({ id, count, place, agent, step, errorClass, pattern }) => [
+        `${id}  ${style.paint('strong', plural(count, 'dead letter'))}  ${clean(`${place}/${agent}${step === null ? '' : `, step "${step}"`}`)}`,
+        `  ${style.paint('alarm', clean(errorClass))}  ${clean(pattern)}`,
+      ]),
+      groups.length === 0 ? 'no dead letter matches' : `skein dlq retry --all --cause ${groups[0]!.id}`,
+      ...stores.unreadable.map((line) => style.paint('alarm', clean(line))),
+    ],
+  };
+}
+
+export async function settleAll(
+  all: LetterStores,
+  filter: LetterFilter,
+  action: Action,
+  flags: Parsed,
+  surface: Surface,
+): Promise<Reply> {
+  const [stores, { unreadable }, isFiltered] = [allStores(all), all, Object.keys(filter).length > 0];
+  const plan = await planLetters(await selectLetters(stores, filter));
+  const lines = [...planLines(plan, action), ...unreadable];
+  if (flags.on('dry-run'))
+    return {
+      document: { schema: 'skein.dead-letter-plan.v1', ...plan, unreadable },
+      text: () => lines.map((line) => clean(line)),
+    };
+  // A plain `retry --all` was released without a question.
+  if (plan.letters.length > 0 && (isFiltered || action === 'drop')) {
+    const refusal = await refusalToConfirm(flags, surface, `${action === 'drop' ? 'drops' : 'retries'} dead letters`, lines);
+    if (refusal !== null) throw new ProblemError(refusal);
+  }
+  const result = await settleLetters({ stores, unreadable }, plan.letters, action);
+  const retried = new Set(action === 'retry' ? result.settled.map(({ key }) => key) : []);
+  const repeating = plan.effects.flatMap(({ repeats, keys, summary }) =>
+    keys.filter((key) => repeats && retried.has(key)).map((key) => `${key}: ${summary}`),
+  );
+  const problems = [...result.failed.map(({ key, error }) => `${key} was not ${PAST[action]}: ${error}`), ...unreadable];
+  return {
+    document: {
+      schema: `skein.dead-letters-${PAST[action]}.v1`,
+      [PAST[action]]: result.settled.map(withRun),
+      failed: result.failed.map(withRun),
+      unreadable,
+      ...(result.gone.length > 0 && { gone: result.gone.map(withRun) }),
+      ...(repeating.length > 0 && { repeating }),
+    },
+    text: (style) => [
+      ...(plan.letters.length + problems.length > 0 ? [] : [isFiltered ? 'no dead letter matches' : 'there are no dead letters']),
+      ...[...countLines(result), ...repeating].map((line) => clean(line)),
+      ...problems.map((line) => style.paint('alarm', clean(line))),
+    ],
+    exit: problems.length === 0 ? 0 : 1,
+  };
+}
+
+export function nextOpening(run: string): string {
+  return run.startsWith('host/') ? `${displayName(run)} is opened again` : `the run resumes: skein resume ${run}`;
+}
+
+/** A host that is no run is called as `skein verify --all` calls it. */
+export function nameOf(run: string): string {
+  return run.startsWith('host/') ? displayName(run) : `run ${run}`;
+}
+
+function planLines({ letters, effects }: LetterPlan, action: Action): string[] {
+  return [
+    `${plural(letters.length, 'dead letter')} will be ${action === 'retry' ? 'retried' : 'deleted with their stored steps'}.`,
+    ...effects.map(
+      ({ keys, place, agent, summary }) => `  ${keys.length} of ${place}/${agent}${action === 'retry' ? `: ${summary}` : ''}`,
+    ),
+  ];
+}
+
+function countLines({ settled, gone }: SettledLetters): string[] {
+  const counts = Array.from(Map.groupBy(settled, ({ host, done }) => `${host} ${done}`).values(), (group) => {
+    const { host, done } = group[0]!;
+    const words = { noted: `will be retried when ${nextOpening(host)}`, 'handed-in': 'resubmitted', dropped: 'dropped' };
+    return `${nameOf(host)}: ${plural(group.length, 'dead letter')} ${words[done]}`;
+  });
+  return gone.length === 0 ? counts : [...counts, `${gone.length} had been resumed by a caller, retried or dropped meanwhile`];
+}
+
+function withRun({ host, ...rest }: { readonly host: string }): object {
+  return { run: host, ...rest };
+}

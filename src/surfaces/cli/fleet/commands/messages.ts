@@ -1,0 +1,60 @@
+/** `skein messages`: searches the messages of running and stopped fleets. */
+import { SkeinError } from '../../../../core/kernel/index.ts';
+import type { MessageFilter } from '../../../../features/fleet/index.ts';
+import { Deployments } from '../../../../operations/deployments.ts';
+import { type FleetMessage, type MessagePage, searchEverywhere, searchMessages } from '../../../../operations/message-search.ts';
+import { failure, unwrap } from '../../../../platform/problem.ts';
+import type { Parsed } from '../../../shared/flags.ts';
+import { homeOf, locationOf } from '../../../shared/home.ts';
+import { iso } from '../../../shared/summary.ts';
+import { hideLogins, type Reply, type Surface } from '../../../shared/surface.ts';
+import { clean, type Style } from '../../../shared/terminal.ts';
+import { clusterSettings } from '../../deployment.ts';
+import { filterFrom } from '../filter-flags.ts';
+
+export async function verb(flags: Parsed, surface: Surface): Promise<Reply> {
+  const [[q], filter, limit] = [flags.words, filterFrom(flags), flags.text('limit') ?? '50'];
+  if (!/^[1-9]\d{0,5}$/.test(limit)) throw failure('usage', `--limit must be 1 to 999999, not "${limit}"`, 'skein help messages');
+  if (q !== undefined && filter.q !== undefined) throw failure('usage', 'pass either a text or --search', 'skein help messages');
+  const page = await search(flags, surface, q === undefined ? filter : { ...filter, q }, Number(limit));
+  const [{ items, next }, notes] = [page, page.notes.map(hideLogins)];
+  const messages = Array.from(items, (one) => ({ ...one, at: iso(one.at) }));
+  return {
+    document: { schema: 'skein.messages.v1', messages, more: next !== null, notes },
+    text: (style) => [
+      ...(items.length === 0 ? ['no message matches'] : items.flatMap((one) => messageLines(one, style))),
+      ...(next === null ? [] : ['more messages match: raise --limit, or add a filter']),
+      ...notes.map((note) => clean(note)),
+    ],
+    exit: page.isComplete ? 0 : 1,
+  };
+}
+
+async function search(flags: Parsed, surface: Surface, filter: MessageFilter, limit: number): Promise<MessagePage> {
+  const [fleet, cluster] = [flags.text('fleet'), clusterSettings(flags, surface)];
+  const home = unwrap(homeOf(flags, surface, { create: cluster.store !== undefined }));
+  const deployments = new Deployments({ ...locationOf(flags, surface), home, cluster, create: true });
+  try {
+    if (fleet === null) return await searchEverywhere(deployments, filter, { limit });
+    return await searchMessages(await deployments.of(fleet), fleet, filter, { limit });
+  } catch (error) {
+    throw error instanceof SkeinError ? failure('missing', error.message, 'skein status') : error;
+  } finally {
+    await deployments.close();
+  }
+}
+
+function messageLines(message: FleetMessage, style: Style): string[] {
+  const { id, state, fleet, agent, at, name, user, key, idempotencyKey, attributes, error } = message;
+  const own = Object.entries({ id: name, user, key: key === user ? null : key, 'idempotency key': idempotencyKey });
+  const labels = [
+    ...own.filter(([, value]) => value !== null).map((pair) => pair.join(' ')),
+    ...Object.entries(attributes).map((pair) => pair.join('=')),
+  ];
+  const time = style.paint('dim', iso(at).slice(0, 19).replace('T', ' '));
+  return [
+    `${id}  ${style.paint(state === 'failed' ? 'alarm' : 'strong', state.padEnd(9))}  ${time}  ${clean(`${fleet}/${agent}`)}`,
+    ...(labels.length === 0 ? [] : [`  ${clean(labels.join(', '))}`]),
+    ...(error === null ? [] : [`  ${style.paint('dim', clean(error))}`]),
+  ];
+}

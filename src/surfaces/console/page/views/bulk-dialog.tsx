@@ -1,0 +1,106 @@
+/** An action on many things: it shows a plan, acts on exactly what that names, and reports what became of each. */
+import { overlay } from '../components/dialog.tsx';
+import { Action, type Content, Dialog, Failure, Notice, plural, useAction, useRef, useState, type View, whole } from '../ui.ts';
+import { notices } from './fleets-parts.tsx';
+import './search.css';
+
+const PER_REQUEST = 100;
+
+/** What became of some targets. `text` follows their number. */
+export interface Tally {
+  readonly text: string;
+  readonly count: number;
+  readonly tone: 'ok' | 'idle' | 'bad';
+}
+
+export interface BulkPlan<T> {
+  readonly verb: string;
+  readonly noun: string;
+  readonly targets: readonly T[];
+  readonly body: Content;
+  readonly warnings: readonly string[];
+  readonly isDangerous: boolean;
+  readonly run: (targets: T[]) => Promise<readonly Tally[]>;
+}
+
+export function BulkAction<T>({
+  plan,
+  ...button
+}: {
+  readonly label: string;
+  readonly kind?: 'primary';
+  readonly disabled?: string | false;
+  readonly plan: () => Promise<BulkPlan<T>>;
+}): View {
+  const open = async (): Promise<void> => {
+    const planned = await plan();
+    if (overlay.value === null) overlay.set(<BulkDialog plan={planned} />); // never in place of a plan that is being read
+  };
+  return <Action {...button} role="operator" run={open} />;
+}
+
+function addUp(tallies: readonly Tally[]): Tally[] {
+  const sums = new Map<string, Tally>();
+  for (const one of tallies) sums.set(one.text, { ...one, count: one.count + (sums.get(one.text)?.count ?? 0) });
+  return [...sums.values()].filter(({ count }) => count > 0);
+}
+
+function BulkDialog<T>({ plan }: { readonly plan: BulkPlan<T> }): View {
+  const { verb, noun, targets, body, warnings, isDangerous, run } = plan;
+  const { isPending, problem, start } = useAction();
+  const [{ done, tallies }, setProgress] = useState({ done: 0, tallies: [] as readonly Tally[] });
+  const control = useRef({ isStopped: false, isClosed: false }).current;
+  const left = targets.length - done;
+  const close = (): void => {
+    Object.assign(control, { isStopped: true, isClosed: true });
+    overlay.set(null);
+  };
+  const work = async (): Promise<void> => {
+    let at = done;
+    for (control.isStopped = false; at < targets.length && !control.isStopped;) {
+      const some = targets.slice(at, at + PER_REQUEST);
+      const more = await run(some); // oxlint-disable-line no-await-in-loop -- in order
+      at += some.length;
+      setProgress((old) => ({ done: old.done + some.length, tallies: addUp([...old.tallies, ...more]) }));
+    }
+    if (control.isClosed) throw new Error(`${verb} was interrupted after ${whole(at)} of ${plural(targets.length, noun)}.`);
+  };
+  const title = targets.length === 0 ? `No ${noun} matches` : `${verb} ${plural(targets.length, noun)}${done === 0 ? '?' : ''}`;
+  return (
+    <Dialog title={title} onClose={close}>
+      {done === 0 && left > 0 && body}
+      {notices(warnings)}
+      {(isPending || done > 0) && (
+        <div class="stack" role="status">
+          {left > 0 && <progress class="bulk-progress" aria-label="Progress" max={targets.length} value={done} />}
+          {tallies.map(({ text, count, tone }) => (
+            <Notice tone={tone}>
+              <b>{whole(count)}</b> {text}
+            </Notice>
+          ))}
+        </div>
+      )}
+      {problem !== null && (
+        <Failure problem={problem}>
+          The outcome for {whole(Math.min(left, PER_REQUEST))} of the remaining {whole(left)} is unknown. Continuing is safe.
+        </Failure>
+      )}
+      <div class="row end">
+        <button type="button" class="button" onClick={isPending ? () => void (control.isStopped = true) : close}>
+          {isPending ? 'Stop' : 'Close'}
+        </button>
+        {left > 0 && (
+          <button
+            type="button"
+            class={`button ${isDangerous ? 'danger' : 'primary'}`}
+            aria-busy={isPending}
+            onClick={() => void start(work)}
+          >
+            {verb} {done > 0 && 'the remaining '}
+            {whole(left)}
+          </button>
+        )}
+      </div>
+    </Dialog>
+  );
+}

@@ -1,0 +1,97 @@
+/** Dead letters, grouped by cause. */
+import {
+  Badge,
+  type Content,
+  Empty,
+  endpoint,
+  link,
+  Load,
+  PageHeader,
+  Pager,
+  plural,
+  type Schema,
+  Time,
+  usePaged,
+  type View,
+  visible,
+  whole,
+} from '../ui.ts';
+import { SettleLetters } from './bulk-actions.tsx';
+import { notices } from './fleets-parts.tsx';
+import { FilterBar, type LetterFilter, useFilter } from './search-filters.tsx';
+import { MessageTable } from './search-results.tsx';
+import './search.css';
+
+const GROUPS_PER_PAGE = 10;
+
+export function DeadLetterView(): View {
+  const filter = useFilter('fleet', 'cause');
+  const letters = usePaged(endpoint('/dead-letters/messages', filter), { pace: 'live' });
+  const total = letters.data?.total ?? 0;
+  const empty = <Empty title={Object.keys(filter).length > 0 ? 'No dead letter matches' : 'No dead letters'} />;
+  return (
+    <>
+      <PageHeader
+        title="Dead letters"
+        trail={[['Fleets', link('/fleets')]]}
+        status={total > 0 && <Badge tone="bad">{whole(total)}</Badge>}
+        lede="Messages that failed and wait for a decision, grouped by cause."
+      >
+        {total > 0 && <SettleLetters action="retry" label="Retry matching…" filter={filter} />}
+      </PageHeader>
+      <FilterBar filter={filter} />
+      {notices(letters.data?.unreadable)}
+      <DeadLetterGroups filter={filter} empty={empty} />
+      <MessageTable paged={letters} empty={null} showsFleet />
+    </>
+  );
+}
+
+/** One card for each cause, with its actions. It reads its own data, and by default draws nothing if there are none. */
+export function DeadLetterGroups({
+  filter = {},
+  empty = null,
+}: {
+  readonly filter?: LetterFilter;
+  readonly empty?: Content;
+}): View {
+  const groups = usePaged(endpoint('/dead-letters/groups', filter), { pace: 'live', param: 'causes', limit: GROUPS_PER_PAGE });
+  return (
+    <>
+      <Load of={groups} empty={empty}>
+        {({ items }) => (
+          <ul class="causes" aria-label="Causes">
+            {items.map((group) => (
+              <Cause key={group.id} group={group} filter={{ ...filter, cause: group.id }} />
+            ))}
+          </ul>
+        )}
+      </Load>
+      <Pager of={groups} />
+    </>
+  );
+}
+
+function Cause({ group, filter }: { readonly group: Schema<'DeadLetterGroup'>; readonly filter: LetterFilter }): View {
+  const { count, place, agent, step, errorClass, pattern, example, users, retryPending, firstAt, lastAt } = group;
+  return (
+    <li class="cause" data-row>
+      <b class="cause-count">{whole(count)}</b>
+      <div class="cause-text">
+        <a href={link('/dead-letters', filter)}>
+          <b>{visible(errorClass)}</b> {visible(count === 1 && example.length < 2 * pattern.length ? example : pattern)}
+        </a>
+        <span class="dim">
+          {place} / {agent}
+          {step !== null && ` · step “${visible(step)}”`}
+          {users > 0 && ` · ${plural(users, 'user')}`} · first <Time at={firstAt} /> · last <Time at={lastAt} />
+        </span>
+        {retryPending > 0 && <Badge tone="busy">{whole(retryPending)} will be retried at the next start</Badge>}
+      </div>
+      <div class="row">
+        <SettleLetters action="drop" label="Drop…" filter={filter} />
+        <SettleLetters action="retry" label={`Retry ${whole(count)}…`} filter={filter} kind="primary" />
+      </div>
+    </li>
+  );
+}

@@ -1,0 +1,131 @@
+/** The filters of messages and dead letters. They live in the URL, under the names that the API has for them. */
+import { type Content, linkHere, navigate, Search, Select, useQuery, useState, type View, visible } from '../ui.ts';
+import './search.css';
+
+/** Those without a control of their own, which are shown as chips. */
+const FIELDS = {
+  user: 'User',
+  key: 'Key',
+  attribute: 'Attribute',
+  error: 'Error',
+  id: 'Message id',
+  agent: 'Agent',
+  type: 'Type',
+  since: 'From',
+  until: 'Until',
+} as const;
+const CHIPS = { ...FIELDS, fleet: 'Fleet', cause: 'Cause' } as const;
+const AGES = [
+  ['', 'Any'],
+  ['15m', 'Last 15 minutes'],
+  ['1h', 'Last hour'],
+  ['24h', 'Last 24 hours'],
+  ['7d', 'Last 7 days'],
+  ['30d', 'Last 30 days'],
+] as const;
+const STATES = [
+  ['', 'Any'],
+  ['open', 'unfinished'],
+  'queued',
+  'running',
+  'waiting',
+  ['approval', 'held for approval'],
+  'completed',
+  'failed',
+  'cancelled',
+] as const;
+
+type Filter<Name extends string> = Readonly<Partial<Record<keyof typeof FIELDS | 'q' | Name, string>>>;
+export type MessageFilter = Filter<'state'>;
+export type LetterFilter = Filter<'fleet' | 'cause'>;
+
+/** It has only the fields that are set. */
+export function useFilter<Name extends string>(...more: readonly Name[]): Filter<Name> {
+  const query = useQuery();
+  const given = ['q', ...Object.keys(FIELDS), ...more].filter((name) => Boolean(query[name]));
+  return Object.fromEntries(given.map((name) => [name, query[name]])) as Filter<Name>;
+}
+
+export function StateFilter(): View {
+  return <Select label="State" param="state" options={STATES} />;
+}
+
+interface FilterBarProps {
+  readonly filter: LetterFilter;
+  /** Further controls, and the fields that they show. */
+  readonly children?: Content;
+  readonly shown?: readonly string[];
+  readonly actions?: Content;
+}
+
+export function FilterBar({ filter, children, shown = [], actions }: FilterBarProps): View {
+  const [isAdding, setAdding] = useState(false);
+  const hasAge = AGES.some(([age]) => age === (filter.since ?? ''));
+  const chips = (Object.keys(CHIPS) as (keyof typeof CHIPS)[]).filter(
+    (name) => filter[name] !== undefined && !shown.includes(name) && !(name === 'since' && hasAge),
+  );
+  return (
+    <>
+      <div class="row search-bar">
+        <Search label="Find a message" placeholder="Id, user, key, attribute or words of an error" />
+        {children}
+        {hasAge && <Select label="Time" param="since" options={AGES} />}
+        <button type="button" class="button" aria-expanded={isAdding} onClick={() => setAdding(!isAdding)}>
+          Add a filter
+        </button>
+        <div class="row search-actions">{actions}</div>
+      </div>
+      {isAdding && <NewFilter onAdded={() => setAdding(false)} />}
+      <div class="row">
+        {chips.map((name) => (
+          <span key={name} class="search-chip">
+            <span class="dim">{CHIPS[name]}</span> {formatValue(name, filter[name]!)}
+            <a href={linkHere({ [name]: '' })} aria-label={`Remove the filter ${CHIPS[name]}`}>
+              ×
+            </a>
+          </span>
+        ))}
+      </div>
+    </>
+  );
+}
+
+function NewFilter({ onAdded }: { readonly onAdded: () => void }): View {
+  const [name, setName] = useState('user');
+  const add = (event: Event): void => {
+    event.preventDefault();
+    const value = new FormData(event.target as HTMLFormElement).get('value') as string;
+    navigate(linkHere({ [name]: isTime(name) ? new Date(value).toISOString() : value.trim() }));
+    onAdded();
+  };
+  return (
+    <form class="row" onSubmit={add}>
+      <select aria-label="Field" onChange={(event) => setName(event.currentTarget.value)}>
+        {Object.entries(FIELDS).map(([id, label]) => (
+          <option value={id}>{label}</option>
+        ))}
+      </select>
+      {isTime(name) ? (
+        <input key="time" name="value" aria-label="Value" type="datetime-local" max="9999-12-31T23:59" required />
+      ) : (
+        <input
+          name="value"
+          aria-label="Value"
+          required
+          {...(name === 'attribute' && { placeholder: 'name=value', pattern: '.+=.*' })}
+        />
+      )}
+      <button type="submit" class="button primary">
+        Apply
+      </button>
+    </form>
+  );
+}
+
+function isTime(name: string): boolean {
+  return name === 'since' || name === 'until';
+}
+
+function formatValue(name: string, value: string): string {
+  return isTime(name) && /^\d{4}-.*Z$|^\d{12,}$/.test(value) ? new Date(Number(value) || value).toLocaleString() : visible(value);
+}

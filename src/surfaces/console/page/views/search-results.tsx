@@ -1,0 +1,110 @@
+/** A table of messages, with what tells them apart. A key or an attribute is a link that filters by it. */
+import {
+  Clipped,
+  type Column,
+  type Content,
+  link,
+  linkHere,
+  type Paged,
+  path,
+  type Schema,
+  Table,
+  Time,
+  type View,
+  visible,
+} from '../ui.ts';
+import { badge, messageLink, shortType } from './fleets-parts.tsx';
+import './search.css';
+
+type Row = Schema<'MessageRow'>;
+
+const ATTRIBUTES_SHOWN = 4;
+
+interface MessageTableProps {
+  readonly paged: Paged<Row>;
+  readonly empty: Content;
+  readonly showsFleet?: boolean;
+}
+
+export function MessageTable({ paged, empty, showsFleet = false }: MessageTableProps): View {
+  const rows = paged.data?.items ?? [];
+  const hasErrors = rows.some(({ error }) => error !== null);
+  const optional = (column: Column<Row>): Column<Row>[] => (rows.some((row) => column.cell(row) !== null) ? [column] : []);
+  const columns: Column<Row>[] = [
+    { title: 'Message', cell: messageCell },
+    { title: 'State', cell: ({ state }) => badge(state) },
+    { title: 'Agent', cell: ({ fleet, agent }) => (showsFleet && fleet !== null ? `${fleet} / ${agent}` : agent) },
+    ...optional({ title: 'User', cell: userCell }),
+    ...optional({ title: 'Keys and attributes', cell: labelsCell, ...(!hasErrors && { kind: 'wide' }) }),
+    ...optional({ title: 'Last error', kind: 'wide', cell: errorCell }),
+    { title: 'When', cell: ({ at }) => <Time at={at} /> },
+  ];
+  return (
+    <Table
+      label="Messages"
+      paged={paged}
+      columns={columns}
+      empty={empty}
+      rowKey={({ fleet, agent, id }) => `${fleet}/${agent}/${id}`}
+      href={({ fleet, id }) => (fleet === null ? link('/inbox') : messageLink(fleet, id))}
+    />
+  );
+}
+
+/** The id is in the query, so that it stays out of the page's title. */
+export function userLink(fleet: string, user: string): string {
+  return link(path`/fleets/${fleet}/user`, { user });
+}
+
+function messageCell({ id, name, type }: Row): View {
+  return (
+    <span class="search-message">
+      <span title={type}>{shortType(type)}</span>{' '}
+      <span class="mono dim search-value" title={id}>
+        {name === null ? `${id.slice(0, 6)}…${id.slice(-6)}` : visible(name)}
+      </span>
+    </span>
+  );
+}
+
+function userCell({ fleet, user }: Row): View | null {
+  return user === null || fleet === null ? null : (
+    <a class="search-value" href={userLink(fleet, user)}>
+      {visible(user)}
+    </a>
+  );
+}
+
+function labelsCell({ key, idempotencyKey, user, attributes }: Row): View | null {
+  const chip = (name: string, value: string, filter: Readonly<Record<string, string>>): View => (
+    <a class="search-chip" href={linkHere(filter)}>
+      <span class="dim">{name}</span> {visible(value)}
+    </a>
+  );
+  const own = Object.entries(attributes).map(([name, value]) => chip(name, String(value), { attribute: `${name}=${value}` }));
+  const chips = [
+    ...(key === null || key === user ? [] : [chip('key', key, { key })]),
+    ...(idempotencyKey === null ? [] : [chip('idempotency', idempotencyKey, { key: idempotencyKey })]),
+    ...own.splice(0, ATTRIBUTES_SHOWN),
+  ];
+  return chips.length === 0 ? null : (
+    <div class="search-labels">
+      {chips}
+      {own.length > 0 && (
+        <details>
+          <summary>{own.length} more</summary>
+          <div class="search-labels">{own}</div>
+        </details>
+      )}
+    </div>
+  );
+}
+
+function errorCell({ error, step, state }: Row): View | null {
+  return error === null ? null : (
+    <span class={state === 'completed' ? 'dim' : undefined}>
+      {step !== null && !error.includes(step) && <b>{visible(step)}: </b>}
+      <Clipped text={error} chars={160} />
+    </span>
+  );
+}

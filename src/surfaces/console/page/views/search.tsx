@@ -1,0 +1,35 @@
+/** The search across all fleets, and the views that it leads to. */
+import { type Area, Empty, endpoint, link, PageHeader, usePaged, type View } from '../ui.ts';
+import { DeadLetterView } from './dead-letters.tsx';
+import { notices } from './fleets-parts.tsx';
+import { FilterBar, StateFilter, useFilter } from './search-filters.tsx';
+import { MessageTable } from './search-results.tsx';
+import { UserView } from './user.tsx';
+
+export const SEARCH: Area = {
+  views: { '/search': SearchView, '/dead-letters': DeadLetterView, '/fleets/:fleet/user': UserView },
+};
+
+function SearchView(): View {
+  const filter = useFilter('state');
+  const messages = usePaged(endpoint('/messages', filter), { pace: 'live' });
+  const empty = (
+    <Empty title={Object.keys(filter).length > 0 ? 'No message matches' : 'No messages yet'}>
+      Enter a whole id, user, key or attribute value, or whole words of an error. Other fields of a message are not searched.
+    </Empty>
+  );
+  return (
+    <>
+      <PageHeader title="Search" lede="The messages of all fleets: unfinished ones first, and then the newest.">
+        <a class="button" href={link('/dead-letters', { ...filter, state: '' })}>
+          Dead letters
+        </a>
+      </PageHeader>
+      <FilterBar filter={filter}>
+        <StateFilter />
+      </FilterBar>
+      {notices(messages.data?.notes)}
+      <MessageTable paged={messages} empty={empty} showsFleet />
+    </>
+  );
+}

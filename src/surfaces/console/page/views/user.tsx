@@ -1,0 +1,131 @@
+/** One end user of a fleet: their messages, and the export and erasure of their data. */
+import {
+  Action,
+  Empty,
+  endpoint,
+  Facts,
+  link,
+  Notice,
+  PageHeader,
+  Panel,
+  path,
+  post,
+  type Schema,
+  Search,
+  useLive,
+  usePaged,
+  useState,
+  type View,
+  type ViewProps,
+  visible,
+  whole,
+} from '../ui.ts';
+import { DeadLetterGroups } from './dead-letters.tsx';
+import { notices, whyUnreachable } from './fleets-parts.tsx';
+import { FilterBar, StateFilter, useFilter } from './search-filters.tsx';
+import { MessageTable } from './search-results.tsx';
+
+export function UserView({ params: { fleet }, query: { user = '' } }: ViewProps<'fleet'>): View {
+  if (user !== '') return <User key={user} fleet={fleet} user={user} />;
+  return (
+    <>
+      <PageHeader title="User" trail={trailTo(fleet)} lede="Export or erase an end user, also one who has only memories left." />
+      <div class="row">
+        <Search label="User id" param="user" />
+      </div>
+    </>
+  );
+}
+
+function User({ fleet, user }: { readonly fleet: string; readonly user: string }): View {
+  const filter = useFilter('state');
+  const messages = usePaged(endpoint('/fleets/{fleet}/messages', { ...filter, fleet }), { pace: 'live' });
+  const disabled = whyUnreachable(useLive(endpoint('/fleets/{fleet}', { fleet })).data);
+  const [report, setReport] = useState<View | null>(null);
+  const exportData = async (): Promise<void> => {
+    const data = await post('/fleets/{fleet}/users/export', { fleet }, { user });
+    download(`${fleet}-user.json`, JSON.stringify(data, null, 2));
+    const title = data.unreached.length === 0 ? 'Exported' : 'The export is incomplete';
+    setReport(
+      <Panel title={title}>
+        {notices(data.unreached)}
+        <Facts
+          of={{ Messages: whole(data.messages.length), States: whole(data.states.length), Memories: whole(data.memories.length) }}
+        />
+      </Panel>,
+    );
+  };
+  const erase = async (_: string, { word = '' }: Readonly<Record<string, string>>): Promise<void> => {
+    if (word.trim().toLowerCase() !== 'erase') throw new Error('Type the word "erase" to confirm. Nothing was changed.');
+    setReport(<ErasureReport erasure={await post('/fleets/{fleet}/users/forget', { fleet }, { user })} />);
+  };
+  const body = (
+    <>
+      <p>
+        This cancels the open messages of <b>{visible(user)}</b> in {fleet}, and erases their memories, messages, steps, state,
+        outputs and dead letters, also from the history. It cannot be undone. Other fleets are not changed.
+      </p>
+      <label class="field">
+        Type “erase” to confirm
+        <input name="word" autocomplete="off" required />
+      </label>
+    </>
+  );
+  return (
+    <>
+      <PageHeader title="User" trail={trailTo(fleet)} status={<span class="user-id">{visible(user)}</span>}>
+        <Action label="Export" role="operator" disabled={disabled} run={exportData} />
+        <Action
+          label="Erase…"
+          role="operator"
+          kind="danger"
+          disabled={disabled}
+          confirm={{ title: 'Erase this user?', body }}
+          run={erase}
+        />
+      </PageHeader>
+      {report !== null && <div role="status">{report}</div>}
+      <DeadLetterGroups filter={{ fleet, user }} />
+      <FilterBar filter={filter} shown={['user']}>
+        <StateFilter />
+      </FilterBar>
+      {notices(messages.data?.notes)}
+      <MessageTable paged={messages} empty={<Empty title="No message of this user matches" />} />
+    </>
+  );
+}
+
+function ErasureReport({ erasure }: { readonly erasure: Schema<'ForgetUserResponse'> }): View {
+  const { messages, memories, records, journaled, entries, unreached, outOfReach } = erasure;
+  const outcome = messages + memories + records + journaled + entries === 0 ? 'Nothing was stored under this id' : 'Erased';
+  return (
+    <Panel title={unreached.length === 0 ? outcome : 'The erasure is incomplete'}>
+      {unreached.map((text) => (
+        <Notice tone="bad">Not erased: {text}</Notice>
+      ))}
+      <Facts
+        of={{
+          'Messages and dead letters': whole(messages),
+          Memories: whole(memories),
+          'Stored records': whole(records),
+          'Journal parts': whole(journaled),
+          'Ledger entries': whole(entries),
+          'No erasure reaches': outOfReach.length > 0 && outOfReach.map((text) => <div>{text}</div>),
+        }}
+      />
+    </Panel>
+  );
+}
+
+function trailTo(fleet: string): [label: string, href: string][] {
+  return [
+    ['Fleets', link('/fleets')],
+    [fleet, link(path`/fleets/${fleet}`, { tab: 'messages' })],
+  ];
+}
+
+function download(name: string, text: string): void {
+  const href = URL.createObjectURL(new Blob([text], { type: 'application/json' }));
+  Object.assign(document.createElement('a'), { href, download: name }).click();
+  setTimeout(() => URL.revokeObjectURL(href), 60_000);
+}

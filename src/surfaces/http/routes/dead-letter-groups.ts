@@ -1,0 +1,147 @@
+/** Dead letters by cause and by filter, and retrying or dropping many at once. */
+import type { Static } from 'typebox';
+import { Type } from '../../../core/protocol/index.ts';
+import {
+  groupLetters,
+  parseFilter,
+  planLetters,
+  type SelectedLetter,
+  selectLetters,
+  settleLetters,
+} from '../../../operations/index.ts';
+import type { ApiContext } from '../context.ts';
+import { Page, PAGE, paginate } from '../pagination.ts';
+import { type Route, route } from '../route.ts';
+import { DEAD_LETTERS, readStores } from './dead-letters.ts';
+import { Unreadable } from './inbox-sources.ts';
+import { FILTER, LetterAddress, MessageRow } from './message-search-schemas.ts';
+
+const [Text, Count] = [Type.String(), Type.Integer()];
+const MaybeText = Type.Union([Text, Type.Null()]);
+const place = Type.String({ description: 'The fleet, or else the run or host' });
+const total = Type.Integer({ description: 'The number of dead letters that match' });
+
+const Filter = Type.Object({
+  ...FILTER,
+  fleet: Type.Optional(Text),
+  cause: Type.Optional(Type.String({ description: 'The id of a group' })),
+});
+const PagedFilter = Type.Object({ ...PAGE, ...Filter.properties });
+
+const Group = Type.Object(
+  {
+    id: Text,
+    fleet: MaybeText,
+    place,
+    agent: Text,
+    step: MaybeText,
+    errorClass: Type.String({ description: 'The class of the error, or else the reason of the refusal' }),
+    pattern: Type.String({ description: 'The error, with `*` for the parts that vary' }),
+    example: Type.String({ description: 'The error of the newest' }),
+    count: Count,
+    users: Count,
+    retryPending: Type.Integer({ description: 'Those that are retried when their stopped host opens' }),
+    firstAt: Type.Number(),
+    lastAt: Type.Number(),
+  },
+  { title: 'DeadLetterGroup' },
+);
+
+const Effect = Type.Object({
+  place,
+  agent: Text,
+  summary: Type.String({ description: 'What the retry of each keeps and runs' }),
+  repeats: Type.Boolean({ description: 'Finished steps may run again' }),
+  keys: Type.Array(Text),
+});
+
+const Settled = Type.Object(
+  {
+    settled: Type.Array(Type.Object({ ...LetterAddress.properties, done: Type.Enum(['handed-in', 'dropped', 'noted']) })),
+    gone: Type.Array(LetterAddress, { description: 'They were no dead letters any more' }),
+    failed: Type.Array(Type.Object({ ...LetterAddress.properties, error: Text })),
+  },
+  { title: 'SettledDeadLetters' },
+);
+
+export const LETTER_GROUP_ROUTES: readonly Route[] = [
+  route({
+    id: 'groupDeadLetters',
+    method: 'GET',
+    path: '/dead-letters/groups',
+    summary: 'Count the dead letters that match by cause, the largest group first',
+    role: 'viewer',
+    live: 2000,
+    query: PagedFilter,
+    response: Type.Object({ ...Page(Group).properties, total, unreadable: Unreadable }, { title: 'DeadLetterGroupList' }),
+    async handle({ context, query }) {
+      const { letters, unreadable } = await select(context, query);
+      return { ...paginate(groupLetters(letters), query, ({ count, id }) => [-count, id]), total: letters.length, unreadable };
+    },
+  }),
+  route({
+    id: 'searchDeadLetters',
+    method: 'GET',
+    path: '/dead-letters/messages',
+    summary: 'List the messages of the dead letters that match, newest first',
+    role: 'viewer',
+    live: 2000,
+    query: PagedFilter,
+    response: Type.Object({ ...Page(MessageRow).properties, total, unreadable: Unreadable }, { title: 'DeadLetterMessageList' }),
+    async handle({ context, query }) {
+      const { letters, unreadable } = await select(context, query);
+      const { items, next } = paginate(letters, query, ({ store, letter }) => [-letter.at, store.host, letter.key]);
+      return {
+        items: Array.from(items, ({ store, message }) => ({ fleet: store.fleet, ...message })),
+        next,
+        total: letters.length,
+        unreadable,
+      };
+    },
+  }),
+  route({
+    id: 'planDeadLetters',
+    method: 'GET',
+    path: '/dead-letters/plan',
+    summary: 'List the dead letters that match, and say what retrying them would run',
+    role: 'viewer',
+    query: Filter,
+    response: Type.Object(
+      { letters: Type.Array(LetterAddress), effects: Type.Array(Effect), unreadable: Unreadable },
+      { title: 'DeadLetterPlan' },
+    ),
+    async handle({ context, query }) {
+      const { letters, unreadable } = await select(context, query);
+      return { ...(await planLetters(letters)), unreadable };
+    },
+  }),
+  settleRoute('retry', 'Retry exactly these dead letters, through the same policy and halt checks, and report on each'),
+  settleRoute('drop', 'Delete exactly these dead letters, and report on each'),
+];
+
+function settleRoute(action: 'retry' | 'drop', summary: string): Route {
+  return route({
+    id: `${action}DeadLetters`,
+    method: 'POST',
+    path: `/dead-letters/${action}`,
+    summary,
+    role: 'operator',
+    body: Type.Object({ letters: Type.Array(LetterAddress) }, { additionalProperties: false }),
+    bodyBytesMax: 16 * 2 ** 20,
+    response: Settled,
+    handle: ({ context, person, body }) =>
+      DEAD_LETTERS.change(context, async () => {
+        const { items: stores, unreadable } = await readStores(context, null);
+        return settleLetters({ stores, unreadable }, body.letters, action, { person: person.name });
+      }),
+  });
+}
+
+async function select(
+  context: ApiContext,
+  query: Static<typeof Filter>,
+): Promise<{ readonly letters: readonly SelectedLetter[]; readonly unreadable: readonly string[] }> {
+  const filter = parseFilter(query);
+  const { items, unreadable } = await readStores(context, null);
+  return { letters: await selectLetters(items, filter), unreadable };
+}
