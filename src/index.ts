@@ -28,21 +28,20 @@ export type {
   /** When a fleet of shards starts and retires helper shards. */
   GrowthRules,
 } from './features/shards/core/index.ts';
-export {
-  offer,
-  capabilityOf,
-  SharedStateLimitError,
-  type Offer,
-  type ShardDefinition,
-  type ShareOptions,
-  type EntityFilter,
-  type HealthOptions,
-  type HealthNode,
-  type PeerGrant,
-  type AccessRequirement,
-  type ShardActivation,
-  type NeedFailureCode,
-  type HealthStatus,
+export { offer, capabilityOf } from './features/shards/offer.ts';
+export { SharedStateLimitError } from './features/shards/shared-state.ts';
+export type {
+  Offer,
+  ShardDefinition,
+  ShareOptions,
+  EntityFilter,
+  HealthOptions,
+  HealthNode,
+  PeerGrant,
+  AccessRequirement,
+  ShardActivation,
+  NeedFailureCode,
+  HealthStatus,
 } from './features/shards/index.ts';
 
 // # Model servers

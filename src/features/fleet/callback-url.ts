@@ -1,6 +1,7 @@
 /** Gives the callbacks of a fleet's handlers their URL in the HTTP API. */
 import { SkeinError } from '../../core/kernel/index.ts';
-import { type AgentContext, asFinal } from '../flow/index.ts';
+import { asFinal } from '../flow/failures.ts';
+import type { AgentContext } from '../flow/index.ts';
 
 export function callbackMethod(fleet: string, { callback }: AgentContext): AgentContext['callback'] {
   return async (options) => {

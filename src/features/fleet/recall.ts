@@ -3,7 +3,9 @@ import { memory } from '../../core/contracts/index.ts';
 import { canonicalJson, sha256Hex } from '../../core/kernel/index.ts';
 import { type Contract, defineContract, Type } from '../../core/protocol/index.ts';
 import { userHash } from '../../core/protocol/user-key.ts';
-import { type Agent, agent, type AgentContext, asStorageFailure, NonRetryableError } from '../flow/index.ts';
+import { agent, NonRetryableError } from '../flow/open.ts';
+import { asStorageFailure } from '../flow/failures.ts';
+import type { Agent, AgentContext } from '../flow/index.ts';
 import { acceptPayload } from '../flow/payloads.ts';
 
 /** On whose behalf a fleet uses its memory or another shard. */

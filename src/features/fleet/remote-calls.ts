@@ -4,7 +4,8 @@
  */
 import { type Contract, type DataOf, defineContract, isContract, Type } from '../../core/protocol/index.ts';
 import { CALL_AGENT } from '../flow/core/plan.ts';
-import { type Agent, agent, type AgentContext } from '../flow/index.ts';
+import { agent } from '../flow/open.ts';
+import type { Agent, AgentContext } from '../flow/index.ts';
 import { type Caller, callerOf } from './recall.ts';
 
 /** How long a shard may take to answer. */

@@ -5,7 +5,8 @@
 import { Cron } from 'croner';
 import { InvalidOptionError, is, type OptionRule } from '../../core/kernel/index.ts';
 import { aContract, type Contract, defineContract, Type } from '../../core/protocol/index.ts';
-import { type Agent, agent } from '../flow/index.ts';
+import { agent } from '../flow/open.ts';
+import type { Agent } from '../flow/index.ts';
 import { acceptPayload } from '../flow/payloads.ts';
 
 const ON_TIME_MS = 60_000;

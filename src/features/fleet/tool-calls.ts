@@ -1,7 +1,8 @@
 /** The system agent behind `ctx.authorize`. The policy gate does the work, by holding or denying the message that would start it. */
 import { type Contract, defineContract, Type } from '../../core/protocol/index.ts';
 import { TOOL_AGENT, TOOL_TYPE } from '../flow/core/index.ts';
-import { type Agent, agent } from '../flow/index.ts';
+import { agent } from '../flow/open.ts';
+import type { Agent } from '../flow/index.ts';
 
 const ToolCall: Contract<{ tool: string; input: unknown; approval?: string }> = defineContract(
   TOOL_TYPE,

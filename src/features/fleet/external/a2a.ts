@@ -3,7 +3,8 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { Message, Part, Task } from '@a2a-js/sdk';
 import type { Client } from '@a2a-js/sdk/client';
 import { checkOptions, is, messageOf, sha256Hex } from '../../../core/kernel/index.ts';
-import { type AgentContext, NonRetryableError } from '../../flow/index.ts';
+import { NonRetryableError } from '../../flow/open.ts';
+import type { AgentContext } from '../../flow/index.ts';
 import { applyAnswer, excerpt, external, type ExternalHandler, metadataOf, outputsOf, resultOf } from './answer.ts';
 import { ENDPOINT_RULES, type EndpointOptions, failureOf, headersOf, nameOf, request, urlOf } from './endpoint.ts';
 

@@ -9,7 +9,8 @@ import {
 import { activeTrace } from '../../../platform/tracing/spans.ts';
 import { type TraceContext, traceOf } from '../../../core/ports/trace-context.ts';
 import type { Contract, Validator } from '../../../core/protocol/index.ts';
-import { type AgentContext, NonRetryableError } from '../../flow/index.ts';
+import { NonRetryableError } from '../../flow/open.ts';
+import type { AgentContext } from '../../flow/index.ts';
 
 const EXCERPT_CHARS_MAX = 500;
 

@@ -1,6 +1,6 @@
 /** An agent that is a program, started once for each message. */
 import { checkOptions, PAYLOAD_BYTES_MAX } from '../../../core/kernel/index.ts';
-import { NonRetryableError } from '../../flow/index.ts';
+import { NonRetryableError } from '../../flow/open.ts';
 import { applyAnswer, expectsAnswer, external, type ExternalHandler, metadataOf, parseAnswer } from './answer.ts';
 import { PROGRAM_RULES, type ProgramOptions, specOf, startProgram } from './programs.ts';
 

@@ -9,7 +9,8 @@ import {
   PAYLOAD_BYTES_MAX,
 } from '../../../core/kernel/index.ts';
 import { retryAfterMs } from '../../../runtime/embedded/retry-after.ts';
-import { type AgentContext, NonRetryableError } from '../../flow/index.ts';
+import { NonRetryableError } from '../../flow/open.ts';
+import type { AgentContext } from '../../flow/index.ts';
 import { excerpt, metadataOf } from './answer.ts';
 
 /** 409 is what a server answers while an earlier request with the same idempotency key is still running. */

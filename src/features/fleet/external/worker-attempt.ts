@@ -1,7 +1,8 @@
 /** One attempt at a message in a worker process: takes the worker's lines in order, applies them, and sends the replies. */
 import { describeValue, NonDeterminismError } from '../../../core/kernel/index.ts';
 import type { Contract } from '../../../core/protocol/index.ts';
-import { type AgentContext, NonRetryableError } from '../../flow/index.ts';
+import { NonRetryableError } from '../../flow/open.ts';
+import type { AgentContext } from '../../flow/index.ts';
 import { checkResult, emitFor, finalIfInvalid, metadataOf } from './answer.ts';
 import {
   describeError,

@@ -1,6 +1,8 @@
 /** The callbacks of one attempt in a worker, which asks for their address and their result in separate requests. */
 import { describeValue, messageOf } from '../../../core/kernel/index.ts';
-import { type AgentContext, keepAwaited, NonRetryableError } from '../../flow/index.ts';
+import { keepAwaited } from '../../flow/promise-graph.ts';
+import { NonRetryableError } from '../../flow/open.ts';
+import type { AgentContext } from '../../flow/index.ts';
 import { type Line, pickFields } from './worker-line.ts';
 
 export class WorkerCallbacks {

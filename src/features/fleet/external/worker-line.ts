@@ -1,6 +1,6 @@
 /** The lines of the agent protocol, and the errors that they carry in both directions. */
 import { messageOf, SkeinError } from '../../../core/kernel/index.ts';
-import { NonRetryableError } from '../../flow/index.ts';
+import { NonRetryableError } from '../../flow/open.ts';
 import { excerpt } from './answer.ts';
 
 export const PROTOCOL_VERSION = 1;

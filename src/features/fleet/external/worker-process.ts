@@ -2,7 +2,8 @@
 import { messageOf, PAYLOAD_BYTES_MAX } from '../../../core/kernel/index.ts';
 import type { Contract } from '../../../core/protocol/index.ts';
 import { LineFramer } from '../../../runtime/embedded/line-framer.ts';
-import { type AgentContext, NonRetryableError } from '../../flow/index.ts';
+import { NonRetryableError } from '../../flow/open.ts';
+import type { AgentContext } from '../../flow/index.ts';
 import { excerpt } from './answer.ts';
 import type { Exit, Program, ProgramSpec } from '../io/index.ts';
 import { startProgram } from './programs.ts';

@@ -1,6 +1,7 @@
 /** The requests of a worker. Each is a call of the agent's context, which validates the arguments. */
 import type { Contract } from '../../../core/protocol/index.ts';
-import { type AgentContext, keepAwaited } from '../../flow/index.ts';
+import { keepAwaited } from '../../flow/promise-graph.ts';
+import type { AgentContext } from '../../flow/index.ts';
 import { contractAmong } from './answer.ts';
 import { WorkerCallbacks } from './worker-callbacks.ts';
 import { type Line, pickFields } from './worker-line.ts';

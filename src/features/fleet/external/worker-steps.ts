@@ -1,7 +1,8 @@
 /** The step functions that a worker is running for one attempt. Each try of a step is a run with a number of its own. */
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { describeValue, messageOf } from '../../../core/kernel/index.ts';
-import { type AgentContext, NonRetryableError } from '../../flow/index.ts';
+import { NonRetryableError } from '../../flow/open.ts';
+import type { AgentContext } from '../../flow/index.ts';
 import { traceFor } from './answer.ts';
 import { type Line, pickFields, type Send } from './worker-line.ts';
 

@@ -2,14 +2,9 @@
 import { checkArgument, checkOptions, is, messageOf, SkeinError } from '../../../core/kernel/index.ts';
 import type { Contract } from '../../../core/protocol/index.ts';
 import { aValueOf } from '../../flow/flag.ts';
-import {
-  acceptSendOptions,
-  type MessageAccess,
-  messageMethods,
-  type RetryOptions,
-  type SendOptions,
-  toSendOptions,
-} from '../../flow/index.ts';
+import { acceptSendOptions, toSendOptions } from '../../flow/send-options.ts';
+import { messageMethods } from '../../flow/message-methods.ts';
+import type { MessageAccess, RetryOptions, SendOptions } from '../../flow/index.ts';
 import { isFleet } from '../brand.ts';
 import type { FleetDefinition } from '../types.ts';
 import type { SimulatedProcess } from './process.ts';
