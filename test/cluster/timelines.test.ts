@@ -129,7 +129,7 @@ function timelineTests(open) {
   });
 
   it('nest steps and calls, with costs, stack traces and labels, and sum them over time', async () => {
-    const { items } = await shows(await send('order', { key: 'o-7', text: 'fail' }), {
+    const { correlation } = await shows(await send('order', { key: 'o-7', text: 'fail' }), {
       state: 'failed',
       key: 'o-7',
       user: 'ada',
@@ -137,6 +137,7 @@ function timelineTests(open) {
       status: { stage: 'charging' },
       cost: { usd: 0.25, tokens: 7 },
     });
+    const { items } = await timeline(correlation); // partitions are not read in one snapshot
     const pathOf = (event) => (event === undefined ? [] : [...pathOf(items.find(({ id }) => id === event.parent)), event.kind]);
     const [charge, book] = items.filter(({ kind }) => kind === 'step');
     expect(charge.cost).toEqual({ usd: 0.25, tokens: 7 });
