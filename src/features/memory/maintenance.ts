@@ -3,7 +3,7 @@ import { existsSync, readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { memory } from '../../core/contracts/index.ts';
 import type { Json } from '../../core/kernel/index.ts';
-import { recordsOf } from './core/index.ts';
+import { recordsOf, SUMMARY_TABLE } from './core/index.ts';
 import { type StoredWrite, StoreError } from '../../core/ports/index.ts';
 import { masterOf, openCrypto, readStore, renewStore, SegmentKeys, unsealed, witnessOf } from '../../runtime/embedded/index.ts';
 import { lookAtStore } from '../../runtime/embedded/store/reading.ts';
@@ -17,6 +17,7 @@ import { AUTHOR, type MemoryIdentity, memoryIdentity, shred, encryptionKeys, seg
 import { groupPath } from './group-file.ts';
 import { hostNames } from './stored.ts';
 import { decodeRecords } from './storage/encoding.ts';
+import { HOST_ROOM } from '../../core/contracts/host.ts';
 
 export const BUSY_MS = 10_000; // another command normally holds the memory for less than a second
 const BUSY_AGAIN_MS = 50;
@@ -118,22 +119,34 @@ export async function renew(
   { address, name }: MemoryIdentity,
   keys: SegmentKeys | null,
   all: boolean,
-  goes: (record: StoredWrite) => boolean = ({ table }) => table === memory.ERASED_TABLE,
+  goes: (record: StoredWrite) => boolean = isErasureMark,
 ): Promise<void> {
   const host = idOf(address);
   const sealing = keys === null ? null : { keys, segmentOf };
-  await renewStore({ path: join(home, 'hosts', host, 'store.db'), realm, host }, sealing, (records) => {
-    const drop = records.filter((each) => each.room === memory.MEMORY_ROOM && goes(each));
-    if (drop.length === 0 && !all) return null;
-    removeIndex(join(home, 'memory', `${name}.index`)); // it contains the text too, and is rebuilt on demand
-    const ids = drop.flatMap(({ table, key }) => (table === memory.ENGRAM_TABLE ? [key] : []));
-    purgeVectors(join(home, 'memory', `${name}.vectors`), keys, ids);
-    // The signing seed is stored with the keys but is not a segment key.
-    const used = new Set([...(keys?.segments ?? []), ...records.map(({ room, table, key }) => segmentOf(room, table, key)!)]);
-    used.delete(AUTHOR);
-    used.delete(VECTOR_SEGMENT);
-    return { drop, segments: all ? used : new Set([...used].filter(affectedSegments(records, drop))) };
-  });
+  // Without keys nothing is written again, so the large tables can stay on disk.
+  const large = ['log', memory.ENGRAM_TABLE, 'scope', SUMMARY_TABLE].map((table) => [memory.MEMORY_ROOM, table] as const);
+  const unread = keys === null && goes === isErasureMark ? [...large, [HOST_ROOM, 'seen'] as const] : [];
+  await renewStore(
+    { path: join(home, 'hosts', host, 'store.db'), realm, host },
+    sealing,
+    (records) => {
+      const drop = records.filter((each) => each.room === memory.MEMORY_ROOM && goes(each));
+      if (drop.length === 0 && !all) return null;
+      removeIndex(join(home, 'memory', `${name}.index`)); // it contains the text too, and is rebuilt on demand
+      const ids = drop.flatMap(({ table, key }) => (table === memory.ENGRAM_TABLE ? [key] : []));
+      purgeVectors(join(home, 'memory', `${name}.vectors`), keys, ids);
+      // The signing seed is stored with the keys but is not a segment key.
+      const used = new Set([...(keys?.segments ?? []), ...records.map(({ room, table, key }) => segmentOf(room, table, key)!)]);
+      used.delete(AUTHOR);
+      used.delete(VECTOR_SEGMENT);
+      return { drop, segments: all ? used : new Set([...used].filter(affectedSegments(records, drop))) };
+    },
+    unread,
+  );
+}
+
+function isErasureMark({ table }: StoredWrite): boolean {
+  return table === memory.ERASED_TABLE;
 }
 
 /** The key segments that may have held erased text: those of its scope, and those that belong to no scope. */

@@ -141,3 +141,23 @@ it('no file keeps erased text, also after SQLite has moved rows between pages', 
   const bytes = Buffer.concat(files.map(({ parentPath, name }) => readFileSync(join(parentPath, name))));
   expect([bytes.includes('ordinary1 '), bytes.includes('quixobar')]).toEqual([true, false]);
 });
+
+it("a user's memories stay whole while a thousand others write, and across a restart", async ({ annotate }) => {
+  await annotate('writes to more scopes than keep a log open');
+  const [options, ann] = [{ home: newHome(), embeddings: false }, { user: 'ann' }];
+  const { memory: first } = await open(options);
+  const ids = [await first.learn({ text: 'note one' }, ann)];
+  for (let at = 0; at < 1100; at += 100)
+    await Promise.all(Array.from({ length: 100 }, (_, i) => first.learn({ text: 'note' }, { user: `user ${at + i}` })));
+  ids.push(await first.learn({ text: 'note two' }, ann));
+  expect(ids[1].split('.')[0]).not.toBe(ids[0].split('.')[0]);
+  expect((await first.forgetUser('user 0')).erased).toHaveLength(1);
+  await first.close();
+
+  const { memory: second } = await open(options);
+  ids.push(await second.learn({ text: 'note three' }, ann));
+  expect(await second.scopes()).toHaveLength(1101);
+  expect((await second.recall({ text: 'note' }, ann)).found.map(({ id }) => id).toSorted()).toEqual(ids.toSorted());
+  expect((await second.forgetUser('ann')).erased.toSorted()).toEqual(ids.toSorted());
+  expect(second.engrams()).toHaveLength(1099);
+}, 120_000);

@@ -12,6 +12,7 @@ import { removeLeftovers } from './leftovers.ts';
 
 /** Beside the fleet's store. It outlives a restore, which then repeats what it lists. */
 export const ERASURES_FILE = 'erasures.jsonl';
+const ANSWERS_MAX = 256; // each key keeps its whole line in memory
 
 /** A fleet's memory, or that of a region. */
 export interface UserMemory {
@@ -87,6 +88,7 @@ function decisionTest({ user, message, cause }: Subject): (line: string) => bool
   const answers = new Map<string, boolean>();
   const isUser = (literal: string): boolean => {
     if (!answers.has(literal)) {
+      if (answers.size === ANSWERS_MAX) answers.clear();
       const id = literal.startsWith('"') ? (JSON.parse(literal) as string) : literal;
       answers.set(literal, userHash(userKey(id)) === user);
     }

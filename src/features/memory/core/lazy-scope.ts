@@ -50,11 +50,14 @@ export class LazyScope {
       this.#written.set(key, { value, operations });
       put(key, value);
     });
-    if (scope.isLogFull) {
-      this.#tail = null;
-      this.#forgetCommitted();
-    }
+    if (scope.isLogFull) this.dropTail();
     return { ...refreshed, scope };
+  }
+
+  /** Call it after `flush`. The next memory starts a new log. */
+  dropTail(): void {
+    this.#tail = null;
+    this.#forgetCommitted();
   }
 
   /** The log records whose keys start with `prefix`, sorted, as they will be once everything written is committed. */

@@ -13,11 +13,11 @@ import { memory } from '../../../core/contracts/index.ts';
 import { assert, concat, fromHex, hex, type Json, type Millis, utf8 } from '../../../core/kernel/index.ts';
 import type { Context, Draft, Effects, Gate, RecordSource, Room, RoomInput, StoredRecord } from '../../../core/ports/index.ts';
 import type { Contract, Crypto, Envelope, KeyPair } from '../../../core/protocol/index.ts';
-import { holdersOf, speakerOf } from './access.ts';
+import { ALONE, holdersOf, speakerOf } from './access.ts';
 import { Certificates, certifier } from './certificates.ts';
 import { compareCheckpoint, decodeCheckpoint, encodeCheckpoint, makeCheckpoint } from './checkpoint.ts';
 import { sourceOf } from './cold-source.ts';
-import { RECORD_VERSION } from './cold-summary.ts';
+import { RECORD_VERSION, SUMMARY_TABLE } from './cold-summary.ts';
 import { configProblem, DEFAULTS, type MemoryConfig } from './config.ts';
 import { Agreements, type Standing } from './consensus/agreements.ts';
 import { type Group, proposalOf } from './consensus/group.ts';
@@ -43,6 +43,7 @@ import { Speech } from './speech.ts';
 import { type PeerState, Syncs } from './syncs.ts';
 import { TrustBook } from './trust-book.ts';
 import type { CustomFold } from './view.ts';
+import { readScopes } from './dormant-scopes.ts';
 
 export interface MemoryOptions {
   readonly crypto: Crypto;
@@ -59,7 +60,7 @@ export interface MemoryOptions {
   readonly config?: Partial<MemoryConfig>;
   /** Custom folds by their names; `YJS` merges documents. */
   readonly folds?: ReadonlyMap<string, CustomFold>;
-  /** This actor's committed records. With them, logs and memories are cold tables; without them, `load` is given everything. */
+  /** This actor's committed records. With them, scopes, logs and memories are cold tables; without them, `load` is given everything. */
   readonly stored?: RecordSource;
   /** No peer is reached without a request, so replicated scopes need not be loaded either. */
   readonly isOffline?: boolean;
@@ -158,7 +159,7 @@ export class MemoryRoom implements Room<RoomInput, MemoryQuestion, MemoryReply> 
     const certified = certifier(voting, keys.publicKey, relay !== undefined);
     const rules = { conflicts: full.conflicts, functional: new Set(full.functional), ceiling, certified, groupStatement };
     this.#stored = stored;
-    this.coldTables = stored === undefined ? [] : ['log', memory.ENGRAM_TABLE];
+    this.coldTables = stored === undefined ? [] : ['log', memory.ENGRAM_TABLE, 'scope', SUMMARY_TABLE];
     this.#host = host;
     this.#keys = keys;
     this.#operators = new Set([host, ...full.operators]);
@@ -179,7 +180,7 @@ export class MemoryRoom implements Room<RoomInput, MemoryQuestion, MemoryReply> 
         isLazy: (name, settings) =>
           stored !== undefined && !settings.primary && (isOffline || holdersOf(name, settings).length === 0),
         deferred: this.#deferred.out,
-        onLoaded: (name) => this.#loaded(name),
+        onLoaded: (name, wasDormant) => this.#loaded(name, wasDormant),
       },
       stored ?? sourceOf([]),
     );
@@ -222,10 +223,11 @@ export class MemoryRoom implements Room<RoomInput, MemoryQuestion, MemoryReply> 
   }
 
   load(records: Iterable<StoredRecord>, now: Millis, out: Effects): void {
-    const all = [...records];
+    const cold = this.#stored === undefined ? null : readScopes(this.#stored);
+    const all = [...records, ...(cold?.records ?? [])];
     const stored = this.#stored ?? sourceOf(all);
     this.#scopes.now = now;
-    const watched = this.#scopes.load(all, stored);
+    const watched = this.#scopes.load(all, stored, cold);
     this.#deferred.drain(out);
     const table = memory.ENGRAM_TABLE;
     const read = watched.map((each) => ({ table, key: each.id, version: RECORD_VERSION, value: each as unknown as Json }));
@@ -310,9 +312,10 @@ export class MemoryRoom implements Room<RoomInput, MemoryQuestion, MemoryReply> 
     this.#goOn(turn.now, turn.out);
   }
 
-  #loaded(scope: string): void {
+  #loaded(scope: string, wasDormant: boolean): void {
     const records = this.#withheld.get(scope) ?? [];
     this.#withheld.delete(scope);
+    if (wasDormant) records.push({ table: 'scope', key: scope, version: RECORD_VERSION, value: ALONE as unknown as Json });
     for (const record of records) for (const part of this.#parts) part.load?.(record, this.#scopes.now, this.#deferred.out);
   }
 

@@ -12,6 +12,7 @@ import { HybridClock } from '../../../core/structures/index.ts';
 import { ALONE, counted, isLocal, mayAuthor, maySpeakFor, type ScopeSettings, wholeOf } from './access.ts';
 import { emptySummary, type ScopeSummary, SUMMARY_TABLE, withLogs } from './cold-summary.ts';
 import { Watched, WATCHED_TABLE } from './cold-watched.ts';
+import type { StoredScopes } from './dormant-scopes.ts';
 import { prefixOf } from './durable.ts';
 import { ENGRAM_FIELDS, type EngramDraft } from './engram.ts';
 import { EngramScope, type Refreshed, type ScopeRules } from './engram-scope.ts';
@@ -29,6 +30,7 @@ const UNIVERSAL = 'universal';
 const PARTS_MAX = 1024; // of one scope
 const SHOWN_MAX = 16; // engrams that are derived in one turn: a millisecond where they are sealed
 const REFOLDED_MAX = 500; // operations: as long
+const TAILS_MAX = 1024; // about 25 kB each, and every end user has a scope
 const TAG = /^[\da-f]{16}$/;
 const EARLY_EVERY: Millis = 1000;
 /** By scope: what of its operations readers do not know yet. */
@@ -61,7 +63,7 @@ export interface ScopesOptions {
   readonly isLazy: (name: string, settings: ScopeSettings) => boolean;
   /** Takes the effects of loading a scope. */
   readonly deferred: Pick<Effects, 'put' | 'measure'>;
-  readonly onLoaded: (name: string) => void;
+  readonly onLoaded: (name: string, wasDormant: boolean) => void;
 }
 
 type Out = Pick<Effects, 'put'>;
@@ -83,6 +85,10 @@ export class Scopes {
   /** Scopes that are not loaded, and those of them that were appended to since the last `flush`. */
   readonly #lazy: Map<string, LazyScope> = new Map();
   readonly #appended: Set<LazyScope> = new Set();
+  /** Those that may have a tail, the least recently written first. */
+  readonly #tailed: Set<LazyScope> = new Set();
+  /** Not loaded since the opening. Their summaries are read when they are first used. */
+  readonly #dormant: Set<string> = new Set();
   /** What was appended to a scope just before it was loaded. */
   readonly #unreported: Flushed[] = [];
   /** As they are stored. */
@@ -123,7 +129,7 @@ export class Scopes {
    * Takes the records of all tables but `log` and `engram`, which are read from `stored`. Loads only the scopes that are not lazy, have
    * unfinished work or have no summary yet. Returns the watched memories.
    */
-  load(records: Iterable<StoredRecord>, stored: RecordSource): readonly memory.EngramRecord[] {
+  load(records: Iterable<StoredRecord>, stored: RecordSource, cold: StoredScopes | null = null): readonly memory.EngramRecord[] {
     this.#stored = stored;
     const marks = new Map<string, Json>();
     for (const { table, key, value } of records) {
@@ -148,13 +154,20 @@ export class Scopes {
       this.#lazy.set(name, new LazyScope(summary ?? emptySummary(name), stored, mark));
       if (summary?.isEager !== false || mark !== undefined || !this.#options.isLazy(name, this.settings(name))) eager.push(name);
     }
+    for (const name of cold?.dormant ?? []) {
+      this.#keep(name, ALONE);
+      this.#dormant.add(name);
+      const mark = marks.size === 0 ? undefined : marks.get(this.#keyOf(name));
+      if (mark !== undefined) eager.push(this.#lazyOf(name, mark)!.summary.scope);
+    }
+    if (cold?.stamp != null) this.#clock.receive(cold.stamp, this.now);
     for (const name of eager) this.#load(name);
     this.#voices.moved = false; // what is stored was shown by all this
     return watched;
   }
 
   isLoaded(name: string): boolean {
-    return !this.#lazy.has(name);
+    return !this.#lazy.has(name) && !this.#dormant.has(name);
   }
 
   /** For periodic work. A scope that is not loaded has no peers to reach, no fork and no rejected log. */
@@ -254,7 +267,7 @@ export class Scopes {
       out.put('scope', name, ALONE as unknown as Json);
       this.#lazy.set(name, new LazyScope(emptySummary(name), this.#stored));
     }
-    const lazy = this.#lazy.get(name);
+    const lazy = this.#lazyOf(name);
     const { operations, bytes } = this.#options.quota;
     if (lazy === undefined || lazy.summary.operations >= operations || lazy.summary.bytes >= bytes) return this.use(name, out);
     this.#appended.add(lazy);
@@ -318,6 +331,13 @@ export class Scopes {
     for (const lazy of this.#appended) {
       this.#appended.delete(lazy);
       all.push(this.#flushTail(lazy, out));
+      this.#tailed.delete(lazy);
+      this.#tailed.add(lazy);
+    }
+    for (const lazy of this.#tailed) {
+      if (this.#tailed.size <= TAILS_MAX) break;
+      this.#tailed.delete(lazy);
+      lazy.dropTail();
     }
     all.unshift(...this.#unreported.splice(0));
     const work = { left: more ? SHOWN_MAX : 0 };
@@ -369,9 +389,18 @@ export class Scopes {
     return this.#early.size > 0 ? now + EARLY_EVERY : null;
   }
 
+  #lazyOf(name: string, mark?: Json): LazyScope | undefined {
+    if (this.#dormant.has(name) && !this.#lazy.has(name)) {
+      const summary = this.#stored.get(SUMMARY_TABLE, name) as unknown as ScopeSummary | null;
+      if (summary !== null) this.#summaries.set(name, summary);
+      this.#lazy.set(name, new LazyScope(summary ?? emptySummary(name), this.#stored, mark));
+    }
+    return this.#lazy.get(name);
+  }
+
   /** Verifies and folds the logs of a scope, unless it is loaded already. O(operations). */
   #load(name: string): void {
-    const lazy = this.#lazy.get(name);
+    const lazy = this.#lazyOf(name);
     if (lazy === undefined) return;
     const { deferred, onLoaded } = this.#options;
     if (this.#appended.delete(lazy)) this.#unreported.push(this.#flushTail(lazy, deferred));
@@ -388,6 +417,7 @@ export class Scopes {
     }
     // Only now, because reading the store may throw.
     this.#lazy.delete(name);
+    const wasDormant = this.#dormant.delete(name);
     this.#open.set(name, scope);
     // What another generation of the scope left, or had not finished.
     for (const { key } of records) if (!key.startsWith(scope.logs.prefix)) deferred.put('log', key, null);
@@ -400,7 +430,7 @@ export class Scopes {
     if (lazy.mark !== undefined) this.#restored.add(scope);
     else scope.refresh();
     if (isUnfinished) this.#dirty.add(scope); // what readers do not know yet they hear as always
-    onLoaded(name);
+    onLoaded(name, wasDormant);
   }
 
   /** `isReplaced`: also those of logs that the scope no longer has, which takes a scan of all memories. */
@@ -458,15 +488,16 @@ export class Scopes {
   #homeOf(id: string): string | null {
     const tag = id.slice(0, 16);
     const known = this.#homes.get(tag);
-    if (known !== undefined || this.#lazy.size === 0 || !TAG.test(tag)) return known ?? null;
+    if (known !== undefined || this.#lazy.size + this.#dormant.size === 0 || !TAG.test(tag)) return known ?? null;
     const [first] = this.#stored.scan(contract.ENGRAM_TABLE, { prefix: tag, limit: 1 });
     const holds = (name: string): boolean => {
       const key = this.#keyOf(name);
       const prefix = `${prefixOf(key, this.#generations.get(key) ?? 0)}/${tag}/`;
       return this.#stored.scan('log', { prefix, limit: 1 }).length > 0;
     };
-    const name = (first?.value as unknown as memory.EngramRecord | undefined)?.scope ?? [...this.#lazy.keys()].find(holds);
-    if (name === undefined || !this.#lazy.has(name)) return null;
+    const name =
+      (first?.value as unknown as memory.EngramRecord | undefined)?.scope ?? [...this.#lazy.keys(), ...this.#dormant].find(holds);
+    if (name === undefined || this.isLoaded(name)) return null;
     this.#homes.set(tag, name);
     return name;
   }

@@ -11,7 +11,7 @@ import type {
   Survives,
   TableName,
 } from '../../../core/ports/index.ts';
-import { SealedStore, type SegmentKeys, unsealed } from '../../../runtime/embedded/index.ts';
+import { isSealed, SealedStore, type SegmentKeys, unsealed } from '../../../runtime/embedded/index.ts';
 import { type StorePlace, StoreReader } from '../../../runtime/embedded/store/store-reader.ts';
 import { segmentOf } from '../keys.ts';
 import { MemoryRecords } from '../records.ts';
@@ -24,6 +24,7 @@ export class MemoryStore implements Store {
   readonly #keys: SegmentKeys | null;
   readonly #reader: StoreReader;
   #store!: Store;
+  #hasReadPlainText = false;
 
   constructor(place: StorePlace, keys: SegmentKeys | null) {
     this.#keys = keys;
@@ -46,7 +47,7 @@ export class MemoryStore implements Store {
 
   /** Whether records that were written before the memory was encrypted are still in plain text. */
   get exposed(): boolean {
-    return this.#store instanceof SealedStore && this.#store.exposed;
+    return this.#store instanceof SealedStore && (this.#store.exposed || this.#hasReadPlainText);
   }
 
   open(done: (error: StoreError | null, opened: Opened | null) => void, cold?: readonly TableName[]): void {
@@ -77,6 +78,7 @@ export class MemoryStore implements Store {
   }
 
   #decode(stored: StoredWrite): Json | null {
+    this.#hasReadPlainText ||= !isSealed(stored.value);
     const [record] = this.#keys === null ? [stored] : unsealed([stored], this.#keys, segmentOf);
     const value = record === undefined ? null : decodeValue(record);
     if (value === null) this.onDamaged(stored);

@@ -265,7 +265,7 @@ export class PolicyFiles {
   /** `isChosen` gets each decision as JSON text. */
   removeDecisions(isChosen: (line: string) => boolean): void {
     this.#writeDecisions();
-    this.#rewriteDecisions((lines) => lines.filter((line) => !isChosen(line)));
+    this.#rewriteDecisions(isChosen);
   }
 
   /** Removes the decisions from before a time, whose inputs hold messages. Those about a run's work go with their run. */
@@ -278,13 +278,12 @@ export class PolicyFiles {
     const added = waiting.get(path);
     waiting.delete(path);
     if (added === undefined || !existsSync(this.#folder)) return; // a temporary home is gone with its host
-    if (existsSync(path) && statSync(path).size > DECISIONS_BYTES_MAX)
-      this.#rewriteDecisions((lines) => lines.slice(lines.length >> 1));
+    if (existsSync(path) && statSync(path).size > DECISIONS_BYTES_MAX) this.#rewriteDecisions((_, share) => share < 0.5);
     appendFileSync(path, `${added.join('\n')}\n`, { mode: 0o600 });
   }
 
   /** Under a lock, because a process that read the log before an erasure would otherwise write the erased lines back. */
-  #rewriteDecisions(keep: (lines: readonly string[]) => readonly string[]): void {
+  #rewriteDecisions(isRemoved: (line: string, shareBefore: number) => boolean): void {
     if (!existsSync(this.#folder)) return;
     const path = this.#decisions;
     const lock = lockFile(join(this.#folder, 'decisions.lock'), LOCK_MS);
@@ -292,10 +291,14 @@ export class PolicyFiles {
       throw new StorageError(`cannot lock ${path}: another process is rewriting it, or its directory is read-only`);
     try {
       for (const name of readdirSync(this.#folder)) if (DECISIONS_DRAFT.test(name)) rmSync(join(this.#folder, name));
-      const lines = this.#lines('decisions.jsonl');
-      const kept = keep(lines);
-      if (kept.length === lines.length) return;
-      writeAtomicSync(path, kept.map((line) => `${line}\n`).join(''), { flush: true, mode: 0o600, temporary: `${path}.new` });
+      const log = existsSync(path) ? readFileSync(path) : Buffer.alloc(0);
+      let kept = 0;
+      for (let from = 0, to = 0; from < log.length; from = to) {
+        to = log.indexOf('\n', from) + 1 || log.length;
+        if (!isRemoved(log.toString('utf8', from, to), from / log.length)) kept += log.copy(log, kept, from, to);
+      }
+      if (kept === log.length) return;
+      writeAtomicSync(path, log.subarray(0, kept), { flush: true, mode: 0o600, temporary: `${path}.new` });
       syncPathSync(this.#folder);
     } finally {
       lock.close();

@@ -16,6 +16,7 @@ export const WINDOW_BLOCK = 2;
 
 const ROW_HEAD_BYTES = 25;
 const CHUNK_BYTES = 256 * 1024;
+const WHOLE_BYTES_MAX = 16 << 20;
 // Levels 1 and 2 miss the repeats of large state from one commit to the next.
 const PARAMS = { [constants.ZSTD_c_compressionLevel]: 3, [constants.ZSTD_c_checksumFlag]: 1 };
 
@@ -49,10 +50,12 @@ export function packBlock(rows: readonly BlockRow[]): PackedBlock {
 
 /** Returns no rows for a block that does not exist. Throws `DamagedBlockError`. */
 export function readBlock(database: DatabaseSync, id: number): readonly BlockRow[] {
-  const found = database.prepare('SELECT data FROM archive WHERE id = ?').get(id);
+  const found = database.prepare('SELECT bytes, data FROM archive WHERE id = ?').get(id);
   if (found === undefined) return [];
+  // A block that fits one chunk is not copied a second time.
+  const chunkSize = Math.min(Math.max(Number(found['bytes']) || 0, 0) + constants.Z_MIN_CHUNK, WHOLE_BYTES_MAX);
   try {
-    return unpack(zstdDecompressSync(openedFor(database, found['data'] as Uint8Array), { chunkSize: CHUNK_BYTES }));
+    return unpack(zstdDecompressSync(openedFor(database, found['data'] as Uint8Array), { chunkSize }));
   } catch (cause) {
     throw new DamagedBlockError(id, cause);
   }

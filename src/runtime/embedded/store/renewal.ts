@@ -5,7 +5,7 @@
  * the file itself holds nothing any more, and older copies do. What the ledger said before anything was sealed is erased, its proofs stay.
  */
 import { canonicalJson, idSource } from '../../../core/kernel/index.ts';
-import type { Commit, LedgerEntry, Opened, RecordWrite, StoredWrite } from '../../../core/ports/index.ts';
+import type { Commit, LedgerEntry, Opened, RecordWrite, StoredWrite, TableName } from '../../../core/ports/index.ts';
 import { liesOpen, SealedStore, type SegmentKeys, type SegmentOf, unsealed } from './sealed-store.ts';
 import { SqliteStore, type SqliteStoreOptions } from './sqlite-store.ts';
 
@@ -18,15 +18,16 @@ export interface Renewal {
   readonly drop: readonly StoredWrite[];
 }
 
-/** Rejects with `StoreError`: `busy` where somebody has it open. `choose` sees all records as they were written. */
+/** Rejects with `StoreError`: `busy` where somebody has it open. `choose` sees the records as they were written, except `unread`. */
 export async function renewStore(
   options: Pick<SqliteStoreOptions, 'path' | 'realm' | 'host'>,
   sealing: { readonly keys: SegmentKeys; readonly segmentOf: SegmentOf } | null,
   choose: (records: readonly StoredWrite[]) => Renewal | null,
+  unread: readonly TableName[] = [],
 ): Promise<void> {
   const file = new SqliteStore({ ...options, erases: true });
   const opened = await new Promise<Opened>((resolve, reject) =>
-    file.open((error, store) => (store === null ? reject(error!) : resolve(store))),
+    file.open((error, store) => (store === null ? reject(error!) : resolve(store)), unread),
   );
   try {
     const { keys, segmentOf } = sealing ?? { keys: null, segmentOf: () => null };

@@ -1,0 +1,36 @@
+/** Reads the settings and summaries of a host's scopes page by page. There is a scope for each end user, so most keep only their name. */
+import { equalJson, type Json } from '../../../core/kernel/index.ts';
+import { eachRecord, type RecordSource, type StoredRecord } from '../../../core/ports/index.ts';
+import { compareStamps, type HybridStamp } from '../../../core/structures/index.ts';
+import { ALONE, isUserScope } from './access.ts';
+import { RECORD_VERSION, type ScopeSummary, SUMMARY_TABLE } from './cold-summary.ts';
+
+export interface StoredScopes {
+  /** Users' scopes that have the default settings and need nothing at the opening. */
+  readonly dormant: readonly string[];
+  /** The newest stamp in them. */
+  readonly stamp: HybridStamp | null;
+  /** The settings and summaries of the other scopes. */
+  readonly records: readonly StoredRecord[];
+}
+
+export function readScopes(stored: RecordSource): StoredScopes {
+  const dormant: string[] = [];
+  const records: StoredRecord[] = [];
+  let stamp: HybridStamp | null = null;
+  const keep = (table: string, key: string, value: Json): void =>
+    void records.push({ table, key, value, version: RECORD_VERSION });
+  const summaries = eachRecord(stored, SUMMARY_TABLE);
+  let next = summaries.next().value;
+  for (const { key, value } of eachRecord(stored, 'scope')) {
+    for (; next !== undefined && next.key < key; next = summaries.next().value) keep(SUMMARY_TABLE, next.key, next.value);
+    const summary = next?.key === key ? (next.value as unknown as ScopeSummary) : null;
+    if (summary?.isEager === false && isUserScope(key) && equalJson(value, ALONE)) {
+      dormant.push(key);
+      if (stamp === null || compareStamps(summary.stamp, stamp) > 0) ({ stamp } = summary);
+      next = summaries.next().value;
+    } else keep('scope', key, value);
+  }
+  for (; next !== undefined; next = summaries.next().value) keep(SUMMARY_TABLE, next.key, next.value);
+  return { dormant, stamp, records };
+}
