@@ -122,9 +122,18 @@ export class GiteaRepository {
   /** Writes one file on `branch`, which starts from `from` if that is given. Resolves with the commit. */
   async commit(by: GiteaUser, branch: string, file: string, content: string, from?: string): Promise<string> {
     const path = `${this.path}/contents/${file}`;
-    const existing = await by.api('GET', `${path}?ref=${encodeURIComponent(from ?? branch)}`).catch(() => null);
     const fields = { branch: from ?? branch, new_branch: branch, content: Buffer.from(content).toString('base64') };
-    return (await by.api(existing === null ? 'POST' : 'PUT', path, { ...fields, sha: existing?.sha })).commit.sha;
+    for (let attempt = 1; ; attempt++) {
+      const existing = await by.api('GET', `${path}?ref=${encodeURIComponent(from ?? branch)}`).catch(() => null);
+      if (attempt > 1 && from === undefined && existing?.content === fields.content) return existing.last_commit_sha;
+      try {
+        return (await by.api(existing === null ? 'POST' : 'PUT', path, { ...fields, sha: existing?.sha })).commit.sha;
+      } catch (error) {
+        // Gitea pushes from a temporary clone, which fails if a merge moves the branch meanwhile.
+        if (attempt === 10 || !/: (?:409|500) /.test(error.message)) throw error;
+        await delay(100 * attempt);
+      }
+    }
   }
 
   async #labelId(name: string): Promise<number> {
