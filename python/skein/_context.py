@@ -145,6 +145,15 @@ class Context(Attempt):
         """Searches the fleet's memory. `filters` are those of a recall, such as `tags` and `limit`."""
         return cast(list[Line], self._ask("recall", {"query": {"text": query, **filters} if filters else query}))
 
+    def revise(self, memory_id: str, text: str | None = None, **fields: Any) -> None:
+        """Replaces the text or other fields of a recalled memory."""
+        change = fields if text is None else {"text": text, **fields}
+        self._ask("revise", {"memory": memory_id, "change": change})
+
+    def forget(self, memory_id: str) -> bool:
+        """Erases a recalled memory. False if there is none; fails if a copy had to be kept."""
+        return cast(bool, self._ask("forget", {"memory": memory_id}))
+
     def flag(self, name: str, key: str | None = None) -> Any:
         """Reads a feature flag. The value is stored, so a replay gets the same."""
         return self._ask("flag", {"name": name, "key": key})

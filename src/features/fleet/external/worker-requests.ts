@@ -47,6 +47,8 @@ export function requestTable(
     attributes: publish(ctx.setAttributes),
     flag: (line) => ctx.flag(line['name'] as string, pickFields(line, 'key')),
     recall: ({ query }) => ctx.recall(query as string),
+    revise: ({ memory, change }) => ctx.revise(memory as string, change as string),
+    forget: ({ memory }) => ctx.forget(memory as string),
     patched: ({ name }) => Promise.resolve(ctx.patched(name as string)),
   };
   return new Map(Object.entries(table));

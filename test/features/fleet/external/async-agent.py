@@ -84,6 +84,13 @@ async def learns(ctx):
     ctx.learn("lamps shine", tags=["bob"])
 
 
+async def revises(ctx):
+    [found] = await ctx.recall("shine")
+    await ctx.revise(found["id"], "lamps glow", confidence=300)
+    [revised] = await ctx.recall("glow")
+    return [revised["text"], revised["confidence"], await ctx.forget(found["id"]), await ctx.forget(found["id"])]
+
+
 async def recalls(ctx):
     return [found["text"] for found in await ctx.recall("lamps", tags=["bob"])]
 

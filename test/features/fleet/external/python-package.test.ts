@@ -54,7 +54,7 @@ describe.skipIf(!hasPython)('a Python worker (needs python3)', { timeout: 60_000
       await expect(run('nested')).rejects.toThrow('is used inside step "outer"');
     });
 
-    it('reads a stored clock, calls in parallel, and filters its memory', async () => {
+    it('reads a stored clock, calls in parallel, and filters and changes its memory', async () => {
       const { app, run, logged } = await start(kind);
       expect(await run('clock')).toEqual([true, true]);
       expect(new Set(logged()).size).toBe(1);
@@ -62,6 +62,8 @@ describe.skipIf(!hasPython)('a Python worker (needs python3)', { timeout: 60_000
       await run('learns');
       await app.settled();
       expect(await run('recalls')).toEqual(['lamps shine']);
+      expect(await run('revises')).toEqual(['lamps glow', 300, true, false]);
+      expect(await run('recalls')).toEqual([]);
     });
 
     it('replaces the chunks of a step that fails or times out, and repeats none in a replay', async () => {

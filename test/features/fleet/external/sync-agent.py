@@ -85,6 +85,13 @@ def learns(ctx):
     ctx.learn("lamps shine", tags=["bob"])
 
 
+def revises(ctx):
+    [found] = ctx.recall("shine")
+    ctx.revise(found["id"], "lamps glow", confidence=300)
+    [revised] = ctx.recall("glow")
+    return [revised["text"], revised["confidence"], ctx.forget(found["id"]), ctx.forget(found["id"])]
+
+
 def recalls(ctx):
     return [found["text"] for found in ctx.recall("lamps", tags=["bob"])]
 
