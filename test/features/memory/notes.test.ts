@@ -38,6 +38,35 @@ it('another file of the same name, other tags and `append` replace nothing', asy
   expect(await found(memory, 'rule')).toHaveLength(4);
 });
 
+it('a note that was imported without its path is replaced, unless it may be another file', async () => {
+  const { memory, write } = await vault();
+  for (const words of [
+    ['one', 'two'],
+    ['red', 'green', 'blue'],
+  ])
+    await memory.import(words.map((word, i) => ({ text: `Rules: Rule ${word}.`, origin: `a.md:${3 + 2 * i}` })));
+  expect(await memory.import(write('a.md', 'Rule one.\n\nRule three.\n\nRule red.'))).toEqual({
+    imported: 1,
+    skipped: 2,
+    replaced: 1,
+    warnings: [expect.stringContaining('may be from another file')],
+  });
+  expect((await found(memory, 'rule')).map((text) => text.slice(12, -1)).toSorted()).toEqual([
+    'blue',
+    'green',
+    'one',
+    'red',
+    'three',
+  ]);
+});
+
+it('text that was pasted from a terminal or a web page is found by its words', async () => {
+  const { memory, write } = await vault();
+  await memory.import(write('a.md', '\u001B[32m- \u001B[1mDeploy\u001B[0m first\n\nAsk\u00A0O’Brien\u00A0twice'));
+  expect(await found(memory, 'deploy')).toEqual(['Rules: Deploy first']);
+  for (const word of ["O'Brien", 'twice']) expect(await found(memory, word)).toHaveLength(1);
+});
+
 it('a reranker changes the order, and one that fails is a gap', async () => {
   let rerank = async (_, texts) => texts.map((text) => (text.includes('last') ? 1 : -Number(text.at(-1))));
   const memory = await opened({ home: newHome(), embeddings: false, reranker: (...asked) => rerank(...asked) });

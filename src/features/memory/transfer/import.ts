@@ -6,7 +6,8 @@ import { aScope, aTag, type CheckedEntry, checkEntry, type MemoryEntry } from '.
 import type { TransferFormat } from './formats.ts';
 import { noteKey, sourceOf, sourcesIn } from './note-keys.ts';
 import { isRereadable, type Located, readPath, readStream } from './sources.ts';
-import type { NotesPage, Stored, TransferAccess } from './store.ts';
+import type { ImportedNote, NotesPage, Stored, TransferAccess } from './store.ts';
+import { compareEarlierNotes } from './earlier-notes.ts';
 
 const BATCH_ENTRIES = 128;
 const BATCH_CHARS = 500_000;
@@ -143,8 +144,8 @@ class Import {
   readonly #ids = new Map<string, string>();
   /** By file. */
   readonly #sources = new Map<string, string>();
-  /** The memories that the source still has. */
-  readonly #current = new Set<string>();
+  /** The memories that the source still has, with the origin of those that are paragraphs. */
+  readonly #current = new Map<string, string>();
   readonly #references: (References & { readonly id: string; readonly where: string })[] = [];
   readonly #warnings = new Map<string, { readonly where: string; count: number }>();
 
@@ -199,22 +200,34 @@ class Import {
   }
 
   async #endRemoved(roots: readonly string[]): Promise<number> {
-    const { scope, defaultScope = 'agent' } = this.#options;
+    const { scope, defaultScope = 'agent', tags = [] } = this.#options;
     const sources = new Set([...roots.map((root) => this.#sourceOf(root)), ...this.#sources.values()]);
     const validTo = Date.now() - 1;
-    let replaced = 0;
+    const [removed, earlier]: [string[], ImportedNote[]] = [[], []];
     /* oxlint-disable no-await-in-loop -- page by page */
     for (let after: string | null = ''; after !== null;) {
       const { notes, next }: NotesPage = await this.#access.importedNotes(this.#agent, scope ?? defaultScope, after);
-      const batch = notes
-        .filter(({ id, key }) => !this.#current.has(id) && sourcesIn(key).some((source) => sources.has(source)))
-        .map(({ id }) => ({ id: null, where: `the memory ${id}`, request: { into: id, key: id, text: id, validTo } }));
-      if (batch.length > 0) this.#throwIfRefused(batch, await this.#send(batch));
-      replaced += batch.length;
+      for (const note of notes) {
+        const own = sourcesIn(note.key);
+        if (own.length === 0 && tags.every((tag) => note.tags.includes(tag))) earlier.push(note);
+        else if (!this.#current.has(note.id) && own.some((source) => sources.has(source))) removed.push(note.id);
+      }
       after = next;
     }
+    const { outdated, doubtful } = compareEarlierNotes(earlier, this.#current);
+    for (const name of doubtful)
+      this.#warn(name, 'paragraphs of an earlier import under this name were kept, because they may be from another file');
+    const ended = [...removed, ...outdated].map((id) => ({
+      id: null,
+      where: `the memory ${id}`,
+      request: { into: id, key: id, text: id, validTo },
+    }));
+    for (let i = 0; i < ended.length; i += BATCH_ENTRIES) {
+      const batch = ended.slice(i, i + BATCH_ENTRIES);
+      this.#throwIfRefused(batch, await this.#send(batch));
+    }
     /* oxlint-enable no-await-in-loop */
-    return replaced;
+    return ended.length;
   }
 
   #sourceOf(path: string): string {
@@ -235,7 +248,7 @@ class Import {
       if (result.state === 'new') this.imported += 1;
       else this.#skipped += 1;
       if (result.state === 'differs') this.#warn(where, 'the memory has another version of this entry, which is kept');
-      this.#current.add(result.id);
+      this.#current.set(result.id, id === null && sourcesIn(request.key).length > 0 ? (request.origin ?? '') : '');
       if (id !== null) this.#ids.set(id, result.id);
       const { links = [], sources = [], origin = '' } = request;
       if (links.length + sources.length > 0 || originalOf(origin) !== '')

@@ -3,6 +3,7 @@
  * Numbered steps stay together, and a code block, table or quotation stays with the paragraph that introduces it.
  */
 import { basename, extname } from 'node:path';
+import { stripVTControlCharacters } from 'node:util';
 import { type Node, Parser } from 'commonmark';
 import { parseDocument } from 'yaml';
 import { memory } from '../../../core/contracts/index.ts';
@@ -37,7 +38,9 @@ interface FrontMatter {
 export function* readNote(lines: string[], name: string | null): Generator<Read, void> {
   yield* takeExportedItems(lines);
   // Text that is copied from a web page has no-break spaces after its markers, which Markdown does not take for spaces.
-  for (const [i, line] of lines.entries()) lines[i] = line.replace(MARKERS, (markers) => markers.replaceAll('\u00A0', ' '));
+  // Text from a terminal has colour codes, which would become part of the next word.
+  for (const [i, line] of lines.entries())
+    lines[i] = stripVTControlCharacters(line).replace(MARKERS, (markers) => markers.replaceAll('\u00A0', ' '));
   const front = takeFrontMatter(lines);
   for (const warning of front.warnings) yield { line: 1, warning };
   const root = new Parser().parse(lines.join('\n'));

@@ -17,8 +17,10 @@ const NO_OPERATORS: ReadonlySet<string> = new Set();
 /** `differs`: the memory has the entry, with other content. */
 export type Stored = { readonly id: string; readonly state: 'new' | 'known' | 'differs' } | { readonly refused: string };
 
+export type ImportedNote = Pick<memory.EngramRecord, 'id' | 'origin' | 'tags' | 'changed'> & { readonly key: string };
+
 export interface NotesPage {
-  readonly notes: readonly { readonly id: string; readonly key: string }[];
+  readonly notes: readonly ImportedNote[];
   readonly next: string | null;
 }
 
@@ -83,9 +85,9 @@ export class TransferStore {
     const name = wholeName(scope, speakerOf(agent, undefined, NO_OPERATORS));
     const page = this.#records.scan(memory.ENGRAM_TABLE, { limit: PAGE_RECORDS, ...(after === '' ? {} : { after }) });
     const notes = page.flatMap(({ value }) => {
-      const { id, author, scope: holder, imported, validTo } = value as unknown as memory.EngramRecord;
+      const { id, author, scope: holder, imported, validTo, origin, tags, changed } = value as unknown as memory.EngramRecord;
       return imported !== undefined && validTo === null && author === agent && wholeOf(holder) === name
-        ? { id, key: imported.key }
+        ? { id, key: imported.key, origin, tags, changed }
         : [];
     });
     return { notes, next: page.length < PAGE_RECORDS ? null : page.at(-1)!.key };
