@@ -338,8 +338,12 @@ export async function openHost(options: HostOptions): Promise<OpenHost> {
     // On a backend the host only records prunings: its node plans them and carries them out.
     const pruner = hostPruner(path, (entry) => host.audit(entry), backend === undefined ? plan.retention : undefined);
     opened.push(() => pruner.close());
+    // A node's log also has the decisions of partitions that have moved away.
+    const decider = backend === undefined ? hostId(realm, name) : undefined;
     if (plan.retention !== undefined)
-      opened.push(keepExpiring('the policy log', plan.retention, (before) => new PolicyFiles(home).expireDecisions(before)));
+      opened.push(
+        keepExpiring('the policy log', plan.retention, (before) => new PolicyFiles(home).expireDecisions(before, decider)),
+      );
     if (plan.home !== undefined) {
       // Where there can be no socket its letters wait until it is closed.
       const commands: HostCommands = {

@@ -1,17 +1,30 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
-import { cli, erasureTests, expectVerified, filesWith, shop, tablesWith, visit } from '../features/fleet/erasure.ts';
+import {
+  cli,
+  erasureTests,
+  expectVerified,
+  filesWith,
+  shop,
+  SOURCE,
+  tablesWith,
+  Tell,
+  visit,
+} from '../features/fleet/erasure.ts';
 import { clusterPlace } from '../features/fleet/places.ts';
 import { hasCluster, useCluster } from './cluster.ts';
+
+const PATIENTLY = { interval: 1000, timeout: 90_000 };
 
 describe.skipIf(!hasCluster)('with PostgreSQL and NATS, erasure and proofs in a cluster', { timeout: 180_000 }, () => {
   const servers = useCluster();
   async function newPlace() {
     const cluster = await servers.create({ partitions: 2 });
+    let link = null;
     const holders = async (mark) => [
       ...['a', 'b'].flatMap((node) => (existsSync(cluster.homeOf(node)) ? filesWith(cluster.homeOf(node), mark) : [])),
-      ...(await tablesWith((await cluster.link()).database, mark)),
+      ...(await tablesWith((await (link ??= cluster.link({ fleet: 'shop' }))).database, mark)),
     ];
     return { ...clusterPlace(cluster), cluster, holders };
   }
@@ -38,13 +51,66 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, erasure and proofs in a 
     await expect.poll(() => cli(place, 'prune', '--older-than', '1s').then(logs), { interval: 500 }).toEqual([]);
   });
 
+  it('a node that is down is reported by forget and prune, and cleans its files when it starts', async () => {
+    const place = await newPlace();
+    const kill = await place.up(SOURCE);
+    const client = await place.connect({ name: 'shop' });
+    const recall = async (who) => (await client.call(Tell, { who, text: '', how: 'recall' })).notes;
+    for (const [who, text] of [
+      ['ann', 'Quixobar'],
+      ['bob', 'Zanzubar'],
+    ]) {
+      await client.call(Tell, { who, text });
+      await expect.poll(() => recall(who)).toHaveLength(1);
+    }
+    await kill();
+    await place.cluster.up(place.write(SOURCE), { node: 'b' });
+    await place.cluster.balanced(1);
+    expect(await cli(place, 'forget', '--user', 'ann')).toMatchObject({
+      code: 1,
+      unreached: [expect.stringContaining('the node a was not reached')],
+    });
+    const { code, hosts } = await cli(place, 'prune', '--older-than', '1d');
+    expect([code, hosts.filter(({ error }) => error !== null)]).toMatchObject([1, [{ name: 'node/a' }]]);
+    expect(filesWith(place.home, 'Quixobar')).not.toEqual([]);
+    await place.up(SOURCE);
+    await expect.poll(() => place.holders('Quixobar'), PATIENTLY).toEqual([]);
+    expect([await recall('ann'), await recall('bob')]).toEqual([[], ['note Zanzubar']]);
+  });
+
+  it('a user is erased again after the database is restored', async () => {
+    const place = await newPlace();
+    const { store } = place.cluster;
+    const first = await place.open(shop());
+    await Promise.all([visit(first, 'ann', 'Quixobar'), visit(first, 'bob', 'Zanzubar')]);
+    await servers.postgres.program('pg_dump', store, '-f', 'erasure.sql');
+    expect((await first.forgetUser('ann')).unreached).toEqual([]);
+    await first.close();
+    await servers.postgres.program(
+      'psql',
+      store,
+      '-Xqv',
+      'ON_ERROR_STOP=1',
+      '-c',
+      'DROP SCHEMA skein CASCADE',
+      '-f',
+      'erasure.sql',
+    );
+    expect(await place.holders('Quixobar')).toContain('record');
+    const app = await place.open(shop());
+    await expect.poll(() => app.exportUser('ann'), PATIENTLY).toMatchObject({ messages: [], memories: [] });
+    await expect.poll(() => place.holders('Quixobar'), PATIENTLY).toEqual([]);
+    expect(await app.call(Tell, { who: 'bob', text: '', how: 'recall' })).toContain('note Zanzubar');
+  });
+
   it('an encrypted cluster erases, proves and verifies', async () => {
     vi.stubEnv('SKEIN_ENCRYPTION_KEY', 'ab'.repeat(32));
+    vi.stubEnv('SKEIN_MEMORY_KEY', "the passphrase of the node's replica");
     onTestFinished(() => vi.unstubAllEnvs());
     const place = await newPlace();
     const app = await place.open(shop(), { security: { keySource: 'env:SKEIN_ENCRYPTION_KEY' } });
     await visit(app, 'ann', 'Quixobar');
-    expect(await tablesWith((await place.cluster.link()).database, 'Quixobar')).toEqual([]);
+    expect(await place.holders('Quixobar')).toEqual([]);
     expect((await cli(place, 'proof', 'of ann')).out).toContain('step Quixobar');
     expect(await app.forgetUser('ann')).toMatchObject({ memories: 2, unreached: [] });
     expect(await place.holders('Quixobar')).toEqual([]);

@@ -4,7 +4,7 @@ import { dirname, join, resolve } from 'node:path';
 import { InvalidOptionError } from '../../core/kernel/index.ts';
 import { StoreError } from '../../core/ports/store.ts';
 import { makeHome } from '../../runtime/embedded/home.ts';
-import { dataKeyOf, encryptDirectory, isEncrypted } from '../../runtime/embedded/store/encryption.ts';
+import { dataKeyOf, encryptDirectory, hasPlainText } from '../../runtime/embedded/store/encryption.ts';
 import type { Flow } from '../flow/index.ts';
 import { accessOf } from '../flow/open.ts';
 import type { BackendContext, FleetBackend } from './backend.ts';
@@ -21,7 +21,7 @@ import { FleetHost } from './fleet-host.ts';
 import { FleetMemory } from './fleet-memory.ts';
 import { FleetShard } from './fleet-shard.ts';
 import { metricsOf, readinessOf, storeFailures } from './monitoring.ts';
-import { partitionDirectory } from './names.ts';
+import { memoryHost, partitionDirectory } from './names.ts';
 import { runTimetable } from './schedule-timer.ts';
 import { keepIndexed } from './search/keeper.ts';
 import type { FleetDefinition, OpenFleetOptions } from './types.ts';
@@ -38,6 +38,9 @@ export async function embeddedBackend(context: BackendContext): Promise<FleetBac
 
   const directory = partitionDirectory(home, name, 0);
   setUpEncryption(definition, home, how.security?.keySource);
+  if (hasPlainText(directory))
+    for (const left of await (await import('./encrypt-stored.ts')).encryptStored(home, name))
+      process.emitWarning(`the fleet ${name} is encrypted, but ${left}`, 'SkeinWarning');
   const host = new FleetHost(name, definition.outputs, stopping);
   const memory = new FleetMemory(home, name, definition.memoryOptions());
   const shard = new FleetShard(home, definition, host.client, stopping.signal);
@@ -51,7 +54,12 @@ export async function embeddedBackend(context: BackendContext): Promise<FleetBac
       const warn = (detail: string): void => process.emitWarning(`the fleet ${name}: ${detail}`, 'SkeinWarning');
       const holders = async (): Promise<Holders> => ({
         partitions: [{ name: `the fleet ${name}`, ask: async (task) => askOpenPartition((await host.flow).host, task) }],
-        nodes: [{ name: `the memory of ${name}`, ask: (task) => askOwnNode({ home, directory, memories: [memory] }, task) }],
+        nodes: [
+          {
+            name: `the memory of ${name}`,
+            ask: (task) => askOwnNode({ home, fleet: name, shard, directory, memories: [memory] }, task),
+          },
+        ],
         backlogs: [queued],
         fields: userFields(definition),
         isCluster: false,
@@ -120,10 +128,13 @@ function setUpEncryption(definition: FleetDefinition, home: string, keySource: s
   }
   if (typeof keySource !== 'string' || !isKeySource(keySource) || keySource.startsWith('vault:'))
     throw new InvalidOptionError(`fleet ${name}: open: the key source of an embedded fleet must be env:NAME or file:PATH`);
-  const isNew = !isEncrypted(directory) && existsSync(join(directory, 'store.db'));
+  const hasData = [directory, join(home, 'memory', memoryHost(name))].some((path) => existsSync(path));
   makeHome(home);
-  encryptDirectory(directory, keySource.startsWith('file:') ? `file:${resolve(keySource.slice('file:'.length))}` : keySource);
-  if (isNew) warn('is encrypted from now on; what it has stored so far stays unencrypted');
+  encryptDirectory(
+    directory,
+    keySource.startsWith('file:') ? `file:${resolve(keySource.slice('file:'.length))}` : keySource,
+    hasData,
+  );
 }
 
 /** A forgotten `store` must not start a second, empty fleet beside the cluster. */

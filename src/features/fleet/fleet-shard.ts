@@ -141,6 +141,11 @@ function callerName(agent: string, user: string | undefined): string {
   return named.length <= CALLER_CHARS_MAX ? named : callerName(agent, `user-${userHash(user)}`);
 }
 
+/** The users of all requests in a stored text. */
+export function usersOfCallers(text: string): string[] {
+  return (text.match(new RegExp(`${USER_MARK}[\\w-]+`, 'g')) ?? []).flatMap((caller) => userOfCaller(caller) ?? []);
+}
+
 function userOfCaller(caller: string | null): string | undefined {
   try {
     const user: unknown = JSON.parse(Buffer.from(caller!.split(USER_MARK)[1]!, 'base64url').toString());

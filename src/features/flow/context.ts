@@ -202,7 +202,7 @@ export interface AgentContext<M = unknown, O extends Contract = Contract, G exte
   readonly learn: (fact: string | memory.LearnRequest) => void;
   /** Replaces fields of a recalled memory, as a step. A user's message can change only that user's memories. Needs `fleet()`. */
   readonly revise: (id: string, change: string | memory.Revision) => Promise<void>;
-  /** Erases a recalled memory, as a step, under the rules of `revise`. False if there is no such memory. Needs `fleet()`. */
+  /** Erases a recalled memory, as a step, under the rules of `revise`. False if there is no such memory. Rejects if a copy had to be kept. Needs `fleet()`. */
   readonly forget: (id: string) => Promise<boolean>;
   /** Reads a feature flag of the fleet. The value is stored like a step's, so every run and replay gets the same. Needs `fleet()`. */
   readonly flag: <T extends FlagValue = FlagValue>(flag: FeatureFlag<T> | string, options?: ReadFlagOptions) => Promise<T>;

@@ -188,8 +188,9 @@ export class Memory {
   async change(id: string, said: memory.Revision | null, caller: MemoryCaller): Promise<void> {
     checkArgument('change', 'caller', caller, is.object);
     if (said !== null) return void (await this.#requests.requestFor(caller, memory.ReviseIntent, { ...said, id }));
-    await this.#requests.requestFor(caller, memory.EraseIntent, { id });
-    await this.settled().then(this.#scrubbed);
+    const kept = await this.#erase(id, () => this.#requests.requestFor(caller, memory.EraseIntent, { id }));
+    const copies = kept.map((one) => `${one.id} (${one.message})`).join(', ');
+    if (copies !== '') throw new MemoryRefused('denied', `the memory ${id} was erased, but these copies were kept: ${copies}`);
   }
 
   /** The memory's shared document as a Yjs V2 update, or null if it has none. */
@@ -252,11 +253,16 @@ export class Memory {
    * replicas follow at the next sync, and encryption keys are rotated on `close`. `reason` stays in the ledger.
    */
   async erase(id: string, reason?: string): Promise<readonly string[]> {
+    const request = { id, ...(reason === undefined ? {} : { reason }) };
+    return (await this.#erase(id, () => this.#requests.request(memory.EraseIntent, request))).map((each) => each.id);
+  }
+
+  async #erase(id: string, request: () => Promise<unknown>): Promise<Erasure['kept']> {
     const text = typeof id === 'string' ? this.#records.engram(id)?.text : undefined;
-    await this.#requests.request(memory.EraseIntent, { id, ...(reason === undefined ? {} : { reason }) });
+    await request();
     if (text !== undefined) await removeProposals(this.#home, repeating([text]));
     await this.settled().then(this.#scrubbed);
-    return erasureReport(this.#records, id).kept.map((each) => each.id);
+    return erasureReport(this.#records, id).kept;
   }
 
   /** Erases several memories as `erase` does. An id that is unknown or cannot be erased is reported and does not stop the others. */

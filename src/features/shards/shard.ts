@@ -84,6 +84,10 @@ export class OpenShard implements Shard {
     void parts.retired.then(() => this.#leave());
   }
 
+  async scrub(): Promise<void> {
+    await (await this.#parts.host.erasable!()).scrub();
+  }
+
   get active(): boolean {
     return this.#parts.activation.isActive;
   }

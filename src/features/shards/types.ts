@@ -236,4 +236,6 @@ export interface Shard {
   retire(reason?: string): Promise<void>;
   /** Stops immediately. Its work is reassigned when its lease expires; its own requests resume when it is reopened. */
   close(): Promise<void>;
+  /** @internal Resolves when no file of its store holds what was deleted. */
+  scrub?(): Promise<void>;
 }

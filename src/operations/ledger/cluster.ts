@@ -77,10 +77,8 @@ export async function pruneCluster(
   for (const region of host === null || host === cluster.fleet.name ? (await cluster.stores()).unreached : [])
     for (const name of unreachedLedgers([region])) pruned.push({ name, live: false, ...NOTHING_PRUNED, error: region.problem });
   const missed = dryRun || pruned.length === 0 ? [] : await expireDecisions(cluster, before);
-  if (missed.length > 0) {
-    const note = `old messages stay in the policy log of ${missed.join(', ')}: prune again while the node runs`;
-    pruned[0] = { ...pruned[0]!, note: pruned[0]!.note === null ? note : `${pruned[0]!.note}; ${note}` };
-  }
+  const error = 'it was not reached, so old messages stay in its policy log: prune again while it runs';
+  for (const node of missed) pruned.push({ name: `node/${node}`, live: false, ...NOTHING_PRUNED, error });
   return { ok: true, value: pruned };
 }
 

@@ -1,5 +1,6 @@
 /** Deletes the old history of the hosts in a state directory, whether they are running or not. */
 import { statSync } from 'node:fs';
+import { basename, dirname } from 'node:path';
 import { displayName, storedName } from '../../platform/host-address.ts';
 import { askHost } from '../../platform/host-commands.ts';
 import { refuse } from '../../platform/problem.ts';
@@ -70,7 +71,9 @@ export async function pruneHosts(options: PruneOptions): Promise<Outcome<readonl
   const pruned: PrunedHost[] = [];
   // oxlint-disable-next-line no-await-in-loop -- one at a time, to spare the disk of running hosts
   for (const [name, path] of stores) pruned.push(await pruneHost(name, path, places.witness, options));
-  if (!options.dryRun) new PolicyFiles(home).expireDecisions(options.before);
+  if (!options.dryRun)
+    for (const id of host === null ? [undefined] : stores.map(([, path]) => basename(dirname(path))))
+      new PolicyFiles(home).expireDecisions(options.before, id);
   return { ok: true, value: pruned };
 }
 

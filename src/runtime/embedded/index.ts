@@ -190,7 +190,7 @@ export { removeAbandoned } from './paths.ts';
 export { recordCopies, saveTokens } from './warden/login-copies.ts';
 export { hasLayers, layersOnDisk, viewStore } from './warden/sandbox.ts';
 export { attempt, entriesOf } from './warden/state-view.ts';
-export { dataKeyOf, encryptDirectory, isEncrypted, KEY_FILE } from './store/encryption.ts';
+export { dataKeyOf, encryptDirectory, hasPlainText, markAllEncrypted, isEncrypted, KEY_FILE } from './store/encryption.ts';
 export { keyMissing, localMasterKey } from './crypto/master-key.ts';
 export { blobsOfRecord, type JournalVerdict, JournalCheck } from './store/journal-check.ts';
 export {
@@ -204,3 +204,4 @@ export {
   withoutParts,
 } from './store/journal-parts.ts';
 export { type ErasableStore, sqliteErasable } from './store/erasable.ts';
+export { encryptColumns, encryptFiles, STORE_COLUMNS } from './store/encrypt-existing.ts';

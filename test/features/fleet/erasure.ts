@@ -10,6 +10,7 @@ import { agent, defineContract, fleet, NonRetryableError, Type } from '../../../
 import { scaled, SEED } from '../../seeds.ts';
 import { runCli } from './places.ts';
 import { newHome } from './running-fleets.ts';
+import { hostId } from '../../../src/platform/host-address.ts';
 
 const text = Type.Object({ who: Type.String(), text: Type.String(), how: Type.Optional(Type.String()) });
 export const Tell = defineContract('tell', text, { user: 'who', orderingKey: 'who' });
@@ -96,7 +97,7 @@ export async function expectVerified(place) {
   expect(code, out).toBe(0);
 }
 
-const SOURCE = `import { agent, defineContract, fleet, Type } from 'skein/fleet';
+export const SOURCE = `import { agent, defineContract, fleet, Type } from 'skein/fleet';
   const Tell = defineContract('tell', Type.Object({ who: Type.String(), text: Type.String(), how: Type.Optional(Type.String()) }),
     { user: 'who', orderingKey: 'who' });
   export default fleet({ name: 'shop', agents: [agent('desk', { offers: [Tell], state: [] }, async ({ text, how }, ctx) => {
@@ -153,7 +154,8 @@ export function erasureTests(newPlace) {
     const [app] = await open({ user: 'who' });
     const unreached = [expect.stringContaining('stored before the contract named a user')];
     expect(await app.exportUser('ann')).toMatchObject({ messages: [{ data: { text: 'Quixobar' } }], unreached });
-    expect(await cli(place, 'forget', '--user', 'ann')).toMatchObject({ code: 1, unreached });
+    for (const _ of ['once', 'again']) expect(await cli(place, 'forget', '--user', 'ann')).toMatchObject({ code: 1, unreached });
+    expect(await app.exportUser('ann')).toMatchObject({ messages: [], unreached });
     expect(await place.holders('Quixobar')).toEqual([]);
     expect(await app.result('of bob')).toBe('Zanzubar');
     await expectVerified(place);
@@ -280,5 +282,30 @@ export function erasureTests(newPlace) {
     expect(await ask('one', 'ann', 'recall', 'lives')).toMatchObject([{ text: 'lives in Zanzubar' }]);
     expect([await ask('two', 'ann', 'forget', own.id), await ask('two', 'ann', 'forget', own.id)]).toEqual([true, false]);
     expect(await ask('one', 'ann', 'recall', 'lives')).toEqual([]);
+
+    const learn = async (more) => (await app.memory()).learn({ text: 'likes tea', ...more }, { user: 'ann' });
+    const sources = [await learn({}), await learn({})];
+    await expect(ask('one', 'ann', 'forget', await learn({ sources }))).rejects.toThrow(`copies were kept: ${sources[0]}`);
+  });
+
+  it('the user follows a call to another fleet, which an erasure reports', async () => {
+    const place = await newPlace();
+    const teller = agent('teller', { offers: [Echo] }, (data, ctx) => (ctx.learn(data.text), ctx.message.user));
+    const bank = await place.open(fleet({ name: 'bank', agents: [teller] }));
+    const desk = agent('desk', { offers: [Tell] }, (data, ctx) => ctx.call(Echo, { text: data.text }));
+    const app = await place.open(fleet({ name: 'shop', agents: [desk] }));
+    expect(await app.call(Tell, { who: 'ann', text: 'Quixobar' })).toBe('ann');
+    await bank.settled();
+    expect((await app.forgetUser('ann')).unreached).toContainEqual(expect.stringContaining('called another fleet'));
+    const unreached = place.cluster === undefined ? [expect.stringContaining('skein prune host/fleet/fleet-bank')] : [];
+    expect(await bank.forgetUser('ann')).toMatchObject({ memories: 1, unreached });
+    if (place.cluster !== undefined) return expect(await place.holders('Quixobar')).toEqual([]);
+    const pruned = async () => {
+      await cli(place, 'prune', 'host/fleet/fleet-bank', '--older-than', '1s');
+      return (await bank.forgetUser('ann')).unreached;
+    };
+    await expect.poll(pruned, { interval: 1000 }).toEqual([]);
+    expect((await app.forgetUser('ann')).unreached).toContainEqual(expect.stringContaining('the shard of shop'));
+    expect(place.holders('Quixobar').filter((path) => !path.includes(hostId('fleet', 'fleet-shop')))).toEqual([]);
   });
 }

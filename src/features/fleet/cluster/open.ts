@@ -27,6 +27,7 @@ import { encryptedFields } from './security/fields.ts';
 import type { ClusterLink, NodePlugin } from './types.ts';
 import { startUpkeep } from './upkeep.ts';
 import { startUsers } from './users.ts';
+import { PolicyFiles } from '../../../runtime/embedded/policy/files.ts';
 
 export async function clusterBackend(context: BackendContext, store: string): Promise<FleetBackend> {
   const { definition, telemetry, stopping } = context;
@@ -77,6 +78,8 @@ export async function clusterBackend(context: BackendContext, store: string): Pr
       const served = Promise.resolve({ ...flow, ...backlog.served, ...users.methods });
       const server = new CommandServer(definition, directory, served, log, mesh, flags, node.name);
       plug({ close: node.serve({ fleet: (request) => server.answer(request) }) });
+      // The policy log may be from before the fleet was encrypted.
+      if ((await node.cipher()) !== null) new PolicyFiles(home).expireDecisions(Infinity);
       await node.hold(hosts.map(control.govern).map(regions.place));
       if (Object.keys(userFields(definition)).length > 0) void users.catchUp();
       if (embedded.exists) await serve(embedded, () => true).start();

@@ -40,7 +40,7 @@ export function startUsers(
     fields: userFields(definition),
     isCluster: true,
   });
-  const own = { home, directory, memories };
+  const own = { home, fleet: definition.name, directory, memories };
   const close = node.serve({
     'expire-decisions': ({ before }) => (new PolicyFiles(home).expireDecisions(Number(before)), Promise.resolve({ ok: true })),
     user: async (request) => ({

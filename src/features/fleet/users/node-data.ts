@@ -7,6 +7,7 @@ import { syncPathSync } from '../../../runtime/embedded/atomic-file.ts';
 import { PolicyFiles } from '../../../runtime/embedded/policy/files.ts';
 import type { Memory } from '../../memory/client.ts';
 import { mentionTest } from './ownership.ts';
+import type { ShardPlace } from './shard-copies.ts';
 import type { ErasureNote, NodeTask, Subject } from './types.ts';
 import { removeLeftovers } from './leftovers.ts';
 
@@ -22,8 +23,7 @@ export interface UserMemory {
   discardPending(user: string): Promise<void>;
 }
 
-export interface NodeData {
-  readonly home: string;
+export interface NodeData extends ShardPlace {
   readonly directory: string;
   readonly memories: readonly UserMemory[];
 }
@@ -59,8 +59,10 @@ export function noteErasures(directory: string, erasures: readonly ErasureNote[]
   syncPathSync(directory);
 }
 
-async function erase({ home, memories }: NodeData, subject: Subject): Promise<NodeErased> {
+async function erase(node: NodeData, subject: Subject): Promise<NodeErased> {
+  const { home, memories } = node;
   new PolicyFiles(home).removeDecisions(decisionTest(subject));
+  const { shardCopies } = await import('./shard-copies.ts');
   const erasures = await Promise.all(
     memories.map(async (one) => {
       await one.discardPending(subject.user);
@@ -78,7 +80,7 @@ async function erase({ home, memories }: NodeData, subject: Subject): Promise<No
         ),
         ...sameText.map((id) => `the common memory ${id} repeats one of theirs: skein memory forget ${id}`),
       ])
-      .concat(removeLeftovers(home)),
+      .concat(removeLeftovers(home), await shardCopies(node, subject.user)),
   };
 }
 

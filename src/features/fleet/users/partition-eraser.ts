@@ -100,11 +100,12 @@ class PartitionEraser {
     let records = (await this.#eraseRecords()) + (await this.#eraseStates());
     let parts = await this.#findParts();
     if (this.#data.hasUnindexed) {
-      // Only the journal has revealed these messages.
+      // Only the journal has revealed these messages, and it is about to lose them.
+      await this.#writer.apply({ do: 'erase', user: this.#subject.user, mark: this.#data.unindexedMark });
       records += await this.#eraseRecords();
       parts = await this.#findParts();
-      this.#unreached.add(UNINDEXED);
     }
+    if (await this.#data.everHadUnindexed()) this.#unreached.add(UNINDEXED);
     const erased = Array.from(await Array.fromAsync(this.#data.entries()), ({ index }) => index);
     // The ledger comes first, so that the history verifies wherever a crash interrupts this.
     for (const batch of batches(erased)) await this.#record({ erased: batch }); // oxlint-disable-line no-await-in-loop -- in order

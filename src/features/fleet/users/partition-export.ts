@@ -45,7 +45,14 @@ export async function exportPartition(store: ErasableStore, data: UserData): Pro
     if (relation === 'own') entries.push({ kind, time, body });
   }
   const { states, unreached } = await exportStates(store, data);
-  return { messages, records, inputs, entries, states, unreached: data.hasUnindexed ? [...unreached, UNINDEXED] : unreached };
+  return {
+    messages,
+    records,
+    inputs,
+    entries,
+    states,
+    unreached: (await data.everHadUnindexed()) ? [...unreached, UNINDEXED] : unreached,
+  };
 }
 
 async function exportStates(store: ErasableStore, data: UserData): Promise<Pick<UserExport, 'states' | 'unreached'>> {

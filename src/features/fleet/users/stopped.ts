@@ -39,7 +39,10 @@ function withHolders<T>(home: string, fleet: string, use: (holders: Holders) => 
       return await use({
         partitions: [{ name: `the fleet ${fleet}`, ask: (task) => performTask(store, writer, task) }],
         nodes: [
-          { name: `the memory of ${fleet}`, ask: (task) => performNodeTask({ home, directory, memories: [memory] }, task) },
+          {
+            name: `the memory of ${fleet}`,
+            ask: (task) => performNodeTask({ home, fleet, directory, memories: [memory] }, task),
+          },
         ],
         backlogs: [fileBacklog(home, fleet)],
         fields: (await storedOutline(store))?.users ?? {},

@@ -80,6 +80,18 @@ export class UserData {
     this.#mentioned = new Set([...subject.message, ...subject.cause]);
   }
 
+  /** The key in the index by which an erasure remembers `hasUnindexed`. */
+  get unindexedMark(): string {
+    return `unindexed/${this.#subject.user}`;
+  }
+
+  async everHadUnindexed(): Promise<boolean> {
+    return (
+      this.hasUnindexed ||
+      (await this.#store.records({ room: FLOW_ROOM, table: USER_TABLE, keys: [this.unindexedMark] })).length > 0
+    );
+  }
+
   async *records(tables: readonly TableName[]): AsyncGenerator<readonly [StoredWrite, Relation]> {
     for (const table of tables)
       for await (const write of recordsOf(this.#store, table)) {

@@ -6,6 +6,7 @@
  *   user/<hash>/state/<owner>    a state that one of their messages wrote, by the hash of its owner
  *   user/<hash>/agent/<name>     an agent that takes their data out of the fleet
  *   writer/<owner>/<hash or ->   who has written a state
+ *   unindexed/<hash>             the user had messages from before their contract named a user
  *   erasure/<time>-<hash>        an erasure that is complete
  */
 import { sha256Hex } from '../../../core/kernel/index.ts';

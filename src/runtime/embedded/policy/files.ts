@@ -7,7 +7,7 @@ import { createPublicKey, sign, verify } from 'node:crypto';
 import { appendFileSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { hex, SkeinError, StorageError } from '../../../core/kernel/index.ts';
-import { KeysError } from '../../../core/ports/index.ts';
+import { type Action, KeysError } from '../../../core/ports/index.ts';
 import { syncPathSync, writeAtomicSync } from '../atomic-file.ts';
 import { makeHome } from '../home.ts';
 import { openPersonalKey } from '../personal-key.ts';
@@ -268,9 +268,12 @@ export class PolicyFiles {
     this.#rewriteDecisions(isChosen);
   }
 
-  /** Removes the decisions from before a time, whose inputs hold messages. Those about a run's work go with their run. */
-  expireDecisions(before: number): void {
-    this.removeDecisions((line) => !(line.includes('"name":"work.') && line.includes('"run":')) && decidedAt(line) < before);
+  /**
+   * Removes the decisions from before a time, whose inputs hold messages. Those about a run's work go with their run. With the id of
+   * a `host`, the decisions of other hosts stay.
+   */
+  expireDecisions(before: number, host?: string): void {
+    this.removeDecisions((line) => !(line.includes('"name":"work.') && line.includes('"run":')) && isExpired(line, before, host));
   }
 
   #writeDecisions(): void {
@@ -371,11 +374,17 @@ export function verifyReview(publicKey: Uint8Array, bytes: Uint8Array, signature
   }
 }
 
-/** 0 for a line that was cut off. */
-function decidedAt(line: string): number {
+/** A memory has no retention of its own, so its decisions expire with any host, as do those that name none. */
+function isExpired(line: string, before: number, host: string | undefined): boolean {
   try {
-    return (JSON.parse(line) as { readonly action?: { readonly at?: number } }).action?.at ?? Infinity;
+    const {
+      at = Infinity,
+      principal = '',
+      resource = '',
+    } = (JSON.parse(line) as { readonly action?: Partial<Action> }).action ?? {};
+    const hosts = [principal, resource].flatMap((address) => /^host:(?!memory\/)[^/]+\/([^/]+)/.exec(address)?.[1] ?? []);
+    return at < before && (host === undefined || hosts.length === 0 || hosts.includes(host));
   } catch {
-    return 0;
+    return true; // a crash has cut it short
   }
 }

@@ -29,6 +29,8 @@ interface KeyFile {
   /** Where the master key was last. It holds no secret. */
   readonly source: string;
   readonly wrapped: string;
+  /** What was stored before the key existed is not encrypted yet. */
+  readonly hasPlainText?: boolean;
 }
 
 /** By the wrapped key. */
@@ -74,8 +76,8 @@ export function isEncrypted(directory: string): boolean {
 }
 
 /** Gives a host's directory a data key unless it has one. Throws `SkeinError` if the master key is missing or wrong. */
-export function encryptDirectory(directory: string, source: string): void {
-  const [path, master] = [join(directory, KEY_FILE), localMasterKey(source)];
+export function encryptDirectory(directory: string, source: string, hasData = false): void {
+  const master = localMasterKey(source);
   const known = readKeyFile(directory);
   if (known !== null && master.unwrap(known.wrapped) === null)
     throw new SkeinError(
@@ -83,9 +85,23 @@ export function encryptDirectory(directory: string, source: string): void {
       `the master key ${source} is wrong: ${directory} is encrypted under another, last given as ${known.source}`,
     );
   if (known?.source === source) return;
-  const file: KeyFile = { format: FORMAT, source, wrapped: known?.wrapped ?? master.wrap(randomBytes(32)) };
+  writeKeyFile(directory, {
+    ...(known ?? { format: FORMAT, wrapped: master.wrap(randomBytes(32)), hasPlainText: hasData }),
+    source,
+  });
+}
+
+export function hasPlainText(directory: string): boolean {
+  return readKeyFile(directory)?.hasPlainText === true;
+}
+
+export function markAllEncrypted(directory: string): void {
+  writeKeyFile(directory, { ...readKeyFile(directory)!, hasPlainText: false });
+}
+
+function writeKeyFile(directory: string, file: KeyFile): void {
   mkdirSync(directory, { recursive: true, mode: 0o700 });
-  writeAtomicSync(path, JSON.stringify(file), { flush: true, mode: 0o600 });
+  writeAtomicSync(join(directory, KEY_FILE), JSON.stringify(file), { flush: true, mode: 0o600 });
   syncPathSync(directory);
 }
 
@@ -133,6 +149,10 @@ export function sealedTextFor<T extends Uint8Array | string>(database: DatabaseS
 
 export function openedFor(database: DatabaseSync, stored: Uint8Array): Uint8Array {
   return ofDatabase.get(database)?.open(stored) ?? stored;
+}
+
+export function openedTextFor(database: DatabaseSync, stored: string): string {
+  return ofDatabase.get(database)?.openText(stored) ?? stored;
 }
 
 function readKeyFile(directory: string): KeyFile | null {

@@ -3,6 +3,7 @@ import { hash } from 'node:crypto';
 import type { DatabaseSync } from 'node:sqlite';
 import type { JournalInput } from '../../../core/ports/index.ts';
 import { bufferOf, hasArchive, packBlock, type PackedBlock, readBlock } from './history-blocks.ts';
+import { openedTextFor } from './encryption.ts';
 
 /** Sequence 0 is the opening. Class 0 is kept; 1 and 2 belong to the window. */
 export interface JournalRow {
@@ -69,7 +70,8 @@ export function* recentRows(database: DatabaseSync, after: Position): Generator<
     .iterate(owner['realm']!, owner['host']!, after.incarnation, after.sequence) as unknown as Iterable<JournalRow>;
   if (results === null) return yield* rows;
   const inline = (reference: string, digest: string): string => {
-    const value = results.get(Buffer.from(digest, 'hex'))?.['value'];
+    const stored = results.get(Buffer.from(digest, 'hex'))?.['value'];
+    const value = typeof stored === 'string' ? openedTextFor(database, stored) : null;
     return typeof value === 'string' && hash('sha256', value) === digest
       ? `"outcome":{"status":"done","value":${value}}`
       : reference;

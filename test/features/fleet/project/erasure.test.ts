@@ -1,4 +1,4 @@
-import { cpSync, readdirSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { cpSync, readdirSync, rmSync, statSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
 import { describe, expect, it, onTestFinished } from 'vitest';
@@ -74,6 +74,49 @@ describe('in an embedded fleet', () => {
     await expectVerified(place);
     writeFileSync(key, 'cd'.repeat(32));
     await expect(place.open(shop(), options)).rejects.toThrow('is wrong');
+  });
+
+  it('a key that is added later encrypts what was stored, also if the first attempt fails', async () => {
+    const place = newPlace();
+    const plain = await place.open(shop());
+    await visit(plain, 'ann', 'Quixobar');
+    await Promise.all(
+      Array.from({ length: 160 }, (_, i) =>
+        plain.call(Tell, { who: `user ${i % 40}`, text: `Quixobar ${`${i} `.repeat(i * 4)}` }),
+      ),
+    );
+    await plain.settled();
+    await plain.close();
+    await (
+      await place.connect({ name: 'shop', queueWhenDown: true })
+    ).send(Tell, { who: 'cy', text: 'Quixobar' }, { id: 'queued' });
+    const key = join(newHome(), 'key');
+    writeFileSync(key, 'ab'.repeat(32));
+    const obstacle = join(partitionDirectory(place.home, 'shop', 0), 'blobs', 'unreadable');
+    symlinkSync('nowhere', obstacle);
+    await expect(place.open(shop(), { security: { keySource: `file:${key}` } })).rejects.toThrow('unreadable');
+    rmSync(obstacle);
+    const app = await place.open(shop());
+    expect(await app.result('queued')).toEqual(['step Quixobar', 'echo Quixobar']);
+    expect(await app.call(Tell, { who: 'ann', text: '', how: 'recall' })).toContain('note Quixobar');
+    expect((await app.exportUser('ann')).states).toMatchObject([{ value: { length: 2 } }]);
+    await expectVerified(place);
+    expect(place.holders('Quixobar')).toEqual([]);
+  });
+
+  it("pruning one fleet leaves another's policy log", async () => {
+    const place = newPlace();
+    for (const name of ['quixobar', 'zanzubar']) {
+      const app = await place.open(shop({ name }));
+      await app.call(Tell, { who: 'ann', text: `for ${name}` });
+      await app.close();
+    }
+    const logs = (name) => filesWith(join(place.home, 'policy'), `for ${name}`).length;
+    await expect.poll(() => logs('quixobar') + logs('zanzubar')).toBe(2);
+    await expect
+      .poll(() => cli(place, 'prune', 'zanzubar', '--older-than', '1s').then(() => logs('zanzubar')), { interval: 500 })
+      .toBe(0);
+    expect(logs('quixobar')).toBe(1);
   });
 
   it('verify finds each edit of the history and the records', async () => {

@@ -1,0 +1,42 @@
+/** Encrypts what an embedded fleet stored before it was given a key. The key file asks for this until all of it is done. */
+import { existsSync, rmSync } from 'node:fs';
+import { join } from 'node:path';
+import { hostId } from '../../platform/host-address.ts';
+import { witnessOf } from '../../runtime/embedded/places.ts';
+import { PolicyFiles } from '../../runtime/embedded/policy/files.ts';
+import { encryptColumns, encryptFiles, STORE_COLUMNS } from '../../runtime/embedded/store/encrypt-existing.ts';
+import { dataKeyOf, markAllEncrypted } from '../../runtime/embedded/store/encryption.ts';
+import { sqliteErasable } from '../../runtime/embedded/store/erasable.ts';
+import { rebuildStore, withClosedStore } from '../../runtime/embedded/store/prune-closed.ts';
+import { MEMORY_REALM } from '../memory/location.ts';
+import { rekeyMemory } from '../memory/maintenance.ts';
+import { pendingDirectory } from '../memory/unlearned.ts';
+import { fileBacklog } from './backlog/file.ts';
+import { memoryHost, partitionDirectory } from './names.ts';
+import { removeLeftovers } from './users/leftovers.ts';
+
+/** Returns the copies that stay unencrypted. Rejects with the `StoreError` `busy` if the fleet is running. */
+export async function encryptStored(home: string, fleet: string): Promise<string[]> {
+  const directory = partitionDirectory(home, fleet, 0);
+  const [path, key, host] = [join(directory, 'store.db'), dataKeyOf(directory)!, memoryHost(fleet)];
+  if (existsSync(path))
+    await withClosedStore(path, { path: witnessOf(home), name: `host/flow/${fleet}` }, async ({ store }) => {
+      encryptColumns(path, key, STORE_COLUMNS);
+      await sqliteErasable(path, store).scrub();
+      encryptFiles(join(directory, 'blobs'), (stored) => key.seal(key.open(stored)));
+      encryptFiles(pendingDirectory(home, host), (stored) => key.sealText(key.openText(stored.toString())));
+      // The message index is rebuilt from the journal.
+      for (const suffix of ['-wal', '-shm', '']) rmSync(join(directory, `search.db${suffix}`), { force: true });
+    });
+  encryptColumns(join(directory, 'backlog.db'), key, { backlog: ['body', 'error'] });
+  await fileBacklog(home, fleet).erase([]);
+  const memoryStore = join(home, 'hosts', hostId(MEMORY_REALM, host), 'store.db');
+  if (existsSync(memoryStore)) {
+    await rekeyMemory({ home, host }, null);
+    rebuildStore(memoryStore);
+  }
+  new PolicyFiles(home).expireDecisions(Infinity, hostId('flow', fleet));
+  const left = removeLeftovers(home);
+  markAllEncrypted(directory);
+  return left;
+}

@@ -1,0 +1,53 @@
+/** Reports a user's calls between embedded fleets. Each fleet's shard records them in a store that only pruning clears. */
+import { existsSync } from 'node:fs';
+import { join } from 'node:path';
+import { fleet as shards } from '../../../core/contracts/index.ts';
+import { userHash } from '../../../core/protocol/user-key.ts';
+import { hostId } from '../../../platform/host-address.ts';
+import { bufferOf } from '../../../runtime/embedded/crypto/stream-key.ts';
+import { sqliteErasable } from '../../../runtime/embedded/store/erasable.ts';
+import { type FleetShard, usersOfCallers } from '../fleet-shard.ts';
+import { shardName } from '../names.ts';
+import { recordsOf } from './user-data.ts';
+import { EmptyStoreError, withSnapshot } from '../../../runtime/embedded/store/reading.ts';
+import { StoreError } from '../../../core/ports/store.ts';
+import { prunedBefore } from '../../../runtime/embedded/store/history-blocks.ts';
+import { rebuildStore } from '../../../runtime/embedded/store/prune-closed.ts';
+
+const REALM = 'fleet';
+
+export interface ShardPlace {
+  readonly home: string;
+  readonly fleet: string;
+  /** Of a running embedded fleet. */
+  readonly shard?: FleetShard;
+}
+
+/** `user` is a hash. */
+export async function shardCopies({ home, fleet, shard }: ShardPlace, user: string): Promise<string[]> {
+  const path = join(home, 'hosts', hostId(REALM, shardName(fleet)), 'store.db');
+  if (!existsSync(path)) return [];
+  const command = `skein prune host/${REALM}/${shardName(fleet)} --older-than 1s`;
+  try {
+    for await (const text of textsOf(path))
+      if (usersOfCallers(text).some((one) => userHash(one) === user))
+        return [`the shard of ${fleet} has recorded their calls between fleets: once the results have expired, run ${command}`];
+    // Pruning leaves text in the file's free space.
+    if (withSnapshot(path, prunedBefore) === 0) return [];
+    if (shard === undefined) rebuildStore(path);
+    else await (await shard.open()).scrub!();
+  } catch (error) {
+    if (!(error instanceof EmptyStoreError)) throw error; // the shard is being created
+  }
+  return [];
+}
+
+async function* textsOf(path: string): AsyncGenerator<string> {
+  const store = sqliteErasable(path, {
+    openedAt: 0,
+    scrub: (done) => done(new StoreError('failed', `${path} is open for reading only`)),
+  });
+  for await (const { value } of recordsOf(store, [shards.FLEET_ROOM, shards.NEED_TABLE])) yield value;
+  for await (const page of store.journal())
+    for (const { inputs, writes } of page) yield* [inputs, writes].map((bytes) => bufferOf(bytes).toString('latin1'));
+}
