@@ -5,6 +5,8 @@ import { locateHome } from '../../platform/home-location.ts';
 import { hostId } from '../../platform/host-address.ts';
 
 export const OPERATION_REALM = 'actions';
+/** In a fleet's directory: the requests that are too large for its socket. */
+export const REQUEST_FOLDER = 'requests';
 /** The id of an input ends with its partition, as two hexadecimal digits. */
 export const PARTITIONS_MAX = 256;
 

@@ -3,8 +3,9 @@ import { mkdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { askHost } from '../../platform/host-commands.ts';
 import type { ControlAnswer, ControlRequest } from '../../runtime/embedded/index.ts';
-import { INLINE_BYTES_MAX, REQUEST_FOLDER } from './wire.ts';
+import { INLINE_BYTES_MAX } from './wire.ts';
 import { temporaryName } from '../../runtime/embedded/process-identity.ts';
+import { REQUEST_FOLDER } from './names.ts';
 
 /** Text if nothing answered. */
 export async function askSocket(

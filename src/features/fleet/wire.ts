@@ -21,9 +21,8 @@ import type { UserRequest } from './users/methods.ts';
 
 export type { SignalState } from '../flow/core/steps.ts';
 
-/** A larger request does not fit the socket. It is passed as a file in this folder of the fleet's directory. */
+/** A larger request does not fit the socket. It is passed as a file in `REQUEST_FOLDER`. */
 export const INLINE_BYTES_MAX = 60_000;
-export const REQUEST_FOLDER = 'requests';
 
 /** Every request may be repeated: `token` makes a repeat the same request where no key of the caller does. */
 export type FleetRequest =

@@ -28,6 +28,7 @@ import type { ClusterLink, NodePlugin } from './types.ts';
 import { startUpkeep } from './upkeep.ts';
 import { startUsers } from './users.ts';
 import { PolicyFiles } from '../../../runtime/embedded/policy/files.ts';
+import { hostId } from '../../../platform/host-address.ts';
 
 export async function clusterBackend(context: BackendContext, store: string): Promise<FleetBackend> {
   const { definition, telemetry, stopping } = context;
@@ -79,7 +80,8 @@ export async function clusterBackend(context: BackendContext, store: string): Pr
       const server = new CommandServer(definition, directory, served, log, mesh, flags, node.name);
       plug({ close: node.serve({ fleet: (request) => server.answer(request) }) });
       // The policy log may be from before the fleet was encrypted.
-      if ((await node.cipher()) !== null) new PolicyFiles(home).expireDecisions(Infinity);
+      if ((await node.cipher()) !== null)
+        for (const host of hosts) new PolicyFiles(home).expireDecisions(Infinity, hostId('flow', host.name));
       await node.hold(hosts.map(control.govern).map(regions.place));
       if (Object.keys(userFields(definition)).length > 0) void users.catchUp();
       if (embedded.exists) await serve(embedded, () => true).start();

@@ -5,7 +5,7 @@ import { join, resolve } from 'node:path';
 import { lockFile } from '../../../runtime/embedded/file-lock.ts';
 import { identityOf } from '../../../runtime/embedded/process-identity.ts';
 import { removeAbandonedFiles } from '../../../runtime/embedded/temporary-files.ts';
-import { REQUEST_FOLDER } from '../wire.ts';
+import { REQUEST_FOLDER } from '../names.ts';
 
 const REQUEST_AGE_MS_MAX = 600_000;
 
