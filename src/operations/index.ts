@@ -1,8 +1,9 @@
 /** The operating commands, as functions over a `Deployment`: a state directory, or a fleet in PostgreSQL. */
+export { parseAge } from './age.ts';
 export { type DecidedApproval, decideApprovals, filterApprovals, findApprovals, isApprovalId } from './approvals.ts';
 export { type Attention, attentionOfFlow, type Health } from './attention.ts';
 export { allStores, findLetter, type FoundLetter, type LetterStore, type LetterStores } from './dead-letters.ts';
-export { planRetry, settleLetters } from './dead-letters.ts';
+export { planRetry, type SettledLetters, settleLetters } from './dead-letters.ts';
 export type { Deployment, DirectoryDeployment, FlowLedger, FlowLogs, Flows, StoredFleet, StoredPolicy } from './deployment.ts';
 export { Deployments, withDeployment } from './deployments.ts';
 export { inspectHosts } from './directory/hosts.ts';
@@ -20,10 +21,17 @@ export {
 } from './halts.ts';
 export { type CombinedVerification, listLedgers, pruneHistory, readTimeline, requireFleet, proveHistory } from './history.ts';
 export { verifyEverything } from './history.ts';
-export { groupLetters, type LetterFilter, planLetters, type SelectedLetter, selectLetters } from './letter-groups.ts';
+export {
+  groupLetters,
+  type LetterFilter,
+  type LetterPlan,
+  planLetters,
+  type SelectedLetter,
+  selectLetters,
+} from './letter-groups.ts';
 export { cancelMessages, planCancel } from './message-cancel.ts';
 export { parseFilter } from './message-filter.ts';
-export { type MessagePage, searchEverywhere, searchMessages } from './message-search.ts';
+export { type FleetMessage, type MessagePage, searchEverywhere, searchMessages } from './message-search.ts';
 export { FLOW_HOST, fleetOfHost } from './host-names.ts';
 export { type ClusterSettings, findCluster, type Location, namesRun, openDirectory } from './location.ts';
 export { type Learned, learnIn, learnRequest, type Statement } from './memory/learn.ts';

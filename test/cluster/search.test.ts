@@ -3,7 +3,6 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { withDeployment } from '../../src/operations/index.ts';
-import { tablesWith } from '../features/fleet/erasure.ts';
 import { noChromium, openConsole } from '../surfaces/console/harness.ts';
 import { searchJourneys, sendOrders } from '../surfaces/console/search-journeys.ts';
 import { startApi } from '../surfaces/http/fixture.ts';
@@ -65,10 +64,24 @@ describe.skipIf(!hasCluster || noChromium)(
 
     searchJourneys(() => ({ ui, world }));
 
-    it('has the erased user in no table', async () => {
+    it('has nothing of the erased user in its index', async () => {
       const { database } = await cluster.link();
-      expect(await tablesWith(database, 'ann@example.com')).toEqual([]);
-      expect((await tablesWith(database, 'cy@example.com')).join()).toContain('search_message');
+      const stored = JSON.stringify(await database.query('SELECT * FROM skein.search_message'));
+      expect(['ann@example.com', 'cart-a', 'cart-c'].filter((text) => stored.includes(text))).toEqual(['cart-c']);
+    });
+
+    it('reads the journal for a database user who may not write, and says so', async () => {
+      const { database } = await cluster.link();
+      await database.query("CREATE ROLE search_reader LOGIN PASSWORD 'reader' IN ROLE pg_read_all_data");
+      const id = await order(app, 'cart-r');
+      const store = Object.assign(new URL(cluster.store), { username: 'search_reader', password: 'reader' }).href;
+      await database.transaction(async (transaction) => {
+        // No node can index it first.
+        await transaction.query('SET LOCAL idle_in_transaction_session_timeout = 0; SELECT FROM skein.search_head FOR UPDATE');
+        await order(app, 'cart-r', 'lose');
+        const { json } = await skein(cluster, ['messages', id, '--store', store]);
+        expect(json).toMatchObject({ messages: [{ id }], notes: [expect.stringContaining('history was read instead')] });
+      });
     });
 
     it('has the same filters in the CLI', async () => {

@@ -42,6 +42,8 @@ export { checkRegion, missingUrl, readRegions, type Region } from './cluster/reg
 export { storedFleets } from './cluster/settings.ts';
 export { gatherThrough } from './mesh/gather-client.ts';
 export type { TimelineEvent } from './inspect/events.ts';
+export { isFinal } from './inspect/rows.ts';
+export { findMessages, matchLetters } from './search/messages.ts';
 export type { MessageFilter } from './search/filter.ts';
 export type { FoundMessage, Hits, MessagePosition, SearchOptions } from './search/messages.ts';
 export { clusterOverview, embeddedOverview, type FleetOverview } from './inspect/overview.ts';

@@ -205,3 +205,7 @@ export {
 } from './store/journal-parts.ts';
 export { type ErasableStore, sqliteErasable } from './store/erasable.ts';
 export { encryptColumns, encryptFiles, STORE_COLUMNS } from './store/encrypt-existing.ts';
+export { unpackWritesTo } from './store/packing.ts';
+export { searchFile, searchInMemory } from './store/search-file.ts';
+export type { IndexChange, IndexHead, IndexQuery, IndexRow, SearchTables } from './store/search-tables.ts';
+export { OPEN_POSITION, POSITIONS_PER_MS } from './store/search-tables.ts';

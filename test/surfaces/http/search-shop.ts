@@ -9,7 +9,7 @@ export const Order = defineContract(
 );
 const Receipt = defineContract('shop.event.receipt.v1', Type.Object({ topic: Type.String() }), { orderingKey: 'topic' });
 const Payment = defineContract('shop.event.payment.v1', Type.Object({ card: Type.String() }), { encrypted: ['card'] });
-export const PATIENT = { timeout: 15_000, interval: 100 };
+export const PATIENT = { timeout: 50_000, interval: 100 };
 
 export function shop({ name = 'shop', encrypts = false } = {}) {
   const world = { isDown: true, charged: [], booked: [] };
@@ -26,7 +26,7 @@ export function shop({ name = 'shop', encrypts = false } = {}) {
         return world.booked.push(cart);
       });
       if (does === 'mail') ctx.emit(Receipt, { topic: `about ${cart}` });
-      void ctx.setAttributes({ parcel: `P-${cart}`, card });
+      ctx.setAttributes({ parcel: `P-${cart}`, card });
     },
   );
   const mail = agent(

@@ -1,6 +1,7 @@
 /** Reads from a journaled commit what it did to messages. It understands the journals of every release. Pure. */
 import { DEAD_TABLE, type DeadLetter, HOST_ROOM } from '../../../core/contracts/host.ts';
-import type { Json } from '../../../core/kernel/index.ts';
+import { type Json, messageOf } from '../../../core/kernel/index.ts';
+import { StoreError } from '../../../core/ports/store.ts';
 import type { Envelope } from '../../../core/protocol/index.ts';
 import { type JournalRow, parseInputs } from '../../../runtime/embedded/store/journal-rows.ts';
 import { unpackWritesTo } from '../../../runtime/embedded/store/packing.ts';
@@ -32,7 +33,14 @@ export interface MessageCommit {
 
 export function readCommits(rows: readonly JournalRow[], decrypt: (text: string) => string): MessageCommit[] {
   const commits = Map.groupBy(rows, ({ incarnation, sequence }) => `${incarnation} ${sequence}`);
-  return Array.from(commits.values(), (parts) => readCommit(parts, decrypt));
+  return Array.from(commits.values(), (parts) => {
+    try {
+      return readCommit(parts, decrypt);
+    } catch (cause) {
+      const what = `commit ${parts[0]!.sequence} of the journal cannot be indexed (${messageOf(cause)})`;
+      throw new StoreError('corrupt', `${what}: run skein verify --all`, { cause });
+    }
+  });
 }
 
 function readCommit(rows: readonly JournalRow[], decrypt: (text: string) => string): MessageCommit {

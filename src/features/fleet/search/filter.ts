@@ -65,7 +65,9 @@ export function termLists({ q, id, key, user, attributes = [], error, state, age
     value === undefined ? [] : [[[TERMS.value(value)]]],
   );
   for (const text of [key, user]) if (text !== undefined) conditions.push(anyForm(text));
-  if (state !== undefined && state !== 'open') conditions.push([[TERMS.state(state)]]);
+  // Nearly all finished messages are completed, so beside a rare term this one would only add a long list to skip through.
+  const isImplied = state === 'completed' && (id ?? key ?? user) !== undefined;
+  if (state !== undefined && state !== 'open' && !isImplied) conditions.push([[TERMS.state(state)]]);
   if (error !== undefined) conditions.push(phrase(error));
   if (q !== undefined) {
     const asAttribute = q.includes('=') ? anyForm(q.slice(q.indexOf('=') + 1)) : [];

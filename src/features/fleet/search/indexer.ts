@@ -11,7 +11,7 @@ import type { Secret } from './entry.ts';
 
 /** While a partition commits, background indexing rests this many times as long as it has worked. */
 const REST_PER_WORK = 9;
-const REST_MS_MAX = 5000;
+const REST_MS_MAX = 1000;
 
 interface IndexerState {
   /** The key of the terms' hashes. */

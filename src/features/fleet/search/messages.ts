@@ -1,6 +1,7 @@
 /** Searches a fleet's messages: the unfinished ones, and then the finished ones, each newest first. */
 import type { DeadLetter } from '../../../core/contracts/host.ts';
 import { isId } from '../../../core/kernel/index.ts';
+import { StoreError } from '../../../core/ports/store.ts';
 import { OPEN_POSITION, POSITIONS_PER_MS } from '../../../runtime/embedded/store/search-tables.ts';
 import type { Attributes } from '../../flow/core/index.ts';
 import { isFinal, isListed, type MessageRow } from '../inspect/rows.ts';
@@ -95,7 +96,7 @@ export async function matchLetters<T extends { readonly host: string; readonly l
   filter: MessageFilter,
 ): Promise<(T & { readonly message: FoundMessage })[]> {
   const encrypted = (source && (await readOutline(source)))?.encrypted ?? [];
-  return withIndexes(source?.partitions ?? [], Infinity, async (indexes) => {
+  const match = async (indexes: readonly OpenIndex[]): Promise<(T & { readonly message: FoundMessage })[]> => {
     const keys = await forwardedKeys(indexes, filter);
     const reads = indexes.map(({ ledger, tables }) => {
       const own = letters.filter(({ host }) => host === ledger).map(({ letter }) => letter.key);
@@ -108,6 +109,12 @@ export async function matchLetters<T extends { readonly host: string; readonly l
       const entry = shownEntry(row, keys, encrypted);
       return matches(filter, row.id, at, entry) ? [{ ...one, message: foundMessage({ ...row, entry }, at, one.host) }] : [];
     });
+  };
+  return withIndexes(source?.partitions ?? [], Infinity, match).catch((error: unknown) => {
+    // Letters can be listed and retried with a damaged journal, unless the filter needs what only the index knows.
+    const needsIndex = (filter.q ?? filter.id ?? filter.key ?? filter.attributes) !== undefined;
+    if (needsIndex || !(error instanceof StoreError)) throw error;
+    return match([]);
   });
 }
 

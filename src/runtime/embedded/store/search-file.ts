@@ -1,5 +1,5 @@
 /** The message index of a store file, in a database beside it, so that indexing never holds up a commit. */
-import { closeSync, existsSync, openSync, rmSync } from 'node:fs';
+import { closeSync, constants, existsSync, fchownSync, openSync, rmSync, statSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
 import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
@@ -163,7 +163,7 @@ class SqliteSearch implements SearchTables {
 
 function open(path: string): DatabaseSync {
   // Closing a descriptor drops all of this process's locks on the file, so an existing one is left to SQLite.
-  if (path !== ':memory:' && !existsSync(path)) closeSync(openSync(path, 'a', 0o600));
+  if (path !== ':memory:' && !existsSync(path)) createFile(path);
   const database = new DatabaseSync(path);
   try {
     const format = (): number => Number(database.prepare('PRAGMA user_version').get()!['user_version']);
@@ -174,6 +174,19 @@ function open(path: string): DatabaseSync {
   } catch (error) {
     database.close();
     throw error;
+  }
+}
+
+/** A search by root must not leave a file from which the fleet's own user cannot erase. */
+function createFile(path: string): void {
+  const [{ uid, gid }, file] = [
+    statSync(dirname(path)),
+    openSync(path, constants.O_CREAT | constants.O_WRONLY | constants.O_NOFOLLOW, 0o600),
+  ];
+  try {
+    if (process.getuid?.() === 0 && uid !== 0) fchownSync(file, uid, gid);
+  } finally {
+    closeSync(file);
   }
 }
 

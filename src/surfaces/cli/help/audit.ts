@@ -2,7 +2,7 @@
 import { HOME } from '../../shared/flags.ts';
 import { ON_CLUSTER_FLEET } from './cluster-flags.ts';
 import type { Commands } from './command.ts';
-import { MESSAGE_FILTER } from './filter-flags.ts';
+import { MESSAGE_FILTER } from './fleet.ts';
 
 export const AUDIT: Commands = {
   verify: {

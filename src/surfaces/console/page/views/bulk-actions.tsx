@@ -41,7 +41,7 @@ export function SettleLetters({ action, filter, ...button }: SettleProps): View 
                 </b>
                 {isRetry && repeats && <Badge tone="bad">repeats finished steps</Badge>}
               </span>
-              {isRetry && visible(summary)}
+              {isRetry && visible(keys.length === 1 ? summary : summary.replace(/^It /, 'Each '))}
             </li>
           ))}
         </ul>

@@ -23,6 +23,7 @@ import { MessageTable } from './search-results.tsx';
 import './search.css';
 
 const GROUPS_PER_PAGE = 10;
+const EXAMPLE_CHARS_MAX = 300;
 
 export function DeadLetterView(): View {
   const filter = useFilter('fleet', 'cause');
@@ -79,7 +80,7 @@ function Cause({ group, filter }: { readonly group: Schema<'DeadLetterGroup'>; r
       <b class="cause-count">{whole(count)}</b>
       <div class="cause-text">
         <a href={link('/dead-letters', filter)}>
-          <b>{visible(errorClass)}</b> {visible(count === 1 && example.length < 2 * pattern.length ? example : pattern)}
+          <b>{visible(errorClass)}</b> {visible(count === 1 && example.length < EXAMPLE_CHARS_MAX ? example : pattern)}
         </a>
         <span class="dim">
           {place} / {agent}

@@ -61,7 +61,11 @@ export function Messages({
       {notices(messages.data?.notes)}
       <MessageTable
         paged={messages}
-        empty={<Empty title={Object.keys(filter).length > 0 ? 'No message matches' : 'No messages yet'} />}
+        empty={
+          <Empty title={Object.keys(filter).length > 0 ? 'No message matches' : 'No messages yet'}>
+            {filter.state === 'failed' ? 'A message that was retried is listed under its present state.' : undefined}
+          </Empty>
+        }
       />
     </>
   );
